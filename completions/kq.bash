@@ -232,6 +232,9 @@ _kq() {
             kq__subcmd__cluster,init)
                 cmd="kq__subcmd__cluster__subcmd__init"
                 ;;
+            kq__subcmd__cluster,list)
+                cmd="kq__subcmd__cluster__subcmd__list"
+                ;;
             kq__subcmd__cluster,pull)
                 cmd="kq__subcmd__cluster__subcmd__pull"
                 ;;
@@ -2149,7 +2152,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster)
-            opts="-h --help init pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy"
+            opts="-h --help init list pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2351,7 +2354,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__deploy)
-            opts="-N -R -x -c -C -o -v -q -h --start --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-N -R -x -c -C -o -v -q -h --start --skip-peer-check --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2859,6 +2862,32 @@ _kq() {
                     ;;
                 --file)
                     COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        kq__subcmd__cluster__subcmd__list)
+            opts="-o -v -q -h --output --quiet --color --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --output)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
                     return 0
                     ;;
                 --color)
@@ -3823,13 +3852,21 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__show)
-            opts="-o -v -q -h --rendered --topology --output --quiet --color --help"
+            opts="-C -o -v -q -h --rendered --cluster --topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --rendered)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3857,7 +3894,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__start)
-            opts="-y -N -R -x -c -C -o -v -q -h --accept-lost-logs --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --accept-lost-logs --yes --skip-peer-check --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4225,12 +4262,20 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__validate)
-            opts="-o -v -q -h --topology --output --quiet --color --help"
+            opts="-C -o -v -q -h --cluster --topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --topology)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -5993,7 +6038,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__install)
-            opts="-o -v -q -h --from-file --mirror --dir --target --use --list --output --quiet --color --help"
+            opts="-o -v -q -h --from-file --mirror --dir --target --use --link --list --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6013,6 +6058,10 @@ _kq() {
                     ;;
                 --target)
                     COMPREPLY=($(compgen -W "x86_64-linux aarch64-linux" -- "${cur}"))
+                    return 0
+                    ;;
+                --link)
+                    COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
                 --output)

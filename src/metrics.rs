@@ -110,6 +110,7 @@ metrics! {
     MIRROR_PROBLEMS: Gauge "kqd_mirror_problems",
         "Reasons why a mirror cannot copy topics, settings, groups or ACLs; 0 except on the controller.";
     REVERSED_TOPICS: Gauge "kqd_reversed_topics", "Topics that are fenced, or whose mirror has been reversed.";
+    ADOPTED_TOPICS: Gauge "kqd_adopted_topics", "Tiered topics of another cluster that were restored in place.";
     TABLE_ROWS: Gauge "kqd_table_rows", "Entries of mirrors, tiered storage and delegation tokens in the metadata.";
 
     FAILED_LOGINS: Counter "kqd_failed_logins_total", "Failed SASL logins.";

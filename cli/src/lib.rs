@@ -19,6 +19,7 @@ mod report;
 mod resources;
 mod scripts;
 mod signal;
+mod stall;
 mod time;
 mod units;
 mod web;

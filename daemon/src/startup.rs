@@ -10,6 +10,7 @@ use crate::logging;
 use crate::logging::Logger;
 use crate::net::listener::{SocketSizes, bind_all};
 use crate::net::network::{self, Network, THREAD_CORES_MIN};
+use crate::net::own_name;
 use crate::oauth;
 use crate::ports::Ports;
 use crate::random::Random;
@@ -106,6 +107,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     };
     log_startup(&settings, &loaded.notes, &dirs);
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    own_name::warn_if_loopback(&settings, &endpoints);
     let LogDirs { cluster_id, loaded, ids, unusable, locks: _locks, has_partitions, placeholders, .. } = dirs;
     let is_incomplete = !unusable.is_empty();
     let resolve = |dir: &String| std::fs::canonicalize(dir).unwrap_or_else(|_| dir.into());

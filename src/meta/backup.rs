@@ -130,6 +130,14 @@ impl Text for Cut {
     }
 }
 
+impl Image {
+    /// The number of topics that were restored in place, which release 0.3.0 cannot serve.
+    #[doc(hidden)]
+    pub fn adopted_topics(&self) -> usize {
+        self.tables().restored_topics.iter().filter(|(id, row)| row.source == **id).count()
+    }
+}
+
 /// The origin of a restored topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RestoredTopic {

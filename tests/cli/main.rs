@@ -1,13 +1,9 @@
 //! End-to-end tests of `kq`: they run command lines and compare stdout, stderr and exit codes with snapshots.
 //!
-//! Every test runs against a kqd that the suite starts, or against the broker in `KQ_TEST_BOOTSTRAP`. Tests that hold
-//! for any broker also run against Apache Kafka, with the same expected text.
-//! `UPDATE_EXPECT=1 tests/run cli` rewrites the snapshots.
+//! Every test runs against a kqd that the suite starts, or against the broker in `KQ_TEST_BOOTSTRAP`. `with_kafka.rs`
+//! repeats those that hold for any broker against Apache Kafka. `UPDATE_EXPECT=1 tests/run cli` rewrites the snapshots.
 
 #![allow(clippy::disallowed_methods, reason = "the tests start processes and read files")]
-
-#[path = "../support/installed.rs"]
-pub mod installed;
 
 mod access;
 mod bench;
@@ -41,3 +37,8 @@ mod transcript;
 mod txn;
 mod ui;
 mod usage;
+
+/// The brokers of the tests that hold for any broker.
+pub fn brokers() -> Vec<&'static broker::Broker> {
+    vec![broker::kqd()]
+}

@@ -1,9 +1,10 @@
 //! `kq playground`: startup, the suggested commands, killing and restarting brokers, and cleanup.
 
 use crate::transcript::{kq, scratch};
+use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 /// Starts a playground, waits until it is ready, and returns the lines it has printed to stdout.
@@ -40,7 +41,7 @@ pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 pub fn interrupt(mut child: Child) -> (Option<i32>, String) {
-    assert!(Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success());
+    kill_process(Pid::from_child(&child), Signal::INT).unwrap();
     let mut stderr = String::new();
     child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
     (child.wait().unwrap().code(), stderr)
@@ -136,7 +137,7 @@ fn a_broker_crash_is_reported() {
     assert!(lines[0].starts_with("A broker is ready"), "{lines:?}");
     let id = child.id();
     let daemon = std::fs::read_to_string(format!("/proc/{id}/task/{id}/children")).unwrap();
-    assert!(Command::new("kill").args(["-KILL", daemon.trim()]).status().unwrap().success());
+    kill_process(Pid::from_raw(daemon.trim().parse().unwrap()).unwrap(), Signal::KILL).unwrap();
     let mut stderr = String::new();
     child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(1));

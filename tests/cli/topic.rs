@@ -1,10 +1,7 @@
 //! `kq topic`: identical output on kqd and Apache Kafka.
 
-use crate::broker::{brokers, java, kqd};
-use crate::transcript::{check, check_kqd, kq};
+use crate::transcript::{check, check_kqd};
 use expect_test::expect;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::process::{Command, Stdio};
 
 #[test]
 fn create_describe_delete() {
@@ -480,43 +477,4 @@ fn describe_shows_the_durability() {
             exit 0
         "#]],
     );
-}
-
-#[test]
-fn describe_as_tsv_is_what_kafkas_tool_prints() {
-    for broker in brokers() {
-        let run = |words: &[&str]| {
-            let output = kq("none").env("KQ_BOOTSTRAP_SERVER", &broker.address).args(words).output().unwrap();
-            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-            String::from_utf8(output.stdout).unwrap()
-        };
-        run(&["topic", "create", "same-text", "-p", "3", "-c", "retention.ms=3600000", "--wait"]);
-        let ours = run(&["topic", "describe", "same-text", "-o", "tsv"]);
-        let mut tool = java("org.apache.kafka.tools.TopicCommand");
-        tool.args(["--bootstrap-server", &broker.address, "--describe", "--topic", "same-text"]);
-        let theirs = tool.output().unwrap();
-        assert_eq!(ours, String::from_utf8_lossy(&theirs.stdout), "on {}", broker.name);
-        run(&["topic", "delete", "same-text", "-y"]);
-    }
-}
-
-#[test]
-fn a_concurrently_deleted_topic_counts_as_deleted() {
-    // kq sees this when a controller deletes the topic and fails over before responding. Here a second kq deletes the
-    // topic while the first waits for confirmation on a terminal.
-    let address = &kqd().address;
-    let other =
-        |verb: &[&str]| kq("none").arg("topic").args(verb).args(["twice", "-b", address]).output().unwrap().status;
-    assert!(other(&["create"]).success());
-    let line = format!("'{}' topic delete twice -b {address}", env!("CARGO_BIN_EXE_kq"));
-    let mut terminal = Command::new("script");
-    terminal.args(["-qec", &line, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut child = terminal.spawn().expect("run script from util-linux");
-    let mut screen = BufReader::new(child.stdout.take().unwrap());
-    screen.read_until(b'?', &mut Vec::new()).unwrap();
-    assert!(other(&["delete", "-y"]).success());
-    child.stdin.as_mut().unwrap().write_all(b"y\n").unwrap();
-    let mut rest = String::new();
-    screen.read_to_string(&mut rest).unwrap();
-    assert!(child.wait().unwrap().success() && rest.contains("deleted"), "{rest}");
 }

@@ -69,7 +69,10 @@ fn normalize(text: &str, broker: Option<&Broker>) -> String {
 pub fn transcript(line: &str, output: &Output, broker: Option<&Broker>) -> String {
     let mut text = format!("$ kq {line}\n");
     text.push_str(&String::from_utf8_lossy(&output.stdout));
-    for stderr_line in String::from_utf8_lossy(&output.stderr).lines() {
+    // Whether a wait lasts long enough to be explained depends on the machine's load.
+    for stderr_line in
+        String::from_utf8_lossy(&output.stderr).lines().filter(|line| !line.starts_with("still waiting: "))
+    {
         text.push_str(&format!("! {stderr_line}\n"));
     }
     let code = output.status.code().map_or("killed".to_string(), |code| code.to_string());

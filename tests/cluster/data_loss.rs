@@ -2,7 +2,8 @@
 
 use crate::broker::{Broker, command, eventually, run_to_exit};
 use crate::client::Client;
-use crate::roles::{ports, scratch, start_all};
+use crate::roles::start_all;
+use crate::setup::{ports, scratch};
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};

@@ -1,7 +1,8 @@
 //! DescribeHealth, the probes and the metrics report the same problems.
 
 use crate::broker::{Broker, eventually};
-use crate::roles::{ports, scratch, start_all};
+use crate::roles::start_all;
+use crate::setup::{ports, scratch};
 use kq::api::describe_health::{DescribeHealth, DescribeHealthRequest};
 
 /// The kinds of the problems. Warnings depend on this machine's disk.

@@ -3,7 +3,8 @@
 use crate::broker::{Broker, eventually};
 use crate::client::{batch, closed, fetch, frame, keyed_batch, produce};
 use crate::rng::Rng;
-use crate::roles::{ports, scratch, start_all};
+use crate::roles::start_all;
+use crate::setup::{ports, scratch};
 use kq::api::alter_partition::AlterPartition;
 use kq::api::broker_heartbeat::BrokerHeartbeat;
 use kq::api::broker_registration::BrokerRegistration;

@@ -2,7 +2,7 @@
 
 use crate::broker::{eventually, read_server_log};
 use crate::client::{batch, produce};
-use crate::roles::scratch;
+use crate::setup::scratch;
 use crate::slow_disk::{Delay, create_topics, delayed_writes, rename_data, start};
 use kq::api::produce::Produce;
 

@@ -2,7 +2,8 @@
 
 use crate::broker::eventually;
 use crate::client::batch;
-use crate::roles::{ports, scratch, start_all};
+use crate::roles::start_all;
+use crate::setup::{ports, scratch};
 use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::error::ErrorCode;
 use rustix::process::{Signal, kill_process};

@@ -1,7 +1,8 @@
 //! Two of three nodes lose their disks: they do not pass for the old cluster, and `--recover-quorum` brings it back.
 
 use crate::broker::{Broker, command, eventually, read_server_log, run_to_exit};
-use crate::roles::{combined_settings, ports, quorum, scratch, start_all, start_together, topics};
+use crate::roles::{quorum, start_all, start_together, topics};
+use crate::setup::{combined_settings, ports, scratch};
 use kq::types::Uuid;
 use std::fs;
 use std::path::Path;

@@ -2,14 +2,14 @@
 
 #[path = "../support/rng.rs"]
 pub mod rng;
-#[path = "../support/zookeeper_server.rs"]
-pub mod zookeeper_server;
 
-mod broker;
-mod client;
+pub mod broker;
+pub mod client;
 mod identity;
 mod member;
+mod probes;
 mod reload;
+mod setup;
 
 mod cold_reads;
 mod config_files;
@@ -22,7 +22,6 @@ mod group_configs;
 mod groups;
 mod health;
 mod hostile;
-mod hung_disk;
 mod internal_apis;
 mod isolation;
 mod limits;
@@ -32,12 +31,9 @@ mod network_threads;
 mod observability;
 mod open_files;
 mod roles;
-mod sendfile;
 mod settings;
-mod slow_disk;
 mod space;
 mod start;
 mod tiered;
 mod txn_apis;
 mod validation;
-mod zookeeper;

@@ -2,7 +2,8 @@
 
 use crate::broker::{Broker, command, eventually, read_server_log};
 use crate::client::closed;
-use crate::roles::{ports, scratch, start_all};
+use crate::roles::start_all;
+use crate::setup::{ports, scratch};
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::Duration;

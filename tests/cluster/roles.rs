@@ -3,6 +3,7 @@
 
 use crate::broker::{Broker, command, eventually, read_server_log};
 use crate::client::Client;
+use crate::setup::{combined_settings, ports, scratch, voters_at};
 use kq::api::add_raft_voter::{AddRaftVoter, AddRaftVoterRequest, Listener};
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionData, ReplicaState, TopicData};
@@ -11,35 +12,11 @@ use kq::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterRequest};
 use kq::types::Uuid;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
-use std::net::TcpListener;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Child;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 /// A quorum member's node ID and directory ID.
 type Member = (i32, Uuid);
-
-pub fn scratch(name: &str) -> PathBuf {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let _ = std::fs::remove_dir_all(&dir);
-    std::fs::create_dir_all(&dir).unwrap();
-    dir
-}
-
-/// Returns free ports below the ephemeral range (from 32768), so that outgoing connections and binds to port 0 cannot
-/// take them.
-pub fn ports<const N: usize>() -> [u16; N] {
-    static GIVEN: AtomicU32 = AtomicU32::new(0);
-    [(); N].map(|()| {
-        loop {
-            let number = std::process::id().wrapping_mul(100).wrapping_add(GIVEN.fetch_add(1, Ordering::Relaxed));
-            let port = 12_000 + (number % 20_000) as u16;
-            if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-                return port;
-            }
-        }
-    })
-}
 
 /// Starts a node and waits until it is ready.
 pub fn start(dir: &Path, id: i32, settings: &[&str]) -> Broker {
@@ -47,21 +24,6 @@ pub fn start(dir: &Path, id: i32, settings: &[&str]) -> Broker {
     std::fs::create_dir_all(&dir).unwrap();
     let quick = ["broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=200"];
     Broker::start(&dir, &[&[id.as_str()], quick.as_slice(), settings].concat())
-}
-
-/// The setting that lists nodes 1 to 3 as voters.
-fn voters_at(at: [u16; 3]) -> String {
-    let voters: Vec<String> = (1..).zip(at).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
-    format!("controller.quorum.voters={}", voters.join(","))
-}
-
-/// The settings of one of three combined nodes.
-pub fn combined_settings(at: [u16; 3], id: i32) -> Vec<String> {
-    let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{}", at[id as usize - 1]);
-    // Avoids spurious elections on a machine that is busy with other tests.
-    let calm = "controller.quorum.fetch.timeout.ms=1500";
-    let others = [calm, "default.replication.factor=3", "min.insync.replicas=2"].map(String::from);
-    [format!("node.id={id}"), voters_at(at), listeners].into_iter().chain(others).collect()
 }
 
 /// Starts some of three nodes concurrently, because none becomes ready without a majority.

@@ -5,7 +5,7 @@
 
 use crate::broker::{Broker, CORES_VARIABLE, THREADED, command, eventually};
 use crate::client::{Client, batch, batch_at, produce};
-use crate::roles::{combined_settings, ports, scratch};
+use crate::setup::{combined_settings, ports, scratch};
 use kq::api::describe_quorum::{DescribeQuorum, DescribeQuorumRequest, PartitionData, TopicData};
 use kq::api::metadata::{Metadata, MetadataRequest};
 use kq::api::produce::Produce;

@@ -2,7 +2,8 @@
 
 use crate::broker::{Broker, eventually};
 use crate::client::{Client, frame};
-use crate::roles::{ports, scratch, start_all};
+use crate::roles::start_all;
+use crate::setup::{ports, scratch};
 use kq::api::add_offsets_to_txn::{AddOffsetsToTxn, AddOffsetsToTxnRequest};
 use kq::api::add_partitions_to_txn::{AddPartitionsToTxn, AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use kq::api::describe_transactions::{DescribeTransactions, DescribeTransactionsRequest};

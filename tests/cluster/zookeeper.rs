@@ -3,7 +3,7 @@
 
 use crate::broker::{Broker, command, read_server_log, run_to_exit};
 use crate::client::{batch, fetch, frame, produce};
-use crate::roles::ports;
+use crate::setup::ports;
 use crate::zookeeper_server::Server;
 use kq::api::Api;
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};

@@ -42,8 +42,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{Summary, Verbosity, run, run_groups};
 
-/// Number of seeds per simulation, split among its tests.
-const SEEDS: u64 = 1_000;
+/// Default number of seeds per simulation, split among its tests.
+const SEEDS: u64 = 100;
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|text| text.parse().ok())

@@ -61,13 +61,15 @@ fn every_rust_file_is_declared() {
     let all = rust();
     let text_of = |path: &str| all.iter().find(|file| file.path == path).map(|file| file.text.as_str());
     let manifests: String = files().iter().filter(|f| f.path.ends_with("Cargo.toml")).map(|f| f.text.clone()).collect();
+    let attributes: String =
+        all.iter().flat_map(|file| file.text.lines()).filter(|line| line.starts_with("#[path")).collect();
     let declared_by_path = |path: &str| {
         let name = path.rsplit('/').next().unwrap_or_default();
         let end = path.split_once('/').map_or(path, |(_, end)| end);
         let is_fuzz_target = |inside: &str| manifests.contains(&format!("path = \"{inside}\""));
         manifests.contains(&format!("{end}\""))
             || path.strip_prefix("tests/fuzz/guided/").is_some_and(is_fuzz_target)
-            || all.iter().any(|file| file.text.contains("path = \"") && file.text.contains(&format!("{name}\"]")))
+            || attributes.contains(&format!("{name}\"]"))
     };
     let mut wrong = Vec::new();
     for file in &all {
@@ -80,8 +82,8 @@ fn every_rust_file_is_declared() {
             "mod.rs" => dir.rsplit_once('/').unwrap_or(("", dir)),
             _ => (dir, name.trim_end_matches(".rs")),
         };
-        let parents =
-            [format!("{home}/mod.rs"), format!("{home}.rs"), format!("{home}/lib.rs"), format!("{home}/main.rs")];
+        let roots = ["/mod.rs", ".rs", "/lib.rs", "/main.rs", "/with_kafka.rs", "/with_tools.rs"];
+        let parents = roots.map(|end| format!("{home}{end}"));
         let line = format!("mod {module};");
         let declares = |text: &str| text.lines().any(|l| l.trim_start_matches("pub ").ends_with(&line));
         if !parents.iter().filter_map(|parent| text_of(parent)).any(declares) {

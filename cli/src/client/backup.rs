@@ -108,7 +108,9 @@ impl Kafka {
         loop {
             let answer = self.call::<AlterBackup>(To::Any, request)?;
             let response = answer.read()?;
-            if response.error_code != ErrorCode::NotController.code() || !self.pause(&mut retry) {
+            if response.error_code != ErrorCode::NotController.code()
+                || !retry.after_error(ErrorCode::NotController, "backup")
+            {
                 return check(response.error_code, "backup", response.error_message.as_deref())
                     .map(|()| response.point);
             }
@@ -149,7 +151,9 @@ impl Kafka {
         loop {
             let answer = self.call::<VerifyBackup>(to, request)?;
             let response = answer.read()?;
-            if response.error_code == ErrorCode::InvalidUpdateVersion.code() && self.pause(&mut retry) {
+            if response.error_code == ErrorCode::InvalidUpdateVersion.code()
+                && retry.pause("the backup changes while it is being checked")
+            {
                 continue;
             }
             check(response.error_code, "cannot check the bucket", response.error_message.as_deref())?;

@@ -49,7 +49,7 @@ impl Kafka {
         let mut retry = self.retry();
         // The mark and the new leaders are committed together.
         while self.demotions()?.get(&id).copied() != is_demoted.then_some(Mark::Manual) {
-            if !self.pause(&mut retry) {
+            if !retry.pause(format_args!("the metadata does not show the change to broker {id} yet")) {
                 let state = if is_demoted { "does not appear as demoted yet" } else { "still appears as demoted" };
                 let failure = Failure::new("TIMED_OUT", format!("broker {id} {state}"));
                 return Err(Failure { kind: Kind::TimedOut, ..failure }.hint("see `kq cluster health`"));
@@ -74,7 +74,7 @@ impl Kafka {
             let answer = self.call::<AlterDemotion>(To::Any, &AlterDemotionRequest { broker_id, is_demoted })?;
             let response = answer.read()?;
             match ErrorCode::from_code(response.error_code) {
-                ErrorCode::NotController if self.pause(&mut retry) => {}
+                ErrorCode::NotController if retry.after_error(ErrorCode::NotController, "demotion") => {}
                 ErrorCode::BrokerIdNotRegistered => return Err(unknown_broker(broker_id)),
                 code => return check(code.code(), &format!("broker {broker_id}"), response.error_message.as_deref()),
             }

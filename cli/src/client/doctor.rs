@@ -3,7 +3,7 @@
 use crate::client::moves::under_replicated;
 use crate::client::offsets::{LATEST, TopicPartition};
 use crate::client::{
-    BOOTSTRAP_DEFAULT, FETCH_VERSION_MAX, Kafka, Link, PRODUCE_VERSION_MAX, Settings, To, probe, profile,
+    BOOTSTRAP_DEFAULT, FETCH_VERSION_MAX, Kafka, Link, PRODUCE_VERSION_MAX, Settings, To, host_port, probe, profile,
 };
 use crate::failure::Failure;
 use crate::time::{format_time, now_ms};
@@ -195,7 +195,7 @@ fn seeds(report: &mut Report, kafka: &Kafka) -> bool {
             }
         }
         let began = Instant::now();
-        let check = format!("connect {host}:{port}");
+        let check = format!("connect {}", host_port(&host, port));
         let (settings, deadline) = (kafka.settings(), kafka.deadline());
         match Link::open(&host, port, settings, deadline) {
             Ok(link) => {
@@ -224,9 +224,12 @@ fn seeds(report: &mut Report, kafka: &Kafka) -> bool {
                 usable = true;
             }
             Err(failure) => {
+                let start = settings.start_command().map(|start| format!("start the broker with `{start}`"));
                 let fix = match failure.code.as_str() {
-                    "UNREACHABLE" => "start the broker, or correct the port; see listeners in its configuration",
-                    "TIMED_OUT" => "open the port in any firewall between this machine and the broker",
+                    "UNREACHABLE" if failure.hint.is_none() => start
+                        .as_deref()
+                        .unwrap_or("start the broker, or correct the port; see listeners in its configuration"),
+                    "UNREACHABLE" | "TIMED_OUT" => &no_route_fix(settings, port),
                     "DISCONNECTED" => "check that security.protocol matches the listener, and the broker's log",
                     _ => "the port does not use the Kafka protocol: correct the address",
                 };
@@ -237,6 +240,13 @@ fn seeds(report: &mut Report, kafka: &Kafka) -> bool {
     usable
 }
 
+fn no_route_fix(settings: &Settings, port: u16) -> String {
+    let check =
+        settings.start_command().map(|start| format!("; `{}` tests each host", start.replacen("start", "check", 1)));
+    let cause = "check that the host is up and has this address";
+    format!("{cause}, and open port {port} in any firewall on the way{}", check.unwrap_or_default())
+}
+
 fn cluster(report: &mut Report, kafka: &mut Kafka, topic: Option<&str>) {
     if let Err(failure) = kafka.refresh_all() {
         report.failure("metadata", &failure, "check the broker's log");
@@ -245,7 +255,7 @@ fn cluster(report: &mut Report, kafka: &mut Kafka, topic: Option<&str>) {
     let id = kafka.cluster.id.clone().unwrap_or_else(|| "unknown".into());
     report.pass("metadata", format!("cluster {id}, {} broker(s)", kafka.cluster.brokers.len()));
     for broker in kafka.cluster.brokers.values().cloned().collect::<Vec<_>>() {
-        let check = format!("broker {} advertises {}:{}", broker.id, broker.host, broker.port);
+        let check = format!("broker {} advertises {}", broker.id, host_port(&broker.host, broker.port));
         let began = Instant::now();
         match kafka.open(broker.id) {
             Ok(link) => {
@@ -253,7 +263,18 @@ fn cluster(report: &mut Report, kafka: &mut Kafka, topic: Option<&str>) {
                 broker_expiry(report, &link);
             }
             Err(failure) => {
-                report.failure(check, &failure, "set advertised.listeners to an address that clients can reach");
+                let fix = match kafka.settings().start_command() {
+                    Some(start) if failure.hint.is_none() => format!("start the broker with `{start}`"),
+                    _ => {
+                        let network = failure
+                            .hint
+                            .as_deref()
+                            .filter(|_| failure.code == "UNREACHABLE" || failure.code == "TIMED_OUT");
+                        let network = network.map(|hint| format!("{hint}; otherwise ")).unwrap_or_default();
+                        format!("{network}set advertised.listeners to an address that clients can reach")
+                    }
+                };
+                report.failure(check, &failure, &fix);
             }
         }
     }

@@ -47,7 +47,9 @@ impl Kafka {
         loop {
             let answer = self.call::<HealCluster>(To::Any, request)?;
             let response = answer.read()?;
-            if response.error_code != ErrorCode::NotController.code() || !self.pause(&mut retry) {
+            if response.error_code != ErrorCode::NotController.code()
+                || !retry.after_error(ErrorCode::NotController, "self-healing")
+            {
                 check(response.error_code, "self-healing", response.error_message.as_deref())?;
                 return Ok(read_status(&response));
             }

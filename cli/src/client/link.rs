@@ -4,9 +4,10 @@
 //! Requests wait in the socket meanwhile, and that time does not count against any timeout.
 
 use super::security::{SECURITY_PROTOCOL_MISMATCH, handshake_failure, unauthenticated};
-use super::{DISCONNECTED, Settings, Stream, UNREACHABLE, probe};
+use super::{DISCONNECTED, Settings, Stream, UNREACHABLE, host_port, probe};
 use crate::failure::{Failure, Kind};
 use crate::signal::is_stopping;
+use crate::stall;
 use kq::api::Api;
 use kq::api::transfer_quorum_leader::TransferQuorumLeader;
 use kq::client::{ClientError, Connection, Login, Response, frame_length};
@@ -43,6 +44,8 @@ pub struct Link {
     request_timeout: Duration,
     /// The broker reads no request before this time.
     throttled_until: Instant,
+    /// How long the requests ask the broker to wait for records.
+    allowed_wait: Duration,
 }
 
 impl Link {
@@ -54,12 +57,18 @@ impl Link {
         if settings.client_id().len() > STRING_BYTES_MAX {
             return Err(overlong(format!("client.id exceeds the limit of {STRING_BYTES_MAX} bytes")));
         }
-        let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        let address = host_port(host, port);
         // A broker allows little time for the login, so an OAuth token or a ticket is fetched before connecting.
         let sasl = settings.security.sasl_session(settings.client_id(), host);
-        let login = sasl.as_ref().map(|session| session.start()).transpose()?;
+        let login = sasl.as_ref().map(|session| {
+            let _wait = stall::blocked(format!("no token or ticket for the login to {address} yet"));
+            session.start()
+        });
+        let login = login.transpose()?;
+        let connecting = stall::blocked(format!("no connection to {address} yet (hint: {})", no_route_hint(port)));
         let socket = connect((host, port), settings.connect_timeout, Some(deadline))
-            .map_err(|error| connect_failure(&address, error))?;
+            .map_err(|error| connect_failure(host, port, error))?;
+        drop(connecting);
         let _ = socket.set_write_timeout(Some(SIGNAL_INTERVAL));
         let mut stream = Stream::new(socket, settings.security.tls_session(host)?);
         stream.sasl = sasl;
@@ -72,6 +81,7 @@ impl Link {
             connection: Connection::new(settings.client_id(), software),
             request_timeout: settings.request_timeout,
             throttled_until: Instant::now(),
+            allowed_wait: Duration::ZERO,
             address,
         };
         if let Err(failure) = link.shake_hands(deadline) {
@@ -114,6 +124,11 @@ impl Link {
     /// Returns the remaining time for which a quota keeps the broker from reading requests.
     pub fn throttle_time(&self) -> Duration {
         self.throttled_until.saturating_duration_since(Instant::now())
+    }
+
+    /// Declares that the following requests ask the broker to wait for records, which needs no explanation.
+    pub fn allow_wait(&mut self, wait_ms: i32) {
+        self.allowed_wait = Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0));
     }
 
     /// Detects kqd by TransferQuorumLeader, an API that only kqd supports.
@@ -241,6 +256,7 @@ impl Link {
 
     fn shake_hands(&mut self, deadline: Instant) -> Result<(), Failure> {
         let end = deadline.min(Instant::now() + self.request_timeout);
+        let _wait = stall::blocked(format!("{} has not finished the TLS handshake", self.address));
         match self.reader.get_mut().transport.finish_handshake(end) {
             Err(error) if is_timeout(&error) => {
                 Err(Failure::timed_out(format!("{} did not finish the TLS handshake in time", self.address)))
@@ -314,6 +330,7 @@ impl Link {
                         self.read_one_ahead()?;
                     }
                     self.check_signal()?;
+                    stall::retrying(progressed_at, self.silence("read a request"));
                     if Instant::now() >= self.request_deadline(progressed_at) {
                         return Err(self.io_failure("send to", error));
                     }
@@ -352,7 +369,9 @@ impl Link {
 
     fn frame(&mut self, deadline: Instant, what: &str) -> Result<Vec<u8>, Failure> {
         let mut length = [0; 4];
+        let wait = stall::blocked_after(self.allowed_wait, self.silence(&format!("responded to {what}")));
         self.fill(&mut length, deadline, what)?;
+        drop(wait);
         if length.starts_with(&TLS_ALERT) && self.connection.versions().is_none() {
             return Err(unauthenticated(SECURITY_PROTOCOL_MISMATCH, format!("{} requires TLS", self.address))
                 .hint("set security.protocol to SSL or SASL_SSL, with --command-config or in a profile"));
@@ -391,6 +410,14 @@ impl Link {
         Ok(())
     }
 
+    /// Explains that the broker has not done `what`.
+    fn silence(&self, what: &str) -> String {
+        match self.throttle_time().is_zero() {
+            true => format!("{} has not {what} (hint: see `kq cluster health`)", self.address),
+            false => format!("{} is throttling this client (hint: see `kq quota list`)", self.address),
+        }
+    }
+
     fn closed_failure(&self, what: &str) -> Failure {
         let failure =
             Failure::new(DISCONNECTED, format!("{} closed the connection without responding to {what}", self.address));
@@ -427,15 +454,24 @@ fn overlong(message: String) -> Failure {
     Failure::usage(message).hint("shorten it; this is a limit of Kafka's protocol")
 }
 
-fn connect_failure(address: &str, error: ConnectError) -> Failure {
+/// The failure has no hint if the host has refused the connection.
+fn connect_failure(host: &str, port: u16, error: ConnectError) -> Failure {
+    let address = host_port(host, port);
     let failure = Failure::new(UNREACHABLE, format!("cannot connect to {address}"));
     match error {
         ConnectError::Deadline => Failure::timed_out(format!("timed out before connecting to {address}")),
         ConnectError::Failed { error, timeout, .. } if error.kind() == io::ErrorKind::TimedOut => {
             Failure::timed_out(format!("{address} did not accept a connection within {timeout:.1?}"))
-                .hint("a firewall may be dropping packets; run `kq doctor` to diagnose")
+                .hint(no_route_hint(port))
         }
+        ConnectError::Failed { error, is_refused: false, .. } => failure.because(error).hint(no_route_hint(port)),
         ConnectError::Failed { error, .. } => failure.because(error),
-        unresolved => failure.because(unresolved),
+        unresolved => failure
+            .because(unresolved)
+            .hint(format!("add {host} to this machine's /etc/hosts or DNS, or correct the name")),
     }
+}
+
+fn no_route_hint(port: u16) -> String {
+    format!("the host is down or has another address, or a firewall blocks port {port}")
 }

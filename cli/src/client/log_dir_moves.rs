@@ -1,16 +1,16 @@
 //! Moves replicas between the log directories of one broker (KIP-113).
 
+use super::Retry;
 use super::brokers::log_dirs;
 use super::offsets::TopicPartition;
 use super::{Kafka, To};
 use crate::failure::Failure;
-use crate::time::now_ms;
 use kq::api::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirs, AlterReplicaLogDirsRequest,
 };
-use kq::client::Retry;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// A broker and a partition.
 pub type Replica = (i32, TopicPartition);
@@ -57,14 +57,14 @@ pub fn locate(kafka: &mut Kafka, brokers: &BTreeSet<i32>) -> Result<Locations, F
 /// # Errors
 /// If a request fails, or a broker rejects a move.
 pub fn start(kafka: &mut Kafka, wanted: &ReplicaDirs, wait_ms: i64) -> Result<ReplicaDirs, Failure> {
-    let mut retry = Retry::until(now_ms().saturating_add(wait_ms));
+    let mut retry = Retry::within(Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0)));
     let mut pending = wanted.clone();
     loop {
         kafka.reset_deadline();
         for broker in brokers_of(&pending) {
             start_on(kafka, broker, &mut pending)?;
         }
-        if pending.is_empty() || !kafka.pause(&mut retry) {
+        if pending.is_empty() || !retry.pause("a broker has not created its new replica yet") {
             return Ok(pending);
         }
     }

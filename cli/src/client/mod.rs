@@ -38,6 +38,7 @@ pub mod rebalance;
 pub mod registry;
 pub mod remote_logs;
 pub mod restore;
+mod retry;
 pub(crate) mod scrub;
 mod security;
 mod security_changes;
@@ -56,6 +57,7 @@ pub mod zookeeper;
 
 pub use link::Link;
 pub use plan_file::read_plan;
+pub use retry::Retry;
 pub use settings::{
     BOOTSTRAP_DEFAULT, SettingSources, Settings, check_name, key_value, known_settings, parse_seeds, read_client_config,
 };
@@ -65,7 +67,7 @@ use crate::failure::{Failure, Kind};
 use crate::time::now_ms;
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::{Api, ServedBy};
-use kq::client::{Cluster, Response, Retry, Topic, Verdict, verdict};
+use kq::client::{Cluster, Response, Topic, Verdict, verdict};
 use kq::config::security::ClientSecurity;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
@@ -106,6 +108,8 @@ pub const DISCONNECTED: &str = "DISCONNECTED";
 /// disconnects.
 const NO_CONTROLLER_HINT: &str = "the cluster may have no active controller, which needs a majority of the quorum \
     voters or of the ZooKeeper servers; see `kq cluster health`";
+
+const ADVERTISED: &str = "this is the address that the broker advertises (advertised.listeners)";
 
 /// A blocking Kafka client for the duration of one command.
 pub struct Kafka {
@@ -178,8 +182,7 @@ impl Kafka {
 
     /// Returns a retry schedule that ends at the command's deadline.
     pub fn retry(&self) -> Retry {
-        let left = self.deadline.saturating_duration_since(Instant::now());
-        Retry::until(now_ms().saturating_add(i64::try_from(left.as_millis()).unwrap_or(i64::MAX)))
+        Retry::within(self.deadline.saturating_duration_since(Instant::now()))
     }
 
     /// Runs `ask` with the deadline temporarily shortened to at most `most` from now.
@@ -294,12 +297,11 @@ impl Kafka {
         let broker = self.cluster.brokers.get(&id).ok_or_else(|| unknown_broker(id))?;
         Link::open(&broker.host, broker.port, settings, self.deadline).map_err(|mut failure| {
             failure.message = format!("broker {id}: {}", failure.message);
-            failure.hint.get_or_insert_with(|| {
-                "this is the address that the broker advertises (advertised.listeners); run `kq doctor` to check \
-                 connectivity"
-                    .into()
-            });
-            failure
+            match (&failure.hint, failure.code.as_str()) {
+                (None, _) => failure.hint(format!("{ADVERTISED}; run `kq doctor` to check connectivity")),
+                (Some(_), UNREACHABLE) => failure.and_hint(ADVERTISED),
+                (Some(_), _) => failure,
+            }
         })
     }
 
@@ -383,7 +385,7 @@ impl Kafka {
             let Some((name, partition, code)) = self.first_missing(topics) else { return Ok(()) };
             let what = partition.map_or(format!("topic {name}"), |index| format!("topic {name}, partition {index}"));
             let waits = code != ErrorCode::UnknownTopicOrPartition && verdict(code) != Verdict::Fail;
-            if !waits || !self.pause(&mut retry) {
+            if !waits || !retry.after_error(code, &what) {
                 let mut failure = Failure::from_error_code(code, what, None);
                 if code == ErrorCode::UnknownTopicOrPartition {
                     failure = failure.hint(format!(
@@ -407,8 +409,7 @@ impl Kafka {
         let mut retry = self.retry();
         loop {
             match self.require_topics(topics) {
-                Err(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() && self.pause(&mut retry) => {
-                }
+                Err(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() && retry.after(&failure) => {}
                 result => return result,
             }
         }
@@ -429,17 +430,6 @@ impl Kafka {
             }
         }
         None
-    }
-
-    /// Sleeps before the next attempt. Returns false if that would exceed the deadline.
-    pub fn pause(&self, retry: &mut Retry) -> bool {
-        match retry.pause_ms(now_ms()) {
-            Some(pause_ms) => {
-                std::thread::sleep(Duration::from_millis(u64::try_from(pause_ms).unwrap_or(0)));
-                true
-            }
-            None => false,
-        }
     }
 
     fn resolve(&self, to: To) -> Result<Option<NodeId>, Failure> {
@@ -506,6 +496,11 @@ impl Kafka {
         failure.hint.get_or_insert_with(|| self.settings.unreachable_hint());
         Err(failure)
     }
+}
+
+/// `HOST:PORT`, with brackets around an IPv6 address.
+pub fn host_port(host: &str, port: impl std::fmt::Display) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Whether the failure is a timeout or a lost connection.

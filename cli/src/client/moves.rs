@@ -1,5 +1,6 @@
 //! Partition reassignments (KIP-455), leader elections and broker unregistration.
 
+use super::Retry;
 use super::offsets::TopicPartition;
 use super::{DISCONNECTED, Kafka, To, quorum};
 use crate::failure::Failure;
@@ -10,7 +11,7 @@ use kq::api::alter_partition_reassignments::{
 use kq::api::elect_leaders::{ElectLeaders, ElectLeadersRequest, TopicPartitions};
 use kq::api::list_partition_reassignments::{ListPartitionReassignments, ListPartitionReassignmentsRequest};
 use kq::api::unregister_broker::{UnregisterBroker, UnregisterBrokerRequest};
-use kq::client::{Partition, Response, Retry, Topic, Verdict, verdict};
+use kq::client::{Partition, Response, Topic, Verdict, verdict};
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
@@ -88,7 +89,7 @@ impl Kafka {
     fn call_controller<A: Api>(&mut self, request: &A::Request<'_>, retry: &mut Retry) -> Result<Response<A>, Failure> {
         loop {
             match self.call::<A>(To::Controller, request) {
-                Err(failure) if failure.code == DISCONNECTED && self.pause(retry) => self.cluster.controller = None,
+                Err(failure) if failure.code == DISCONNECTED && retry.after(&failure) => self.cluster.controller = None,
                 answer => return answer,
             }
         }
@@ -100,7 +101,7 @@ impl Kafka {
     /// Any other error code, as a failure about `what` with the controller's message if there is one.
     fn should_retry(&mut self, code: i16, what: &str, words: Option<&str>, retry: &mut Retry) -> Result<bool, Failure> {
         let code = ErrorCode::from_code(code);
-        if matches!(verdict(code), Verdict::Elsewhere | Verdict::Again) && self.pause(retry) {
+        if matches!(verdict(code), Verdict::Elsewhere | Verdict::Again) && retry.after_error(code, what) {
             self.refresh::<&str>(&[])?;
             return Ok(true);
         }

@@ -77,10 +77,12 @@ impl Kafka {
                 result.as_ref().is_err_and(|code| matches!(verdict(*code), Verdict::Elsewhere | Verdict::Again))
             };
             open.extend(found.iter().filter(|(_, result)| elsewhere(result)).map(|(partition, _)| partition.clone()));
-            if open.is_empty() {
+            let Some(((topic, index), Err(code))) = found.iter().find(|(_, result)| elsewhere(result)) else {
                 return Ok(found);
-            }
-            if !self.pause(&mut retry) {
+            };
+            let reason = unreachable.clone().filter(|_| *code == ErrorCode::NetworkException);
+            let reason = reason.unwrap_or_else(|| Failure::from_error_code(*code, format!("{topic}-{index}"), None));
+            if !retry.after(&reason) {
                 let broken = found.values().any(|result| matches!(result, Err(ErrorCode::NetworkException)));
                 return unreachable.filter(|_| broken).map_or(Ok(found), Err);
             }

@@ -20,7 +20,9 @@ impl Kafka {
         self.with_timeout(PROPAGATION_WAIT_MAX, |kafka| {
             for &node in nodes {
                 let mut retry = kafka.retry();
-                while matches!(is_applied(kafka, node), Ok(false)) && kafka.pause(&mut retry) {}
+                while matches!(is_applied(kafka, node), Ok(false))
+                    && retry.pause(format_args!("broker {node} has not applied the change yet"))
+                {}
             }
         });
     }

@@ -17,7 +17,7 @@ impl Kafka {
         loop {
             self.refresh_nodes(bootstrap)?;
             match send(self) {
-                Err(failure) if failure.code == ErrorCode::NotController.name() && self.pause(&mut retry) => {}
+                Err(failure) if failure.code == ErrorCode::NotController.name() && retry.after(&failure) => {}
                 result => return result,
             }
         }

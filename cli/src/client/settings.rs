@@ -250,7 +250,19 @@ impl Settings {
             Some(origin) if origin.from == FROM_FLAG => String::new(),
             Some(origin) => format!(" (from {})", origin.from),
         };
-        format!("check the address{source} and that the broker is running; `kq doctor` tests the connection")
+        match self.start_command() {
+            Some(start) => format!("start the brokers with `{start}`, which also tests the network between the hosts"),
+            None => {
+                format!("check the address{source} and that the broker is running; `kq doctor` tests the connection")
+            }
+        }
+    }
+
+    /// The command that starts the brokers, if their addresses come from the profile of a cluster that kq runs.
+    pub fn start_command(&self) -> Option<String> {
+        let name = self.all.get("bootstrap.servers")?.from.strip_prefix("profile ")?;
+        Profiles::load().ok()?.profiles.get(name)?.topology.as_ref()?;
+        Some(format!("kq cluster start -C {name}"))
     }
 
     /// Returns `client.id`.

@@ -9,16 +9,16 @@
 //!
 //! Reassignments share a broker's rate. A command does not raise or remove a rate that another's reassignments use.
 
+use super::Retry;
 use crate::client::Kafka;
 use crate::client::configs::{Alteration, Bootstrap, Change, Documented, Entity, Setting, Source, ValidateOnly};
 use crate::client::moves::Reassignments;
 use crate::client::placement::Assignments;
 use crate::failure::Failure;
 use crate::report::Reporter;
-use crate::time::now_ms;
-use kq::client::Retry;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 const REPLICATION_RATES: &[&str] = &["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const LOG_DIR_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
@@ -34,7 +34,7 @@ const LIST_END: &str = "2147483647:1";
 /// Kafka's limit for a config value.
 const LIST_BYTES_MAX: usize = 32_767;
 /// Time for changed lists to reach the broker that describes them.
-const PROPAGATION_WAIT_MS_MAX: i64 = 1_000;
+const PROPAGATION_WAIT_MAX: Duration = Duration::from_secs(1);
 /// Number of topics that one request describes or changes.
 const REQUEST_TOPICS_MAX: usize = 200;
 /// Kafka's `DYNAMIC_BROKER_CONFIG`.
@@ -244,8 +244,10 @@ pub fn set_lists(kafka: &mut Kafka, topics: &[String], added: &Lists, moves: &Re
         alter_topics(kafka, &resources)?;
         changed = true;
         // The next change starts from the lists that the broker reports, so they must include this one.
-        let mut retry = Retry::until(now_ms().saturating_add(PROPAGATION_WAIT_MS_MAX));
-        while !list_changes(kafka, chunk, added, moves)?.is_empty() && kafka.pause(&mut retry) {}
+        let mut retry = Retry::within(PROPAGATION_WAIT_MAX);
+        while !list_changes(kafka, chunk, added, moves)?.is_empty()
+            && retry.pause("the broker does not show the throttles yet")
+        {}
     }
     Ok(changed)
 }

@@ -46,7 +46,9 @@ pub fn candidate(kafka: &mut Kafka, id: i32) -> Result<Option<Candidate>, Failur
         if let Some((directory, listener)) = copies.find_map(|member| Some((member.directory, member.listener?))) {
             return Ok(Some(Candidate { id, directory, listener }));
         }
-        if began.elapsed() >= OBSERVER_WAIT || !kafka.pause(&mut retry) {
+        if began.elapsed() >= OBSERVER_WAIT
+            || !retry.pause(format_args!("node {id} is not an observer of the quorum yet"))
+        {
             let hint = "start it with controller.quorum.bootstrap.servers and a controller listener, then check \
                  that `kq quorum status` lists it";
             let message = format!("no controller with node.id {id} is an observer of the quorum");
@@ -130,8 +132,9 @@ fn call_with_retries(
             return Ok(());
         }
         let is_retriable = matches!(code, ErrorCode::RequestTimedOut | ErrorCode::NotController);
-        if !is_retriable || !kafka.pause(&mut retry) {
-            return Err(Failure::from_error_code(code, format!("node {id}"), message.as_deref()));
+        let failure = Failure::from_error_code(code, format!("node {id}"), message.as_deref());
+        if !is_retriable || !retry.after(&failure) {
+            return Err(failure);
         }
         is_retry = true;
     }

@@ -143,6 +143,7 @@ async fn run_in_new_session<T>(
         .map_err(|error| Failure::usage("cannot set up the connection to ZooKeeper").because(error))?
         .with_connection_timeout(timeout / attempts)
         .with_fail_eagerly();
+    let _wait = crate::stall::blocked(format!("ZooKeeper at {servers} has not responded"));
     let run = async {
         loop {
             let connected = if security.tls.is_some() {
@@ -220,8 +221,7 @@ async fn close(client: Client) {
 fn address(json: &[u8]) -> Option<String> {
     let broker: Value = serde_json::from_slice(json).ok()?;
     match broker["host"].as_str().zip(broker["port"].as_u64()) {
-        Some((host, port)) if host.contains(':') => Some(format!("[{host}]:{port}")),
-        Some((host, port)) => Some(format!("{host}:{port}")),
+        Some((host, port)) => Some(super::host_port(host, port)),
         None => Some(broker["endpoints"][0].as_str()?.split_once("://")?.1.to_owned()),
     }
 }

@@ -21,7 +21,7 @@ use std::path::PathBuf;
     alias = "xsync",
     after_help = "Only files that differ in size or modification time are copied, and for large files only the changed blocks. Each file is \
 replaced atomically; permissions, symlinks and times are preserved. Broker data directories, local or remote, are never copied, \
-overwritten or deleted. The hosts only need sshd. Without paths, the hosts receive \
+overwritten or deleted, and a broker with data keeps a configuration file whose copy has another ID or other log directories. The hosts only need sshd. Without paths, the hosts receive \
 DIR/releases/VERSION, DIR/current and DIR/config/server.properties, where DIR is `deploy_dir` in cluster.toml. Missing \
 directories, certificates and the service are set up too, so that `kq cluster start` can follow.
 
@@ -110,6 +110,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 /// Changes to the cluster's own files take the cluster lock and are recorded in the journal.
 fn copy_cluster_files(ui: &mut Ui, ctx: &Ctx, args: &Args, options: &Options) -> Result<(), Failure> {
     let cluster = &args.hosts.topology()?;
+    cluster.warnings.iter().for_each(|warning| ui.warn(warning));
     if let Some(stranger) = args.hosts.choose(Some(cluster))?.iter().find(|target| target.id.is_none()) {
         let message = format!("{} is not a node in {}", stranger.host, cluster.path.display());
         return Err(Failure::usage(message).hint("specify the paths to copy, or add the node to the topology file"));
@@ -141,6 +142,9 @@ fn report(ui: &mut Ui, args: &Args, Copied { sources, rows, mut failures }: Copi
     }
     for (host, dir) in rows.iter().flat_map(|row| row.outcome.data_dirs.iter().map(|dir| (&row.host, dir))) {
         ui.warn(format!("{host}: skipped {}: it is a broker's data directory", dir.display()));
+    }
+    for Row { host, outcome, .. } in &rows {
+        outcome.warnings.iter().for_each(|warning| ui.warn(format!("{host}: {warning}")));
     }
     for source in sources.iter().filter(|source| !source.special.is_empty()) {
         let (first, count) = (source.special[0].display(), source.special.len());

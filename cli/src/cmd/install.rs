@@ -3,7 +3,9 @@
 use super::releases::list_remote;
 use crate::args::OutputArgs;
 use crate::failure::Failure;
-use crate::fleet::release::{Home, Keys, Outcome, ReleaseRequirements, Repository, TARGETS, Version, target, unpack};
+use crate::fleet::release::{
+    Home, Keys, Outcome, ReleaseRequirements, Repository, TARGETS, Version, links, target, unpack,
+};
 use crate::output::{Column, Ui};
 use serde_json::json;
 use std::fs::File;
@@ -19,9 +21,9 @@ release becomes the active one (DIR/current); later ones only with --use.
 Exit codes: 0 installed, 1 rejected or failed, 2 usage error, 4 the mirror is unreachable.
 
 Examples:
-  kq install --from-file kq-0.4.0-x86_64-linux.tar.gz
-  kq install 0.4.0 --mirror /mnt/releases --use
-  kq install 0.4.0 --mirror /mnt/releases --target aarch64-linux
+  kq install --from-file kq-0.5.0-x86_64-linux.tar.gz
+  kq install 0.5.0 --mirror /mnt/releases --use --link /usr/local/bin
+  kq install 0.5.0 --mirror /mnt/releases --target aarch64-linux
   kq install --mirror http://files.example.com/kq"
 )]
 pub struct Args {
@@ -44,6 +46,9 @@ pub struct Args {
     /// Make this release the active one
     #[arg(long = "use")]
     switch: bool,
+    /// Link kq, xsync and xcall.sh of the active release into this directory, which should be in PATH
+    #[arg(long, value_name = "DIR", conflicts_with = "list")]
+    link: Option<PathBuf>,
     /// List the releases on the mirror without installing
     #[arg(long)]
     list: bool,
@@ -105,7 +110,24 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
             row.version
         ));
     }
+    if let Some(dir) = &args.link {
+        link(ui, &own, dir)?;
+    }
     ui.rows(COLUMNS, &[row])
+}
+
+fn link(ui: &Ui, home: &Home, dir: &Path) -> Result<(), Failure> {
+    if home.current().is_none() {
+        return Err(Failure::usage("--link needs a release for this machine").hint("install one without --target"));
+    }
+    for path in links::link_commands(home, dir)? {
+        ui.warn(format!("{} exists and was kept (hint: remove it, and run this command again)", path.display()));
+    }
+    let search_path = std::env::var_os("PATH").unwrap_or_default();
+    if std::env::split_paths(&search_path).all(|listed| listed.canonicalize().ok() != dir.canonicalize().ok()) {
+        ui.warn(format!("{} is not in PATH (hint: add it in ~/.profile, and log in again)", dir.display()));
+    }
+    Ok(())
 }
 
 fn active(home: &Home) -> String {

@@ -46,7 +46,7 @@ mod ui;
 mod uninstall;
 mod user;
 mod version;
-mod xcall;
+pub mod xcall;
 
 use crate::args::ConnectArgs;
 use crate::client::profile::Profiles;
@@ -59,6 +59,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 const CONTENTS: &str = "\
+Your first cluster, after `kq cluster init --hosts kq1,kq2,kq3`
+  kq dist
+  kq cluster start
+  kq topic create -C prod --topic first
+  kq console-producer -C prod --topic first
+  kq console-consumer -C prod --topic first --from-beginning
+
 Getting started
   playground        run local test brokers: `kq playground -n 3`; kill, restart
   ui                serve a web console for topics, records, groups and cluster health
@@ -75,7 +82,7 @@ Groups and transactions
   txn               list, describe, abort, find-hanging
 
 Cluster
-  cluster           deploy, start, stop, upgrade and scale a cluster: `kq cluster deploy --start`
+  cluster           init, list, deploy, start, stop, upgrade and scale: `kq cluster start prod`
   broker            list, describe, logdirs, demote, promote, decommission, api-versions
   mirror            copy another cluster with the same offsets: create, status, verify, promote
   top               live throughput and lag of brokers, topics and groups

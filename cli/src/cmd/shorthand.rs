@@ -6,7 +6,7 @@ use clap::{Arg, Args, Command};
 use std::ffi::OsString;
 
 /// Moves connection flags behind the subcommand, drops `topic` before `produce` and `consume`, and expands the
-/// arguments of those two. `words` starts with the program's name.
+/// arguments of those two and of the `topic` and `cluster` commands. `words` starts with the program's name.
 pub fn expand(root: &Command, words: &[OsString]) -> Vec<OsString> {
     let connection = TimeoutArgs::augment_args(ConnectArgs::augment_args(Command::new("connection")));
     let (program, mut rest) = words.split_at(words.len().min(1));
@@ -30,29 +30,64 @@ pub fn expand(root: &Command, words: &[OsString]) -> Vec<OsString> {
     if matches!(command.get_name(), "console-producer" | "console-consumer") {
         arguments = expand_console(command, &arguments);
     }
+    match path.first().and_then(|group| root.find_subcommand(group)).map(Command::get_name) {
+        Some("cluster") => arguments = expand_cluster_name(command, &arguments),
+        Some("topic") if command.get_positionals().next().is_some() => arguments = drop_topic_flag(command, &arguments),
+        _ => {}
+    }
     [program, path.as_slice(), arguments.as_slice()].concat()
 }
 
 /// Turns a bare word into `--topic WORD`, and `-o FORMAT` into `--output FORMAT`. No format is a valid offset.
-fn expand_console(command: &Command, mut rest: &[OsString]) -> Vec<OsString> {
+fn expand_console(command: &Command, arguments: &[OsString]) -> Vec<OsString> {
     let output = command.get_arguments().find(|arg| arg.get_id() == "output");
     let formats = output.map(Arg::get_possible_values).unwrap_or_default();
-    let mut expanded: Vec<OsString> = Vec::new();
+    rewrite(command, arguments, |word, value| match value {
+        Some(value) if word.starts_with("-o") && formats.iter().any(|format| format.matches(value, false)) => {
+            Some(vec![format!("--output={value}")])
+        }
+        None if !word.starts_with('-') => Some(vec!["--topic".into(), word.into()]),
+        _ => None,
+    })
+}
+
+/// Turns a bare word into the cluster's name, unless the command may take it for a host or a version.
+fn expand_cluster_name(command: &Command, arguments: &[OsString]) -> Vec<OsString> {
+    let flag = command.get_arguments().filter_map(Arg::get_long).find(|long| ["cluster", "name"].contains(long));
+    let is_name = |word: &str| {
+        let may_be_version = word.starts_with(|c: char| c.is_ascii_digit()) || word.contains('.');
+        !word.starts_with('-') && command.get_positionals().all(|arg| arg.get_id() == "version" && !may_be_version)
+    };
+    rewrite(command, arguments, |word, _| Some(vec![format!("--{}={word}", flag.filter(|_| is_name(word))?)]))
+}
+
+/// Turns `--topic NAME` and `-t NAME` into `NAME`.
+fn drop_topic_flag(command: &Command, arguments: &[OsString]) -> Vec<OsString> {
+    let with_flag = command.clone().arg(Arg::new("topic-flag").short('t').long("topic"));
+    rewrite(&with_flag, arguments, |word, value| {
+        let is_flag = word == "--topic" || word.starts_with("--topic=") || word.starts_with("-t");
+        Some(vec![value.filter(|name| is_flag && !name.starts_with('-'))?.to_owned()])
+    })
+}
+
+/// Calls `replace` with each argument before `--`, and with its value if it is a flag. `None` keeps the argument.
+fn rewrite(
+    command: &Command,
+    mut rest: &[OsString],
+    replace: impl Fn(&str, Option<&str>) -> Option<Vec<String>>,
+) -> Vec<OsString> {
+    let mut rewritten: Vec<OsString> = Vec::new();
     while let Some(word) = rest.first().filter(|word| *word != "--") {
         let flag = Flag::first(command, rest);
         let (words, later) = rest.split_at(flag.as_ref().map_or(1, |flag| flag.words.len()));
-        let text = word.to_string_lossy();
-        match flag.and_then(|flag| flag.value) {
-            Some(value) if text.starts_with("-o") && formats.iter().any(|format| format.matches(&value, false)) => {
-                expanded.push(format!("--output={value}").into());
-            }
-            None if !text.starts_with('-') => expanded.extend([OsString::from("--topic"), word.clone()]),
-            _ => expanded.extend_from_slice(words),
+        match replace(&word.to_string_lossy(), flag.and_then(|flag| flag.value).as_deref()) {
+            Some(replacement) => rewritten.extend(replacement.into_iter().map(OsString::from)),
+            None => rewritten.extend_from_slice(words),
         }
         rest = later;
     }
-    expanded.extend_from_slice(rest);
-    expanded
+    rewritten.extend_from_slice(rest);
+    rewritten
 }
 
 /// A flag that takes a value.
@@ -114,6 +149,10 @@ mod tests {
         check("consume -o -10 t -o json", "consume -o -10 --topic t --output=json");
         check("consume t -ohex", "consume --topic t --output=hex");
         check("-b h:1 topic frobnicate", "topic frobnicate -b h:1");
+        check("topic create --topic first -p 3 -t b --topic=c", "topic create first -p 3 b c");
+        check("cluster start prod -N kq2", "cluster start --cluster=prod -N kq2");
+        check("cluster upgrade prod 0.5.0", "cluster upgrade --cluster=prod 0.5.0");
+        check("cluster init test --hosts a,b", "cluster init --name=test --hosts a,b");
     }
 
     #[test]
@@ -125,6 +164,10 @@ mod tests {
             "console-consumer --topic json -o start:end -g json --output json",
             "topic create produce consume -o json",
             "bench produce -t t",
+            "cluster scale-out kq4 --rack a",
+            "cluster destroy --yes-name prod",
+            "cluster deploy 0.5.0",
+            "topic delete --topic=--regex",
             "xcall -- kq -b h:1 consume t",
         ] {
             check(line, line);

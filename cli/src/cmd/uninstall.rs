@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 /// Remove a release from this machine; the active one requires confirmation
 #[derive(clap::Args, Debug)]
-#[command(after_help = "Examples:\n  kq uninstall 0.3.1\n  kq uninstall 0.4.0 -y")]
+#[command(after_help = "Examples:\n  kq uninstall 0.3.1\n  kq uninstall 0.5.0 -y")]
 pub struct Args {
     /// Release to remove
     #[arg(value_name = "VERSION")]

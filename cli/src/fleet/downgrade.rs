@@ -14,9 +14,17 @@ use crate::fleet::topology::{HostArgs, Topology};
 /// The release lacks a feature that the cluster uses or that the hosts' release of the same version has, or a selected
 /// host cannot be asked.
 pub fn check_local_release(hosts: &HostArgs, topology: &Topology, release: &Release) -> Result<(), Failure> {
-    let missing = missing_features(release.any_dir())?;
-    refuse_if_used(hosts, topology, &release.version, &missing)?;
+    let missing = check_features(hosts, topology, release)?;
     refuse_older_build(hosts, topology, &release.version.parse()?, &missing)
+}
+
+/// Returns the features that a release on this machine lacks.
+///
+/// # Errors
+/// The cluster uses one of them, or a selected host cannot be asked.
+pub fn check_features(hosts: &HostArgs, topology: &Topology, release: &Release) -> Result<Vec<StoredFeature>, Failure> {
+    let missing = missing_features(release.any_dir())?;
+    refuse_if_used(hosts, topology, &release.version, &missing).map(|()| missing)
 }
 
 /// Releases 0.1.0 and 0.2.0 both report version 0.1.0. Copying the older one over the active release would restart
@@ -130,6 +138,18 @@ fn refusal(feature: StoredFeature, version: &str, cluster: &str) -> Failure {
             "configured",
             "would deliver records early; or unset share.retry.backoff.ms, share.retry.backoff.max.ms, \
              share.delivery.delay.ms and share.ordering on every group",
+        ),
+        StoredFeature::AdoptedTopics => (
+            "TOPICS_ADOPTED",
+            "tiered topics of another cluster",
+            "restored",
+            "would not find their records in the remote store; or delete those topics first",
+        ),
+        StoredFeature::WriteAheadLog => (
+            "WRITE_AHEAD_LOG_PENDING",
+            "write-ahead logs",
+            "not yet replayed",
+            "would refuse to start; or run `kq cluster start` with the current release first, which replays them",
         ),
         StoredFeature::TableRecords => (
             "TABLE_RECORDS_STORED",

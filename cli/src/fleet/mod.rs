@@ -10,6 +10,7 @@ pub mod gauges;
 pub mod host;
 pub mod known_cluster;
 pub mod logs;
+pub mod peers;
 pub mod plan;
 pub mod recover;
 pub mod release;

@@ -1,5 +1,6 @@
-//! The `tracing` subscriber of kq. It writes one line per event to stderr: DEBUG events with `-v`, and TRACE events too
-//! with `-vv`. Events of libraries are dropped. Notices, warnings and errors are printed by [`super::Ui`].
+//! The `tracing` subscriber of kq. It writes one line per event to stderr: INFO events unless `-q` is given, DEBUG events
+//! with `-v`, and TRACE events too with `-vv`. Events of libraries are dropped. Notices, warnings and errors are printed by
+//! [`super::Ui`].
 
 use super::{Verbosity, printable, progress};
 use std::fmt::Write as _;
@@ -25,7 +26,11 @@ struct StderrLog;
 
 /// The lowest verbosity that prints an event, or `None` if it is never printed.
 fn verbosity_needed(target: &str, level: Level) -> Option<Verbosity> {
-    let needed = if level == Level::TRACE { Verbosity::Trace } else { Verbosity::Verbose };
+    let needed = match level {
+        Level::TRACE => Verbosity::Trace,
+        Level::DEBUG => Verbosity::Verbose,
+        _ => Verbosity::Normal,
+    };
     (target.split("::").next() == Some(env!("CARGO_CRATE_NAME"))).then_some(needed)
 }
 
@@ -46,7 +51,7 @@ impl<S: Subscriber> Layer<S> for StderrLog {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut text = EventText(String::new());
         event.record(&mut text);
-        let dim = COLORED.load(Ordering::Relaxed) && *event.metadata().level() != Level::TRACE;
+        let dim = COLORED.load(Ordering::Relaxed) && *event.metadata().level() == Level::DEBUG;
         let text = printable(&text.0);
         let line = if dim { format!("\x1b[2m{text}\x1b[0m\n") } else { format!("{text}\n") };
         progress::suspend(|| {

@@ -54,7 +54,7 @@ pub fn connect(ui: &Ui, kafka: &mut Kafka, bootstrap: Bootstrap) -> Result<(), F
             return Err(failure);
         }
         let is_transient = matches!(failure.code.as_str(), UNREACHABLE | DISCONNECTED);
-        if !is_transient || !kafka.pause(&mut retry) {
+        if !is_transient || !retry.after(&failure) {
             return Err(failure.hint("check the bootstrap address, and that the cluster is running"));
         }
         if !std::mem::replace(&mut has_warned, true) {

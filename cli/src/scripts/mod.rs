@@ -15,6 +15,7 @@ mod delegation_tokens;
 mod delete_records;
 mod dump_log;
 mod get_offsets;
+mod hosts;
 mod installation;
 mod java_library;
 mod leader_election;
@@ -29,6 +30,7 @@ mod server_stop;
 mod storage;
 mod topic_filter;
 mod topics;
+mod xcall;
 mod xsync;
 
 use std::ffi::OsString;
@@ -38,7 +40,7 @@ use std::process::ExitCode;
 /// Runs a script and returns its exit code. The first word is the path that the script was started under.
 type Main = fn(&[OsString]) -> u8;
 
-const SCRIPTS: [(&str, Main); 21] = [
+const SCRIPTS: [(&str, Main); 22] = [
     ("kafka-acls.sh", acls::main),
     ("kafka-broker-api-versions.sh", broker_api_versions::main),
     ("kafka-configs.sh", configs::main),
@@ -59,6 +61,7 @@ const SCRIPTS: [(&str, Main); 21] = [
     ("kafka-server-stop.sh", server_stop::main),
     ("kafka-storage.sh", storage::main),
     ("kafka-topics.sh", topics::main),
+    ("xcall.sh", xcall::main),
     ("xsync", xsync::main),
 ];
 

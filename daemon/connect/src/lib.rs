@@ -7,6 +7,7 @@
 //! tls               stores, certificate checks and encryption
 //! tasks             the tokio runtime
 //! input             reads users' files
+//! mounts            the file system of a path
 //! logging           a rate limit for log messages
 //! clock, random     the wall clock; random numbers and ids
 //! ```
@@ -16,6 +17,7 @@ pub mod clock;
 pub mod input;
 pub mod kerberos;
 pub mod logging;
+pub mod mounts;
 pub mod oauth;
 pub mod random;
 pub mod tasks;

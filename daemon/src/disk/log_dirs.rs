@@ -13,6 +13,7 @@ use kq::log::{Disk, DiskError, DiskErrorKind, parse_dir_name};
 use kq::meta::METADATA_TOPIC;
 use kq::storage::LogDir;
 use kq::types::{NodeId, Uuid};
+use kq_connect::mounts::Mount;
 use rustix::fd::OwnedFd;
 use rustix::fs::{Mode, chmod};
 use rustix::io::Errno;
@@ -88,6 +89,19 @@ pub(super) struct LockedDir {
 /// Generates a random ID.
 type NewId<'a> = &'a mut dyn FnMut() -> Result<Uuid, String>;
 
+/// A broker that a service starts for a while, such as in a test, may use that service's temporary files.
+fn refuse_private_tmp(path: &Path) -> Result<(), String> {
+    let is_service = rustix::process::getppid().is_some_and(|parent| parent.is_init());
+    if is_service && Mount::of(path, Path::new("/proc/self")).is_some_and(|mount| mount.is_private_tmp()) {
+        return Err(format!(
+            "systemd deletes the log directory {} whenever kqd stops, because the unit has PrivateTmp or DynamicUser \
+             (hint: choose a directory outside /tmp and /var/tmp, or run `kq cluster apply` to update the unit)",
+            path.display()
+        ));
+    }
+    Ok(())
+}
+
 /// `cluster_id` is given the cluster that the directories already belong to, if any, and returns the one to use.
 pub fn open_all(
     settings: &BrokerSettings,
@@ -98,6 +112,7 @@ pub fn open_all(
     let (mut dirs, mut unusable) = (Vec::new(), Vec::new());
     for path in &settings.log_dirs {
         refuse_foreign(Path::new(path))?;
+        refuse_private_tmp(Path::new(path))?;
     }
     for path in settings.log_dirs.iter().map(Path::new) {
         match open_one(path) {

@@ -9,6 +9,7 @@ pub mod inbound;
 pub mod listener;
 pub mod network;
 pub mod outbound;
+pub mod own_name;
 pub mod peers;
 pub mod processor;
 #[cfg(test)]

@@ -148,6 +148,7 @@ fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
         (&metrics::FAILED_LOGINS, failed_logins),
         (&metrics::DENIALS, denials),
         (&metrics::REVERSED_TOPICS, state.image.reversed_topics() as u64),
+        (&metrics::ADOPTED_TOPICS, state.image.adopted_topics() as u64),
         (&metrics::SHARE_GROUPS_WITH_WAITS, state.image.groups_with_waits().count() as u64),
         (&metrics::TABLE_ROWS, state.image.tables().row_count() as u64),
     ] {

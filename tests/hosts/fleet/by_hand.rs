@@ -87,11 +87,14 @@ fn by_hand(stage: &mut Stage) {
 
     let logs = |text: &str| stage.kq(&["logs", "--hosts", "kq1,kq2,kq3", "--grep", text]).exits_with(0);
     assert_eq!(logs("serving clients").prints(SERVER_LOG).stdout.lines().count(), 3);
-    // Copying again leaves the data and the logs of the other hosts alone.
-    ssh(stage, "kq1", "cd /opt/module && xsync kafka/ --exclude-path server.properties")
+    // Copying again leaves the IDs, the data and the logs of the other hosts alone.
+    ssh(stage, "kq1", "cd /opt/module && xsync kafka/")
         .exits_with(0)
+        .prints("it would change node.id (broker.id) from 2 to 0")
         .prints("it is a broker's data directory");
     assert!(stage.machines[2].read("/opt/module/kafka/logs/meta.properties").contains("node.id=2\n"));
+    let ids = ssh(stage, "kq1", &format!("xcall.sh grep ^broker.id {CONFIG}")).exits_with(0);
+    ids.prints("kq1 | broker.id=0").prints("kq3 | broker.id=2");
 
     for host in HOSTS {
         ssh(stage, host, "kafka-server-stop.sh").exits_with(0);

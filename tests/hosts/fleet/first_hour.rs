@@ -1,18 +1,25 @@
 //! A new user's first commands on bare hosts: those of the README, and the same ones in other orders.
 
 use crate::Story;
+use crate::cluster::pids;
 use crate::faults::on;
 use crate::release::pack;
+use crate::rolling::eventually;
 use crate::secure::init;
 use crate::stage::{CommandOutput, Stage};
 use crate::sudo::log_in_as_user;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-pub const STORIES: &[Story] =
-    &[("first_readme", 3, readme), ("first_orders_root", 3, as_root), ("first_orders_owner", 3, as_owner)];
+pub const STORIES: &[Story] = &[
+    ("first_readme", 3, readme),
+    ("first_tutorial", 3, tutorial),
+    ("first_orders_root", 3, as_root),
+    ("first_orders_owner", 3, as_owner),
+];
 
 const README: &str = include_str!("../../../README.md");
+const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
 
 /// Each row begins on bare hosts. `A>B` means that A fails and names the command B.
 const ORDERS: &[&str] = &[
@@ -28,9 +35,56 @@ fn readme(stage: &mut Stage) {
     pack(stage);
     std::fs::create_dir(stage.home.join("target")).expect("a directory");
     symlink("../repo", stage.home.join("target/dist")).expect("a link");
-    let install = README.lines().find(|line| line.starts_with("kq install ")).expect("the README installs a release");
-    shell(stage, env!("CARGO_BIN_EXE_kq").as_ref(), "env", install).exits_with(0);
-    follow_readme(stage, env!("CARGO_BIN_EXE_kq").as_ref(), "env");
+    symlink(env!("CARGO_BIN_EXE_kq"), stage.home.join("repo/kq")).expect("a link");
+    let install = README.lines().find(|line| line.contains("kq install ")).expect("the README installs a release");
+    // rustup puts this directory into the PATH of every new shell.
+    let installed = stage.home.join(".cargo/bin/kq");
+    let output = shell_with(stage, &installed, "env", install).exits_with(0);
+    assert!(!output.stderr.contains("PATH"), "{}", output.stderr);
+    std::fs::remove_dir_all(stage.home.join("target")).expect("the build is removed");
+    follow_readme(stage, &installed, "env");
+    shell_with(stage, &installed, "env", "xcall.sh hostname").exits_with(0).prints("kq3 | kq3");
+}
+
+/// Runs the tutorial's kq commands in order, and checks the first and the last word of what each one shows.
+fn tutorial(stage: &mut Stage) {
+    let blocks = |page: &'static str| page.split("```").skip(1).step_by(2).collect::<Vec<&str>>();
+    assert_eq!(blocks(TUTORIAL), blocks(include_str!("../../../docs/tutorial.zh-CN.md")));
+    let with_test_hosts = |text: &str| {
+        (1..=3).fold(text.to_owned(), |text, id| text.replace(&format!("hadoop{}", 101 + id), &format!("kq{id}")))
+    };
+    let entries = blocks(TUTORIAL).into_iter().flat_map(|block| block.split("\n$ ").skip(1)).map(with_test_hosts);
+    let stage = &*stage;
+    let run = |command: &str, shown: &str| {
+        let output = shell(stage, command).exits_with(0);
+        let (first, last) = (shown.split_whitespace().next(), shown.split_whitespace().last());
+        // A table ends with a value that varies.
+        let is_table = first.is_some_and(|word| word.bytes().all(|byte| byte.is_ascii_uppercase()));
+        let varies = |word: &&str| word.contains(|c: char| c.is_ascii_digit()) && word.ends_with('s');
+        first
+            .into_iter()
+            .chain(last.filter(|word| !is_table && !varies(word)))
+            .fold(output, |output, word| output.prints(word));
+    };
+    std::thread::scope(|scope| {
+        let mut second_terminal = None;
+        for entry in entries.filter(|entry| entry.lines().next().is_some_and(|command| command.contains("kq "))) {
+            let (command, shown) = entry.split_once('\n').expect("a command and its output");
+            let (mut command, shown) = (command.to_owned(), shown.to_owned());
+            if command.starts_with("for n in") {
+                second_terminal = Some(scope.spawn(move || run(&command, &shown)));
+                let has_lag = || shell(stage, "kq group lag billing --max-lag 0").code == 10;
+                eventually("the producer is writing", has_lag);
+                continue;
+            }
+            if command.contains("kill -9 856") {
+                command = command.replace("856", &pids(stage)[1].to_string());
+            } else if command.contains("seq 3000") {
+                second_terminal.take().expect("the producer").join().expect("the producer succeeds");
+            }
+            run(&command, &shown);
+        }
+    });
 }
 
 fn transcript(readme: &str) -> &str {
@@ -44,7 +98,7 @@ pub fn follow_readme(stage: &Stage, kq: &Path, launcher: &str) {
     let mut last = String::new();
     for entry in transcript(README).split("\n$ ").skip(1) {
         let (command, shown) = entry.split_once('\n').unwrap_or((entry, ""));
-        let output = shell(stage, kq, launcher, command).exits_with(0);
+        let output = shell_with(stage, kq, launcher, command).exits_with(0);
         let printed: Vec<String> = output.stdout.lines().chain(output.stderr.lines()).map(shape).collect();
         for line in shown.lines().filter(|line| *line != "…") {
             assert!(printed.contains(&shape(line)), "{command}: no `{line}` in\n{}{}", output.stdout, output.stderr);
@@ -54,11 +108,27 @@ pub fn follow_readme(stage: &Stage, kq: &Path, launcher: &str) {
     assert_eq!(last, "one\ntwo\nthree\n");
 }
 
-/// Runs a command line on a machine that has `kq` in its `PATH`, and resolves the hosts' names.
-fn shell(stage: &Stage, kq: &Path, launcher: &str, line: &str) -> CommandOutput {
-    stage.write("hosts", &stage.machines[0].read("/etc/hosts"));
-    let script = r#"mount --bind hosts /etc/hosts && PATH=${0%/*}:$PATH exec "$1" sh -c "$2""#;
+/// Runs a command line on a machine that has `kq` in its `PATH`, and resolves the hosts' names as the file `hosts` says.
+/// By default, that is a copy of the first host's.
+pub fn shell(stage: &Stage, line: &str) -> CommandOutput {
+    shell_with(stage, env!("CARGO_BIN_EXE_kq").as_ref(), "env", line)
+}
+
+fn shell_with(stage: &Stage, kq: &Path, launcher: &str, line: &str) -> CommandOutput {
+    if !stage.home.join("hosts").exists() {
+        stage.write("hosts", &stage.machines[0].read("/etc/hosts"));
+    }
+    let script = r#"mount --bind hosts /etc/hosts && PATH=${0%/*}:$PATH exec "$1" bash -c "$2""#;
     CommandOutput::run(stage.command("unshare").args(["--mount", "sh", "-c", script]).arg(kq).args([launcher, line]))
+}
+
+/// The first text in backticks that starts with `program`.
+#[track_caller]
+pub fn advised_command<'a>(output: &'a CommandOutput, program: &str) -> &'a str {
+    let mut quoted = [&output.stderr, &output.stdout].into_iter().flat_map(|text| text.split('`').skip(1).step_by(2));
+    quoted
+        .find(|text| text.starts_with(program))
+        .unwrap_or_else(|| panic!("no `{program}…` in\n{}{}", output.stdout, output.stderr))
 }
 
 fn as_root(stage: &mut Stage) {

@@ -23,6 +23,12 @@ pub struct Load {
 impl Load {
     /// Starts both producers, each with its own topic, and waits for their first acknowledgements.
     pub fn start(stage: &Stage, bootstrap: &str) -> [Load; 2] {
+        Load::start_with(stage, bootstrap, "-p 6")
+    }
+
+    /// Like [`Load::start`], with these flags of `kq topic create`.
+    pub fn start_with(stage: &Stage, bootstrap: &str, flags: &str) -> [Load; 2] {
+        stage.run(&format!("topic create -C prod librdkafka java {flags}")).exits_with(0);
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/hosts/librdkafka.py");
         let (python, jars) = (installed("KQ_PYTHON"), format!("{}/*", installed("KAFKA_JARS")));
         // VerifiableProducer disables retries by default. These settings restore the Java client's defaults.
@@ -53,7 +59,6 @@ impl Load {
     }
 
     fn run(stage: &Stage, topic: &'static str, mut command: Command) -> Load {
-        stage.kq(&["topic", "create", "-C", "prod", topic, "-p", "6"]).exits_with(0);
         let said = stage.home.join(format!("{topic}.out"));
         command.stdin(Stdio::piped()).stdout(File::create(&said).expect("a file"));
         command.stderr(File::create(stage.home.join(format!("{topic}.err"))).expect("a file"));

@@ -23,6 +23,7 @@ pub mod rng;
 #[path = "../../support/zookeeper_server.rs"]
 pub mod zookeeper_server;
 
+mod advice;
 mod boot;
 mod by_hand;
 mod check;
@@ -31,10 +32,12 @@ mod diagnostics;
 mod dist;
 mod faults;
 mod first_hour;
+mod identity;
 mod load;
 mod logs;
 mod lost_hosts;
 mod machine;
+mod nspawn;
 mod operators;
 mod platforms;
 mod reach;
@@ -78,6 +81,8 @@ const STORIES: &[&[Story]] = &[
     rolling::STORIES,
     operators::STORIES,
     first_hour::STORIES,
+    advice::STORIES,
+    identity::STORIES,
     platforms::STORIES,
     by_hand::STORIES,
     boot::STORIES,
@@ -89,6 +94,7 @@ const STORIES: &[&[Story]] = &[
     release::STORIES,
     sudo::STORIES,
     systemd::STORIES,
+    nspawn::STORIES,
     top::STORIES,
     faults::STORIES,
     xcall::STORIES,

@@ -1,12 +1,18 @@
 //! Reaching hosts: login shells, and the messages and exit codes for unreachable hosts.
 
 use crate::Story;
+use crate::first_hour::{advised_command, shell};
 use crate::stage::{HANG, Stage};
 use rustix::process::Signal;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
-pub const STORIES: &[Story] =
-    &[("reach_ps", 3, ps), ("reach_trouble", 3, unreachable_hosts), ("reach_shells", 1, login_shells)];
+pub const STORIES: &[Story] = &[
+    ("reach_ps", 3, ps),
+    ("reach_trouble", 3, unreachable_hosts),
+    ("reach_shells", 1, login_shells),
+    ("reach_old_ssh", 1, old_ssh),
+];
 
 /// kq uploads its agent to fresh hosts automatically, and reuses it the second time.
 fn ps(stage: &mut Stage) {
@@ -37,7 +43,7 @@ fn unreachable_hosts(stage: &mut Stage) {
     stage.write("known_hosts", &format!("{} {other}", crate::net::address(2)));
     stage.close_ssh_connections();
     let said = stage.kq(&["ps", "-N", "kq2"]).exits_with(4).prints("cannot reach kq2 over ssh");
-    said.prints("the host key is unknown or has changed").prints("ssh-keygen -R");
+    said.prints("the host key has changed").prints("ssh-keygen -R");
     // kq respects the user's StrictHostKeyChecking setting.
     stage.write("known_hosts", "");
     stage.close_ssh_connections();
@@ -46,6 +52,25 @@ fn unreachable_hosts(stage: &mut Stage) {
     stage.kq(&["ps", "-N", "kq2"]).exits_with(4).prints("cannot reach kq2 over ssh");
     stage.write("ssh_config", &config);
     stage.kq(&["ps", "-N", "kq2"]).exits_with(0);
+}
+
+/// The ssh of CentOS 7 does not know `accept-new`.
+fn old_ssh(stage: &mut Stage) {
+    let script = "#!/bin/sh\ncase \"$*\" in *accept-new*) echo 'command-line line 0: unsupported option \"accept-new\".' >&2; \
+                  exit 255; esac\nexec /usr/bin/ssh \"$@\"\n";
+    stage.write("ssh", script);
+    fs::set_permissions(stage.home.join("ssh"), fs::Permissions::from_mode(0o755)).expect("a program");
+    let touch = |name: &str| shell(stage, &format!("PATH=$PWD:$PATH kq xcall -N kq1 touch /root/{name}"));
+    touch("first").exits_with(0);
+    assert!(stage.read("known_hosts").contains("ssh-ed25519"), "a new key is recorded");
+    stage.write("known_hosts", &format!("{} {}", crate::net::address(1), stage.read("key.pub")));
+    stage.close_ssh_connections();
+    // A refused connection must not be kept for the next command.
+    touch("second").exits_with(4);
+    let refused = touch("second").exits_with(4).prints("the host key has changed");
+    assert!(!stage.machines[0].path("/root/second").exists());
+    shell(stage, advised_command(&refused, "ssh-keygen")).exits_with(0);
+    touch("second").exits_with(0);
 }
 
 /// Commands work with any login shell, and the output of its start-up files reaches neither the agent's connection nor

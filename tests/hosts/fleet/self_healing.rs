@@ -27,6 +27,8 @@ const SETTINGS: &str = r#"[server]
 "log.scrub.interval.ms" = 2000
 "self.healing.delay.ms" = 5000
 "#;
+/// The controller's own placement depends on the sizes of the disks, and on whether it knows them yet.
+const ASSIGNMENT: &str = "--replica-assignment 1:2:3,2:3:4,3:4:1,4:1:2,1:3:4,2:4:1 --wait";
 /// Longer than each timeout in [`SETTINGS`].
 const QUIET: Duration = Duration::from_secs(6);
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
@@ -46,7 +48,7 @@ fn self_healing(stage: &mut Stage) {
     stage.edit("cluster.toml", "[server]\n", SETTINGS);
     stage.run("cluster deploy --start").exits_with(0);
     let bootstrap: Vec<String> = (1..=4).map(|id| format!("{}:9092", address(id))).collect();
-    let loads = Load::start(stage, &bootstrap.join(","));
+    let loads = Load::start_with(stage, &bootstrap.join(","), ASSIGNMENT);
 
     stay_healthy(stage);
     freeze_disk(stage, &drive, &loads);

@@ -10,18 +10,21 @@ use std::time::{Duration, Instant};
 
 pub const STORIES: &[Story] = &[("cluster_systemd", 1, systemd)];
 
-/// Starts systemd with its own cgroups and devices, read-only sysctls, and the local machine's services masked. A
-/// second sshd runs as a unit, to allow logins into systemd's namespace.
-const BOOT: &str = r#"
+/// Masks the local machine's services. A second sshd runs as a unit, to allow logins into systemd's namespace.
+pub const UNITS: &str = r#"
 set -e
 units=/etc/systemd/system
-printf '[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=%s\nKillMode=process\n' "/usr/sbin/sshd -D -p 2222 \
+printf '[Unit]\nDefaultDependencies=no\n[Service]\nExecStartPre=/bin/mkdir -p /run/sshd\nExecStart=%s\nKillMode=process\n' "/usr/sbin/sshd -D -p 2222 \
   -h /etc/ssh/kq_host_key -o UsePAM=no -o PermitRootLogin=prohibit-password -o PidFile=none -o StrictModes=no \
   -o AuthorizedKeysFile=/root/.ssh/authorized_keys" >$units/fleet-ssh.service
 mkdir -p $units/basic.target.wants && ln -sf ../fleet-ssh.service $units/basic.target.wants/
 for wanted in $units/*.target.wants/* /lib/systemd/system/multi-user.target.wants/*; do
   case ${wanted##*/} in kqd.service|fleet-ssh.service) ;; *) ln -sf /dev/null $units/${wanted##*/} ;; esac
 done
+"#;
+
+/// Starts systemd with its own cgroups and devices, and read-only sysctls.
+const BOOT: &str = r#"
 mkdir -p /run/groups && mount -t cgroup2 cgroup2 /run/groups && mkdir -p /run/groups/kq-fleet
 echo $$ >/run/groups/kq-fleet/cgroup.procs
 exec unshare --mount --pid --cgroup --ipc --fork --kill-child sh -ec '
@@ -40,7 +43,8 @@ const HOST: &str = "unit1";
 
 /// Starts systemd and waits for `multi-user.target`.
 fn boot(stage: &Stage) -> Child {
-    let mut boot = ssh(stage, "kq1", BOOT).stdin(Stdio::null()).stdout(Stdio::null()).spawn().expect("ssh");
+    let mut boot =
+        ssh(stage, "kq1", &[UNITS, BOOT].concat()).stdin(Stdio::null()).stdout(Stdio::null()).spawn().expect("ssh");
     let deadline = Instant::now() + Duration::from_secs(60);
     let is_up = || ssh(stage, HOST, "systemctl is-active multi-user.target").output().expect("ssh").status.success();
     while !is_up() {
@@ -64,7 +68,10 @@ fn systemd(stage: &mut Stage) {
     let text = std::fs::read_to_string(stage.home.join("cluster.toml")).expect("the topology");
     let node = format!("[[nodes]]\naddress = \"{address}\"\n");
     stage.write("cluster.toml", &text.replace("# user = \"kq\" ", "user = \"kqd\" ").replace("[[nodes]]\n", &node));
+    // A private /var/tmp of the unit would hide the second directory, and delete it at each stop.
+    stage.edit("cluster.toml", "\"/var/lib/kq\"", "\"/var/lib/kq\", \"/var/tmp/kq\"");
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0).prints("kqd.service").prints("user kqd");
+    stage.run("topic create -C prod first -p 2 --wait").exits_with(0);
     on(stage, HOST, "systemctl is-active kqd && test $(ps -o user= -C kqd) = kqd");
     stage.kq(&["cluster", "enable"]).exits_with(0).prints("by systemd");
     on(stage, HOST, "systemctl is-enabled kqd");
@@ -73,6 +80,7 @@ fn systemd(stage: &mut Stage) {
     assert_ne!(before, pids(stage));
     stage.kq(&["cluster", "start", "--accept-lost-logs", "-y"]).exits_with(0);
     on(stage, HOST, "grep -q accept-lost-logs /proc/$(pidof kqd)/cmdline && ! systemctl cat kqd | grep accept-lost");
+    on(stage, HOST, "ls -d /var/tmp/kq/first-?");
     let second = pids(stage);
     let healthy = ["cluster", "health", "-C", "prod", "--exit-when-healthy", "--timeout", "30s"];
     // systemd restarts a crashed kqd, without the flag of the previous start.

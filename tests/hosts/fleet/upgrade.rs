@@ -20,6 +20,7 @@ pub const STORIES: &[Story] = &[
     ("soak_upgrade_from_0_1", 3, from_first_release),
     ("soak_upgrade_from_0_2", 3, from_second_release),
     ("soak_upgrade_from_0_3", 3, from_third_release),
+    ("soak_upgrade_from_0_4", 3, from_fourth_release),
 ];
 
 /// Installs two releases locally and starts a cluster with the first.
@@ -133,6 +134,10 @@ fn from_third_release(stage: &mut Stage) {
     stage.run("cluster pull kq1 --topology pulled.toml").exits_with(0).prints("revision 1,");
 }
 
+fn from_fourth_release(stage: &mut Stage) {
+    upgrade_released(stage, "1dddd6ac", "0.4.0");
+}
+
 /// Deploys with the real kq and kqd of a release. Under load, this build then upgrades the cluster, rolls it back,
 /// manages the old kqd and upgrades again. Last, it commits a transaction.
 fn upgrade_released(stage: &Stage, commit: &str, version: &str) {
@@ -175,7 +180,7 @@ fn upgrade_released(stage: &Stage, commit: &str, version: &str) {
 }
 
 /// Replaces text in the kqd of an installed release, and updates the manifest so that the release stays intact.
-fn patch_kqd(release: &Path, from: &str, to: &str) {
+pub fn patch_kqd(release: &Path, from: &str, to: &str) {
     let (program, manifest) = (release.join("bin/kqd"), release.join("MANIFEST"));
     let script = format!("s/{}/{to}/g", from.replace('.', "\\."));
     assert!(

@@ -3,11 +3,12 @@
 use super::limits::{Limits, OutOfRange};
 use super::offset_resolver::{OffsetResolver, TopicPartition};
 use super::range::{Point, Range};
+use crate::client::Retry;
 use crate::client::{FETCH_VERSION_MAX, Kafka, Link};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
-use kq::client::{Response, Retry, Verdict, verdict};
+use kq::client::{Response, Verdict, verdict};
 use kq::error::ErrorCode;
 use kq::record::aborted::AbortedBatches;
 use kq::record::{Record, TimestampType, batches, decode};
@@ -425,7 +426,7 @@ impl Fetcher {
         }
         let mut retry = self.retry.take().unwrap_or_else(|| kafka.retry());
         loop {
-            if !kafka.pause(&mut retry) {
+            if !retry.after(&failure) {
                 return Err(failure);
             }
             match kafka.refresh(&topics) {
@@ -451,6 +452,7 @@ impl Fetcher {
 }
 
 fn send_fetch(link: &mut Link, request: &FetchRequest<'_>) -> Result<(), Failure> {
+    link.allow_wait(request.max_wait_ms);
     link.send_up_to::<Fetch>(request, FETCH_VERSION_MAX)?;
     link.flush()
 }

@@ -112,8 +112,9 @@ impl<'k> OffsetResolver<'k> {
                 }
             }
             let Some(((topic, partition), code)) = last_error else { break };
-            if verdict(code) == Verdict::Fail || !self.kafka.pause(&mut retry) {
-                return Err(Failure::from_error_code(code, format!("offsets of {topic}-{partition}"), None));
+            let failure = Failure::from_error_code(code, format!("offsets of {topic}-{partition}"), None);
+            if verdict(code) == Verdict::Fail || !retry.after(&failure) {
+                return Err(failure);
             }
             let topics: Vec<&str> = partitions.iter().map(|topic_partition| topic_partition.0.as_str()).collect();
             self.kafka.refresh(&topics)?;

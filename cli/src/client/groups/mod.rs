@@ -203,7 +203,9 @@ impl Kafka {
                 }
             }
             open = again.keys().cloned().collect();
-            if !open.is_empty() && !self.pause(&mut retry) {
+            if let Some((group, error)) = again.first_key_value()
+                && !retry.after(&explain(error.code, format!("group {group}"), error.message.as_deref()))
+            {
                 for (group, error) in again {
                     let what = format!("group {group}");
                     let mut failure = explain(error.code, what, error.message.as_deref());
@@ -254,8 +256,9 @@ impl Kafka {
                     }));
                     break;
                 }
-                if !GroupError::from(code).is_retriable() || !self.pause(&mut retry) {
-                    return Err(explain(code, format!("groups of broker {id}"), None));
+                let failure = explain(code, format!("groups of broker {id}"), None);
+                if !GroupError::from(code).is_retriable() || !retry.after(&failure) {
+                    return Err(failure);
                 }
             }
         }

@@ -13,6 +13,7 @@ use super::transaction::{self, Transaction};
 use crate::client::{Kafka, PRODUCE_VERSION_MAX, transactions};
 use crate::failure::{Failure, Kind};
 use crate::report::Reporter;
+use crate::stall;
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;
@@ -474,6 +475,7 @@ impl Sender {
             self.to_retry.push((at, batch));
         } else if verdict(code) != Verdict::Fail && in_time {
             tracing::debug!("{}; retrying", failure.message);
+            stall::retrying(batch.sealed_at, stall::describe(&failure));
             self.to_retry.push((at, batch));
         } else {
             self.sequence_gap |= self.producer.is_some();
@@ -502,6 +504,7 @@ impl Sender {
         self.to_retry = again;
         if late.is_empty() {
             tracing::debug!("{}; retrying", failure.message);
+            explain_wait(self.to_retry.iter().map(|(_, batch)| batch), &failure);
             return;
         }
         self.sequence_gap |= self.producer.is_some();
@@ -557,6 +560,8 @@ impl Sender {
         if late > 0 {
             self.sequence_gap |= self.producer.is_some();
             self.fail_records(reporter, late, failure);
+        } else {
+            explain_wait(self.queues.iter().filter_map(|queue| queue.ready.front()), &failure);
         }
     }
 
@@ -578,5 +583,11 @@ impl Sender {
             }
         }
         Ok(())
+    }
+}
+
+fn explain_wait<'a>(batches: impl Iterator<Item = &'a Batch>, failure: &Failure) {
+    if let Some(oldest) = batches.map(|batch| batch.sealed_at).min() {
+        stall::retrying(oldest, stall::describe(failure));
     }
 }

@@ -30,9 +30,10 @@ pub fn wait_for_topic(kafka: &mut Kafka, topic: &str) -> Result<(), Failure> {
             return Err(Failure::from_error_code(missing, format!("topic {topic}"), None)
                 .hint(format!("create it with `kq topic create {topic}`, or list the topics with `kq topic list`")));
         }
-        if !kafka.pause(&mut retry) {
-            let code = leaders(kafka, topic).find_map(Result::err).unwrap_or(missing);
-            return Err(Failure::from_error_code(code, format!("topic {topic}"), None));
+        let code = leaders(kafka, topic).find_map(Result::err).unwrap_or(missing);
+        let failure = Failure::from_error_code(code, format!("topic {topic}"), None);
+        if !retry.after(&failure) {
+            return Err(failure);
         }
     }
 }
@@ -64,8 +65,9 @@ pub fn request_producer_id(kafka: &mut Kafka) -> Result<Option<(i64, i16)>, Fail
         if code.is_none() {
             return Ok(Some((response.producer_id, response.producer_epoch)));
         }
-        if verdict(code) == Verdict::Fail || !kafka.pause(&mut retry) {
-            return Err(Failure::from_error_code(code, "cannot get a producer id", None));
+        let failure = Failure::from_error_code(code, "cannot get a producer id", None);
+        if verdict(code) == Verdict::Fail || !retry.after(&failure) {
+            return Err(failure);
         }
     }
 }

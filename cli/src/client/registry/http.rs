@@ -104,6 +104,7 @@ impl Registry {
             return Err(Failure::usage(format!("'{name}' cannot be the name of a subject")));
         }
         let (deadline, mut attempts) = (Instant::now() + self.settings.timeout, 0);
+        let began = Instant::now();
         loop {
             let index = self.current.load(Ordering::Relaxed);
             let mut url = self.urls[index].clone();
@@ -114,6 +115,7 @@ impl Registry {
             let origin = url.origin().ascii_serialization();
             let request =
                 self.request(method.clone(), url, body)?.timeout(deadline.saturating_duration_since(Instant::now()));
+            let wait = crate::stall::blocked(format!("the schema registry at {origin} has not responded"));
             let failure = match send(request) {
                 Ok((status, answer)) => {
                     self.has_answered.store(true, Ordering::Relaxed);
@@ -125,6 +127,8 @@ impl Registry {
                 }
                 Err(error) => unreachable_registry(&origin, &*error),
             };
+            drop(wait);
+            crate::stall::retrying(began, crate::stall::describe(&failure));
             attempts += 1;
             self.current.store((index + 1) % self.urls.len(), Ordering::Relaxed);
             let has_tried_all = attempts % self.urls.len() == 0;

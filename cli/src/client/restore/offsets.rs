@@ -82,7 +82,7 @@ fn set_missing(kafka: &mut Kafka, group: &str, is_share_group: bool, mut offsets
         match results.into_values().find_map(Result::err) {
             None => break,
             // The coordinator may not know the new topic yet.
-            Some(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() && kafka.pause(&mut retry) => {}
+            Some(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() && retry.after(&failure) => {}
             Some(failure) => return Err(failure),
         }
     }

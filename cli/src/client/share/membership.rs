@@ -5,6 +5,7 @@ use super::session::Session;
 use super::state::{Leader, Shared, is_fatal};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
+use crate::stall;
 use kq::api::share_fetch::ShareFetch;
 use kq::api::share_group_heartbeat::{ShareGroupHeartbeat, ShareGroupHeartbeatRequest};
 use kq::error::ErrorCode;
@@ -58,7 +59,8 @@ impl Membership {
         loop {
             let result = self.heartbeat();
             let is_final = !self.assignment.is_empty() || result.as_ref().is_err_and(is_fatal);
-            if is_final || stop.load(Ordering::Relaxed) || !self.kafka.pause(&mut retry) {
+            let reason = result.as_ref().map_or_else(stall::describe, |_| "the group has assigned no partition".into());
+            if is_final || stop.load(Ordering::Relaxed) || !retry.pause(reason) {
                 return result;
             }
         }

@@ -172,7 +172,9 @@ impl Session {
             forgotten_topics_data: forgotten_topics(&self.partitions - &assigned),
         };
         let deadline = self.deadline();
-        let answer = self.link()?.call::<ShareFetch>(&request, deadline)?;
+        let link = self.link()?;
+        link.allow_wait(request.max_wait_ms);
+        let answer = link.call::<ShareFetch>(&request, deadline)?;
         let response = answer.read()?;
         self.complete(response.error_code, response.error_message.as_deref(), response.acquisition_lock_timeout_ms)?;
         self.partitions = assigned;

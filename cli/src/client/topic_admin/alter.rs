@@ -32,7 +32,7 @@ pub fn alter(
     let mut retry = kafka.retry();
     let wanted = usize::try_from(count).unwrap_or(0);
     while !dry_run && kafka.cluster.topics.get(name).is_none_or(|topic| topic.partitions.len() < wanted) {
-        if !kafka.pause(&mut retry) {
+        if !retry.pause(format_args!("the new partitions of topic {name} have not appeared yet")) {
             return Err(Failure::timed_out(format!("topic {name}: the new partitions did not appear")));
         }
         kafka.refresh(&[name])?;

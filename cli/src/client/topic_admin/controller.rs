@@ -48,7 +48,8 @@ pub(super) fn change_topics<T>(
                 format!("topic {}: missing from the broker's response", pending[0]),
             ));
         }
-        let retries = results.iter().any(is_misrouted) && kafka.pause(&mut retry);
+        let retries = results.iter().any(is_misrouted)
+            && retry.pause("no active controller accepts the change (hint: see `kq cluster health`)");
         pending.clear();
         for result in results {
             if retries && is_misrouted(&result) {

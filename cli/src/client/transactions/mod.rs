@@ -233,7 +233,7 @@ impl Kafka {
         let mut retry = self.retry();
         loop {
             match attempt(self) {
-                Err(failure) if is_retriable(&failure) && self.pause(&mut retry) => {
+                Err(failure) if is_retriable(&failure) && retry.after(&failure) => {
                     tracing::debug!("{}; retrying", failure.message);
                 }
                 result => return result,

@@ -1,9 +1,10 @@
 //! `kq cluster deploy`.
 
-use super::fleet::{FleetArgs, WaitArgs};
-use super::start;
+use super::fleet::FleetArgs;
+use super::start::{self, StartArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::fleet::downgrade::check_features;
 use crate::fleet::plan::Plan;
 use crate::fleet::release::Release;
 use crate::fleet::step::certificate::check_other_hosts;
@@ -25,7 +26,7 @@ pub struct Args {
     #[arg(long)]
     start: bool,
     #[command(flatten)]
-    wait: WaitArgs,
+    start_args: StartArgs,
     #[command(flatten)]
     pub fleet: FleetArgs,
 }
@@ -39,6 +40,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     // A node that joins a running cluster gets the release that the other nodes run.
     let of_others = if named.is_none() { args.fleet.release_of_others(&topology, &nodes) } else { None };
     let release = Release::find(named.or(of_others.as_deref()))?;
+    check_features(&args.fleet.hosts, &topology, &release)?;
     let version = release.version.clone();
     let title =
         format!("deploy {version} to cluster {}{}", topology.name, if args.start { ", and start it" } else { "" });
@@ -52,14 +54,15 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         .all(Service)
         .all(Switch { version });
     if args.start {
-        plan = start::steps(plan, &topology, &nodes, args.wait.within);
+        plan = start::steps(plan, &topology, &nodes, &[], args.start_args);
     }
+    let is_first = start::is_first_start(&topology);
     args.fleet.execute(ui, ctx, &plan)?;
     if args.fleet.dry_run {
         return Ok(());
     }
     if args.start {
-        return start::print_next_steps(ui, &args.fleet, &topology);
+        return start::print_next_steps(ui, &args.fleet, &topology, is_first);
     }
     ui.note(format!("cluster {} is deployed; next: kq cluster start", topology.name));
     Ok(())

@@ -6,8 +6,10 @@ use crate::client::health::{Health, fetch_health};
 use crate::client::quorum::ZOOKEEPER_HINT;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
+use crate::fleet::host::quoted;
 use crate::output::{Column, Format, Ui, section};
 use crate::signal::stop_flag_on;
+use crate::stall;
 use crate::time::parse_duration;
 use serde_json::{Value, json};
 use signal_hook::consts::SIGINT;
@@ -109,6 +111,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             // Brokers may be starting, or an election may be in progress.
             Err(failure) if args.exit_when_healthy && failure.kind != Kind::Usage => {
                 tracing::debug!("health check failed: {failure}");
+                stall::retrying(begin, stall::describe(&failure));
                 sleep_until_next_check(args, deadline, &stop, std::slice::from_ref(&failure.message))?;
                 continue;
             }
@@ -124,7 +127,15 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             ui.flush()?;
         }
         if done {
-            return verdict(&health);
+            let start = args
+                .topology
+                .as_ref()
+                .map(|path| format!("kq cluster start --topology {}", quoted(&path.to_string_lossy())));
+            return verdict(&health)
+                .map_err(|failure| advise_start(failure, &health, start.or(kafka.settings().start_command())));
+        }
+        if !args.watch {
+            stall::retrying(begin, reasons.join("; "));
         }
         shown = Some(health);
         sleep_until_next_check(args, deadline, &stop, &reasons)?;
@@ -164,6 +175,15 @@ fn verdict(health: &Health) -> Result<(), Failure> {
         }
     };
     Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", message) }.hint(hint))
+}
+
+/// Puts the command that starts the cluster before the other advice, if a node is down.
+fn advise_start(failure: Failure, health: &Health, start: Option<String>) -> Failure {
+    let is_node_down = [&health.fenced, &health.down_voters, &health.unregistered].iter().any(|ids| !ids.is_empty())
+        || (health.controller.is_none() && !health.awaits_zookeeper);
+    let Some(start) = start.filter(|_| is_node_down) else { return failure };
+    let other = failure.hint.clone().unwrap_or_default();
+    failure.hint(format!("`{start}` starts the nodes that are down, and tests the network between the hosts; {other}"))
 }
 
 /// Sleeps until the next check.

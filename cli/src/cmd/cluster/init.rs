@@ -3,7 +3,7 @@
 use crate::args::VerbosityArgs;
 use crate::client::zookeeper::parse_connect;
 use crate::failure::Failure;
-use crate::fleet::topology::{FILE, NEW_CLUSTER_SECTION, Starter, Topology, begin_migration, import};
+use crate::fleet::topology::{FILE, NEW_CLUSTER_SECTION, Starter, Topology, begin_migration, import, without_brackets};
 use crate::output::{Format, Settings, Ui};
 use kq::config::table::is_sensitive;
 use std::fs::File;
@@ -49,7 +49,8 @@ pub struct Args {
     /// Take the settings from this server.properties. Node ids count up from its id, in the order of --hosts
     #[arg(long, value_name = "FILE", requires = "hosts", conflicts_with = "template")]
     from: Option<PathBuf>,
-    /// Keep the release, the data and the logs in this directory of each host, such as one that a user without sudo owns
+    /// Keep the release, the data and the logs in this directory of each host, such as one that a user without sudo owns.
+    /// Directories in the file of --from take precedence
     /// [default: /opt/kq, /var/lib/kq and /var/log/kq]
     #[arg(long, value_name = "DIR")]
     dir: Option<String>,
@@ -109,16 +110,9 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     };
     let hosts = match args.hosts.is_empty() {
         true => (1..=count).map(|id| format!("kq{id}")).collect(),
-        false => args.hosts.clone(),
+        false => args.hosts.iter().map(|host| without_brackets(host).to_owned()).collect::<Vec<_>>(),
     };
     let mut starter = from_template(&args.name, &hosts, args.template);
-    if let Some(path) = &args.from {
-        import(path, &mut starter)?.iter().for_each(|warning| ui.warn(warning));
-    }
-    // An older release only warns about a name that it does not know.
-    if starter.server.iter().all(|(name, _)| name != SELF_HEALING) {
-        starter.server.push((SELF_HEALING.to_owned(), "true".to_owned()));
-    }
     if let Some(dir) = args.dir.as_deref().map(|dir| dir.trim_end_matches('/')) {
         if !dir.starts_with('/') {
             return Err(
@@ -127,6 +121,21 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         }
         dir.clone_into(&mut starter.deploy_dir);
         (starter.data_dirs, starter.log_dir) = (vec![format!("{dir}/data")], format!("{dir}/logs"));
+    }
+    if let Some(path) = &args.from {
+        let default_dirs = starter.data_dirs.clone();
+        import(path, &mut starter)?.iter().for_each(|warning| ui.warn(warning));
+        if args.dir.is_some() && starter.data_dirs != default_dirs {
+            ui.note(format!(
+                "the data stays in {}, as log.dirs in {} says",
+                starter.data_dirs.join(", "),
+                path.display()
+            ));
+        }
+    }
+    // An older release only warns about a name that it does not know.
+    if starter.server.iter().all(|(name, _)| name != SELF_HEALING) {
+        starter.server.push((SELF_HEALING.to_owned(), "true".to_owned()));
     }
     if let Some(connect) = &args.zookeeper {
         parse_connect(connect)?;
@@ -148,6 +157,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         }
     })?;
     create_secrets(ui, &topology)?;
+    topology.temporary_data_warning().into_iter().for_each(|warning| ui.warn(warning));
     // Imported directories, ports and znodes may still be in use by the brokers that the file came from.
     let next = if args.from.is_some() { "kq cluster check" } else { "kq dist, then kq cluster start" };
     ui.note(format!("wrote {} with hosts {}; next: {next}", args.file.display(), hosts.join(", ")));

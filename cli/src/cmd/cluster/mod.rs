@@ -9,6 +9,7 @@ mod fleet;
 mod heal;
 mod health;
 mod init;
+mod list;
 mod pull;
 mod rebalance;
 mod recover;
@@ -30,6 +31,8 @@ use clap::Subcommand;
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     Init(init::Args),
+    #[command(alias = "ls")]
+    List(list::Args),
     Pull(pull::Args),
     Validate(show::ValidateArgs),
     Check(check::Args),
@@ -63,6 +66,7 @@ impl Verb {
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
             Verb::Init(args) => perform("cluster.init", args.story.settings(), |ui| init::run(ui, &args)),
+            Verb::List(args) => perform("cluster.list", args.output.settings(), list::run),
             Verb::Pull(args) => perform("cluster.pull", args.output.settings(), |ui| pull::run(ui, &args)),
             Verb::Check(args) => perform("cluster.check", args.output.settings(), |ui| check::run(ui, ctx, &args)),
             Verb::Validate(args) => perform("cluster.validate", args.output.settings(), |ui| show::validate(ui, &args)),

@@ -14,9 +14,8 @@ pub struct Args {
     /// Print this node's server.properties (a host name, or id=2)
     #[arg(long, value_name = "NODE")]
     rendered: Option<String>,
-    /// Topology file [env: KQ_TOPOLOGY] [default: ./cluster.toml]
-    #[arg(long, value_name = "FILE")]
-    topology: Option<PathBuf>,
+    #[command(flatten)]
+    source: SourceArgs,
     #[command(flatten)]
     pub output: OutputArgs,
 }
@@ -25,11 +24,27 @@ pub struct Args {
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Exit codes: 0 valid, 2 invalid.\n\nExample:\n  kq cluster validate --topology prod.toml")]
 pub struct ValidateArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// Selects the topology.
+#[derive(clap::Args, Debug)]
+struct SourceArgs {
+    /// Use the cluster with this name, as `kq cluster list` shows it
+    #[arg(short = 'C', long, value_name = "NAME")]
+    cluster: Option<String>,
     /// Topology file [env: KQ_TOPOLOGY] [default: ./cluster.toml]
     #[arg(long, value_name = "FILE")]
     topology: Option<PathBuf>,
-    #[command(flatten)]
-    pub output: OutputArgs,
+}
+
+impl SourceArgs {
+    fn load(&self) -> Result<Topology, Failure> {
+        Topology::load_or_default(self.topology.as_deref(), self.cluster.as_deref())
+    }
 }
 
 const COLUMNS: &[Column<Node>] = &[
@@ -51,7 +66,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let topology = Topology::load(args.topology.as_deref(), None)?;
+    let topology = args.source.load()?;
     let Some(wanted) = &args.rendered else { return ui.rows(COLUMNS, &topology.nodes) };
     let hosts = HostArgs { nodes: vec![wanted.clone()], ..HostArgs::default() };
     for target in hosts.choose(Some(&topology))? {
@@ -65,7 +80,7 @@ pub fn validate(ui: &mut Ui, args: &ValidateArgs) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let topology = Topology::load(args.topology.as_deref(), None)?;
+    let topology = args.source.load()?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     if !ui.is_for_people() {
         return ui.rows(COLUMNS, &topology.nodes);

@@ -3,20 +3,24 @@
 use super::fleet::{FleetArgs, WaitArgs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::fleet::host::{each, is_down};
+use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{AcceptLostLogs, Check, CreateAdmin, Healthy, Start};
-use crate::fleet::topology::{Node, Role, Topology};
+use crate::fleet::topology::{HostArgs, Node, Role, Topology, host_list};
 use crate::output::Ui;
-use std::time::Duration;
 
 /// Start kqd on the hosts and wait until the cluster is healthy
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "--accept-lost-logs gives up data, so it asks for confirmation unless -N names the brokers. It \
+    after_help = "Each host first tests that the other nodes' names lead to them, and that their ports are open. Hosts \
+         that are down are left out with a warning, if a majority of the controllers is up and -N is not given.\n\n\
+         --accept-lost-logs gives up data, so it asks for confirmation unless -N names the brokers. It \
          applies to this start only. A broker that is running is restarted, after the safety check of a rolling \
-         restart.\n\nExit codes: 0 healthy, 3 a port is in use or the quorum is lost, 4 a host is unreachable, 5 kqd \
-         exited, 124 not healthy within --wait.\n\nExamples:\n  kq cluster start\n  kq cluster start -N kq2\n  kq \
-         cluster start -N kq2 --accept-lost-logs"
+         restart.\n\nExit codes: 0 started, 3 a port is in use, the hosts cannot reach each other or the quorum is \
+         lost, 4 a required host is unreachable, 5 kqd exited, 124 not healthy within --wait.\n\nExamples:\n  kq \
+         cluster start\n  kq cluster start prod\n  kq cluster start -N kq2\n  kq cluster start -N kq2 \
+         --accept-lost-logs"
 )]
 pub struct Args {
     /// Recreate partitions as empty if their only replica was in a lost log directory
@@ -26,23 +30,63 @@ pub struct Args {
     #[arg(short = 'y', long)]
     yes: bool,
     #[command(flatten)]
-    wait: WaitArgs,
+    start: StartArgs,
     #[command(flatten)]
     pub fleet: FleetArgs,
 }
 
+/// Flags of the subcommands that start the cluster.
+#[derive(clap::Args, Clone, Copy, Debug)]
+pub struct StartArgs {
+    /// Start even if the test of the network between the hosts fails
+    #[arg(long)]
+    skip_peer_check: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
-    let nodes = args.fleet.hosts.nodes(&topology)?;
+    let mut nodes = args.fleet.hosts.nodes(&topology)?;
+    let may_leave_out = !(ui.wants_schema() || args.accept_lost_logs || has_named_nodes(&args.fleet.hosts));
+    let down = if may_leave_out { leave_out_down_hosts(&args.fleet.hosts, &topology, &mut nodes) } else { Vec::new() };
     let suffix = if args.accept_lost_logs { ", accepting lost logs" } else { "" };
     let title = format!("start cluster {}{suffix}", topology.name);
     let mut plan = Plan::new(title, &topology, &nodes).all(Check { version: None });
     if args.accept_lost_logs {
         plan = accept_lost_logs(ui, ctx, args, plan, &nodes)?;
     }
-    let plan = steps(plan, &topology, &nodes, args.wait.within);
+    let plan = steps(plan, &topology, &nodes, &down, args.start);
+    let is_first = is_first_start(&topology);
     args.fleet.execute(ui, ctx, &plan)?;
-    if args.fleet.dry_run { Ok(()) } else { print_next_steps(ui, &args.fleet, &topology) }
+    if !down.is_empty() {
+        let (hosts, name) = (host_list(&down), topology.profile_name());
+        ui.warn(format!(
+            "kqd was not started on {hosts} (hint: when ssh responds there, run `kq cluster start -C {name}`)"
+        ));
+    }
+    if args.fleet.dry_run { Ok(()) } else { print_next_steps(ui, &args.fleet, &topology, is_first) }
+}
+
+/// An empty -N, as from an unset shell variable, selects every node.
+fn has_named_nodes(hosts: &HostArgs) -> bool {
+    hosts.nodes.iter().any(|word| !word.trim_matches(',').is_empty())
+}
+
+/// Removes the nodes whose hosts are down and returns them, unless the cluster cannot work without them.
+fn leave_out_down_hosts<'t>(hosts: &HostArgs, topology: &Topology, nodes: &mut Vec<&'t Node>) -> Vec<&'t Node> {
+    let found = each(nodes, hosts.concurrency(), |node| is_down(&node.host, hosts.connect_options()));
+    let down: Vec<&Node> = nodes.iter().zip(found).filter_map(|(node, is_down)| is_down.then_some(*node)).collect();
+    let is_up = |node: &Node| down.iter().all(|other| other.id != node.id);
+    let voters = || topology.nodes.iter().filter(|node| node.is(Role::Controller));
+    let has_majority =
+        topology.zookeeper().is_some() || 2 * voters().filter(|node| is_up(node)).count() > voters().count();
+    let has_broker = topology.nodes.iter().any(|node| node.is(Role::Broker) && is_up(node));
+    if !(has_majority && has_broker) || down.len() == nodes.len() {
+        return Vec::new();
+    }
+    nodes.retain(|node| is_up(node));
+    down
 }
 
 /// Asks for confirmation if necessary, and adds the steps that start each broker once with `--accept-lost-logs`.
@@ -53,35 +97,44 @@ fn accept_lost_logs(ui: &mut Ui, ctx: &Ctx, args: &Args, plan: Plan, nodes: &[&N
             Failure::usage("--accept-lost-logs applies to brokers, but none is selected").hint("check -N, -R and -x")
         );
     }
-    // An empty -N, as from an unset shell variable, selects every node.
-    let is_named = args.fleet.hosts.nodes.iter().any(|word| !word.trim_matches(',').is_empty());
+    let is_named = has_named_nodes(&args.fleet.hosts);
     if !(is_named || args.yes || args.fleet.dry_run || ctx.resumes.is_some() || ui.wants_schema()) {
         let hosts: Vec<&str> = brokers.iter().map(|node| node.host.as_str()).collect();
         let question = format!("give up the data in lost log directories on {}?", hosts.join(", "));
         ui.confirm(&question).map_err(|failure| failure.hint("name the brokers with -N, or add -y"))?;
     }
-    let within = args.wait.within;
+    let within = args.start.wait.within;
     let plan = plan.all(AcceptLostLogs { restart: false, within });
     Ok(brokers.iter().fold(plan, |plan, node| plan.one(node.id, AcceptLostLogs { restart: true, within })))
 }
 
-/// Adds the start steps. The plan waits for cluster health, and creates the admin, only if every node is selected.
-pub fn steps(plan: Plan, topology: &Topology, nodes: &[&Node], within: Duration) -> Plan {
-    let plan = plan.all(Start { within });
-    if nodes.len() < topology.nodes.len() {
+/// Adds the start steps. The plan waits for cluster health only if it starts every node, and creates the admin only if
+/// it starts all that are not `down`.
+pub fn steps(plan: Plan, topology: &Topology, nodes: &[&Node], down: &[&Node], args: StartArgs) -> Plan {
+    let (id, within) = (nodes[0].id, args.wait.within);
+    let plan = if args.skip_peer_check { plan } else { plan.checking_peers() }.all(Start { within });
+    if nodes.len() + down.len() < topology.nodes.len() {
         return plan;
     }
-    let id = nodes[0].id;
-    plan.one(id, Healthy { within }).if_secured(|plan, security| plan.one(id, CreateAdmin { security, within }))
+    let plan = if down.is_empty() { plan.one(id, Healthy { within }) } else { plan };
+    plan.if_secured(|plan, security| plan.one(id, CreateAdmin { security, within }))
+}
+
+/// Whether this machine has never started the cluster.
+pub fn is_first_start(topology: &Topology) -> bool {
+    KnownCluster::load(topology).profile.is_none()
 }
 
 /// Saves the cluster's profile and prints the suggested next steps.
-pub fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology) -> Result<(), Failure> {
+pub fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology, is_first: bool) -> Result<(), Failure> {
     topology.save_profile()?;
     fleet.report_observers(ui, topology);
-    let name = &topology.name;
-    ui.note(format!("cluster {name} is running at {}", topology.bootstrap()));
-    ui.note(format!("next: kq topic create -C {} orders", announce_profile(ui, topology)));
+    let profile = announce_profile(ui, topology);
+    if is_first {
+        ui.note(format!("to start kqd whenever a host boots, run `kq cluster enable -C {profile}`"));
+    }
+    ui.note(format!("cluster {} is running at {}", topology.name, topology.bootstrap()));
+    ui.note(format!("next: kq topic create -C {profile} orders"));
     Ok(())
 }
 

@@ -28,8 +28,8 @@ Exit codes: 0 success, 3 the release is incomplete or refused, 4 a host is unrea
 took longer than --wait, 130 interrupted.
 
 Examples:
-  kq cluster upgrade 0.4.0
-  kq cluster upgrade 0.4.0 --canary 3 --dry-run"
+  kq cluster upgrade 0.5.0
+  kq cluster upgrade 0.5.0 --canary 3 --dry-run"
 )]
 pub struct UpgradeArgs {
     /// Release to upgrade to

@@ -32,7 +32,8 @@ struct HostFlags {
     /// Treat a host as unreachable if it does not respond within this time [default: 5s]
     #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Hosts")]
     connect_timeout: Option<Duration>,
-    /// Use the cluster with this name, as recorded by `kq cluster start`
+    /// Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no
+    /// topology file]
     #[arg(short = 'C', long, value_name = "NAME", help_heading = "Hosts")]
     cluster: Option<String>,
     /// The topology file that lists the hosts [env: KQ_TOPOLOGY] [default: ./cluster.toml]

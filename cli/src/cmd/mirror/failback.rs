@@ -4,6 +4,7 @@ use super::cutover::show_differences;
 use super::settings::{SourceArgs, source_client};
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::Kafka;
+use crate::client::host_port;
 use crate::client::mirror::NO_MIRRORS;
 use crate::client::mirror::differences::after_cutover;
 use crate::client::mirror::failback::{Pair, check_way_back};
@@ -105,8 +106,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
     let patience = timeout.unwrap_or(PATIENCE);
     let plan = Pair::new(&mut standby, &mut primary, ui, patience).plan(&mut failback)?;
     let (host, port) = standby.settings().seeds.first().cloned().unwrap_or_default();
-    ui.note(format!("The primary is {servers}, and the standby is {host}:{port}."));
-    let address = if goal == Side::Primary { servers.to_owned() } else { format!("{host}:{port}") };
+    let standby_address = host_port(&host, port);
+    ui.note(format!("The primary is {servers}, and the standby is {standby_address}."));
+    let address = if goal == Side::Primary { servers.to_owned() } else { standby_address };
     show(ui, &plan, goal, only_catches_up)?;
     if let Some(side) = plan.truncated.filter(|_| plan.divergences.iter().any(|found| found.offset < found.end)) {
         warn_of_consumers(ui, if side == Side::Primary { &mut primary } else { &mut standby }, side);
@@ -154,10 +156,7 @@ fn options(
     is_new: bool,
 ) -> Result<Options, Failure> {
     standby.refresh::<&str>(&[])?;
-    let address = |broker: &kq::client::Broker| match broker.host.contains(':') {
-        true => format!("[{}]:{}", broker.host, broker.port),
-        false => format!("{}:{}", broker.host, broker.port),
-    };
+    let address = |broker: &kq::client::Broker| host_port(&broker.host, broker.port);
     let advertised = standby.cluster.brokers.values().map(address).collect::<Vec<_>>().join(",");
     let own = standby.settings().security.config();
     let lacks_login = args.standby_config.is_none() && (own.tls.is_some() || own.sasl.is_some());

@@ -61,7 +61,7 @@ const MEMBERS: &[Column<Member>] = &[
         json!(m.lag)
     }),
     Column::new("address", "string or null: address of the controller listener", |m| {
-        json!(m.listener.as_ref().map(|(_, host, port)| format!("{host}:{port}")))
+        json!(m.listener.as_ref().map(|(_, host, port)| crate::client::host_port(host, *port)))
     }),
     Column::wide("directory", "string or null: id of the metadata log directory", |m| {
         json!((!m.directory.is_zero()).then(|| m.directory.to_text()))

@@ -52,7 +52,7 @@ pub struct Args {
     #[arg(long)]
     local_first: bool,
     #[command(flatten)]
-    hosts: HostArgs,
+    pub hosts: HostArgs,
     #[command(flatten)]
     pub output: OutputArgs,
     /// Command to run

@@ -56,8 +56,8 @@ impl AgentRequest for CreateAdminUser {
         let (brokers, mut retry) = (kafka.cluster.brokers.clone(), kafka.retry());
         for id in brokers.into_keys() {
             while !exists(kafka, To::Broker(id))? {
-                if !kafka.pause(&mut retry) {
-                    let failure = Failure::new("TIMED_OUT", format!("broker {id} does not know the user {ADMIN} yet"));
+                let failure = Failure::new("TIMED_OUT", format!("broker {id} does not know the user {ADMIN} yet"));
+                if !retry.after(&failure) {
                     return Err(Failure { kind: Kind::TimedOut, ..failure }.hint("raise --wait to wait longer"));
                 }
             }

@@ -33,7 +33,7 @@ impl Facts {
     }
 }
 
-fn user(uid: u32) -> String {
+pub fn user(uid: u32) -> String {
     let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
     let mut users = users.lines().map(|line| line.split(':').collect::<Vec<_>>());
     let known = users.find(|fields| fields.get(2).is_some_and(|number| *number == uid.to_string()));

@@ -1,15 +1,16 @@
 //! Requests that check which features a host's cluster uses, and which features one of its releases lacks.
 
-use super::service::{Deployment, VerifyRelease, http};
+use super::service::{Deployment, VerifyRelease, http, kqd, log_dirs};
 use super::{AgentRequest, Link};
 use crate::failure::Failure;
 use crate::fleet::release::{Home, StoredFeature, missing_features};
+use kq::log::checkpoint::{META_PROPERTIES, WRITE_AHEAD_PREFIX};
 use kq::meta::feature::{SHARE, STREAMS, TRANSACTION};
 use kq::share::SHARE_STATE_TOPIC;
 use kq::txn::STATE_TOPIC;
 use serde::{Deserialize, Serialize};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Request: find out which of these features the cluster uses, according to this host.
@@ -26,8 +27,12 @@ impl AgentRequest for FeaturesInUse {
 
     fn handle(self, _: &mut Link) -> Result<Vec<(StoredFeature, String)>, Failure> {
         let metrics = read_metrics(&self.deployment).unwrap_or_default();
-        let check =
-            |&feature: &StoredFeature| Some((feature, evidence(feature, &metrics, &self.deployment.data_dirs)?));
+        let check = |&feature: &StoredFeature| {
+            // A running kqd applies its write-ahead log when it stops.
+            let is_harmless = feature == StoredFeature::WriteAheadLog && kqd(&self.deployment).is_some();
+            let dirs: Vec<String> = if is_harmless { Vec::new() } else { log_dirs(&self.deployment) };
+            Some((feature, evidence(feature, &metrics, &dirs)?))
+        };
         Ok(self.features.iter().filter_map(check).collect())
     }
 }
@@ -62,24 +67,39 @@ fn read_metrics(deployment: &Deployment) -> Option<String> {
 }
 
 /// Describes why the feature counts as used. Without its gauge, only the data directories can show that.
-fn evidence(feature: StoredFeature, metrics: &str, data_dirs: &[PathBuf]) -> Option<String> {
+fn evidence(feature: StoredFeature, metrics: &str, data_dirs: &[String]) -> Option<String> {
     let (reason, state_topic) = match feature {
         StoredFeature::Transactions => (format!("the feature {} is recorded", TRANSACTION.name), Some(STATE_TOPIC)),
         StoredFeature::ShareGroups => (format!("the feature {} is recorded", SHARE.name), Some(SHARE_STATE_TOPIC)),
         StoredFeature::StreamsGroups => (format!("the feature {} is recorded", STREAMS.name), None),
         StoredFeature::ShareWaits => ("a group has such a config".to_owned(), None),
+        StoredFeature::AdoptedTopics => ("the metadata has such a topic".to_owned(), None),
         StoredFeature::SecurityRecords | StoredFeature::TableRecords | StoredFeature::ReversedMirrors => {
             ("the metadata contains such entries".to_owned(), None)
+        }
+        StoredFeature::WriteAheadLog => {
+            return data_dirs
+                .iter()
+                .find(|dir| has_write_ahead_mark(dir))
+                .map(|dir| format!("{dir} was not closed cleanly"));
         }
     };
     match metrics.lines().find_map(|line| line.strip_prefix(feature.gauge())?.strip_prefix(' ')) {
         Some(value) => (value != "0").then_some(reason),
+        None if feature == StoredFeature::AdoptedTopics => {
+            (::kqd::recovery::describe(data_dirs).ok()??.image.adopted_topics() > 0).then_some(reason)
+        }
         None => find_partition(data_dirs, state_topic?).map(|dir| format!("{} exists", dir.display())),
     }
 }
 
+fn has_write_ahead_mark(dir: &str) -> bool {
+    let is_mark = |line: &str| line.starts_with(WRITE_AHEAD_PREFIX.trim_end_matches('.'));
+    fs::read_to_string(Path::new(dir).join(META_PROPERTIES)).is_ok_and(|text| text.lines().any(is_mark))
+}
+
 /// Finds a partition of a state topic, which kqd creates right after it records the feature's level.
-fn find_partition(data_dirs: &[PathBuf], state_topic: &str) -> Option<PathBuf> {
+fn find_partition(data_dirs: &[String], state_topic: &str) -> Option<PathBuf> {
     let is_partition = |name: &str| {
         name.rsplit_once('-').is_some_and(|(topic, index)| topic == state_topic && index.parse::<u32>().is_ok())
     };
@@ -94,7 +114,7 @@ mod tests {
     #[test]
     fn without_a_gauge_only_a_partition_of_the_state_topic_counts() {
         let dir = tempfile::tempdir().unwrap();
-        let data_dirs = [dir.path().join("missing"), dir.path().to_owned()];
+        let data_dirs = [dir.path().join("missing"), dir.path().to_owned()].map(|dir| dir.display().to_string());
         let features = [StoredFeature::Transactions, StoredFeature::ShareGroups, StoredFeature::SecurityRecords];
         let used = |metrics: &str| features.map(|feature| evidence(feature, metrics, &data_dirs).is_some());
         for other in ["__consumer_offsets-0", "__transaction_state-copy-0", "__transaction_state-0.1f-delete"] {

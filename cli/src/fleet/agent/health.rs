@@ -53,7 +53,7 @@ impl AgentRequest for Health {
         self.within + 2 * CHECK_TIMEOUT
     }
 
-    fn handle(self, _: &mut Link) -> Result<HealthReport, Failure> {
+    fn handle(self, link: &mut Link) -> Result<HealthReport, Failure> {
         let mut kafka = self.access.client(CHECK_TIMEOUT)?;
         let deadline = Instant::now() + self.within;
         loop {
@@ -68,14 +68,18 @@ impl AgentRequest for Health {
                     let message = format!("the cluster is not healthy after {:?}", self.within);
                     let hint = match picture.health.awaits_zookeeper {
                         true => ZOOKEEPER_HINT,
-                        false => "`kq cluster status` shows which nodes are down; raise --wait to wait longer",
+                        false => {
+                            "`kq cluster status` shows which nodes are down, and `kq cluster check` tests the network"
+                        }
                     };
                     return Err(Failure { kind: Kind::TimedOut, ..Failure::new("UNHEALTHY", message) }
                         .because(picture.reasons.join("; "))
                         .hint(hint));
                 }
-                _ => sleep(POLL_INTERVAL),
+                Ok(picture) => link.explain_wait(|| picture.reasons.join("; ")),
+                Err(failure) => link.explain_wait(|| crate::stall::describe(&failure)),
             }
+            sleep(POLL_INTERVAL);
         }
     }
 }

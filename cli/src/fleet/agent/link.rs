@@ -3,8 +3,10 @@
 
 use super::facts::Facts;
 use crate::failure::Failure;
+use crate::stall::RETRY_DELAY;
 use serde_json::{Value, json};
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::time::{Duration, Instant};
 
 /// Maximum frame payload in bytes. Bounds the memory that the peer can make this side allocate.
 pub const FRAME_BYTES_MAX: usize = 8 << 20;
@@ -13,17 +15,27 @@ pub const HELLO: &str = "kq-agent 1 ";
 
 const JSON: u8 = b'j';
 const BYTES: u8 = b'b';
+/// The reason why a response is late.
+const WAITING: u8 = b'w';
+const REASON_CHARS_MAX: usize = 1000;
+const WAITING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One end of the connection.
 pub struct Link {
     input: BufReader<Box<dyn Read + Send>>,
     output: BufWriter<Box<dyn Write + Send>>,
+    /// When the agent may explain a wait next.
+    next_explanation: Instant,
 }
 
 impl Link {
     /// Creates a connection over a pair of streams.
     pub fn new(input: Box<dyn Read + Send>, output: Box<dyn Write + Send>) -> Link {
-        Link { input: BufReader::with_capacity(256 << 10, input), output: BufWriter::with_capacity(256 << 10, output) }
+        Link {
+            input: BufReader::with_capacity(256 << 10, input),
+            output: BufWriter::with_capacity(256 << 10, output),
+            next_explanation: Instant::now(),
+        }
     }
 
     /// Sends the agent's handshake line.
@@ -131,6 +143,7 @@ impl Link {
         if self.read_frame(JSON, &mut buffer)?.is_none() {
             return Ok(None);
         }
+        self.next_explanation = Instant::now() + RETRY_DELAY;
         let mut question: Value = serde_json::from_slice(&buffer)?;
         let name = question["ask"].as_str().unwrap_or_default().to_owned();
         Ok(Some((name, question["with"].take())))
@@ -139,6 +152,32 @@ impl Link {
     pub(super) fn send_response(&mut self, outcome: Result<Value, Failure>) -> io::Result<()> {
         self.send_json(&outcome)?;
         self.flush()
+    }
+
+    /// Explains to the client why the current request is not done, once it has lasted. A request that waits calls this
+    /// at each attempt.
+    pub(super) fn explain_wait(&mut self, reason: impl FnOnce() -> String) {
+        if Instant::now() < self.next_explanation {
+            return;
+        }
+        let reason: String = reason().chars().take(REASON_CHARS_MAX).collect();
+        // A broken connection fails the response too.
+        let _ = self.write_frame_header(WAITING, reason.len()).and_then(|()| self.output.write_all(reason.as_bytes()));
+        let _ = self.flush();
+        self.next_explanation = Instant::now() + WAITING_INTERVAL;
+    }
+
+    /// Receives the response to a request, and passes each explanation that precedes it to `on_wait`.
+    ///
+    /// # Errors
+    /// As for [`Link::receive_json`].
+    pub fn receive_response<T: serde::de::DeserializeOwned>(&mut self, on_wait: impl Fn(&str)) -> io::Result<T> {
+        let mut reason = Vec::new();
+        while self.input.fill_buf()?.first() == Some(&WAITING) {
+            self.read_frame(WAITING, &mut reason)?;
+            on_wait(&String::from_utf8_lossy(&reason));
+        }
+        self.receive_json()
     }
 }
 

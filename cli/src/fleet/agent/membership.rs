@@ -75,7 +75,7 @@ impl ChangeMembership {
             match broker {
                 None => return Ok(false),
                 Some(broker) if broker.fenced => return kafka.unregister(id).map(|()| true),
-                Some(_) if kafka.pause(&mut retry) => {}
+                Some(_) if retry.pause(format_args!("broker {id} is still running")) => {}
                 Some(_) => {
                     let failure = Failure::new("RUNNING", format!("broker {id} is still running"));
                     return Err(Failure { kind: Kind::TimedOut, ..failure }.hint("stop it"));

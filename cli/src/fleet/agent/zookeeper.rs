@@ -71,8 +71,9 @@ impl AgentRequest for InspectEnsemble {
         let servers: Vec<(String, u16)> =
             parse_connect(&connect)?.servers.iter().filter_map(|server| split_host_port(server)).collect();
         let errors = TryConnect(servers.clone()).handle(link)?;
-        let unreachable =
-            servers.iter().zip(errors).filter_map(|((host, port), error)| Some(format!("{host}:{port} ({})", error?)));
+        let unreachable = servers.iter().zip(errors).filter_map(|((host, port), error)| {
+            Some(format!("{} ({})", crate::client::host_port(host, port), error?.reason))
+        });
         let read = znodes::owner(&connect, &security, READ_TIMEOUT)
             .and_then(|owner| registered_brokers(&connect, &security, READ_TIMEOUT).map(|brokers| (owner, brokers)));
         let (owner, brokers) = match read {

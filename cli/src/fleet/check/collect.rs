@@ -2,17 +2,17 @@
 
 use super::Fix;
 use crate::failure::Failure;
-use crate::fleet::agent::inspect::{Clock, HostInspection, Inspect, ReleasePorts, TryConnect, Tune};
+use crate::fleet::agent::inspect::{Clock, HostInspection, Inspect, Tune};
 use crate::fleet::agent::remote_store::CheckStore;
 use crate::fleet::agent::service::{Deployment, Prepare};
 use crate::fleet::agent::zookeeper::{EnsembleInspection, InspectEnsemble};
 use crate::fleet::host::{Agent, ConnectOptions, connect, each};
+use crate::fleet::peers::{Participant, Scope, View, observe};
 use crate::fleet::plan;
 use crate::fleet::plan::Record;
-use crate::fleet::topology::{Node, Topology};
+use crate::fleet::topology::Topology;
 use crate::time::now_us;
 use kq::config::StoreKind;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 /// Number of clock samples. The one with the shortest round trip is the most accurate.
@@ -29,8 +29,7 @@ pub struct HostFacts {
     /// Whether systemd will run kqd. If so, the unit file sets the limits.
     pub systemd: bool,
     pub clock: ClockOffset,
-    /// Host, port and error for each port of another node that this host cannot reach.
-    pub unreachable_ports: Vec<(String, u16, String)>,
+    pub peers: View,
     /// The ZooKeeper ensemble as this host sees it, if the cluster has one.
     pub zookeeper: Option<EnsembleInspection>,
     /// The result of testing the bucket from this host, if the node has one.
@@ -45,26 +44,19 @@ pub struct ClockOffset {
     pub error_us: i64,
 }
 
-/// Ports that kqd listens on for other hosts.
-pub fn ports(node: &Node) -> Vec<u16> {
-    node.ports().map(|(_, port)| port).collect()
-}
-
 /// Starts the agent as the user that deploys the cluster.
 fn start_agent(topology: &Topology, host: &str, reach: ConnectOptions) -> Result<(Agent, Deployment), Failure> {
     plan::start_agent(topology, topology.member(host)?, &connect(host, reach)?)
 }
 
-/// Inspects all hosts in parallel. The agents hold their ports open, so all stay alive until every host has probed the
-/// others. The ports are free again when this returns, on every host that still responds.
+/// Inspects all hosts in parallel, and the network between them.
 pub fn collect(
     topology: &Topology,
     hosts: &[String],
     reach: ConnectOptions,
     concurrency: usize,
 ) -> Vec<Result<HostFacts, Failure>> {
-    let names: Vec<String> = topology.nodes.iter().map(|node| node.address.clone()).collect();
-    let sessions = each(hosts, concurrency, |host| -> Result<(Agent, HostFacts), Failure> {
+    let mut sessions = each(hosts, concurrency, |host| -> Result<(Agent, HostFacts), Failure> {
         let began = Instant::now();
         let (mut agent, deployment) = start_agent(topology, host, reach)?;
         let took = began.elapsed();
@@ -76,7 +68,7 @@ pub fn collect(
         let bucket = topology.remote_store(node).filter(|store| store.kind != StoreKind::Directory);
         let remote_store = bucket.map(|_| agent.call(&CheckStore(topology.settings(node)))).transpose()?;
         let dirs = deployment.data_dirs.iter().chain([&deployment.log_dir]).cloned().collect();
-        let found = agent.call(&Inspect { dirs, ports: ports(node), names: names.clone() })?;
+        let found = agent.call(&Inspect { dirs })?;
         let systemd = deployment.systemd;
         let directories = agent.call(&Prepare { place: deployment, dry_run: true });
         Ok((
@@ -88,49 +80,22 @@ pub fn collect(
                 missing_dirs: directories,
                 systemd,
                 clock,
-                unreachable_ports: Vec::new(),
+                peers: View::default(),
                 zookeeper,
                 remote_store,
             },
         ))
     });
-    let open: Vec<&Node> = sessions.iter().flatten().filter_map(|(_, seen)| topology.node(&seen.host)).collect();
-    let probed = each_owned(sessions, concurrency, |session| -> Result<_, Failure> {
-        let (mut agent, facts) = session?;
-        let facts = probe_ports(&mut agent, facts, &open);
-        Ok((agent, facts))
-    });
-    // An agent outlives its connection for a moment, so the next command could find the ports in use.
-    each_owned(probed, concurrency, |session| {
-        let (mut agent, facts) = session?;
-        let released = agent.call(&ReleasePorts);
-        facts.and_then(|facts| released.map(|()| facts))
-    })
-}
-
-/// Like [`each`], but moves each item into `work`.
-fn each_owned<I: Send, T: Send>(items: Vec<I>, concurrency: usize, work: impl Fn(I) -> T + Sync) -> Vec<T> {
-    let items: Vec<Mutex<Option<I>>> = items.into_iter().map(|item| Mutex::new(Some(item))).collect();
-    each(&items, concurrency, |slot| {
-        let item = slot.lock().ok().and_then(|mut slot| slot.take());
-        work(item.expect("each item is taken once"))
-    })
-}
-
-/// Connects from the agent's host to the ports of the other `nodes`, and records those that it cannot reach.
-fn probe_ports(agent: &mut Agent, mut facts: HostFacts, nodes: &[&Node]) -> Result<HostFacts, Failure> {
-    let endpoints: Vec<(&str, (String, u16))> = nodes
-        .iter()
-        .filter(|node| node.host != facts.host)
-        .flat_map(|node| ports(node).into_iter().map(|port| (node.host.as_str(), (node.address.clone(), port))))
-        .collect();
-    let errors = agent.call(&TryConnect(endpoints.iter().map(|(_, endpoint)| endpoint.clone()).collect()))?;
-    facts.unreachable_ports = endpoints
-        .into_iter()
-        .zip(errors)
-        .filter_map(|((host, (_, port)), error)| Some((host.to_owned(), port, error?)))
-        .collect();
-    Ok(facts)
+    let participants = sessions
+        .iter_mut()
+        .flatten()
+        .filter_map(|(agent, facts)| Some(Participant { node: topology.node(&facts.host)?, agent, may_listen: true }));
+    let mut views = observe(topology, participants.collect(), Scope::All, concurrency).into_iter();
+    let complete = |session: Result<(Agent, HostFacts), Failure>| {
+        let (_, facts) = session?;
+        Ok(HostFacts { peers: views.next().expect("each agent has taken part")?, ..facts })
+    };
+    sessions.into_iter().map(complete).collect()
 }
 
 /// Measures the clock offset. The host reads its clock between request and response, so half the round trip is both the

@@ -3,6 +3,7 @@
 
 use super::collect::HostFacts;
 use super::{Category, Fix, Row};
+use crate::fleet::peers::{Problem, View, advice, problems};
 use crate::fleet::topology::{Node, Topology};
 
 /// Recommended open file limit, for segments and connections.
@@ -64,6 +65,8 @@ pub fn evaluate(topology: &Topology, all: &[HostFacts]) -> Vec<Row> {
     let ahead = median(all.iter().map(|seen| seen.clock.us));
     let clusters: Vec<&str> =
         all.iter().flat_map(|seen| seen.inspection.disks.iter().filter_map(|disk| disk.cluster.as_deref())).collect();
+    let views: Vec<View> = all.iter().map(|seen| seen.peers.clone()).collect();
+    let problems = problems(topology, &views);
     let mut rows = Vec::new();
     for seen in all {
         let Some(node) = topology.node(&seen.host) else { continue };
@@ -71,7 +74,8 @@ pub fn evaluate(topology: &Topology, all: &[HostFacts]) -> Vec<Row> {
         machine(&mut report, seen);
         disks(&mut report, seen, node, clusters.first().copied());
         clock(&mut report, seen, ahead, all.len());
-        network(&mut report, seen, node, all);
+        network(&mut report, seen, node, all, &problems);
+        selinux(&mut report, seen, topology);
         super::zookeeper::evaluate(&mut report, seen, node, clusters.first().copied());
         super::remote_store::evaluate(&mut report, seen, topology, node);
         rows.append(&mut report.rows);
@@ -184,31 +188,54 @@ fn clock(report: &mut HostReport<'_>, seen: &HostFacts, ahead_us: i64, of: usize
     }
 }
 
-fn network(report: &mut HostReport<'_>, seen: &HostFacts, node: &Node, all: &[HostFacts]) {
+/// systemd may run only programs with the labels of `/opt` and `/usr`, and append only to files with that of logs.
+fn selinux(report: &mut HostReport<'_>, seen: &HostFacts, topology: &Topology) {
+    if !seen.inspection.selinux || !seen.systemd {
+        return;
+    }
+    let (program, log) = (&topology.global.deploy_dir, &topology.global.log_dir);
+    let blocked = [
+        (!program.starts_with("/opt") && !program.starts_with("/usr"))
+            .then(|| format!("run kqd in {}", program.display())),
+        (!log.starts_with("/var/log")).then(|| format!("open the log in {}", log.display())),
+    ];
+    let blocked: Vec<String> = blocked.into_iter().flatten().collect();
+    let value = match blocked.is_empty() {
+        true => "enforcing".to_owned(),
+        false => format!("enforcing: systemd may be unable to {}", blocked.join(" or ")),
+    };
+    let fix =
+        Fix::Manual("set deploy_dir below /opt and log_dir below /var/log, or set service = \"process\"".to_owned());
+    report.add(Category::Os, "SELinux", Verdict::Warn.unless(blocked.is_empty()), value, "allows the unit", fix);
+}
+
+fn network(report: &mut HostReport<'_>, seen: &HostFacts, node: &Node, all: &[HostFacts], problems: &[Problem<'_>]) {
     use Category::{Net, Os, Port};
     use Verdict::{Fail, Warn};
-    let unknown = &seen.inspection.unknown_names;
-    let value = if unknown.is_empty() { "all".to_owned() } else { format!("cannot resolve {}", unknown.join(", ")) };
-    let fix = Fix::Manual("add the names to DNS or /etc/hosts, or set `address` in the topology".to_owned());
-    report.add(Net, "hostname resolution", Fail.unless(unknown.is_empty()), value, "all", fix);
-    for port in super::collect::ports(node) {
-        let by = seen.inspection.taken.iter().find(|(taken, _)| *taken == port).map(|(_, by)| by.as_str());
+    let is_own_name = |problem: &&Problem<'_>| problem.from.id == node.id && problem.connection_error().is_none();
+    let wrong: Vec<&Problem<'_>> = problems.iter().filter(is_own_name).collect();
+    let value = match wrong.is_empty() {
+        true => "all".to_owned(),
+        false => wrong.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+    };
+    report.add(Net, "hostname resolution", Fail.unless(wrong.is_empty()), value, "all", Fix::Manual(advice(&wrong)));
+    for (_, port) in node.ports() {
+        let by = seen.peers.network.taken.iter().find(|(taken, _)| *taken == port).map(|(_, by)| by.as_str());
         let fix = Fix::Manual("stop the process that uses the port, or choose another port in the topology".to_owned());
         let check = format!("port {port} is free");
         report.add(Port, &check, Fail.unless(by.is_none()), by.unwrap_or("yes"), "yes, or used by kqd", fix);
         if all.len() < 2 {
             continue;
         }
-        let closed: Vec<String> = all
-            .iter()
-            .flat_map(|other| {
-                other.unreachable_ports.iter().map(move |(host, port, why)| (&other.host, host, port, why))
-            })
-            .filter(|(_, host, closed, _)| **host == seen.host && **closed == port)
-            .map(|(from, _, _, why)| format!("not from {from} ({why})"))
-            .collect();
-        let value = if closed.is_empty() { "from all nodes".to_owned() } else { closed.join(", ") };
-        let fix = Fix::Manual(format!("open the port, for example: firewall-cmd --permanent --add-port={port}/tcp"));
+        let is_closed = |problem: &&Problem<'_>| {
+            (problem.to.id, problem.endpoint.bound_port) == (node.id, port) && problem.connection_error().is_some()
+        };
+        let closed: Vec<&Problem<'_>> = problems.iter().filter(is_closed).collect();
+        let sources =
+            closed.iter().filter_map(|it| Some(format!("not from {} ({})", it.from.host, it.connection_error()?)));
+        let value =
+            if closed.is_empty() { "from all nodes".to_owned() } else { sources.collect::<Vec<_>>().join(", ") };
+        let fix = Fix::Manual(advice(&closed));
         let check = format!("port {port} is reachable");
         report.add(Port, &check, Fail.unless(closed.is_empty()), value, "from all nodes", fix);
     }
@@ -246,7 +273,7 @@ mod tests {
             missing_dirs: Ok(Vec::new()),
             systemd: true,
             clock,
-            unreachable_ports: Vec::new(),
+            peers: View::default(),
             zookeeper: None,
             remote_store: None,
         }
@@ -309,14 +336,14 @@ mod tests {
     }
 
     #[test]
-    fn closed_port_is_reported_on_the_unreachable_host() {
-        let text = "[cluster]\nname = \"t\"\n[[nodes]]\nid = 1\nhost = \"a\"\n[[nodes]]\nid = 2\nhost = \"b\"\n";
-        let topology = Topology::read(Path::new("cluster.toml"), text).unwrap();
-        let mut all = vec![seen("a", ClockOffset::default()), seen("b", ClockOffset::default())];
-        all[0].unreachable_ports.push(("b".into(), 9092, "timed out".into()));
-        let rows = evaluate(&topology, &all);
-        let failed: Vec<&Row> = rows.iter().filter(|row| row.verdict == Verdict::Fail).collect();
-        assert_eq!((failed.len(), failed[0].node.as_str()), (1, "b"));
-        assert_eq!(failed[0].value, "not from a (timed out)");
+    fn enforcing_selinux_is_a_warning_outside_the_system_directories() {
+        let verdict = |global: &str| {
+            let text = format!("[cluster]\nname = 't'\n[global]\n{global}\n[[nodes]]\nid = 1\nhost = 'a'\n");
+            let mut facts = seen("a", ClockOffset::default());
+            facts.inspection.selinux = true;
+            let rows = evaluate(&Topology::read(Path::new("cluster.toml"), &text).unwrap(), &[facts]);
+            rows.iter().find(|row| row.check == "SELinux").unwrap().verdict.as_str()
+        };
+        assert_eq!(["", "deploy_dir = '/root/kq'", "log_dir = '/opt/kq/logs'"].map(verdict), ["pass", "warn", "warn"]);
     }
 }

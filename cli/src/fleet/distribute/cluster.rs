@@ -4,6 +4,7 @@ use super::{Copied, Row, with_progress};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::service::CONFIG_MODE;
 use crate::fleet::config_change::hide_secrets;
+use crate::fleet::downgrade::check_features;
 use crate::fleet::host::split_results;
 use crate::fleet::plan::{HostContext, Plan, PlanReporter, Record, RunOptions, Step, with_hosts};
 use crate::fleet::release::{Home, Release};
@@ -73,6 +74,9 @@ impl<'a> ClusterFiles<'a> {
         record: Option<&Record>,
     ) -> Result<Copied, Failure> {
         self.topology.require_secrets()?;
+        if let Some(release) = &self.release {
+            check_features(run.hosts, self.topology, release)?;
+        }
         let scan = |release: &Release| release.scan(&self.topology.global.deploy_dir, options, nodes.len());
         let sources = self.release.as_ref().map(scan).transpose()?.unwrap_or_default();
         let plan = Plan::new(self.title(), self.topology, nodes);
@@ -104,6 +108,7 @@ impl<'a> ClusterFiles<'a> {
 
     fn check(&self, host: &mut HostContext<'_>) -> Result<(), Failure> {
         Prepare.done(host)?;
+        PushConfig::check_identity(host)?;
         if let Some(security) = &self.topology.security {
             CheckSecurity(security.clone()).done(host)?;
         }
@@ -140,6 +145,9 @@ impl<'a> ClusterFiles<'a> {
             let (_, diff) = put_with(&mut host.agent, &config, text.as_bytes(), CONFIG_MODE, &options)?;
             outcome.diffs.extend(diff.as_deref().map(hide_secrets));
         }
+        outcome
+            .warnings
+            .extend(PushConfig::check_identity(host)?.map(|change| format!("the topology changes {change}")));
         outcome.count(host.ensure(&PushConfig, dry_run)?, &format!("change {}", config.display()));
         match set_up(host, &Service) {
             // The operator may run the distributed files with a unit of their own.

@@ -154,7 +154,7 @@ impl Agent {
     ) -> Result<Option<A::Response>, Failure> {
         self.begin(request)?;
         self.timeout.cancel_on(Some(Arc::clone(cancel)));
-        let response: io::Result<Result<A::Response, Failure>> = self.link.receive_json();
+        let response = self.receive_response::<A>();
         self.timeout.cancel_on(None);
         match response {
             Ok(response) => response.map(Some).map_err(|failure| failure.on(self.host.name())),
@@ -186,9 +186,13 @@ impl Agent {
     /// # Errors
     /// As for [`Agent::call`].
     pub fn end<A: AgentRequest>(&mut self) -> Result<A::Response, Failure> {
-        let answer: Result<A::Response, Failure> =
-            self.link.receive_json().map_err(|error| self.connection_failure(error))?;
+        let answer = self.receive_response::<A>().map_err(|error| self.connection_failure(error))?;
         answer.map_err(|failure| failure.on(self.host.name()))
+    }
+
+    fn receive_response<A: AgentRequest>(&mut self) -> io::Result<Result<A::Response, Failure>> {
+        let name = self.host.name();
+        self.link.receive_response(|reason| crate::stall::report(format!("{name}: {reason}")))
     }
 
     pub fn host(&self) -> &Arc<dyn Host> {

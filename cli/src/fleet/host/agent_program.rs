@@ -1,6 +1,7 @@
 //! The executable that a host gets as its agent: this one, or else the kq of the same version from an installed release.
 
-use super::{Platform, required_platform, strip_debug_data};
+use super::elf::strip_symbols;
+use super::{Platform, required_platform};
 use crate::failure::Failure;
 use crate::fleet::release::{Home, Version};
 use flate2::Compression;
@@ -47,7 +48,7 @@ pub fn packed(host: &str, platform: &Platform) -> Result<Arc<[u8]>, Failure> {
 }
 
 fn compress(mut program: Vec<u8>) -> io::Result<Vec<u8>> {
-    strip_debug_data(&mut program)?;
+    strip_symbols(&mut program)?;
     let mut packer = GzEncoder::new(Vec::with_capacity(program.len() / 2), Compression::fast());
     packer.write_all(&program)?;
     packer.finish()

@@ -16,8 +16,16 @@ struct Segment {
     bytes: usize,
 }
 
-/// Removes everything after the last loadable segment, including the section table. Other files are left unchanged.
+/// Strips an executable that has debug data. One that has only symbols keeps them, so that backtraces name functions.
 pub fn strip_debug_data(file: &mut Vec<u8>) -> io::Result<()> {
+    const SECTION: &[u8] = b".debug_info\0";
+    let has_debug_data = is_elf(file)
+        && section_names(file).is_none_or(|names| names.windows(SECTION.len()).any(|name| name == SECTION));
+    if has_debug_data { strip_symbols(file) } else { Ok(()) }
+}
+
+/// Removes everything after the last loadable segment, including the section table. Other files are left unchanged.
+pub fn strip_symbols(file: &mut Vec<u8>) -> io::Result<()> {
     if !is_elf(file) {
         return Ok(());
     }
@@ -31,6 +39,13 @@ pub fn strip_debug_data(file: &mut Vec<u8>) -> io::Result<()> {
     file[40..48].fill(0);
     file[58..HEADER_BYTES].fill(0);
     Ok(())
+}
+
+/// `None` if the file has no section table, or is truncated.
+fn section_names(file: &[u8]) -> Option<&[u8]> {
+    let (table, size, index) = (number(file, 40, 8).filter(|at| *at > 0)?, number(file, 58, 2)?, number(file, 62, 2)?);
+    let header = file.get(table.checked_add(size * index)?..)?;
+    file.get(number(header, 24, 8)?..)?.get(..number(header, 32, 8)?)
 }
 
 /// The oldest platform that runs an executable. `None` if the file is not one for x86-64 or arm64.
@@ -86,7 +101,7 @@ mod tests {
         let own = std::env::current_exe().unwrap();
         let mut file = std::fs::read(own).unwrap();
         let whole = file.len();
-        strip_debug_data(&mut file).unwrap();
+        strip_symbols(&mut file).unwrap();
         assert!(file.len() < whole * 3 / 4, "{} of {whole}", file.len());
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("program");
@@ -103,7 +118,7 @@ mod tests {
         let listing = String::from_utf8(listing).unwrap();
         let glibc = listing.split_whitespace().filter_map(|word| Glibc::parse(word.strip_prefix("GLIBC_")?)).max();
         let mut file = std::fs::read(own).unwrap();
-        strip_debug_data(&mut file).unwrap();
+        strip_symbols(&mut file).unwrap();
         assert!(glibc.is_some());
         assert_eq!(required_platform(&file), Some(Platform { machine: std::env::consts::ARCH.into(), glibc }));
         assert_eq!(required_platform(b"#!/bin/sh\n"), None);
@@ -113,10 +128,10 @@ mod tests {
     fn other_files_stay_as_they_are() {
         for text in [&b""[..], b"#!/bin/sh\n", &[b'x'; 100]] {
             let mut file = text.to_vec();
-            strip_debug_data(&mut file).unwrap();
+            strip_symbols(&mut file).unwrap();
             assert_eq!(file, text);
         }
         let mut short = [b"\x7fELF\x02\x01".to_vec(), vec![0xff; 100]].concat();
-        assert!(strip_debug_data(&mut short).is_err());
+        assert!(strip_symbols(&mut short).is_err());
     }
 }

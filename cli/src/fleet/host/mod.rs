@@ -4,6 +4,7 @@
 mod agent;
 mod agent_program;
 mod elf;
+mod host_key;
 mod local;
 mod login;
 mod login_shell;
@@ -99,4 +100,9 @@ pub fn connect(name: &str, options: ConnectOptions) -> Result<Arc<dyn Host>, Fai
         local::NAME => Arc::new(local::Local),
         _ => Arc::new(ssh::Ssh::connect(name, options).map_err(|failure| failure.on(name))?),
     })
+}
+
+/// Whether nothing answers on a host's ssh port. A host that refuses the login is not down.
+pub fn is_down(name: &str, options: ConnectOptions) -> bool {
+    name != local::NAME && ssh::Ssh::is_down(name, options)
 }

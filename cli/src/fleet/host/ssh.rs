@@ -2,21 +2,24 @@
 //! master connection per host carries all sessions. It persists for a minute after kq exits, for reuse by the next
 //! command.
 
+use super::host_key::{HostKeyPolicy, has_alarm};
 use super::login::Login;
 use super::login_shell::{await_start, command_line};
 use super::{ConnectOptions, Host, MuxSession, Process};
 use crate::failure::{Failure, Kind};
+use crate::stall;
 use aws_lc_rs::digest::{Context, SHA256};
 use openssh::Session;
 use rustix::process::{Pid, Signal, kill_process_group};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::io::{self, ErrorKind, pipe};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::OnceLock;
+use std::process::{Command, Stdio};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -29,6 +32,25 @@ const IDLE_S: u32 = 60;
 const KEEPALIVE_INTERVAL_S: u32 = 5;
 /// Age at which the directory of an exited master is removed.
 const STALE_AGE: Duration = Duration::from_secs(600);
+
+/// What ssh prints if nothing answers on the host's port.
+const NO_ANSWER: [&str; 4] = ["timed out", "No route to host", "Connection refused", "is unreachable"];
+
+/// The hosts that [`Ssh::is_down`] has found, each with its failure.
+static DOWN: Mutex<BTreeMap<String, Failure>> = Mutex::new(BTreeMap::new());
+
+/// Why there is no connection.
+enum ConnectError {
+    /// Nothing has answered.
+    Down(Failure),
+    Other(Failure),
+}
+
+impl From<Failure> for ConnectError {
+    fn from(failure: Failure) -> ConnectError {
+        ConnectError::Other(failure)
+    }
+}
 
 /// A host and its master connection.
 pub struct Ssh {
@@ -51,8 +73,22 @@ fn runtime() -> &'static Runtime {
 impl Ssh {
     /// Reuses the master connection of an earlier command, or opens a new one.
     pub fn connect(name: &str, options: ConnectOptions) -> Result<Ssh, Failure> {
+        Ssh::open(name, options).map_err(|(ConnectError::Down(failure) | ConnectError::Other(failure))| failure)
+    }
+
+    /// Whether nothing answers on a host. If so, the command's later connections to it fail without another wait.
+    pub fn is_down(name: &str, options: ConnectOptions) -> bool {
+        let Err(ConnectError::Down(failure)) = Ssh::open(name, options) else { return false };
+        DOWN.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), failure);
+        true
+    }
+
+    fn open(name: &str, options: ConnectOptions) -> Result<Ssh, ConnectError> {
+        if let Some(failure) = DOWN.lock().unwrap_or_else(PoisonError::into_inner).get(name) {
+            return Err(ConnectError::Down(failure.clone()));
+        }
         if name.is_empty() || name.starts_with('-') || name.chars().any(|c| c.is_whitespace() || c.is_control()) {
-            return Err(Failure::usage(format!("`{}` is not a valid host name", name.escape_debug())));
+            return Err(Failure::usage(format!("`{}` is not a valid host name", name.escape_debug())).into());
         }
         let login = options.ssh.resolve()?;
         let dir = control_dir()?;
@@ -74,28 +110,31 @@ impl Ssh {
 /// it detaches, but its `ProxyJump` or `ProxyCommand` child does not. The `openssh` crate cannot set the group.
 fn ssh_command(name: &str, login: &Login) -> Command {
     let mut ssh = Command::new("ssh");
-    ssh.args(login.options(name)).stdin(std::process::Stdio::null()).process_group(0);
+    ssh.args(login.options(name)).stdin(Stdio::null()).process_group(0);
     ssh
 }
 
 /// Opens a master connection and returns the path of its control socket, in a new directory under `parent`.
-fn launch_master(name: &str, login: &Login, options: ConnectOptions, parent: &Path) -> Result<PathBuf, Failure> {
+fn launch_master(name: &str, login: &Login, options: ConnectOptions, parent: &Path) -> Result<PathBuf, ConnectError> {
+    let _wait = stall::blocked(format!("{name} has not answered over ssh"));
     let test_command = login.test_command(name);
-    let dir = tempfile::Builder::new().prefix(".ssh-connection").tempdir_in(parent).map_err(|error| {
-        Failure::new("SSH", format!("cannot create a directory in {}", parent.display())).because(error)
-    })?;
-    let log = dir.path().join("log");
+    let cannot_create =
+        |error| Failure::new("SSH", format!("cannot create a directory in {}", parent.display())).because(error);
+    let dir = tempfile::Builder::new().prefix(".ssh-connection").tempdir_in(parent).map_err(cannot_create)?;
+    let (socket, log, stderr) = (dir.path().join("master"), dir.path().join("log"), dir.path().join("stderr"));
     let connect_timeout = options.connect_timeout.max(Duration::from_secs(1));
+    let destination = destination(name);
+    let policy = HostKeyPolicy::read(&destination, || ssh_command(name, login));
     let mut ssh = ssh_command(name, login);
-    ssh.args(["-M", "-f", "-N", "-S"]).arg(dir.path().join("master")).arg("-E").arg(&log);
+    ssh.args(["-M", "-f", "-N", "-S"]).arg(&socket).arg("-E").arg(&log).args(policy.options());
     ssh.args([
         "-oBatchMode=yes".to_owned(),
         format!("-oControlPersist={IDLE_S}s"),
-        format!("-oStrictHostKeyChecking={}", host_key_checking(name, login)),
         format!("-oConnectTimeout={}", connect_timeout.as_secs()),
         format!("-oServerAliveInterval={KEEPALIVE_INTERVAL_S}"),
     ]);
-    ssh.args(["--", name]).stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null());
+    // A pipe would stay open as long as the master runs.
+    ssh.args(["--", &destination]).stdout(Stdio::null()).stderr(fs::File::create(&stderr).map_err(cannot_create)?);
     let status = runtime().block_on(async {
         let mut child = tokio::process::Command::from(ssh).spawn()?;
         let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
@@ -106,16 +145,34 @@ fn launch_master(name: &str, login: &Login, options: ConnectOptions, parent: &Pa
         }
         status.transpose()
     });
-    match status {
-        Ok(Some(status)) if status.success() => Ok(dir.keep().join("master")),
-        Ok(Some(status)) => {
-            // ssh prints errors in its arguments or configuration before it opens the log.
-            let log = fs::read_to_string(&log).ok().filter(|log| !log.trim().is_empty());
-            Err(ssh_failure(name, &test_command, &log.unwrap_or_else(|| format!("ssh ended with {status}"))))
-        }
-        Ok(None) => Err(timeout_failure(name, &test_command, options)),
-        Err(error) => Err(ssh_failure(name, &test_command, &format!("cannot run ssh: {error}"))),
+    let status = status.map_err(|error| ssh_failure(name, &test_command, &format!("cannot run ssh: {error}")))?;
+    let Some(status) = status else { return Err(ConnectError::Down(timeout_failure(name, &test_command, options))) };
+    let [log, stderr] =
+        [log, stderr].map(|file| String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned());
+    if has_alarm(&log) {
+        let mut exit = ssh_command(name, login);
+        let _ = exit.arg("-S").arg(&socket).args(["-O", "exit", "--", &destination]).output();
+        let removal = policy.removal_command(&destination);
+        let hint = format!("the host key has changed: if you know why, such as a new installation, run `{removal}`");
+        return Err(ssh_failure(name, &test_command, "Host key verification failed.").hint(hint).into());
     }
+    if status.success() {
+        return Ok(dir.keep().join("master"));
+    }
+    // ssh prints errors in its arguments or configuration before it opens the log.
+    let output = [log, stderr].into_iter().find(|output| !output.trim().is_empty());
+    let failure = ssh_failure(name, &test_command, &output.unwrap_or_else(|| format!("ssh ended with {status}")));
+    if !NO_ANSWER.iter().any(|text| failure.causes[0].contains(text)) {
+        return Err(failure.into());
+    }
+    Err(ConnectError::Down(failure.hint(format!(
+        "check that {name} is running, and that its name leads to its current address; then try `{test_command}`"
+    ))))
+}
+
+/// The name as ssh takes it, which is without brackets around an IPv6 address.
+fn destination(name: &str) -> String {
+    if name.starts_with("ssh://") { name.to_owned() } else { name.replace(['[', ']'], "") }
 }
 
 impl Host for Ssh {
@@ -133,6 +190,7 @@ impl Host for Ssh {
             ErrorKind::WouldBlock => timeout_failure(&self.name, &self.test_command, self.options),
             _ => ssh_failure(&self.name, &self.test_command, &error.to_string()),
         })?;
+        let _wait = stall::blocked(format!("the login shell on {} has not run kq's command", self.name));
         await_start(&self.name, &stdout, &stderr, self.response_timeout())?;
         let (name, test_command, waiter) = (self.name.clone(), self.test_command.clone(), session.waiter());
         let wait = move || waiter().map_err(|error| ssh_failure(&name, &test_command, &error.to_string()));
@@ -152,14 +210,23 @@ fn timeout_failure(name: &str, test_command: &str, options: ConnectOptions) -> F
 }
 
 fn ssh_failure(name: &str, test_command: &str, output: &str) -> Failure {
-    // ssh prints the actual error last, after banners and warnings.
-    let why = output.trim().lines().last().unwrap_or_default().trim().trim_start_matches("ssh: ").to_owned();
+    // ssh prints the actual error last, after banners and warnings. Only a count may follow.
+    let why = output
+        .trim()
+        .lines()
+        .rfind(|line| !line.contains("bad configuration options"))
+        .unwrap_or_default()
+        .trim()
+        .trim_start_matches("ssh: ")
+        .to_owned();
     let hint = match &why {
         why if why.contains("Permission denied") => {
             format!("kq never prompts for a password: make `{test_command}` work without one (ssh-copy-id, ssh-add)")
         }
         why if why.contains("verification failed") => {
-            format!("the host key is unknown or has changed: find out why, then run `ssh-keygen -R {name}`")
+            format!(
+                "the host key is unknown, and your ssh configuration is strict: add the key of {name} to known_hosts"
+            )
         }
         why if why.contains("resolve") => format!("add {name} to ~/.ssh/config or /etc/hosts, or correct the name"),
         _ => format!("try `{test_command}`"),
@@ -168,17 +235,6 @@ fn ssh_failure(name: &str, test_command: &str, output: &str) -> Failure {
         .because(why)
         .hint(hint)
         .on(name)
-}
-
-/// The value of `StrictHostKeyChecking`: new host keys are accepted and recorded, unless the user's configuration sets
-/// `yes`.
-fn host_key_checking(name: &str, login: &Login) -> &'static str {
-    let output = ssh_command(name, login).args(["-G", "--", name]).output();
-    let output = output.map(|output| output.stdout).unwrap_or_default();
-    let output = String::from_utf8_lossy(&output).to_lowercase();
-    let value = output.lines().find_map(|line| line.strip_prefix("stricthostkeychecking "));
-    // If the setting cannot be read, reject unknown hosts.
-    if matches!(value, None | Some("true" | "yes")) { "yes" } else { "accept-new" }
 }
 
 /// The directory for control sockets. It must have a short path and be private to the user.
@@ -249,15 +305,6 @@ fn remove_stale_masters(dir: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn strict_host_key_checking_is_read_from_ssh() {
-        let config = tempfile::NamedTempFile::new().unwrap();
-        fs::write(&config, "Host strict\n  \"StrictHostKeyChecking\" yes\n").unwrap();
-        let login = Login { config: Some(config.path().to_owned()), ..Login::default() };
-        assert_eq!(host_key_checking("strict", &login), "yes");
-        assert_eq!(host_key_checking("other", &login), "accept-new");
-    }
 
     #[test]
     fn different_logins_do_not_share_a_master() {

@@ -8,7 +8,7 @@ use super::progress::RunProgress;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::AgentRequest;
 use crate::fleet::agent::lock::Holder;
-use crate::fleet::agent::service::{CONFIG_CHANGED, Config, Deployment, HasUnit, ServiceStatus, State};
+use crate::fleet::agent::service::{CONFIG_CHANGED, Config, Deployment, InspectRunAs, ServiceStatus, State};
 use crate::fleet::host::{Agent, ConnectOptions, Host, connect};
 use crate::fleet::topology::{Node, Service, Topology, cluster_of};
 use crate::time::now_ms;
@@ -122,27 +122,39 @@ fn start_with_sudo(
     host: &Arc<dyn Host>,
 ) -> Result<(Agent, Deployment, Option<Failure>), Failure> {
     let mut agent = Agent::start(host)?;
+    let existing = agent.call(&InspectRunAs(Deployment::of(cluster, node, false)))?;
+    let login = agent.facts.user.clone();
+    // Without `user` in the topology, the first deployment decides the user and the service manager.
+    let kept_user = existing.user.filter(|user| cluster.global.user.is_none() && *user != login);
     let systemd = match cluster.global.service {
-        Service::Auto => agent.facts.systemd,
+        Service::Auto => agent.facts.systemd && (kept_user.is_none() || existing.has_unit || !existing.is_deployed),
         Service::Systemd => true,
         Service::Process => false,
     };
-    let other_user = cluster.global.user.as_ref().is_some_and(|user| *user != agent.facts.user);
+    let user = cluster.global.user.as_ref().or(kept_user.as_ref());
+    let other_user = user.is_some_and(|user| *user != login);
     let mut deployment = Deployment::of(cluster, node, systemd);
+    deployment.user = deployment.user.or(kept_user.clone().filter(|user| user != "root"));
     if agent.facts.uid == 0 || !(systemd || other_user) {
         return Ok((agent, deployment, None));
     }
-    // Root is only used for setup; kqd runs as the login user.
-    deployment.user.get_or_insert_with(|| agent.facts.user.clone());
+    if user.is_none() {
+        // Root is only used for setup; kqd runs as the login user.
+        deployment.user = Some(login);
+    }
     let failure = match Agent::start_as_root(host) {
         Ok(root) => return Ok((root, deployment, None)),
         Err(failure) => failure,
     };
     // A user without sudo cannot install a unit, but can run kq's supervisor.
     let may_supervise = cluster.global.service == Service::Auto && !other_user && failure.kind != Kind::Unreachable;
-    if may_supervise && !agent.call(&HasUnit(deployment.clone()))? {
+    if may_supervise && !existing.has_unit {
         return Ok((agent, Deployment::of(cluster, node, false), None));
     }
+    let failure = match kept_user {
+        Some(user) => failure.and_hint(&format!("kqd runs as {user} there, who can also log in with --ssh-user")),
+        None => failure,
+    };
     Ok((agent, deployment, Some(failure)))
 }
 

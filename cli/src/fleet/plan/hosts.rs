@@ -55,6 +55,11 @@ impl<'a> Hosts<'a> {
         self.contexts[index].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Borrows all hosts at once.
+    pub fn all(&self) -> Vec<MutexGuard<'_, HostContext<'a>>> {
+        (0..self.contexts.len()).map(|index| self.get(index)).collect()
+    }
+
     /// Runs `work` on all hosts in parallel.
     pub fn each<T: Send>(
         &self,

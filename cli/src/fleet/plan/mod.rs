@@ -99,6 +99,8 @@ pub struct Plan {
     steps: Vec<Planned>,
     /// The plan restores the quorum before it starts nodes that have no metadata.
     recovers: bool,
+    /// The run begins with a test of the network between the hosts.
+    checks_peers: bool,
 }
 
 impl Plan {
@@ -107,13 +109,20 @@ impl Plan {
         assert!(!nodes.is_empty(), "a plan needs at least one host");
         let nodes = nodes.iter().map(|node| (*node).clone()).collect();
         let (title, cluster) = (title.into(), cluster.clone());
-        Plan { title, resume_args: Vec::new(), cluster, nodes, steps: Vec::new(), recovers: false }
+        Plan { title, resume_args: Vec::new(), cluster, nodes, steps: Vec::new(), recovers: false, checks_peers: false }
     }
 
     /// Marks a plan that may start nodes although the quorum is lost now.
     #[must_use]
     pub fn recovering(mut self) -> Plan {
         self.recovers = true;
+        self
+    }
+
+    /// Makes the run fail before its first step unless the hosts can reach each other.
+    #[must_use]
+    pub fn checking_peers(mut self) -> Plan {
+        self.checks_peers = self.cluster.nodes.len() > 1;
         self
     }
 

@@ -9,6 +9,7 @@ use super::record::{Intent, Record};
 use super::{Hosts, Plan, Planned, TopologyChange};
 use crate::failure::{Failure, Kind};
 use crate::fleet::host::{each, split_results};
+use crate::fleet::peers::check_before_start;
 use crate::fleet::revision::Publisher;
 use crate::fleet::survey::{check_start, record_new_cluster};
 use crate::fleet::topology::HostArgs;
@@ -105,6 +106,9 @@ impl Run<'_> {
             failure
         })?;
         tracing::debug!("connected in {:?}", connecting.elapsed());
+        if plan.checks_peers {
+            check_before_start(reporter, &plan.cluster, &hosts, order)?;
+        }
         let mut publisher = Publisher::begin(&plan.cluster, &hosts, order)?;
         self.perform_steps(&hosts, &mut publisher, outcomes)?;
         if is_new && !order.dry_run {

@@ -22,10 +22,14 @@ pub enum StoredFeature {
     ReversedMirrors,
     /// The group configs for back-off, delay and key order.
     ShareWaits,
+    /// Tiered topics that were restored in place, and so still have the objects of another cluster.
+    AdoptedTopics,
+    /// In use only while a kqd that did not stop cleanly is down.
+    WriteAheadLog,
 }
 
 impl StoredFeature {
-    const ALL: [StoredFeature; 7] = [
+    const ALL: [StoredFeature; 9] = [
         StoredFeature::Transactions,
         StoredFeature::ShareGroups,
         StoredFeature::SecurityRecords,
@@ -33,6 +37,8 @@ impl StoredFeature {
         StoredFeature::StreamsGroups,
         StoredFeature::ReversedMirrors,
         StoredFeature::ShareWaits,
+        StoredFeature::AdoptedTopics,
+        StoredFeature::WriteAheadLog,
     ];
 
     /// The gauge of kqd that is not 0 once the cluster uses the feature. ApiVersions lists features even before that.
@@ -45,6 +51,8 @@ impl StoredFeature {
             StoredFeature::TableRecords => "kqd_table_rows",
             StoredFeature::ReversedMirrors => "kqd_reversed_topics",
             StoredFeature::ShareWaits => "kqd_share_groups_with_waits",
+            StoredFeature::AdoptedTopics => "kqd_adopted_topics",
+            StoredFeature::WriteAheadLog => "kqd_write_ahead_bytes",
         }
     }
 
@@ -54,7 +62,11 @@ impl StoredFeature {
             StoredFeature::Transactions => contains(program, TRANSACTION.name),
             StoredFeature::ShareGroups => contains(program, SHARE.name),
             StoredFeature::StreamsGroups => contains(program, STREAMS.name),
-            StoredFeature::ReversedMirrors | StoredFeature::ShareWaits => contains(program, self.gauge()),
+            StoredFeature::ReversedMirrors | StoredFeature::ShareWaits | StoredFeature::WriteAheadLog => {
+                contains(program, self.gauge())
+            }
+            // Release 0.4.0 added both, but had no gauge for this one.
+            StoredFeature::AdoptedTopics => StoredFeature::ReversedMirrors.is_supported_by(program),
             // This name is not in a table, so the optimizer may split it into instruction operands.
             StoredFeature::SecurityRecords => {
                 contains(program, "kq.security.records") || contains(program, self.gauge())

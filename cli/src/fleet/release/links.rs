@@ -1,14 +1,14 @@
 //! The links to `kq` in a release's `bin` directory, which replace Kafka's scripts. `LINKS` lists their paths, one per
 //! line. That file is in the manifest, so the signature covers it. Every link has the same target.
 
-use super::Manifest;
 use super::home::{cannot, sync};
+use super::{Home, Manifest};
 use crate::failure::Failure;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The file name of the list in a release.
 pub const FILE: &str = "LINKS";
@@ -39,6 +39,7 @@ pub const SCRIPT_NAMES: &[&str] = &[
     "kafka-server-stop.sh",
     "kafka-storage.sh",
     "kafka-topics.sh",
+    "xcall.sh",
     "xsync",
 ];
 
@@ -105,4 +106,25 @@ pub fn first_replaced(dir: &Path, manifest: &Manifest) -> Option<String> {
         Ok(target) => target != Path::new(TARGET),
         Err(error) => error.kind() != ErrorKind::NotFound,
     })
+}
+
+/// Links the commands that people type into `dir`, so that they run the active release of `home`. Returns the paths
+/// that are kept because they belong to something else.
+///
+/// # Errors
+/// A link cannot be created.
+pub fn link_commands(home: &Home, dir: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let bin = std::path::absolute(home.dir()).map_err(|error| cannot("find", home.dir(), &error))?.join("current/bin");
+    fs::create_dir_all(dir).map_err(|error| cannot("create", dir, &error))?;
+    let mut kept = Vec::new();
+    for name in ["kq", "xcall.sh", "xsync"] {
+        // The target is kq in each case, because an older release may lack a script.
+        let (link, target) = (dir.join(name), bin.join(TARGET));
+        match symlink(&target, &link) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(cannot("create", &link, &error)),
+            _ if fs::read_link(&link).is_ok_and(|existing| existing == target) => {}
+            _ => kept.push(link),
+        }
+    }
+    Ok(kept)
 }

@@ -5,6 +5,7 @@ use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::service::{self, State};
 use crate::fleet::check::collect::{HostFacts, collect};
+use crate::fleet::peers::{Problem, View, advice, problems};
 use crate::fleet::plan::{Plan, start_agent_read_only};
 use crate::fleet::release::Release;
 use crate::fleet::step::{Boot, Check, IssueCertificate, Prepare, PushConfig, PushRelease, Service, Start, Switch};
@@ -71,17 +72,19 @@ pub(super) fn check_hosts(
 ) -> Result<(), Failure> {
     let hosts: Vec<String> = nodes.iter().map(|node| node.host.clone()).collect();
     let collected = collect(topology, &hosts, options.hosts.connect_options(), options.hosts.concurrency());
+    let views: Vec<View> = collected.iter().flatten().map(|facts| facts.peers.clone()).collect();
+    let found = problems(topology, &views);
     let is_new = |host: &str| joining.iter().any(|node| node.host == host);
     let check = |(node, facts): (&Node, Result<_, Failure>)| {
         let facts: HostFacts = facts?;
         let host = &node.host;
-        if let Some((other, port, why)) =
-            facts.unreachable_ports.iter().find(|(other, ..)| is_new(host) || is_new(other))
-        {
-            return Err(Failure::refusal("UNREACHABLE", format!("{host} cannot reach port {port} of {other}"))
-                .because(why)
-                .hint("check the firewall, and give --address if the hosts know each other by another name")
-                .on(host));
+        let is_relevant =
+            |problem: &&Problem<'_>| problem.from.id == node.id && (is_new(host) || is_new(&problem.to.host));
+        let own: Vec<&Problem<'_>> = found.iter().filter(is_relevant).collect();
+        if let Some(problem) = own.first() {
+            let message = format!("{host} cannot reach port {} of {}", problem.endpoint.port, problem.to.host);
+            let hint = format!("{}; give --address if the hosts know each other by another name", advice(&own));
+            return Err(Failure::refusal("UNREACHABLE", message).because(problem).hint(hint).on(host));
         }
         for disk in facts.inspection.disks.iter().filter(|disk| is_new(host) && node.data_dirs.contains(&disk.path)) {
             if let (Some(id), Some(cluster)) = (disk.node, &disk.cluster)
@@ -96,5 +99,5 @@ pub(super) fn check_hosts(
         Ok(())
     };
     let failures = nodes.iter().copied().zip(collected).filter_map(|host| check(host).err()).collect();
-    Failure::of_hosts(reporter, failures, hosts.len()).map_err(|failure| failure.hint("nothing was changed"))
+    Failure::of_hosts(reporter, failures, hosts.len()).map_err(|failure| failure.and_hint("nothing was changed"))
 }

@@ -1,5 +1,6 @@
 //! Preflight steps that run before anything is deployed or started on a host.
 
+use super::PushConfig;
 use crate::client::znodes::Owner;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::service::Ports;
@@ -19,6 +20,9 @@ impl Step for Check {
     }
 
     fn done(&self, site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        if self.version.is_some() {
+            PushConfig::check_identity(site)?;
+        }
         let state = site.state()?;
         if let Some(running) = state.running {
             let release = running.release.as_deref().unwrap_or("(unknown release)");

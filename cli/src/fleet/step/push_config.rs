@@ -5,10 +5,28 @@ use crate::failure::Failure;
 use crate::fleet::agent::service::{CONFIG_MODE, Chown, Config, RecordConfig};
 use crate::fleet::config_change::diff;
 use crate::fleet::plan::{HostContext, Step, TopologyChange};
-use crate::fleet::sync::put;
+use crate::fleet::sync::{CompareIdentity, Identity, IdentityChange, put};
 
 /// Writes the configuration file if it has changed.
 pub struct PushConfig;
+
+impl PushConfig {
+    /// Returns how the new configuration changes the node's ID or its log directories.
+    ///
+    /// # Errors
+    /// The host has the data of another ID, with which kqd would not start.
+    pub fn check_identity(site: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        let request = CompareIdentity(site.deployment.config(), Identity::of(&site.cluster.entries(site.node)));
+        match site.agent.call(&request)? {
+            Some(IdentityChange { description, foreign_dir: Some(dir), .. }) => {
+                let message = format!("the topology changes {description}, but {dir} holds the data of the old ID");
+                let hint = format!("restore the id of {} in {}", site.node.host, site.cluster.path.display());
+                Err(Failure::refusal("NODE_ID_CHANGED", message).hint(hint))
+            }
+            change => Ok(change.map(|change| change.description)),
+        }
+    }
+}
 
 impl Step for PushConfig {
     fn title(&self) -> String {
@@ -29,6 +47,7 @@ impl Step for PushConfig {
         let (before, text) =
             (site.agent.call(&Config(site.deployment.clone()))?, site.cluster.server_properties(site.node));
         check_stage(site, before.as_deref())?;
+        PushConfig::check_identity(site)?;
         Ok(before.map(|before| format!("changes {}", differing(&before, &text))).unwrap_or_default())
     }
 
@@ -36,6 +55,7 @@ impl Step for PushConfig {
         let (path, text) = (site.deployment.config(), site.cluster.server_properties(site.node));
         let before = site.agent.call(&Config(site.deployment.clone()))?;
         check_stage(site, before.as_deref())?;
+        PushConfig::check_identity(site)?;
         site.agent.call(&RecordConfig(site.deployment.clone()))?;
         put(&mut site.agent, &path, text.as_bytes(), CONFIG_MODE)?;
         site.agent.call(&Chown { place: site.deployment.clone(), path: path.clone() })?;

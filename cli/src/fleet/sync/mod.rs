@@ -15,6 +15,7 @@ mod entry;
 mod extra;
 mod free_space;
 mod fs_ops;
+mod identity;
 mod op;
 mod protect;
 mod put;
@@ -26,6 +27,7 @@ mod source;
 mod staging;
 mod switch;
 
+pub use identity::{CompareIdentity, Identity, IdentityChange};
 pub use protect::Excludes;
 pub use put::{Put, put, put_with};
 pub use receive::ReceiveFiles;
@@ -72,10 +74,12 @@ pub struct Outcome {
     pub failed: u64,
     /// Extraneous paths that were deleted. A directory counts as one.
     pub deleted: u64,
-    /// Entries skipped because they are in a data directory on the host.
+    /// Entries skipped because they are in a data directory on the host, or would part a broker from its data.
     pub skipped: u64,
     /// The data directories that were skipped.
     pub data_dirs: Vec<PathBuf>,
+    /// What the copy did about the identity of a broker.
+    pub warnings: Vec<String>,
     /// Bytes of file content sent over the connection.
     pub sent_bytes: u64,
     /// The failures, truncated to a limit.

@@ -8,12 +8,16 @@ use std::path::{Path, PathBuf};
 
 /// Whether `dir` is a log directory of kqd or of Kafka.
 pub fn is_data_dir(dir: &Path) -> bool {
-    let names_a_broker = |meta: &Path| {
-        let entries = kq_connect::input::read_properties(meta).unwrap_or_default();
-        entries.iter().any(|entry| ["node.id", "broker.id"].contains(&entry.key.as_str()))
-    };
-    let meta = dir.join(META_PROPERTIES);
-    (meta.is_file() && names_a_broker(&meta)) || dir.join(RECOVERY_POINTS).exists()
+    stored_node_id(dir).is_some() || dir.join(RECOVERY_POINTS).exists()
+}
+
+/// The ID of the broker that owns a log directory.
+pub fn stored_node_id(dir: &Path) -> Option<String> {
+    let meta = Some(dir.join(META_PROPERTIES)).filter(|meta| meta.is_file())?;
+    let mut entries = kq_connect::input::read_properties(&meta).ok()?.into_iter();
+    entries
+        .find(|entry| ["node.id", "broker.id"].contains(&entry.key.as_str()))
+        .map(|entry| entry.value.trim().to_owned())
 }
 
 /// The data directory that contains `path`, if any.

@@ -7,6 +7,7 @@ use super::entry::{Entry, Kind, Meta, decode};
 use super::extra::Extras;
 use super::free_space::check_free_space;
 use super::fs_ops::{make_folder, remove, touch, with_parent};
+use super::identity::{Identity, IdentityChange};
 use super::protect::{Excludes, Protected, enclosing_data_dir, find_protected, is_data_dir};
 use super::replace::{PendingReplacements, io_failure, is_fatal};
 use super::staging::StagedDir;
@@ -14,6 +15,7 @@ use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link};
 use kq::wire::{Reader, WireError};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
@@ -39,6 +41,8 @@ pub struct ReceiveFiles {
     pub roots: Vec<PathBuf>,
     /// Patterns of paths that are not deleted.
     pub excludes: Vec<String>,
+    /// The files that are brokers' configurations.
+    pub identities: BTreeMap<PathBuf, Identity>,
 }
 
 impl AgentRequest for ReceiveFiles {
@@ -200,8 +204,29 @@ impl FileReceiver {
                 self.record_failure(failure.hint("remove it on the host, or use --delete"));
                 State::Blocked
             }
+            State::Differs { new: false, .. } if self.must_keep_identity(entry) => {
+                self.outcome.skipped += 1;
+                State::Blocked
+            }
             state => state,
         }
+    }
+
+    /// Whether an entry would part a broker from its data. Warns about any change of a broker's identity.
+    fn must_keep_identity(&mut self, entry: &Entry) -> bool {
+        let new = self.request.identities.get(&entry.path).cloned().unwrap_or_default();
+        let is_file = matches!(entry.kind, Kind::File { .. }) && entry.path.is_file();
+        let Some(change) = is_file.then(|| new.replacing(&entry.path)).flatten() else { return false };
+        let (IdentityChange { description, foreign_dir, dropped_dir }, path) = (change, entry.path.display());
+        let data_dir = foreign_dir.or(dropped_dir);
+        self.outcome.warnings.push(match &data_dir {
+            Some(dir) => format!(
+                "skipped {path}: it would change {description}, which does not fit the data in {dir} (hint: make your \
+                 other changes in that host's own file)"
+            ),
+            None => format!("the copy of {path} changes {description} (hint: each broker needs an ID of its own)"),
+        });
+        data_dir.is_some()
     }
 
     /// Applies the changes that need no content: directories, symlinks, permissions and times.

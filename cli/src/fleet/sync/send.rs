@@ -58,6 +58,7 @@ impl Source {
             keep,
             roots,
             excludes,
+            identities: self.identities.iter().cloned().collect(),
         })?;
         let mut sender = Sender { source: self, sent: 0, pending: 0 };
         let mut diffs = Vec::new();

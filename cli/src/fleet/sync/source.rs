@@ -4,6 +4,7 @@
 use super::blocks::DELTA_BYTES_MIN;
 use super::chunk_cache::ChunkCache;
 use super::entry::{Entry, Kind, Meta, encode, sum};
+use super::identity::Identity;
 use super::protect::{Excludes, enclosing_data_dir, is_data_dir};
 use super::rate_limit::RateLimiter;
 use super::replace::PARTIAL;
@@ -43,6 +44,8 @@ pub struct Source {
     pub(super) excludes: Excludes,
     /// The destination paths of everything that was skipped. They are never deleted.
     pub(super) kept: Vec<PathBuf>,
+    /// The brokers' configuration files, by their destination.
+    pub(super) identities: Vec<(PathBuf, Identity)>,
     /// Bytes of file content sent to hosts.
     pub bytes_sent: AtomicU64,
     read_failures: Mutex<BTreeMap<PathBuf, Failure>>,
@@ -74,6 +77,7 @@ impl Source {
             data_dirs: Vec::new(),
             excludes: excludes.clone(),
             kept: Vec::new(),
+            identities: Vec::new(),
             bytes_sent: AtomicU64::new(0),
             read_failures: Mutex::default(),
         };
@@ -144,6 +148,9 @@ impl Source {
                     }
                 }
             } else if meta.is_file() {
+                self.identities.extend(
+                    Identity::read(&from).filter(|_| path.to_str().is_some()).map(|identity| (path.clone(), identity)),
+                );
                 let stored = if sparse(&from, &meta) { meta.blocks() * 512 } else { meta.len() };
                 Kind::File { size: meta.len(), stored, sum: None }
             } else {

@@ -1,9 +1,9 @@
 //! The addresses and credentials with which an agent connects to the brokers and to ZooKeeper: those of a node.
 
 use super::{Node, Role, Topology};
-use crate::client::Kafka;
+use crate::client::{Kafka, host_port};
 use crate::failure::Failure;
-use kq::config::{BrokerSettings, Entry, Listener, SecurityProtocol, provider};
+use kq::config::{BrokerSettings, Entry, SecurityProtocol, provider};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
@@ -71,6 +71,16 @@ impl BrokerAccess {
     }
 }
 
+/// A name and port at which a node is reached.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Endpoint {
+    pub node_id: i32,
+    pub name: String,
+    pub port: u16,
+    /// The port that kqd listens on. It differs if the address is translated.
+    pub bound_port: u16,
+}
+
 impl Topology {
     pub fn settings(&self, node: &Node) -> NodeSettings {
         NodeSettings(self.entries(node).into_iter().map(|entry| (entry.key, entry.value)).collect())
@@ -89,19 +99,31 @@ impl Topology {
         };
         let credentials = own.map(|broker| self.settings(broker)).filter(is_secured);
         let bootstrap = match credentials {
-            Some(_) => brokers().filter_map(|broker| self.inter_broker_address(broker)).collect::<Vec<_>>().join(","),
+            Some(_) => {
+                let endpoints = brokers().filter_map(|broker| self.inter_broker_endpoint(broker));
+                endpoints.map(|endpoint| host_port(&endpoint.name, endpoint.port)).collect::<Vec<_>>().join(",")
+            }
             None => self.bootstrap(),
         };
         BrokerAccess { bootstrap, credentials }
     }
 
-    fn inter_broker_address(&self, broker: &Node) -> Option<String> {
+    /// Where the other nodes reach `node`, for each of its roles.
+    pub fn peer_endpoints(&self, node: &Node) -> Vec<(Role, Endpoint)> {
+        let voter = |port| Endpoint { node_id: node.id, name: node.address.clone(), port, bound_port: port };
+        let endpoint = |role: &Role| match role {
+            Role::Broker => Some((*role, self.inter_broker_endpoint(node)?)),
+            Role::Controller => Some((*role, voter(node.quorum_port()?))),
+        };
+        node.roles.iter().filter_map(endpoint).collect()
+    }
+
+    fn inter_broker_endpoint(&self, broker: &Node) -> Option<Endpoint> {
         let settings = self.settings(broker).load().ok()?;
-        let name = &settings.listeners.get(settings.cluster.inter_broker_listener)?.name;
-        let advertised = settings.advertised_listeners.iter().find(|listener| listener.name == *name)?;
-        let host = if advertised.host.is_empty() { &broker.address } else { &advertised.host };
-        let url = Listener { host: host.clone(), ..advertised.clone() }.url();
-        Some(url.split_once("://")?.1.to_owned())
+        let bound = settings.listeners.get(settings.cluster.inter_broker_listener)?;
+        let advertised = settings.advertised_listeners.iter().find(|listener| listener.name == bound.name)?;
+        let name = if advertised.host.is_empty() { &broker.address } else { &advertised.host };
+        Some(Endpoint { node_id: broker.id, name: name.clone(), port: advertised.port, bound_port: bound.port })
     }
 }
 

@@ -1,9 +1,11 @@
 //! Edits a topology file, keeping its comments and layout: adds, moves or removes nodes, or adds `[security]`.
 
-use super::read::plain_name;
+use super::read::{plain_name, without_brackets};
 use super::security::MIGRATION_SECTION;
 use super::{Node, Role, Topology};
+use crate::client::host_port;
 use crate::failure::Failure;
+use kq::config::listener::split_host_port;
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -217,12 +219,11 @@ fn change_host(document: &mut DocumentMut, node: &Node, host: &str, address: Opt
             None => {}
         }
     }
-    let old_prefix = format!("{}:", node.address);
     let move_endpoint = |endpoint: &mut Value| {
         let text = endpoint.as_str().unwrap_or_default().to_owned();
         let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + "://".len()));
-        if let Some(port) = rest.strip_prefix(old_prefix.as_str()) {
-            set_text(endpoint, &format!("{scheme}{new_address}:{port}"));
+        if let Some((_, port)) = split_host_port(rest).filter(|(host, _)| *host == node.address) {
+            set_text(endpoint, &format!("{scheme}{}", host_port(without_brackets(&new_address), port)));
         }
     };
     if let Some(advertised) = table.get_mut("advertised").and_then(Item::as_value_mut) {

@@ -4,6 +4,7 @@
 mod access;
 mod edit;
 mod import;
+mod locate;
 mod profile;
 mod read;
 mod remote_storage;
@@ -15,9 +16,11 @@ mod starter;
 #[cfg(test)]
 mod tests;
 
-pub use access::{BrokerAccess, NodeSettings};
+pub use access::{BrokerAccess, Endpoint, NodeSettings};
 pub use edit::{Edit, NewNode, begin_migration, check_writable, write_file};
 pub use import::import;
+pub use locate::{default_cluster, find, known_files};
+pub use read::without_brackets;
 pub use render::cluster_of;
 pub use security::{NEW_CLUSTER_SECTION, Security, SecurityStage};
 pub use select::{HostArgs, Target};
@@ -27,6 +30,7 @@ use crate::failure::Failure;
 use kq::config::Entry;
 use kq::config::security::Secret;
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 /// The default name of the topology file.
 pub const FILE: &str = "cluster.toml";
@@ -172,6 +176,22 @@ impl Topology {
         Ok(topology)
     }
 
+    /// Like [`Topology::load`], but uses the [default cluster](default_cluster) if nothing else names a topology.
+    ///
+    /// # Errors
+    /// As for [`Topology::load`].
+    pub fn load_or_default(flag: Option<&Path>, cluster: Option<&str>) -> Result<Topology, Failure> {
+        static NOTE: Once = Once::new();
+        let is_unnamed = flag.is_none() && cluster.is_none();
+        let Some((name, source)) = is_unnamed.then(default_cluster).flatten() else {
+            return Topology::load(flag, cluster);
+        };
+        let topology =
+            Topology::load(None, Some(&name)).map_err(|failure| failure.because(format!("{name} is {source}")))?;
+        NOTE.call_once(|| tracing::info!("using cluster {name}, {source}"));
+        Ok(topology)
+    }
+
     /// Parses `text` as the contents of the file at `path`.
     ///
     /// # Errors
@@ -218,6 +238,15 @@ impl Topology {
             .hint("enter each hidden value, or copy them from the hosts with `kq cluster pull HOST --with-secrets`"))
     }
 
+    /// A warning if a node keeps its data where the system deletes old files.
+    pub fn temporary_data_warning(&self) -> Option<String> {
+        let mut dirs = self.nodes.iter().flat_map(|node| &node.data_dirs);
+        let dir = dirs.find(|dir| dir.starts_with("/tmp") || dir.starts_with("/var/tmp"))?.display();
+        Some(format!(
+            "the data is in {dir}, where most systems delete old files (hint: set data_dirs before the first start)"
+        ))
+    }
+
     /// The bootstrap servers: the advertised addresses of all brokers.
     pub fn bootstrap(&self) -> String {
         let brokers = self.nodes.iter().filter(|node| node.is(Role::Broker));
@@ -237,32 +266,4 @@ pub fn host_list(nodes: &[&Node]) -> String {
 /// The `zookeeper.connect` entry. As in kqd, an empty value counts as unset.
 fn zookeeper_entry(settings: &[Entry]) -> Option<&Entry> {
     settings.iter().find(|entry| entry.key == ZOOKEEPER_CONNECT && !entry.value.trim().is_empty())
-}
-
-/// The path of the topology file, as for [`Topology::load`].
-///
-/// # Errors
-/// Nothing names one, and the current directory has none.
-pub fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failure> {
-    if let Some(path) = flag {
-        return Ok(path.to_owned());
-    }
-    if let Some(cluster) = cluster {
-        let mut profiles = crate::client::profile::Profiles::load()?.profiles;
-        let known = profiles.remove(cluster).and_then(|profile| profile.topology);
-        return Ok(known.unwrap_or_else(|| {
-            crate::client::profile::config_home().join("clusters").join(format!("{cluster}.toml"))
-        }));
-    }
-    if let Some(path) = std::env::var_os("KQ_TOPOLOGY").filter(|path| !path.is_empty()) {
-        return Ok(path.into());
-    }
-    let here = PathBuf::from(FILE);
-    match here.exists() {
-        true => Ok(here),
-        false => Err(Failure::usage(format!("there is no {FILE} in the current directory")).hint(
-            "create one with `kq cluster init --hosts a,b,c`, get a cluster's with `kq cluster pull HOST`, or give its \
-             path with --topology or KQ_TOPOLOGY",
-        )),
-    }
 }

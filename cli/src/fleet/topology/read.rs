@@ -4,12 +4,14 @@ use super::remote_storage::RemoteStorageTable;
 use super::security::SecurityTable;
 use super::shared::is_placeholder;
 use super::{Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
+use crate::client::host_port;
 use crate::failure::Failure;
 use kq::config::security::Secret;
 use kq::config::text::{LineIndex, with_pasted_cause};
 use kq::config::{BrokerSettings, ConfigError, Entry, excerpt};
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 use toml::{Spanned, Value};
 
@@ -267,7 +269,7 @@ fn check_addresses(source: &Source<'_>, topology: &Topology, lines: &[usize]) ->
     for (node, line) in topology.nodes.iter().zip(lines) {
         for (_, port) in node.ports() {
             if let Some(first) = taken.insert((&node.address, port), *line) {
-                let what = format!("{}:{port} is already used by the node on line {first}", node.address);
+                let what = format!("{} is already used by the node on line {first}", host_port(&node.address, port));
                 return Err(source
                     .error(*line, what)
                     .hint("use one node per machine: nodes on the same machine would fail together"));
@@ -331,9 +333,9 @@ fn node(
         settings.push(own);
     }
     let host = table.host.into_inner();
-    let address = table.address.unwrap_or_else(|| plain_name(&host));
+    let address = table.address.map_or_else(|| plain_name(&host), |address| without_brackets(&address).to_owned());
     let advertised = match table.advertised {
-        None => format!("{address}:{port}"),
+        None => host_port(&address, port),
         Some(configured)
             if configured.get_ref().rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok()) =>
         {
@@ -386,7 +388,17 @@ pub(super) fn plain_name(host: &str) -> String {
     }
     let host = host.strip_prefix("ssh://").unwrap_or(host);
     let host = host.rsplit_once('@').map_or(host, |(_, host)| host);
-    host.split(':').next().unwrap_or(host).to_owned()
+    match host.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        Some((address, _)) => address.to_owned(),
+        None if host.parse::<Ipv6Addr>().is_ok() => host.to_owned(),
+        None => host.split(':').next().unwrap_or(host).to_owned(),
+    }
+}
+
+/// Removes the brackets around an IPv6 address.
+pub fn without_brackets(host: &str) -> &str {
+    let inner = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    inner.filter(|inner| inner.parse::<Ipv6Addr>().is_ok()).unwrap_or(host)
 }
 
 /// Converts a table of Kafka settings to configuration entries.

@@ -1,6 +1,7 @@
 //! Generates the `server.properties` of a [`Node`].
 
 use super::{Node, Role, Topology};
+use crate::client::host_port;
 use kq::config::Entry;
 use std::fmt::Write;
 use std::path::Path;
@@ -15,7 +16,7 @@ impl Topology {
         let own = |key: &str, value: String| Entry { line: 0, key: key.to_owned(), value };
         let voters = self.nodes.iter().filter(|node| node.is(Role::Controller));
         let voters: Vec<String> =
-            voters.map(|node| format!("{}@{}:{}", node.id, node.address, node.voter_port())).collect();
+            voters.map(|node| format!("{}@{}", node.id, host_port(&node.address, node.voter_port()))).collect();
         let roles = node.roles.iter().map(|role| match role {
             Role::Broker => "broker",
             Role::Controller => "controller",

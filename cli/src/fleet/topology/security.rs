@@ -4,6 +4,7 @@
 //! is denied until an ACL allows it. No generated setting contains a secret.
 
 use super::{Node, Role, Topology};
+use crate::client::host_port;
 use crate::client::profile::Profile;
 use crate::failure::Failure;
 use crate::fleet::secrets::{ADMIN, ADMIN_MECHANISM, AUTHORITY_FILE, KEY_STORE_FILE, NODE_COMMON_NAME, Secrets};
@@ -274,7 +275,7 @@ impl Topology {
             let (advertised, mechanisms) = ("advertised.listeners", "sasl.enabled.mechanisms");
             let mut addresses: Vec<String> = plaintext(advertised).into_iter().collect();
             addresses.push(format!("{CLIENT_LISTENER}://{}", node.advertised_at(security.port)));
-            addresses.push(format!("{BROKER_LISTENER}://{}:{}", node.address, security.inter_broker_port));
+            addresses.push(format!("{BROKER_LISTENER}://{}", host_port(&node.address, security.inter_broker_port)));
             settings.push((advertised, addresses.join(",")));
             settings.push((mechanisms, given(mechanisms).unwrap_or_else(|| "SCRAM-SHA-512,SCRAM-SHA-256".to_owned())));
             settings.extend(has_moved.then(|| (INTER_BROKER_NAME, BROKER_LISTENER.to_owned())));

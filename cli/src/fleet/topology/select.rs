@@ -1,6 +1,6 @@
 //! Host selection: all hosts of the topology, filtered by `-N`, `-R` and `-x`.
 
-use super::{Node, Role, Topology};
+use super::{Node, Role, Topology, without_brackets};
 use crate::failure::Failure;
 use crate::fleet::host::{ConnectOptions, SshArgs};
 use std::path::PathBuf;
@@ -48,7 +48,7 @@ impl HostArgs {
     /// The topology is missing or invalid, or an ssh setting is invalid.
     pub fn topology(&self) -> Result<Topology, Failure> {
         self.ssh.resolve()?;
-        Topology::load(self.topology.as_deref(), self.cluster.as_deref())
+        Topology::load_or_default(self.topology.as_deref(), self.cluster.as_deref())
     }
 
     /// The selected hosts, in topology order. `-N` may also name other ssh destinations, and makes the topology
@@ -58,7 +58,12 @@ impl HostArgs {
     /// No host is selected, or a name or an ssh setting is invalid.
     pub fn targets(&self) -> Result<Vec<Target>, Failure> {
         self.ssh.resolve()?;
-        let topology = match Topology::load(self.topology.as_deref(), self.cluster.as_deref()) {
+        // A list of ssh destinations needs no cluster, so the default one cannot get in its way.
+        let needs_cluster = self.nodes.is_empty()
+            || self.role.is_some()
+            || [&self.nodes, &self.exclude].into_iter().flatten().any(|word| word.contains("id="));
+        let load = if needs_cluster { Topology::load_or_default } else { Topology::load };
+        let topology = match load(self.topology.as_deref(), self.cluster.as_deref()) {
             Ok(topology) => Some(topology),
             Err(missing) => {
                 let named = self.topology.is_some() || self.cluster.is_some();
@@ -120,7 +125,7 @@ impl HostArgs {
 fn names(word: &str, target: &Target) -> bool {
     match word.strip_prefix("id=") {
         Some(id) => target.id.is_some_and(|own| id == own.to_string()),
-        None => word == target.host,
+        None => word == without_brackets(&target.host),
     }
 }
 
@@ -130,7 +135,9 @@ fn expand(words: &[String]) -> Result<Vec<String>, Failure> {
     let mut out = Vec::new();
     for word in words.iter().flat_map(|word| split(word)) {
         let wrong = || Failure::usage(format!("`{word}` is not a valid host pattern")).hint("use kq1,kq2 or kq[1-3,7]");
-        let Some((before, rest)) = word.split_once('[') else {
+        let word = without_brackets(word);
+        let is_ipv6 = |rest: &str| rest.split(']').next().is_some_and(|inner| inner.contains(':'));
+        let Some((before, rest)) = word.split_once('[').filter(|(_, rest)| !is_ipv6(rest)) else {
             out.push(word.to_owned());
             continue;
         };

@@ -33,6 +33,7 @@ pub fn run(
 ) -> Result<(), Failure> {
     // Take the first sample before entering full-screen mode, so that a connection error is printed normally.
     let picture = sample()?;
+    crate::stall::mute();
     let (sender, pictures) = sync_channel(1);
     std::thread::spawn(move || {
         let mut pause = interval.min(Duration::from_millis(500));

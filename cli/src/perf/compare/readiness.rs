@@ -116,7 +116,7 @@ pub fn with_new_topic<T>(
     let mut retry = kafka.retry();
     while let Err(failure) = write_one(&mut kafka, &name, 0) {
         check_interrupt(&bench.stop)?;
-        if !kafka.pause(&mut retry) {
+        if !retry.after(&failure) {
             return Err(failure);
         }
     }

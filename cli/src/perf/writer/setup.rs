@@ -138,7 +138,7 @@ fn producer_id(link: &mut Link, kafka: &Kafka) -> Result<(i64, i16), Failure> {
         if code.is_none() {
             return Ok((response.producer_id, response.producer_epoch));
         }
-        if !code.is_retriable() || !kafka.pause(&mut retry) {
+        if !code.is_retriable() || !retry.after_error(code, "cannot get a producer id") {
             return Err(Failure::from_error_code(code, "cannot get a producer id", None));
         }
     }

@@ -81,7 +81,7 @@ fn connect(cluster: &ClusterOptions, timeout: Duration) -> Result<Kafka, Abort> 
     let mut retry = kafka.retry();
     let mut has_warned = false;
     while let Some(failure) = kafka.link(To::Any).err() {
-        if failure.code != UNREACHABLE || !kafka.pause(&mut retry) {
+        if failure.code != UNREACHABLE || !retry.after(&failure) {
             break;
         }
         if !std::mem::replace(&mut has_warned, true) {

@@ -69,7 +69,7 @@ fn brokers(request: &Request, snapshot: &Snapshot) -> Vec<Value> {
             id,
             state,
             is_controller => controller == Some(id),
-            address => format!("{}:{}", row.broker.host, row.broker.port),
+            address => crate::client::host_port(&row.broker.host, row.broker.port),
             rack => row.broker.rack,
             leaders => row.leaders,
             replicas => row.replicas,

@@ -75,7 +75,7 @@ pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         pager,
         disks,
         warning,
-        address => format!("{}:{}", found.broker.host, found.broker.port),
+        address => crate::client::host_port(&found.broker.host, found.broker.port),
         rack => found.broker.rack,
         fenced => found.fenced,
         leaders => found.leaders,
@@ -91,6 +91,6 @@ pub fn list_settings(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fail
     let broker = kafka.cluster.brokers.get(&id).ok_or_else(|| not_found(id))?.clone();
     let described = kafka.describe_configs(&[Entity::Broker(id)], Documented::Yes)?.pop();
     let (rows, pager) = settings::page(request, described.transpose()?.unwrap_or_default())?;
-    let address = format!("{}:{}", broker.host, broker.port);
+    let address = crate::client::host_port(&broker.host, broker.port);
     Ok(Reply::page("broker_settings.html", context! { id, address, rows, pager, rack => broker.rack }))
 }

@@ -13,7 +13,7 @@ fn row(member: &Member) -> Value {
         id => member.id,
         role => member.role,
         is_up => member.is_up,
-        address => member.listener.as_ref().map(|(_, host, port)| format!("{host}:{port}")),
+        address => member.listener.as_ref().map(|(_, host, port)| crate::client::host_port(host, *port)),
         end => member.end,
         lag => member.lag,
         silent_ms => member.silent_ms,

@@ -192,19 +192,15 @@ fn only_the_public_keys_of_the_jwks_are_accepted() {
 
 #[test]
 fn every_rsa_algorithm_is_supported() {
-    let arguments = ["genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048", "-outform", "DER"];
-    let der = std::process::Command::new("openssl").args(arguments).output().unwrap().stdout;
-    let key = RsaKeyPair::from_der(&der).or_else(|_| RsaKeyPair::from_pkcs8(&der)).unwrap();
+    let generated = rcgen::KeyPair::generate_for(&rcgen::PKCS_RSA_SHA256).unwrap();
+    let key = RsaKeyPair::from_pkcs8(generated.serialized_der()).unwrap();
     let public = RsaPublicKeyComponents::<Vec<u8>>::from(key.public_key());
     let with_sign_byte = [&[0u8][..], &public.n[..]].concat();
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(file.path(), &der).unwrap();
-    let arguments = ["req", "-x509", "-subj", "/CN=idp", "-outform", "DER", "-keyform", "DER", "-key"];
-    let certificate = std::process::Command::new("openssl").args(arguments).arg(file.path()).output().unwrap().stdout;
+    let certificate = rcgen::CertificateParams::default().self_signed(&generated).unwrap();
     let validators = [
         json!({ "kty": "RSA", "n": encode(with_sign_byte), "e": encode(&public.e) }),
         json!({ "kty": "RSA", "n": STANDARD.encode(&public.n), "e": "AAEAAQ==" }),
-        json!({ "kty": "RSA", "x5c": [STANDARD.encode(certificate)] }),
+        json!({ "kty": "RSA", "x5c": [STANDARD.encode(certificate.der())] }),
     ]
     .map(|jwk| validator(&[jwk]));
     let algorithms: [(&str, &'static dyn RsaEncoding); 6] = [

@@ -10,6 +10,7 @@ use crate::client::groups::explain;
 use crate::client::offsets::TopicPartition;
 use crate::client::{Kafka, Link, Settings};
 use crate::failure::{Failure, Kind};
+use crate::stall;
 use kq::api::Api;
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol};
@@ -104,6 +105,7 @@ impl Member {
                 Ok(Attempt::Retry) => deadline = Instant::now() + kafka.settings().timeout,
                 Ok(Attempt::CoordinatorLost(failure)) => {
                     tracing::debug!("{}; rediscovering the coordinator", failure.message);
+                    stall::retrying(deadline - kafka.settings().timeout, stall::describe(&failure));
                     self.link = None;
                     if Instant::now() >= deadline {
                         return Err(failure);
@@ -327,6 +329,10 @@ impl Member {
             _ => kafka.settings().request_timeout.min(self.timeouts.session),
         };
         let time_limit = Instant::now() + time_limit + link.throttle_time();
+        let _wait = stall::blocked(match A::KEY {
+            JoinGroup::KEY | SyncGroup::KEY => format!("group {} is rebalancing", self.group),
+            _ => format!("the coordinator at {} has not responded to {}", link.address(), A::NAME),
+        });
         let mut send = || {
             link.send_up_to::<A>(request, version_max)?;
             while !link.poll_response(POLL_INTERVAL)? {

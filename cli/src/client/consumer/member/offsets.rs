@@ -64,7 +64,7 @@ impl Member {
                 },
             };
             self.link = None;
-            if !kafka.pause(&mut retry) {
+            if !retry.after(&error) {
                 return Err(error);
             }
         }

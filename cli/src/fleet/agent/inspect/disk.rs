@@ -1,6 +1,7 @@
 //! The file system of a directory, and the cluster and node that it belongs to.
 
 use kq::log::checkpoint::META_PROPERTIES;
+use kq_connect::mounts::Mount;
 use rustix::fs::statvfs;
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -29,8 +30,7 @@ pub fn inspect(path: PathBuf) -> Disk {
     let there = path.ancestors().find(|path| path.is_dir()).unwrap_or(Path::new("/"));
     let there = fs::canonicalize(there).unwrap_or_else(|_| there.to_owned());
     let room = statvfs(&there).ok();
-    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    let (mount, kind) = mount_of(&there, &mounts).unwrap_or_default();
+    let Mount { point: mount, kind, .. } = Mount::of(&there, Path::new("/proc/self")).unwrap_or_default();
     let meta = fs::read_to_string(path.join(META_PROPERTIES)).unwrap_or_default();
     let value = |key: &str| meta.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
     Disk {
@@ -42,33 +42,5 @@ pub fn inspect(path: PathBuf) -> Disk {
         node: value("node.id").and_then(|id| id.trim().parse().ok()),
         is_foreign: kqd::refuse_foreign(&path).is_err(),
         path,
-    }
-}
-
-/// The deepest mount point that contains `path`, and its type. Of several mounts at one point, the last wins.
-fn mount_of(path: &Path, mounts: &str) -> Option<(PathBuf, String)> {
-    let mount = |line: &str| {
-        let (left, right) = line.split_once(" - ")?;
-        let point = left.split(' ').nth(4)?.replace("\\040", " ");
-        path.starts_with(&point).then(|| (PathBuf::from(point), right.split(' ').next().unwrap_or_default().to_owned()))
-    };
-    mounts.lines().filter_map(mount).max_by_key(|(point, _)| point.components().count())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_deepest_mount_is_found() {
-        let mounts = "22 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw\n\
-                      30 22 8:2 / /data rw - xfs /dev/sdb1 rw\n31 22 0:5 / /data/my\\040disk rw - tmpfs none rw\n";
-        let check = |path: &str, want: (&str, &str)| {
-            let (point, kind) = mount_of(Path::new(path), mounts).unwrap();
-            assert_eq!((point.to_str().unwrap(), kind.as_str()), want);
-        };
-        check("/data/kq", ("/data", "xfs"));
-        check("/database", ("/", "ext4"));
-        check("/data/my disk/x", ("/data/my disk", "tmpfs"));
     }
 }

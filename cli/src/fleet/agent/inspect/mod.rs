@@ -1,11 +1,12 @@
-//! Collects the host properties that matter to kqd, without evaluating them. The agent also listens on kqd's free ports
-//! so that other hosts can test connectivity.
+//! Collects the host properties that matter to kqd, without evaluating them.
 
 mod disk;
+mod network;
 mod ports;
 
 pub use disk::Disk;
-pub use ports::{ReleasePorts, TryConnect};
+pub use network::{Firewall, HostNetwork, InspectNetwork};
+pub use ports::{NoConnection, ReleasePorts, TryConnect};
 
 use super::{AgentRequest, Link, daemons};
 use crate::failure::Failure;
@@ -13,7 +14,6 @@ use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -25,10 +25,6 @@ const KERNEL: [&str; 3] = ["vm.swappiness", "fs.file-max", "net.core.somaxconn"]
 pub struct Inspect {
     /// Directories that kqd writes to.
     pub dirs: Vec<PathBuf>,
-    /// Ports that kqd listens on.
-    pub ports: Vec<u16>,
-    /// Advertised hostnames of the nodes.
-    pub names: Vec<String>,
 }
 
 /// The result of [`Inspect`].
@@ -46,10 +42,8 @@ pub struct HostInspection {
     pub clock_kept: Option<bool>,
     /// In the order of the requested directories.
     pub disks: Vec<Disk>,
-    /// Ports in use by processes other than kqd, each with its owner.
-    pub taken: Vec<(u16, String)>,
-    /// Hostnames that do not resolve on this host.
-    pub unknown_names: Vec<String>,
+    /// Whether SELinux is enforcing.
+    pub selinux: bool,
     /// Versions of the running kqd processes.
     pub versions: Vec<String>,
 }
@@ -66,8 +60,6 @@ impl AgentRequest for Inspect {
         });
         let memory = fs::read_to_string("/proc/meminfo").unwrap_or_default();
         let memory = memory.lines().find_map(|line| line.strip_prefix("MemTotal:")?.split_whitespace().next());
-        let free: Vec<u16> =
-            self.ports.into_iter().filter(|port| !running.iter().any(|kqd| kqd.ports.contains(port))).collect();
         Ok(HostInspection {
             memory_bytes: memory.and_then(|kib| kib.parse::<u64>().ok()).unwrap_or(0) << 10,
             open_files: getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX),
@@ -77,12 +69,7 @@ impl AgentRequest for Inspect {
                 .map(|governor| governor.trim().to_owned()),
             clock_kept: clock_synchronized(),
             disks: self.dirs.into_iter().map(disk::inspect).collect(),
-            taken: ports::listen(&free),
-            unknown_names: self
-                .names
-                .into_iter()
-                .filter(|name| (name.as_str(), 0).to_socket_addrs().is_err())
-                .collect(),
+            selinux: fs::read_to_string("/sys/fs/selinux/enforce").is_ok_and(|mode| mode.trim() == "1"),
             versions: running.into_iter().filter_map(|kqd| kqd.version).collect(),
         })
     }
@@ -93,9 +80,11 @@ fn path(name: &str) -> PathBuf {
     PathBuf::from("/proc/sys").join(name.replace('.', "/"))
 }
 
+/// Reads the status, because systemd 219 has no `timedatectl show`. The label differs between versions.
 fn clock_synchronized() -> Option<bool> {
-    let output = Command::new("timedatectl").args(["show", "-p", "NTPSynchronized", "--value"]).output().ok()?;
-    match String::from_utf8_lossy(&output.stdout).trim() {
+    let output = Command::new("timedatectl").arg("status").env("LC_ALL", "C").output().ok()?;
+    let status = String::from_utf8_lossy(&output.stdout);
+    match status.lines().find_map(|line| line.split_once("synchronized:"))?.1.trim() {
         "yes" => Some(true),
         "no" => Some(false),
         _ => None,

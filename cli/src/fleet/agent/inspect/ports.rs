@@ -1,12 +1,14 @@
 //! Port reachability checks: one host listens and the others connect.
 
 use crate::failure::Failure;
-use crate::fleet::agent::{AgentRequest, Link, daemons};
+use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::host::each;
+use kq_connect::client::{ConnectError, connect};
+use rustix::net::sockopt::set_socket_linger;
 use rustix::net::{Shutdown, shutdown};
 use serde::{Deserialize, Serialize};
-use std::io::{ErrorKind, Read};
-use std::net::{TcpListener, TcpStream, ToSocketAddrs};
+use std::io::{self, ErrorKind, Read};
+use std::net::TcpListener;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -17,32 +19,22 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The open listeners, each with the thread that accepts its connections.
 static LISTENERS: Mutex<Vec<(Arc<TcpListener>, JoinHandle<()>)>> = Mutex::new(Vec::new());
 
-/// Listens on `ports` until [`ReleasePorts`] or the agent's exit. Returns the ports that could not be bound, each with
-/// its owner or the error.
-pub fn listen(ports: &[u16]) -> Vec<(u16, String)> {
-    let mut taken = Vec::new();
-    for port in ports {
-        match TcpListener::bind(("::", *port)).or_else(|_| TcpListener::bind(("0.0.0.0", *port))) {
-            Ok(listener) => {
-                let listener = Arc::new(listener);
-                let shared = Arc::clone(&listener);
-                let thread = std::thread::spawn(move || accept_until_shutdown(&shared));
-                LISTENERS.lock().unwrap_or_else(PoisonError::into_inner).push((listener, thread));
-            }
-            Err(error) if error.kind() == ErrorKind::AddrInUse => {
-                taken.push((*port, daemons::port_owner(*port).unwrap_or_else(|| "another user's process".to_owned())));
-            }
-            Err(error) => taken.push((*port, error.to_string())),
-        }
-    }
-    taken
+/// Listens on `port` until [`ReleasePorts`] or the agent's exit.
+pub fn listen(port: u16) -> io::Result<()> {
+    let listener = Arc::new(TcpListener::bind(("::", port)).or_else(|_| TcpListener::bind(("0.0.0.0", port)))?);
+    let shared = Arc::clone(&listener);
+    let thread = std::thread::spawn(move || accept_until_shutdown(&shared));
+    LISTENERS.lock().unwrap_or_else(PoisonError::into_inner).push((listener, thread));
+    Ok(())
 }
 
 fn accept_until_shutdown(listener: &TcpListener) {
     loop {
         match listener.accept() {
-            // Let the client close first, so that the port is not left in TIME_WAIT.
+            // Let the client close first, so that the port is not left in TIME_WAIT. The client may also be a running
+            // kqd, whose connection is reset instead.
             Ok((mut client, _)) => {
+                let _ = set_socket_linger(&client, Some(Duration::ZERO));
                 let _ = client.set_read_timeout(Some(CONNECT_TIMEOUT)).and_then(|()| client.read(&mut [0]));
             }
             // `accept` fails with EINVAL once the listener is shut down.
@@ -75,25 +67,25 @@ impl AgentRequest for ReleasePorts {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct TryConnect(pub Vec<(String, u16)>);
 
+/// Why a connection has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NoConnection {
+    pub reason: String,
+    /// The host has answered that nothing listens on the port, as some firewalls do too.
+    pub is_refused: bool,
+}
+
 impl AgentRequest for TryConnect {
     const NAME: &'static str = "doors";
     /// Per address: the connection error, or `None` if it is reachable.
-    type Response = Vec<Option<String>>;
+    type Response = Vec<Option<NoConnection>>;
 
-    fn handle(self, _: &mut Link) -> Result<Vec<Option<String>>, Failure> {
-        Ok(each(&self.0, 64, |(name, port)| {
-            let addresses = match (name.as_str(), *port).to_socket_addrs() {
-                Ok(addresses) => addresses,
-                Err(error) => return Some(error.to_string()),
-            };
-            let mut why = Some("the hostname resolves to no address".to_owned());
-            for address in addresses {
-                match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
-                    Ok(_) => return None,
-                    Err(error) => why = Some(error.to_string()),
-                }
+    fn handle(self, _: &mut Link) -> Result<Vec<Option<NoConnection>>, Failure> {
+        Ok(each(&self.0, 64, |(name, port)| match connect((name.as_str(), *port), CONNECT_TIMEOUT, None).err()? {
+            ConnectError::Failed { error, is_refused, .. } => {
+                Some(NoConnection { reason: error.to_string(), is_refused })
             }
-            why
+            other => Some(NoConnection { reason: other.to_string(), is_refused: false }),
         }))
     }
 }

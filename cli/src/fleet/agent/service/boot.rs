@@ -9,16 +9,26 @@ use std::process::{Command, Stdio};
 
 /// Adds or removes the crontab line, unless `dry_run` is set. Returns whether the crontab is in the wanted state.
 pub fn with_cron(deployment: &Deployment, wanted: bool, dry_run: bool) -> Result<bool, Failure> {
-    let listed = match Command::new("crontab").arg("-l").output() {
+    let mark = format!("# kqd of cluster {}", deployment.cluster);
+    // Root must change the line that the cluster's user has added, instead of adding a second one.
+    let has_mark = |user: &&str| {
+        crontab(Some(user))
+            .arg("-l")
+            .output()
+            .is_ok_and(|listed| String::from_utf8_lossy(&listed.stdout).lines().any(|line| line.ends_with(&mark)))
+    };
+    let other_user = deployment.user.as_deref().filter(|_| rustix::process::getuid().is_root());
+    let table_owner = other_user.filter(has_mark);
+    let listed = match crontab(table_owner).arg("-l").output() {
         // Without cron there is no line to remove.
         Err(error) if error.kind() == ErrorKind::NotFound && !wanted => return Ok(true),
         listed => listed.map_err(|error| missing(&error))?,
     };
     let old = String::from_utf8_lossy(&listed.stdout).into_owned();
-    let mark = format!("# kqd of cluster {}", deployment.cluster);
     let (own, others): (Vec<&str>, Vec<&str>) = old.lines().partition(|line| line.ends_with(&mark));
     // A line from an earlier deployment with a different user or directory must be replaced.
-    let line = wanted.then(|| format!("@reboot {} {mark}", command(deployment)));
+    let line =
+        wanted.then(|| format!("@reboot {} {mark}", command(deployment, other_user.filter(|_| table_owner.is_none()))));
     if own == line.as_deref().into_iter().collect::<Vec<_>>() {
         return Ok(true);
     }
@@ -31,7 +41,7 @@ pub fn with_cron(deployment: &Deployment, wanted: bool, dry_run: bool) -> Result
             .hint("start cron, enable it at boot, and try again"));
     }
     let new: String = others.into_iter().chain(line.as_deref()).flat_map(|line| [line, "\n"]).collect();
-    let mut writer = Command::new("crontab").arg("-").stdin(Stdio::piped()).spawn().map_err(|error| missing(&error))?;
+    let mut writer = crontab(table_owner).arg("-").stdin(Stdio::piped()).spawn().map_err(|error| missing(&error))?;
     let written = writer.stdin.take().map_or(Ok(()), |mut stdin| stdin.write_all(new.as_bytes()));
     let ended = written.and_then(|()| writer.wait()).map_err(|error| missing(&error))?;
     if ended.success() { Ok(true) } else { Err(missing(&format!("crontab: {ended}"))) }
@@ -51,19 +61,27 @@ fn cron_runs() -> bool {
 }
 
 /// The command for the crontab. `%` is escaped because cron treats it as a newline.
-fn command(deployment: &Deployment) -> String {
+fn command(deployment: &Deployment, become_user: Option<&str>) -> String {
     let program = deployment.current().join("bin/kq");
     let words = [program, deployment.config(), deployment.stderr_file()].map(|path| quoted(&path.to_string_lossy()));
     let run = format!("{} {} {} {}", words[0], crate::fleet::supervisor::FLAG, words[1], words[2]);
-    let run = match &deployment.user {
-        Some(user) if rustix::process::getuid().is_root() => {
-            // The group name may differ from the user name.
-            let group = ids(user).map_or_else(|| quoted(user), |(_, gid)| gid.to_string());
-            format!("setpriv --reuid {} --regid {group} --init-groups {run}", quoted(user))
+    let run = match become_user {
+        Some(user) => {
+            // The setpriv of CentOS 7 takes only numbers, and lacks --init-groups.
+            let (uid, gid) =
+                ids(user).map_or((quoted(user), quoted(user)), |(uid, gid)| (uid.to_string(), gid.to_string()));
+            format!("setpriv --reuid {uid} --regid {gid} --clear-groups {run}")
         }
-        _ => run,
+        None => run,
     };
     run.replace('%', "\\%")
+}
+
+/// `crontab` for the table of `user`, or of the agent's user.
+fn crontab(user: Option<&str>) -> Command {
+    let mut command = Command::new("crontab");
+    command.args(user.iter().flat_map(|user| ["-u", user]));
+    command
 }
 
 fn missing(why: &dyn std::fmt::Display) -> Failure {

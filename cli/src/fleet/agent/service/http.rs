@@ -45,9 +45,8 @@ pub fn post(address: &(String, u16), page: &str) -> Option<(u16, String)> {
 }
 
 fn request(method: Method, address: &(String, u16), page: &str) -> Option<(u16, String)> {
-    let (host, port) = address;
-    let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
-    let response = client()?.request(method, format!("http://{host}:{port}{page}")).send().ok()?;
+    let address = crate::client::host_port(&address.0, address.1);
+    let response = client()?.request(method, format!("http://{address}{page}")).send().ok()?;
     let status = response.status().as_u16();
     let mut body = String::new();
     response.take(BODY_BYTES_MAX).read_to_string(&mut body).ok()?;

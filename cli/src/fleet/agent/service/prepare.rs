@@ -3,7 +3,7 @@
 use super::Deployment;
 use super::ownership::find_foreign_entry;
 use super::state::kqd;
-use super::unit::runs_as_wanted;
+use super::unit;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link, daemons};
 use kq::log::checkpoint::META_PROPERTIES;
@@ -245,7 +245,7 @@ impl AgentRequest for FixOwnership {
         let deployment = self.0;
         let owner = other_user(&deployment).map_err(|error| write_failure(&deployment.deploy_dir, &error))?;
         // Under systemd, kqd runs as the user in its unit until `kq cluster apply` rewrites the unit.
-        let Some((uid, gid)) = owner.filter(|_| !deployment.systemd || runs_as_wanted(&deployment)) else {
+        let Some((uid, gid)) = owner.filter(|_| !deployment.systemd || unit::user() == deployment.user) else {
             return Ok(());
         };
         if kqd(&deployment).is_some() {

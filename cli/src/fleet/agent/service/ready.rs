@@ -34,7 +34,7 @@ impl AgentRequest for Ready {
         self.within + http::TIMEOUT
     }
 
-    fn handle(self, _: &mut Link) -> Result<ServiceStatus, Failure> {
+    fn handle(self, link: &mut Link) -> Result<ServiceStatus, Failure> {
         let Ready { place: deployment, within } = self;
         let settings = http::settings(&deployment)?;
         let pages = http::listener_address(&deployment, &settings);
@@ -68,11 +68,21 @@ impl AgentRequest for Ready {
             if Instant::now() > deadline {
                 let message = format!("kqd is not ready after {within:?}");
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) };
-                return Err(failure.hint("`kq logs` shows its progress; raise --wait to wait longer"));
+                return Err(failure.because(why_not_ready(pages.as_ref())).hint(
+                    "`kq logs` shows its progress, and `kq cluster check` tests the network; raise --wait to wait longer",
+                ));
             }
+            link.explain_wait(|| format!("kqd is not ready: {}", why_not_ready(pages.as_ref())));
             sleep(POLL_INTERVAL);
         }
     }
+}
+
+/// The first problem that `/healthz` lists below its verdict, or else what a start usually waits for.
+fn why_not_ready(address: Option<&(String, u16)>) -> String {
+    let page = address.and_then(|address| http::get(address, "/healthz"));
+    let problem = page.and_then(|(_, text)| text.lines().nth(1).map(str::to_owned));
+    problem.unwrap_or_else(|| "it is opening its logs, or has no contact with an active controller".to_owned())
 }
 
 fn startup_failure(deployment: &Deployment, words: Option<String>) -> Failure {
@@ -134,7 +144,7 @@ impl AgentRequest for Probe {
         self.within + http::TIMEOUT
     }
 
-    fn handle(self, _: &mut Link) -> Result<Value, Failure> {
+    fn handle(self, link: &mut Link) -> Result<Value, Failure> {
         let settings = http::settings(&self.place)?;
         let Some(address) = http::listener_address(&self.place, &settings) else {
             return Err(Failure::new(
@@ -150,17 +160,17 @@ impl AgentRequest for Probe {
             if let (Some((200, _)), Some(report)) = (&answer, &report) {
                 return Ok(report.clone());
             }
+            let reasons = report.as_ref().and_then(|report| report["reasons"].as_array()).cloned().unwrap_or_default();
+            let reasons: Vec<&str> = reasons.iter().filter_map(Value::as_str).collect();
+            let why = if reasons.is_empty() { "kqd does not respond".to_owned() } else { reasons.join("; ") };
             if Instant::now() > deadline {
-                let reasons =
-                    report.as_ref().and_then(|report| report["reasons"].as_array()).cloned().unwrap_or_default();
-                let reasons: Vec<&str> = reasons.iter().filter_map(Value::as_str).collect();
-                let why = if reasons.is_empty() { "kqd does not respond".to_owned() } else { reasons.join("; ") };
                 let message = format!("kqd's {} still fails after {:?}", self.page, self.within);
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new("PROBE", message) };
                 return Err(failure
                     .because(why)
                     .hint("raise --wait to wait longer; `kq cluster health` shows the state of the cluster"));
             }
+            link.explain_wait(|| why);
             sleep(PROBE_INTERVAL);
         }
     }

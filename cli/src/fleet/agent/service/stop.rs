@@ -2,11 +2,13 @@
 //! start skip log recovery.
 
 use super::ready::Probe;
-use super::state::{kqd, supervisor_pid};
+use super::state::{kqd, proc, supervisor_pid};
+use super::stored::has_partitions;
 use super::unit::{UNIT, is_ours, systemctl};
 use super::{Deployment, http};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
+use kq_connect::mounts::Mount;
 use rustix::process::{Signal, kill_process};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -43,6 +45,9 @@ impl AgentRequest for Stop {
 
     fn handle(self, link: &mut Link) -> Result<bool, Failure> {
         let Stop { place: deployment, within, force, probe, returns } = self;
+        if !force {
+            refuse_private_tmp(&deployment)?;
+        }
         if probe {
             Probe::before(&deployment, within).handle(link)?;
         }
@@ -61,7 +66,7 @@ impl AgentRequest for Stop {
         if let Some(pid) = supervisor_pid(&deployment).or_else(|| if by_systemd { None } else { kqd(&deployment) }) {
             let _ = kill_process(pid, Signal::TERM);
         }
-        if wait_for_exit(&deployment, within) {
+        if wait_for_exit(&deployment, within, link) {
             return Ok(false);
         }
         let message = format!("kqd is still running after {within:?}");
@@ -75,7 +80,7 @@ impl AgentRequest for Stop {
         for pid in [supervisor_pid(&deployment), kqd(&deployment)].into_iter().flatten() {
             let _ = kill_process(pid, Signal::KILL);
         }
-        if wait_for_exit(&deployment, KILL_TIMEOUT) {
+        if wait_for_exit(&deployment, KILL_TIMEOUT, link) {
             Ok(true)
         } else {
             Err(late.because("it did not exit after SIGKILL"))
@@ -83,13 +88,30 @@ impl AgentRequest for Stop {
     }
 }
 
-fn wait_for_exit(deployment: &Deployment, within: Duration) -> bool {
+fn wait_for_exit(deployment: &Deployment, within: Duration, link: &mut Link) -> bool {
     let deadline = Instant::now() + within;
     while kqd(deployment).is_some() || supervisor_pid(deployment).is_some() {
         if Instant::now() > deadline {
             return false;
         }
+        link.explain_wait(|| "kqd is handing over its partitions, or writing its logs to disk".to_owned());
         sleep(POLL_INTERVAL);
     }
     true
+}
+
+/// The units of releases up to 0.4.0 have `PrivateTmp`, so a stop would delete the partitions below `/var/tmp`.
+fn refuse_private_tmp(deployment: &Deployment) -> Result<(), Failure> {
+    let Some(process) = kqd(deployment).map(proc) else { return Ok(()) };
+    let is_at_risk = |dir: &&std::path::PathBuf| {
+        Mount::of(dir, &process).is_some_and(|mount| mount.is_private_tmp())
+            && has_partitions(&process.join("root").join(dir.strip_prefix("/").unwrap_or(dir)))
+    };
+    let dirs = super::prepare::log_dirs(deployment);
+    let Some(dir) = dirs.iter().find(is_at_risk) else { return Ok(()) };
+    let message = format!("systemd would delete the partitions in {} when kqd stops", dir.display());
+    Err(Failure::refusal("PRIVATE_TMP", message).because("kqd was started by a unit with PrivateTmp").hint(
+        "move them to another log directory with kafka-reassign-partitions.sh; if other brokers have replicas of all, \
+         `kq cluster stop --force` on one host at a time gives up only the local copies",
+    ))
 }

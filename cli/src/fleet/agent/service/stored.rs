@@ -180,7 +180,7 @@ pub(super) fn identity(dir: &Path) -> Option<MetaProperties> {
     MetaProperties::parse(&fs::read_to_string(dir.join(META_PROPERTIES)).ok()?).ok()
 }
 
-fn has_partitions(dir: &Path) -> bool {
+pub(super) fn has_partitions(dir: &Path) -> bool {
     let is_partition = |name: &str| parse_dir_name(name).is_some_and(|(topic, _)| topic != METADATA_TOPIC);
     let mut entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries.any(|entry| entry.file_name().to_str().is_some_and(is_partition) && is_data(&entry.path()))
@@ -198,7 +198,7 @@ fn data_dirs(deployment: &Deployment) -> Vec<PathBuf> {
     [dirs, added].concat()
 }
 
-fn log_dirs(deployment: &Deployment) -> Vec<String> {
+pub fn log_dirs(deployment: &Deployment) -> Vec<String> {
     data_dirs(deployment).iter().map(|dir| dir.to_string_lossy().into_owned()).collect()
 }
 

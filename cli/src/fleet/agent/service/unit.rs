@@ -27,6 +27,8 @@ fn systemd_version() -> u32 {
 }
 
 /// Renders the unit file for a version of systemd, which would ignore the settings that it does not know.
+///
+/// The unit has no `PrivateTmp`, with which systemd would delete the records below `/tmp` and `/var/tmp` at each stop.
 fn text(deployment: &Deployment, version: u32) -> String {
     let user = deployment.user.as_ref().map(|user| format!("User={user}\n")).unwrap_or_default();
     // kqd runs without a failed data directory, except the first, which holds the metadata. For the others the unit only
@@ -58,7 +60,7 @@ fn text(deployment: &Deployment, version: u32) -> String {
          # SIGTERM flushes, writes checkpoints and the mark that lets the next start skip recovery.\n\
          KillSignal=SIGTERM\nTimeoutStopSec=600\nRestart=on-failure\nRestartSec=2\nRestartPreventExitStatus=2\n\
          LimitNOFILE=1000000\nNoNewPrivileges=yes\n{protection}={written}\n{home}\
-         PrivateTmp=yes\nPrivateDevices=yes\nRestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX\n\n\
+         PrivateDevices=yes\nRestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX\n\n\
          [Install]\nWantedBy=multi-user.target\n",
         owner = owner(deployment),
         command = command_line(deployment, version),
@@ -158,21 +160,6 @@ impl Install {
     }
 }
 
-/// Request: report whether the host has this cluster's unit.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct HasUnit(pub Deployment);
-
-impl AgentRequest for HasUnit {
-    const NAME: &'static str = "has-unit";
-    type Response = bool;
-
-    fn handle(self, _: &mut Link) -> Result<bool, Failure> {
-        // A unit that only root can read may be this cluster's.
-        let path = Path::new(UNITS).join(UNIT);
-        Ok(is_ours(&self.0) || (path.exists() && fs::File::open(path).is_err()))
-    }
-}
-
 /// Request: enable or disable starting kqd at boot.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Boot {
@@ -249,11 +236,16 @@ pub fn is_ours(deployment: &Deployment) -> bool {
     text.is_ok_and(|text| text.contains(&format!("# {}\n", owner(deployment))))
 }
 
-/// Whether the unit runs kqd as the cluster's user.
-pub fn runs_as_wanted(deployment: &Deployment) -> bool {
-    let text = fs::read_to_string(Path::new(UNITS).join(UNIT)).unwrap_or_default();
-    let user = text.lines().find_map(|line| line.strip_prefix("User="));
-    user == deployment.user.as_deref()
+/// Whether the host has a unit that only root can read, which may be this cluster's.
+pub fn is_unreadable() -> bool {
+    let path = Path::new(UNITS).join(UNIT);
+    path.exists() && fs::File::open(path).is_err()
+}
+
+/// The unit's `User`.
+pub fn user() -> Option<String> {
+    let text = fs::read_to_string(Path::new(UNITS).join(UNIT)).ok()?;
+    text.lines().find_map(|line| line.strip_prefix("User=")).map(str::to_owned)
 }
 
 /// Whether the unit is active or in transition.

@@ -1,0 +1,15 @@
+//! Tests with real kqd processes that also need ZooKeeper or strace. `tests/run cluster` sets those up.
+
+#[path = "../support/zookeeper_server.rs"]
+pub mod zookeeper_server;
+
+pub mod broker;
+pub mod client;
+mod probes;
+mod setup;
+
+mod hung_disk;
+mod sendfile;
+mod slow_disk;
+mod zookeeper;
+mod zookeeper_nodes;
