@@ -41,12 +41,14 @@ system_packages() {
   if wants fleet; then
     local shell
     for shell in zsh fish tcsh; do [ -x "/usr/bin/$shell" ] || need "$shell" "a login shell of the test hosts"; done
+    [ -x /usr/sbin/ufw ] || need ufw "is the firewall of a test host"
+    [ -z "${KQ_SOAK:-}" ] || command -v systemd-nspawn >/dev/null || need systemd-container "boots whole systems"
     [ -x /usr/bin/bsd-csh ] || need csh "a login shell of the test hosts"
   fi
-  if wants unit quick cli fleet clients bench; then
+  if wants unit fleet clients bench; then
     command -v openssl >/dev/null || need openssl "makes certificates, key stores and tokens"
   fi
-  if wants unit quick; then
+  if wants unit; then
     command -v keytool >/dev/null || need default-jre-headless "has keytool, which makes Java's key stores"
   fi
   if wants bench; then
@@ -72,6 +74,9 @@ system_packages() {
   if wants cluster fleet clients upgrade rolling-upgrade; then
     command -v java >/dev/null || need default-jre-headless "runs ZooKeeper"
     [ -e /usr/share/java/zookeeper.jar ] || need zookeeper "an ensemble for the metadata"
+  fi
+  if wants cli; then
+    command -v script >/dev/null || need bsdutils "gives kq a terminal"
   fi
   if wants cluster; then
     command -v strace >/dev/null || need strace "slows a log directory down"
@@ -99,6 +104,9 @@ system_packages() {
   if wants lint hosts fleet clients containers upgrade rolling-upgrade portable; then
     python3 -c 'import ensurepip, venv' 2>/dev/null || need python3-venv "holds the Python clients and ruff"
   fi
+}
+
+install_packages() {
   [ ${#packages[@]} -gt 0 ] || return 0
   local sudo=()
   if [ "$(id -u)" != 0 ]; then
@@ -108,8 +116,8 @@ system_packages() {
     local r; for r in "${reasons[@]}"; do missing "Debian package $r"; done
     return 0
   fi
-  local r; for r in "${reasons[@]}"; do say "installing the Debian package $r"; done
-  local log=$CACHE/apt.log
+  say "installing ${#packages[@]} Debian packages"
+  local r log=$CACHE/apt.log
   { "${sudo[@]}" apt-get update -q && "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends "${packages[@]}"; } \
       >"$log" 2>&1 </dev/null && return 0
   tail -n 5 "$log"
@@ -122,6 +130,7 @@ up_to_date() { [ -f "$1" ] && cmp -s "$1" "$2"; }
 python_environment() {
   local stamp=$CACHE/venv/requirements.txt want=tests/clients/requirements.txt log=$CACHE/pip.log
   up_to_date "$stamp" "$want" && "$KQ_PYTHON" -c 'import confluent_kafka, kafka, pytest' 2>/dev/null && return 0
+  plans "the Python clients" && return 0
   say "installing the Python clients into $CACHE/venv: confluent-kafka, kafka-python and its codecs, pytest to run them"
   rm -rf "$CACHE/venv"
   { python3 -m venv "$CACHE/venv" && "$CACHE/venv/bin/pip" install -q -r "$want" && cp "$want" "$stamp"; } >"$log" 2>&1 </dev/null && return 0
@@ -132,6 +141,7 @@ older_clients() {
   local version log=$CACHE/maven-older.log
   for version in "${OLDER[@]}"; do
     [ -f "$KAFKA_JARS/../older/kafka-clients-$version.jar" ] && continue
+    plans "Apache Kafka's Java client $version" && continue
     mvn -q -B dependency:copy -Dartifact="org.apache.kafka:kafka-clients:$version" \
         -DoutputDirectory="$KAFKA_JARS/../older" >"$log" 2>&1 </dev/null && continue
     tail -n 5 "$log"; missing "Apache Kafka's Java client $version (see $log)"
@@ -143,6 +153,7 @@ older_brokers() {
   for version in "${OLDER_BROKERS[@]}"; do
     dir=$CACHE/kafka-$version
     up_to_date "$dir/pom.xml" "$pom" && continue
+    plans "Apache Kafka $version" && continue
     rm -rf "$dir"; mkdir -p "$dir"
     mvn -q -B -f "$pom" -P "$version" dependency:copy-dependencies -DincludeScope=runtime \
         -DoutputDirectory="$dir/lib" >"$log" 2>&1 </dev/null && cp "$pom" "$dir/pom.xml" && continue
@@ -153,6 +164,7 @@ older_brokers() {
 kafka_jars() {
   local dir=$CACHE/kafka-$KAFKA log=$CACHE/maven.log
   up_to_date "$dir/pom.xml" tests/clients/pom.xml && return 0
+  plans "Apache Kafka $KAFKA" && return 0
   say "fetching Apache Kafka $KAFKA through Maven into $dir: the reference broker, its tools and its Java client"
   rm -rf "$dir"; mkdir -p "$dir"
   local copy=(mvn -q -B -f tests/clients/pom.xml dependency:copy-dependencies -DincludeScope=runtime)
@@ -188,16 +200,35 @@ install_seaweedfs() { from_conda "$1" "seaweedfs=$SEAWEEDFS"; }
 tool() {
   local dir=$CACHE/$1 log=$CACHE/$1.log
   [ "$(cat "$dir/versions" 2>/dev/null)" = "$2" ] && return 0
+  plans "$1" && return 0
   say "installing $1 into $dir"
   rm -rf "$dir"
   "install_$1" "$dir" >"$log" 2>&1 </dev/null && echo "$2" >"$dir/versions" && return 0
   tail -n 5 "$log"; missing "$1 (see $log)"
 }
 
-prepare() {
-  mkdir -p "$CACHE" || exit 1
-  exec 8>"$CACHE/lock"; flock 8
-  system_packages
+# plans NAME: in the first pass, which installs nothing, notes NAME and succeeds.
+PLANNING='' PLANNED=()
+plans() { [ -n "$PLANNING" ] && PLANNED+=("$1"); }
+
+# Lists what will be installed, and asks on a terminal.
+announce() {
+  [ $((${#packages[@]} + ${#PLANNED[@]})) -gt 0 ] || return 0
+  if [ ${#packages[@]} -gt 0 ]; then
+    say "these Debian packages will be installed as root, and some of them start a service:"
+    printf '  - %s\n' "${reasons[@]}" | sort -u
+  fi
+  if [ ${#PLANNED[@]} -gt 0 ]; then
+    say "these will be downloaded into $CACHE:"
+    printf '  - %s\n' "${PLANNED[@]}"
+  fi
+  [ -t 0 ] && [ -z "${CI:-}" ] || return 0
+  local answer
+  read -rp 'Install them? [y/N] ' answer
+  [[ $answer == [yY]* ]] || { say "nothing was installed (hint: cargo test --profile ci --workspace needs none of them)" >&2; exit 1; }
+}
+
+downloads() {
   if [ ${#MISSING[@]} = 0 ] && wants hosts fleet clients containers upgrade rolling-upgrade; then python_environment; fi
   if [ ${#MISSING[@]} = 0 ] && wants golden hosts fleet cli clients upgrade; then kafka_jars; fi
   if [ ${#MISSING[@]} = 0 ] && wants clients; then older_clients; tool kafkajs "$(<tests/clients/package.json)"; fi
@@ -214,6 +245,15 @@ prepare() {
   fi
   if [ ${#MISSING[@]} = 0 ] && wants portable; then tool sysroots 2.17; fi
   if [ ${#MISSING[@]} = 0 ] && wants semver; then tool cargo-semver-checks "$CARGO_SEMVER_CHECKS"; fi
+}
+
+prepare() {
+  mkdir -p "$CACHE" || exit 1
+  exec 8>"$CACHE/lock"; flock 8
+  system_packages
+  PLANNING=1 downloads
+  [ ${#MISSING[@]} -gt 0 ] || { announce; install_packages; }
+  downloads
   flock -u 8
   [ ${#MISSING[@]} -gt 0 ] || return 0
   say "cannot run: this machine lacks, and tests/run may not or could not install:" >&2
