@@ -35,11 +35,17 @@ if ! cmp -s config/release/requirements.txt "$target/zig/requirements.txt"; then
   cp config/release/requirements.txt "$target/zig"
 fi
 
+# Rust's own objcopy knows every architecture.
+objcopy() { LD_LIBRARY_PATH=$(rustc --print sysroot)/lib "$(rustc --print target-libdir)/../bin/rust-objcopy" "$@"; }
+objcopy --version >/dev/null || fail "Rust's objcopy is missing (hint: install Rust with rustup)"
 kq=$target/$own-unknown-linux-gnu/$profile/kq
 for arch in "${architectures[@]}"; do
   triple=$arch-unknown-linux-gnu
-  PATH=$target/zig/bin:$PATH cargo-zigbuild zigbuild --locked --profile "$profile" --target "$triple.$GLIBC" \
-    --package kq-cli --features kqd --bins
+  PATH=$target/zig/bin:$PATH RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/config/release/rustc.sh} \
+    cargo-zigbuild zigbuild --locked --profile "$profile" --target "$triple.$GLIBC" --package kq-cli --features kqd --bins
+  # kqd keeps its symbols, so that its backtraces name functions.
+  objcopy --strip-debug "$target/$triple/$profile/kqd"
+  objcopy --strip-all "$target/$triple/$profile/kq"
   "$kq" release pack --binaries "$target/$triple/$profile" --to "$target/dist"
 done
 install "$kq" "$target/dist/kq"
