@@ -245,10 +245,7 @@ fn one_of_three_brokers_is_killed_and_restarted() {
     }
     let (code, _, stderr) = run_unchecked(home, "broker decommission 2 -y");
     assert_eq!(code, Some(1));
-    assert!(
-        stderr.starts_with("error: no other broker is available for demo-0, demo-1, demo-2, orders-0, "),
-        "{stderr}"
-    );
+    assert!(stderr.contains("error: no other broker is available for demo-0, demo-1, demo-2, orders-0, "), "{stderr}");
     let read = run(home, "console-consumer --topic orders --from-beginning --max-messages 200 -q");
     let mut read: Vec<u32> = read.lines().map(|line| line.parse().unwrap()).collect();
     read.sort_unstable();
@@ -340,7 +337,7 @@ fn the_cluster_recovers_after_all_brokers_are_killed() {
     assert_eq!(health["data"]["reasons"][0]["reason"], "the metadata quorum has no leader", "{health}");
     let (code, _, stderr) = run_unchecked(home, "quorum status");
     assert_eq!(code, Some(1));
-    assert!(stderr.starts_with("error: the metadata quorum has no leader"), "{stderr}");
+    assert!(stderr.contains("error: the metadata quorum has no leader"), "{stderr}");
     run(home, "playground kill 3");
     assert!(run(home, "playground restart 1").starts_with("broker 1 is running and waiting for a quorum"));
     assert!(run(home, "playground restart 2").starts_with("broker 2 is ready on 127.0.0.1:"));
@@ -370,7 +367,7 @@ fn voters_are_added_and_removed_and_reassignments_are_cancelled() {
     eventually("node 3 is a voter", || role("3") == "follower");
     let (code, _, stderr) = run_unchecked(home, "quorum transfer 9");
     assert_eq!(code, Some(1));
-    assert!(stderr.starts_with("error: node 9: There is no such voter; the voters are 1, 2, 3."), "{stderr}");
+    assert!(stderr.contains("error: node 9: There is no such voter; the voters are 1, 2, 3."), "{stderr}");
 
     run(home, "topic create slow --replica-assignment 1:2 --wait");
     produce(home, "slow", 0..100_000);

@@ -67,7 +67,7 @@ fn invalid_arguments_are_usage_errors() {
             $ kq topic list -b http://x
             ! error: cannot connect to x:9092
             !   cause: cannot resolve the hostname: failed to lookup address information: Name or service not known
-            !   hint:  check the address and that the broker is running; `kq doctor` tests the connection
+            !   hint:  add x to this machine's /etc/hosts or DNS, or correct the name
             exit 1
             $ kq topic list -X no.such=1
             ! error: -X no.such: no such client setting

@@ -202,7 +202,8 @@ fn quotas_hold_back_only_remote_work() {
     eventually("uploads lag", || broker.metric("kqd_remote_copy_lag_segments").is_some_and(|lag| lag >= 5.0));
 
     assert_eq!(client.alter_configs(BROKER, "", &quotas.map(|name| (name, None))).0, ErrorCode::None);
-    await_offset(&mut client, "t", LATEST_TIERED, 56);
+    // The active segment may follow the closed ones at once.
+    eventually("the closed segments are uploaded", || offset(&mut client, "t", LATEST_TIERED) >= 56);
     assert_eq!(read_all(&mut client, "t"), records(0..2 * RECORDS));
 }
 

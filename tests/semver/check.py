@@ -26,17 +26,17 @@ def libraries(artifacts):
             if file.endswith(".so" if "proc-macro" in message["target"]["kind"] else ".rlib")}
 
 
-def inline_connect(tree):
+def inline_connect(root, tree):
     """Copies kqd to `tree` with kq-connect as a private module, because the tool follows no re-export to another crate.
 
     kqd's own `pub use` lines still decide which of the items are public.
     """
     for source, copy, pattern in (("daemon/src", "daemon/src", r"\bkq_connect::"),
                                   ("daemon/connect/src", "daemon/src/kq_connect", r"\bcrate::")):
-        for file in shutil.copytree(ROOT / source, tree / copy).rglob("*.rs"):
+        for file in shutil.copytree(root / source, tree / copy).rglob("*.rs"):
             file.write_text(re.sub(pattern, "crate::kq_connect::", file.read_text("utf-8")), "utf-8")
-    with (tree / "daemon/src/lib.rs").open("a") as root:
-        root.write('#[path = "kq_connect/lib.rs"]\nmod kq_connect;\n')
+    with (tree / "daemon/src/lib.rs").open("a") as library:
+        library.write('#[path = "kq_connect/lib.rs"]\nmod kq_connect;\n')
     return tree
 
 
@@ -68,14 +68,14 @@ def main(commit, checker, artifacts):
         for name in PACKAGES:
             print(f"-- {name}", flush=True)
             package = packages[name]
-            deps, current = nodes[package["id"]]["deps"], ROOT
+            deps, trees = nodes[package["id"]]["deps"], {"old": Path(released), "new": ROOT}
             if name == "kqd":
                 connect = packages["kq-connect"]["id"]
                 deps = [dep for dep in deps if dep["pkg"] != connect] + nodes[connect]["deps"]
-                current = inline_connect(Path(released, "inlined"))
+                trees = {age: inline_connect(tree, Path(released, f"inlined-{age}")) for age, tree in trees.items()}
             old, new = [pool.submit(describe, package, deps, built, tree, Path(released, out))
-                        for tree, out in ((released, "old"), (current, "new"))]
-            # By their versions alone, 0.4.0 would be allowed to break 0.3.0.
+                        for out, tree in trees.items()]
+            # By their versions alone, 0.5.0 would be allowed to break 0.4.0.
             status |= subprocess.call([checker, "semver-checks", "--release-type=minor", "--baseline-rustdoc",
                                        old.result(), "--current-rustdoc", new.result()])
     sys.exit(status != 0)

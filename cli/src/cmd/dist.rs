@@ -86,6 +86,9 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("seconds", "number: total time for this host", |r| {
         json!((r.took.as_secs_f64() * 100.0).round() / 100.0)
     }),
+    Column::wide("warnings", "list of strings: changes of a broker's ID or log directories, made or skipped", |r| {
+        json!(r.outcome.warnings)
+    }),
 ];
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {

@@ -65,7 +65,7 @@ fn expand_cluster_name(command: &Command, arguments: &[OsString]) -> Vec<OsStrin
 fn drop_topic_flag(command: &Command, arguments: &[OsString]) -> Vec<OsString> {
     let with_flag = command.clone().arg(Arg::new("topic-flag").short('t').long("topic"));
     rewrite(&with_flag, arguments, |word, value| {
-        let is_flag = word == "--topic" || word.starts_with("--topic=") || word.starts_with("-t");
+        let is_flag = word == "--topic" || word.starts_with("--topic=") || word == "-t";
         Some(vec![value.filter(|name| is_flag && !name.starts_with('-'))?.to_owned()])
     })
 }
@@ -168,6 +168,7 @@ mod tests {
             "cluster destroy --yes-name prod",
             "cluster deploy 0.5.0",
             "topic delete --topic=--regex",
+            "topic delete -topic keep",
             "xcall -- kq -b h:1 consume t",
         ] {
             check(line, line);

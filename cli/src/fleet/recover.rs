@@ -335,7 +335,7 @@ fn stop_and_deploy(
     }
     Ok(plan
         .if_secured(|plan, security| plan.on(&deploying, IssueCertificate { security, renew: false }))
-        .on(&stopping, Stop { within: options.within, force: options.force, unless: None })
+        .on(&stopping, Stop { within: options.within, force: options.force, gives_up_data: false, unless: None })
         .on(&deploying, Check { version: None })
         .on(&deploying, PushConfig)
         .on(&deploying, Service)

@@ -97,7 +97,7 @@ pub fn add_restarts(
     let (count, mut plan) = (seen.len(), plan);
     if options.offline {
         let version = version.to_string();
-        let stop = Stop { within, force: false, unless: Some(version.clone()) };
+        let stop = Stop { within, force: false, gives_up_data: false, unless: Some(version.clone()) };
         plan = plan.all(stop).all(Switch { version }).all(Start { within });
     }
     for (number, seen) in (1..).zip(seen).filter(|_| !options.offline) {

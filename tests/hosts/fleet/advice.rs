@@ -109,7 +109,7 @@ fn reboot(stage: &mut Stage) {
     elsewhere("kq cluster status").exits_with(0).prints("using cluster prod, the current profile");
     elsewhere("kq cluster list -o tsv").exits_with(0).prints("prod\ttrue\tkq1,kq2,kq3");
     elsewhere("KQ_BOOTSTRAP_SERVER=127.0.0.1:1 kq cluster stop").exits_with(2);
-    elsewhere("kq cluster destroy --yes-name prod").exits_with(2).prints("-C prod");
+    elsewhere("kq cluster destroy --yes-name prod").exits_with(2).prints("-C NAME");
     elsewhere("kq cluster destroy prod --yes-name prod").exits_with(0);
 }
 

@@ -26,6 +26,12 @@ fn kept(stage: &mut Stage) {
     stage.run("cluster deploy --start --ssh-user root").exits_with(0);
     on(stage, "kq1", "test $(ps -o uid= -C kqd) = 1500 && test -z \"$(find /srv/records /opt/module -user root)\"");
     stage.run("cluster stop").exits_with(0);
+    // Root restores the configuration from a copy.
+    stage.run("xcall --sudo chown root /opt/module/kq/config/server.properties").exits_with(0);
+    stage.run("xcall --sudo chmod 644 /opt/module/kq/config/server.properties").exits_with(0);
+    stage.run("cluster start").exits_with(0);
+    on(stage, "kq1", "test $(ps -o uid= -C kqd) = 1500");
+    stage.run("cluster stop").exits_with(0);
     assert_eq!(pids(stage), [0; 3]);
 
     stage.edit("cluster.toml", "id = 3\n", "id = 4\n");

@@ -76,6 +76,12 @@ fn systemd(stage: &mut Stage) {
     stage.kq(&["cluster", "enable"]).exits_with(0).prints("by systemd");
     on(stage, HOST, "systemctl is-enabled kqd");
     let before = pids(stage);
+    // The unit of an earlier release is corrected before the next start.
+    on(
+        stage,
+        HOST,
+        "sed -i '/^PrivateDevices/i PrivateTmp=yes' /etc/systemd/system/kqd.service && systemctl daemon-reload",
+    );
     stage.kq(&["cluster", "restart", "--rolling"]).exits_with(0);
     assert_ne!(before, pids(stage));
     stage.kq(&["cluster", "start", "--accept-lost-logs", "-y"]).exits_with(0);

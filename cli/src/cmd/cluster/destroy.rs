@@ -50,6 +50,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut plan = Plan::new(format!("destroy cluster {}", topology.name), &topology, &nodes).all(Stop {
         within: args.wait.within,
         force: args.force,
+        gives_up_data: !args.keep_data,
         unless: None,
     });
     // Data that is kept, here or on other nodes, is unusable without the metadata.

@@ -59,13 +59,23 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let plan = steps(plan, &topology, &nodes, &down, args.start);
     let is_first = is_first_start(&topology);
     args.fleet.execute(ui, ctx, &plan)?;
-    if !down.is_empty() {
-        let (hosts, name) = (host_list(&down), topology.profile_name());
-        ui.warn(format!(
-            "kqd was not started on {hosts} (hint: when ssh responds there, run `kq cluster start -C {name}`)"
-        ));
+    if args.fleet.dry_run {
+        return Ok(());
     }
-    if args.fleet.dry_run { Ok(()) } else { print_next_steps(ui, &args.fleet, &topology, is_first) }
+    if down.is_empty() {
+        return print_next_steps(ui, &args.fleet, &topology, is_first);
+    }
+    topology.save_profile()?;
+    let (hosts, profile) = (host_list(&down), announce_profile(ui, &topology));
+    ui.note(format!("cluster {} is running without {hosts}", topology.name));
+    if is_first {
+        ui.warn("topics and consumer groups that need a replica on every broker cannot be created yet");
+    }
+    let command = if is_first { "deploy --start" } else { "start" };
+    ui.warn(format!(
+        "kqd was not started on {hosts} (hint: when ssh responds there, run `kq cluster {command} -C {profile}`)"
+    ));
+    Ok(())
 }
 
 /// An empty -N, as from an unset shell variable, selects every node.
@@ -78,9 +88,9 @@ fn leave_out_down_hosts<'t>(hosts: &HostArgs, topology: &Topology, nodes: &mut V
     let found = each(nodes, hosts.concurrency(), |node| is_down(&node.host, hosts.connect_options()));
     let down: Vec<&Node> = nodes.iter().zip(found).filter_map(|(node, is_down)| is_down.then_some(*node)).collect();
     let is_up = |node: &Node| down.iter().all(|other| other.id != node.id);
-    let voters = || topology.nodes.iter().filter(|node| node.is(Role::Controller));
-    let has_majority =
-        topology.zookeeper().is_some() || 2 * voters().filter(|node| is_up(node)).count() > voters().count();
+    // With ZooKeeper, the brokers stand in for the voters: most partitions need a majority of them.
+    let voters = || topology.nodes.iter().filter(|node| node.is(Role::Controller) || topology.zookeeper().is_some());
+    let has_majority = 2 * voters().filter(|node| is_up(node)).count() > voters().count();
     let has_broker = topology.nodes.iter().any(|node| node.is(Role::Broker) && is_up(node));
     if !(has_majority && has_broker) || down.len() == nodes.len() {
         return Vec::new();

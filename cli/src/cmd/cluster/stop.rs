@@ -13,7 +13,8 @@ use crate::output::Ui;
          confirmed, 4 a host is unreachable, 124 kqd is still running after --wait.\n\nExamples:\n  kq cluster \
          stop\n  kq cluster stop -N kq2 --wait 30s --force")]
 pub struct Args {
-    /// Kill processes that are still running after --wait
+    /// Kill processes that are still running after --wait, and give up data that the unit of an earlier release keeps in a
+    /// private /tmp
     #[arg(long)]
     force: bool,
     /// Do not ask for confirmation
@@ -40,6 +41,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let plan = Plan::new(format!("stop cluster {}", topology.name), &topology, &nodes).all(Stop {
         within: args.wait.within,
         force: args.force,
+        gives_up_data: args.force,
         unless: None,
     });
     args.fleet.execute(ui, ctx, &plan)

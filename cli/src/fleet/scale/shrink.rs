@@ -77,7 +77,7 @@ pub fn scale_in(
     for node_id in with_role(Role::Controller) {
         plan = plan.one(member.id, Membership { node_id, change: MembershipChange::RemoveVoter, within });
     }
-    plan = plan.on(&node_ids(reachable), Stop { within, force: false, unless: None });
+    plan = plan.on(&node_ids(reachable), Stop { within, force: false, gives_up_data: false, unless: None });
     for node_id in with_role(Role::Broker) {
         plan = plan.one(member.id, Membership { node_id, change: MembershipChange::Unregister, within });
     }

@@ -66,7 +66,14 @@ impl Step for AcceptLostLogs {
         } else if state.kept {
             // kqd keeps crashing, and its supervisor would start it again without the flag.
             let deployment = host.deployment.clone();
-            host.agent.call(&Stop { place: deployment, within, force: false, probe: false, returns: true })?;
+            host.agent.call(&Stop {
+                place: deployment,
+                within,
+                force: false,
+                gives_up_data: false,
+                probe: false,
+                returns: true,
+            })?;
         }
         let request = StartAcceptingLostLogs(host.deployment.clone());
         let started = start_with(host, &request, within)?;

@@ -164,7 +164,9 @@ impl Restart {
         site.mark_down();
         site.report("safe to stop; stopping");
         let (deployment, within, force) = (site.deployment.clone(), self.within, self.force);
-        site.agent.call(&Stop { place: deployment, within, force, probe, returns: true }).map(drop)
+        site.agent
+            .call(&Stop { place: deployment, within, force, gives_up_data: false, probe, returns: true })
+            .map(drop)
     }
 }
 

@@ -66,6 +66,7 @@ pub fn start_with(
             place: site.deployment.clone(),
             within: Duration::from_secs(5),
             force: true,
+            gives_up_data: false,
             probe: false,
             returns: false,
         };

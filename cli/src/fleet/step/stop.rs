@@ -11,6 +11,8 @@ pub struct Stop {
     pub within: Duration,
     /// Kill kqd if it does not stop in time.
     pub force: bool,
+    /// See [`service::Stop::gives_up_data`].
+    pub gives_up_data: bool,
     /// Skip a kqd that is already running this release.
     pub unless: Option<String>,
 }
@@ -37,8 +39,14 @@ impl Step for Stop {
     fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         site.mark_down();
         let (deployment, within, force) = (site.deployment.clone(), self.within, self.force);
-        let killed =
-            site.agent.call(&service::Stop { place: deployment, within, force, probe: false, returns: false })?;
+        let killed = site.agent.call(&service::Stop {
+            place: deployment,
+            within,
+            force,
+            gives_up_data: self.gives_up_data,
+            probe: false,
+            returns: false,
+        })?;
         Ok(if killed { "killed: the next start runs log recovery" } else { "stopped cleanly" }.to_owned())
     }
 }

@@ -34,7 +34,9 @@ impl Identity {
             "toml" => parse_toml(&kq_connect::input::read_config(path).ok()?).ok()?,
             _ => return None,
         };
-        Some(Identity::of(&entries)).filter(|identity| *identity != Identity::default())
+        // Other programs have a `log.dir` too.
+        let is_brokers = |entry: &Entry| ["node.id", "broker.id", "log.dirs"].contains(&entry.key.as_str());
+        entries.iter().any(is_brokers).then(|| Identity::of(&entries))
     }
 
     pub fn of(entries: &[Entry]) -> Identity {

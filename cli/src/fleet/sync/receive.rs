@@ -215,7 +215,7 @@ impl FileReceiver {
     /// Whether an entry would part a broker from its data. Warns about any change of a broker's identity.
     fn must_keep_identity(&mut self, entry: &Entry) -> bool {
         let new = self.request.identities.get(&entry.path).cloned().unwrap_or_default();
-        let is_file = matches!(entry.kind, Kind::File { .. }) && entry.path.is_file();
+        let is_file = entry.kind != Kind::Directory && entry.path.is_file();
         let Some(change) = is_file.then(|| new.replacing(&entry.path)).flatten() else { return false };
         let (IdentityChange { description, foreign_dir, dropped_dir }, path) = (change, entry.path.display());
         let data_dir = foreign_dir.or(dropped_dir);

@@ -125,6 +125,10 @@ impl Source {
                 self.kept.push(path);
                 continue;
             }
+            // A link stands for its target.
+            let is_file = meta.is_file() || (meta.is_symlink() && from.is_file());
+            let identity = (is_file && path.to_str().is_some()).then(|| Identity::read(&from)).flatten();
+            self.identities.extend(identity.map(|identity| (path.clone(), identity)));
             let own = Meta::of(&meta);
             let kind = if meta.is_dir() {
                 match sorted_entries(&from) {
@@ -148,9 +152,6 @@ impl Source {
                     }
                 }
             } else if meta.is_file() {
-                self.identities.extend(
-                    Identity::read(&from).filter(|_| path.to_str().is_some()).map(|identity| (path.clone(), identity)),
-                );
                 let stored = if sparse(&from, &meta) { meta.blocks() * 512 } else { meta.len() };
                 Kind::File { size: meta.len(), stored, sum: None }
             } else {

@@ -21,12 +21,13 @@ pub fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failu
         });
     }
     nearby_file().ok_or_else(|| {
-        let others = known_files().unwrap_or_default();
-        Failure::usage(format!("there is no {FILE} in the current directory")).hint(match others.first() {
-            Some((name, _)) => format!("name the cluster, as in `-C {name}`, or give the file's path with --topology"),
-            None => "create one with `kq cluster init --hosts a,b,c`, get a cluster's with `kq cluster pull HOST`, or \
-                     give its path with --topology or KQ_TOPOLOGY"
-                .to_owned(),
+        let is_any_known = known_files().is_ok_and(|files| !files.is_empty());
+        Failure::usage(format!("there is no {FILE} in the current directory")).hint(match is_any_known {
+            true => "add -C NAME, with a name from `kq cluster list`, or give the file's path with --topology",
+            false => {
+                "create one with `kq cluster init --hosts a,b,c`, get a cluster's with `kq cluster pull HOST`, or \
+                      give its path with --topology or KQ_TOPOLOGY"
+            }
         })
     })
 }

@@ -30,13 +30,17 @@ impl AgentRequest for InspectRunAs {
         let deployment = self.0;
         let owner = |path: PathBuf| std::fs::metadata(path).map(|meta| meta.uid()).ok();
         let config_owner = owner(deployment.config());
-        // The data may be from a broker that was set up by hand. If root owns it, root may only have copied it.
         let own_dirs = deployment.data_dirs.iter().take(1).filter(|dir| kqd::refuse_foreign(dir).is_ok());
-        let data_owner = || own_dirs.filter_map(|dir| owner(dir.join(META_PROPERTIES))).find(|uid| *uid != 0);
+        let process_owner =
+            super::kqd(&deployment).and_then(|pid| owner(format!("/proc/{}", pid.as_raw_nonzero()).into()));
+        // The data may be from a broker that was set up by hand. Root may only have copied or restored a file.
+        let data_owner = own_dirs.filter_map(|dir| owner(dir.join(META_PROPERTIES))).next();
+        let file_owner = [config_owner, data_owner].into_iter().flatten().find(|uid| *uid != 0);
+        let directory_owner = config_owner.and_then(|_| owner(deployment.data_dirs.first()?.clone())).or(config_owner);
         let is_ours = unit::is_ours(&deployment);
         let user = match is_ours {
             true => Some(unit::user().unwrap_or_else(|| facts::user(0))),
-            false => config_owner.or_else(data_owner).map(facts::user),
+            false => file_owner.or(process_owner).or(directory_owner).map(facts::user),
         };
         Ok(RunAs { user, is_deployed: config_owner.is_some(), has_unit: is_ours || unit::is_unreadable() })
     }

@@ -28,6 +28,8 @@ pub struct Stop {
     pub within: Duration,
     /// Kill kqd if it does not stop in time.
     pub force: bool,
+    /// Stop even if systemd then deletes partitions in a private `/tmp`.
+    pub gives_up_data: bool,
     /// Wait for the pre-restart probe first, for at most `within`. An earlier result may be stale.
     pub probe: bool,
     /// The stop is part of a restart. If this run is interrupted, the next run starts kqd again.
@@ -44,8 +46,8 @@ impl AgentRequest for Stop {
     }
 
     fn handle(self, link: &mut Link) -> Result<bool, Failure> {
-        let Stop { place: deployment, within, force, probe, returns } = self;
-        if !force {
+        let Stop { place: deployment, within, force, gives_up_data, probe, returns } = self;
+        if !gives_up_data {
             refuse_private_tmp(&deployment)?;
         }
         if probe {

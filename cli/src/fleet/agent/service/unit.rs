@@ -202,6 +202,7 @@ pub fn start_unit(deployment: &Deployment, flag: Option<&str>) -> Result<(), Fai
         return Err(missing());
     }
     // Clear earlier failures so that they are not attributed to this start.
+    remove_private_tmp(deployment)?;
     let _ = systemctl(&["reset-failed", UNIT]);
     let Some(flag) = flag else {
         // An agent that was killed may have left the drop-in behind.
@@ -219,6 +220,19 @@ pub fn start_unit(deployment: &Deployment, flag: Option<&str>) -> Result<(), Fai
         .and_then(|()| systemctl(&["daemon-reload"]))
         .and_then(|()| systemctl(&["start", UNIT]));
     remove_single_start().and(started)
+}
+
+/// Corrects the unit of a release before 0.5.0, under which kqd refuses a log directory below `/tmp` or `/var/tmp`.
+fn remove_private_tmp(deployment: &Deployment) -> Result<(), Failure> {
+    const LINE: &str = "\nPrivateTmp=yes\n";
+    let path = Path::new(UNITS).join(UNIT);
+    let text = fs::read_to_string(&path).unwrap_or_default();
+    if !(is_ours(deployment) && text.contains(LINE)) {
+        return Ok(());
+    }
+    let written = fs::write(&path, text.replace(LINE, "\n"));
+    written.map_err(|error| Failure::new("UNIT", format!("cannot write {}", path.display())).because(error))?;
+    systemctl(&["daemon-reload"])
 }
 
 fn remove_single_start() -> Result<(), Failure> {
