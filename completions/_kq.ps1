@@ -1190,7 +1190,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
             [CompletionResult]::new('--output', '--output', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
             [CompletionResult]::new('--color', '--color', [CompletionResultType]::ParameterName, 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never')
-            [CompletionResult]::new('--force', '--force', [CompletionResultType]::ParameterName, 'Kill processes that are still running after --wait')
+            [CompletionResult]::new('--force', '--force', [CompletionResultType]::ParameterName, 'Kill processes that are still running after --wait, and give up data that the unit of an earlier release keeps in a private /tmp')
             [CompletionResult]::new('-y', '-y', [CompletionResultType]::ParameterName, 'Do not ask for confirmation')
             [CompletionResult]::new('--yes', '--yes', [CompletionResultType]::ParameterName, 'Do not ask for confirmation')
             [CompletionResult]::new('--dry-run', '--dry-run', [CompletionResultType]::ParameterName, 'Show the plan and its pending steps without changing anything')

@@ -1086,7 +1086,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l force -d 'Kill processes that are still running after --wait'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l force -d 'Kill processes that are still running after --wait, and give up data that the unit of an earlier release keeps in a private /tmp'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'

@@ -54,7 +54,9 @@ fn seeds((name, _): Kind) -> u64 {
     match name {
         "KQ_CLUSTER_SEED" => number("KQ_CLUSTER_SEEDS").unwrap_or(all),
         "KQ_SHARE_SEED" => all / 2,
-        "KQ_LOST_QUORUM_SEED" | "KQ_STREAMS_SEED" | "KQ_TIERED_SEED" | "KQ_WAITING_SEED" => all / 5,
+        "KQ_LOST_QUORUM_SEED" | "KQ_STREAMS_SEED" | "KQ_TIERED_SEED" => all / 5,
+        // Fewer seeds would have no crash or no dead letter.
+        "KQ_WAITING_SEED" => (all / 5).max(40),
         "KQ_LOST_PAGE_CACHE_SEED" | "KQ_LOST_SYNCED_DATA_SEED" | "KQ_MIRROR_SEED" | "KQ_FAILBACK_SEED" => {
             (all / 25).max(4)
         }
@@ -546,7 +548,9 @@ fn the_same_seed_gives_the_same_run() {
             "KQ_WRITE_AHEAD_SEED" => 1,
             _ => 20,
         };
-        for seed in 0..seeds {
+        // The gate's 500 seeds select them all.
+        let percent = (number("KQ_SIM_SEEDS").unwrap_or(SEEDS) / 5).min(100);
+        for seed in 0..u64::div_ceil(seeds * percent, 100) {
             assert_eq!(run_seed(kind, seed, Verbosity::Quiet), run_seed(kind, seed, Verbosity::Quiet), "seed {seed}");
         }
     }
