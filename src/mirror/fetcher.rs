@@ -116,6 +116,11 @@ impl Fetcher {
             self.session_epoch = 0;
             return None;
         }
+        // A replica that has moved away and back has another log. To forget the old one would drop the new one too.
+        let gone: BTreeSet<(&str, Partition)> = removed.iter().map(|old| (&*old.topic, old.index)).collect();
+        if !gone.is_empty() && self.positions.values().any(|own| gone.contains(&(&*own.topic, own.index))) {
+            self.session_epoch = 0;
+        }
         if self.session_epoch == 0 {
             (added, removed) = (self.positions.keys().copied().collect(), Vec::new());
             self.turn = self.turn.wrapping_add(1);
