@@ -36,7 +36,7 @@ pub struct Shape {
     rng: Rng,
     uses_writers: bool,
     write_ahead_bytes: u64,
-    heals: bool,
+    pub heals: bool,
     /// No log gets a small `retention.bytes`.
     pub keeps_records: bool,
 }

@@ -94,7 +94,7 @@ impl Cluster {
     /// Frees space on a full disk.
     pub(super) fn free_disk_space(&mut self, h: usize, incarnation: u64) {
         if self.hosts[h].incarnation == incarnation {
-            self.hosts[h].disks.iter().for_each(|disk| disk.set_capacity(None));
+            self.hosts[h].disks.iter().for_each(|disk| disk.set_capacity(self.shape.heals.then_some(1 << 40)));
         }
     }
 

@@ -173,6 +173,12 @@ impl Cluster {
         for (h, host) in self.hosts.iter_mut().enumerate() {
             let Some(process) = &mut host.process else { return Err(format!("n{} is not running", h + 1)) };
             for content in process.store.contents().expect("working disks") {
+                // A damaged replica stays in the ISR while it is repaired.
+                if kq::record::batches(&content.bytes)
+                    .any(|batch| batch.and_then(|(_, it)| kq::record::check(it)).is_err())
+                {
+                    return Err(format!("{} is damaged on n{}", content.name.dir_name(), h + 1));
+                }
                 let known = self.topics.iter().any(|topic| topic.id == Some(content.name.topic_id));
                 if known || [OFFSETS_TOPIC, STATE_TOPIC, SHARE_STATE_TOPIC].contains(&content.name.topic.as_str()) {
                     logs.entry(content.name.dir_name()).or_default().push((h, content));
