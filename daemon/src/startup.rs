@@ -444,6 +444,13 @@ fn log_startup(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDir
             (n, false) => format!("{n} logs, not cleanly stopped: running recovery"),
         };
         tracing::info!("data is in {}: {state}", dir.path().display());
+        if disk::is_in_private_tmp(dir.path()) {
+            tracing::warn!(
+                "systemd deletes {} when the unit that started kqd stops (hint: choose a directory outside /tmp and \
+                 /var/tmp)",
+                dir.path().display()
+            );
+        }
     }
     for (path, why) in &dirs.unusable {
         tracing::error!("log directory {} and its partitions are offline until restart: {why}", path.display());

@@ -89,10 +89,28 @@ pub(super) struct LockedDir {
 /// Generates a random ID.
 type NewId<'a> = &'a mut dyn FnMut() -> Result<Uuid, String>;
 
-/// A broker that a service starts for a while, such as in a test, may use that service's temporary files.
+/// Whether systemd deletes the directory when the unit that runs this process stops.
+pub fn is_in_private_tmp(path: &Path) -> bool {
+    Mount::of(path, Path::new("/proc/self")).is_some_and(|mount| mount.is_private_tmp())
+}
+
+/// Whether systemd has started this process, directly or through shell scripts.
+fn is_service() -> bool {
+    let mut pid = rustix::process::getppid().map_or(0, |parent| parent.as_raw_pid());
+    while pid > 1 {
+        let program = std::fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
+        let is_shell = ["sh", "bash", "dash"].iter().any(|shell| program.ends_with(shell));
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+        let parent = status.lines().find_map(|line| line.strip_prefix("PPid:")?.trim().parse().ok());
+        pid = parent.filter(|_| is_shell).unwrap_or(0);
+    }
+    pid == 1
+}
+
+/// A broker that another program starts for a while, such as in a test, may use that program's temporary files. It only
+/// logs a warning.
 fn refuse_private_tmp(path: &Path) -> Result<(), String> {
-    let is_service = rustix::process::getppid().is_some_and(|parent| parent.is_init());
-    if is_service && Mount::of(path, Path::new("/proc/self")).is_some_and(|mount| mount.is_private_tmp()) {
+    if is_in_private_tmp(path) && is_service() {
         return Err(format!(
             "systemd deletes the log directory {} whenever kqd stops, because the unit has PrivateTmp or DynamicUser \
              (hint: choose a directory outside /tmp and /var/tmp, or run `kq cluster apply` to update the unit)",

@@ -20,7 +20,7 @@ mod writers;
 pub(crate) use initial_features::read_initial_features;
 pub use initial_users::read_initial_users;
 pub use lock::refuse_foreign;
-pub use log_dirs::{LogDirs, Placeholders, StoredCluster, lock_one, open_all};
+pub use log_dirs::{LogDirs, Placeholders, StoredCluster, is_in_private_tmp, lock_one, open_all};
 pub use progress::start_watchdog;
 pub use real::{RealDisk, RealFile};
 pub use workers::{StorageResult, StorageWorkers};

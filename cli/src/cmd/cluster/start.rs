@@ -14,7 +14,8 @@ use crate::output::Ui;
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Each host first tests that the other nodes' names lead to them, and that their ports are open. Hosts \
-         that are down are left out with a warning, if a majority of the controllers is up and -N is not given.\n\n\
+         that are down are left out with a warning, if -N is not given and a majority of the controllers is up \
+         (with ZooKeeper, of the brokers).\n\n\
          --accept-lost-logs gives up data, so it asks for confirmation unless -N names the brokers. It \
          applies to this start only. A broker that is running is restarted, after the safety check of a rolling \
          restart.\n\nExit codes: 0 started, 3 a port is in use, the hosts cannot reach each other or the quorum is \

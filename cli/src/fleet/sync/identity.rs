@@ -34,8 +34,13 @@ impl Identity {
             "toml" => parse_toml(&kq_connect::input::read_config(path).ok()?).ok()?,
             _ => return None,
         };
-        // Other programs have a `log.dir` too.
-        let is_brokers = |entry: &Entry| ["node.id", "broker.id", "log.dirs"].contains(&entry.key.as_str());
+        let has_other_setting =
+            entries.iter().any(|entry| entry.key != "log.dir" && kq::config::table::find(&entry.key).is_some());
+        let is_brokers = |entry: &Entry| match entry.key.as_str() {
+            // Other programs have a `log.dir` too.
+            "log.dir" => has_other_setting || is_data_dir(Path::new(entry.value.trim())),
+            key => ["node.id", "broker.id", "log.dirs"].contains(&key),
+        };
         entries.iter().any(is_brokers).then(|| Identity::of(&entries))
     }
 
@@ -117,6 +122,8 @@ mod tests {
         assert_eq!(compare(own, "broker.id=0\nlog.dirs=DATA"), Some((true, false)));
         assert_eq!(compare(own, "log.dirs=DATA"), Some((true, false)));
         assert_eq!(compare(own, "broker.id=1\nlog.dirs=/none"), Some((false, true)));
+        assert_eq!(compare("log.dir=DATA", "log.dir=/none"), Some((false, true)));
+        assert_eq!(compare("log.dir=/var/log/app", "log.dir=/none"), None, "it is another program's file");
         assert_eq!(compare(own, "broker.id=1\nlog.dirs=DATA/,/none"), Some((false, false)), "a disk is added");
         assert_eq!(compare("broker.id=0\nlog.dirs=DATA", own), Some((false, false)), "a mistake is corrected");
     }
