@@ -22,10 +22,10 @@ use crate::tls::Contexts;
 use crate::zookeeper;
 use kq::broker::Endpoint;
 use kq::config::{BrokerSettings, Listener};
-use kq::engine::{Engine, EngineConfig, LogDirFacts};
+use kq::engine::{EngineConfig, LogDirFacts, Machine, assemble};
 use kq::event::Level;
 use kq::security::sasl::TokenValidator;
-use kq::storage::{LogDir, StorageManager};
+use kq::storage::LogDir;
 use kq::types::Uuid;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
@@ -109,10 +109,8 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     own_name::warn_if_loopback(&settings, &endpoints);
     let LogDirs { cluster_id, loaded, ids, unusable, locks: _locks, has_partitions, placeholders, .. } = dirs;
-    let is_incomplete = !unusable.is_empty();
     let resolve = |dir: &String| std::fs::canonicalize(dir).unwrap_or_else(|_| dir.into());
-    let real_paths: Vec<PathBuf> = settings.log_dirs.iter().map(resolve).collect();
-    let node = Engine::new(EngineConfig {
+    let config = EngineConfig {
         settings: Arc::clone(&settings),
         cluster_id,
         endpoints,
@@ -120,12 +118,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
         entropy: Some(entropy),
         is_cluster_id_placeholder: required_id.is_none() && settings.cluster.new_cluster_id() == Some(cluster_id),
         cluster_name,
-        log_dirs: LogDirFacts {
-            ids,
-            real_paths: real_paths.iter().map(|path| path.display().to_string()).collect(),
-            has_partitions,
-            is_incomplete,
-        },
+        log_dirs: LogDirFacts { ids, has_partitions, ..LogDirFacts::default() },
         accepts_lost_logs: options.accept_lost_logs,
         accepts_damaged_metadata: options.accept_damaged_metadata,
         log_level: if options.debug { Level::Debug } else { Level::Info },
@@ -134,18 +127,17 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
         initial_credentials: formatted_users,
         initial_features: formatted_features,
         startup_topics: topics,
-    });
+    };
     let cores = network::cores();
     let storage_results = mailbox.sender(Completion::Storage);
     let workers = StorageWorkers::start(loaded.len(), &settings, &storage_results, (cores / 2).clamp(2, WRITERS_MAX))?;
-    let unusable = unusable.into_iter().map(|(path, _)| path).collect();
-    let mut storage = StorageManager::new(loaded, unusable, real_paths, &settings);
-    storage.watch_dirs();
-    // A write that hangs on the event loop would stop the other directories.
-    if cores >= THREAD_CORES_MIN || settings.log_dirs.len() > 1 {
-        storage.use_writers();
-    }
-    storage.use_scrubber(seed[0]);
+    let machine = Machine {
+        dirs: loaded,
+        unusable_dirs: unusable.into_iter().map(|(path, _)| path).collect(),
+        real_paths: settings.log_dirs.iter().map(resolve).collect(),
+        has_spare_cores: cores >= THREAD_CORES_MIN,
+    };
+    let (node, storage) = assemble(config, machine);
     let network_events = mailbox.sender(Completion::or_fatal(Completion::Network));
     let network = Network::new(cores, poller.epoll(), Arc::clone(&settings), network_events);
     let mut executor = EffectExecutor::new(storage, workers, network, mailbox, settings, options.clone(), tls);

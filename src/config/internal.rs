@@ -24,6 +24,10 @@ pub(crate) struct InternalSettings {
     pub telemetry_max_bytes: i32,
     /// `log.write.ahead.max.bytes`.
     pub write_ahead_max_bytes: u64,
+    /// `log.flush.offset.checkpoint.interval.ms`.
+    pub checkpoint_delay_ms: Millis,
+    /// `internal.metadata.log.segment.bytes`.
+    pub metadata_segment_bytes: Option<u32>,
     /// Whether this node serves the schema registry.
     pub serves_registry: bool,
     /// `schema.registry.topic`.
@@ -104,6 +108,8 @@ impl InternalSettings {
             exports_client_metrics: broker.otlp_endpoint().is_some(),
             telemetry_max_bytes: text("telemetry.max.bytes").parse().unwrap_or_default(),
             write_ahead_max_bytes: text("log.write.ahead.max.bytes").parse().unwrap_or_default(),
+            checkpoint_delay_ms: text("log.flush.offset.checkpoint.interval.ms").parse().unwrap_or_default(),
+            metadata_segment_bytes: text("internal.metadata.log.segment.bytes").parse().ok().filter(|bytes| *bytes > 0),
             serves_registry: broker.schema_registry().is_some(),
             registry_topic: text("schema.registry.topic").to_owned(),
             tokens: TokenSettings::of(broker),

@@ -1,5 +1,6 @@
 //! The one way into the core, for kq's own crates. Nothing here is an interface: it may change in any release.
 
+mod assembly;
 mod config;
 mod services;
 mod shutdown;
@@ -9,6 +10,7 @@ mod status;
 pub use crate::broker::MetricsCursor;
 pub use crate::planted::*;
 pub use crate::step::{ConnectionFact, Effect, FailedLogin, Input, RemoteJob, RemoteResult, TelemetryPush};
+pub use assembly::{Machine, assemble, has_peers};
 pub use config::{EngineConfig, LogDirFacts};
 pub use status::Status;
 
@@ -116,11 +118,6 @@ impl Engine {
         next
     }
 
-    /// Records why the driver's schema registry cannot read its topic, for [`Status::problems`].
-    pub fn set_registry_error(&mut self, error: Option<String>) {
-        self.broker.health.registry_error = error;
-    }
-
     /// Panics if the state of a component breaks one of its rules. It visits all of that state, so only tests call it.
     pub fn check_invariants(&self) {
         let broker = &self.broker;
@@ -128,6 +125,10 @@ impl Engine {
         broker.remote.check_invariants(&broker.replicas);
         broker.backups.check_invariants();
         broker.groups.check_invariants();
+        broker.replicas.check_invariants();
+        broker.repairs.check_invariants();
+        broker.metadata.check_invariants();
+        broker.share_partitions.check_invariants();
     }
 
     /// Runs the work that follows every input. The effects of this step begin at `out[earlier]`.

@@ -75,6 +75,8 @@ struct File {
     pending: Vec<ContentChange>,
     /// A sync failed, so `content` may have data that will never be durable.
     sync_failed: bool,
+    /// A position at which reads fail until it is written again.
+    bad_sector: Option<u64>,
 }
 
 enum ContentChange {
@@ -204,6 +206,15 @@ impl MemoryDisk {
         file.durable = file.content.clone();
         file.pending.clear();
         true
+    }
+
+    /// Makes reads of one position of a file fail, as with a bad sector, until that position is written again.
+    #[doc(hidden)]
+    pub fn make_unreadable(&self, path: &str, position: u64) {
+        let mut state = self.lock();
+        if let Some(Ok(file)) = state.find(path).map(|node| state.file(node)) {
+            file.bad_sector = Some(position);
+        }
     }
 
     /// Durably removes a file, simulating external deletion. Returns false if the file does not exist.
@@ -468,9 +479,12 @@ impl DiskFile for MemoryFile {
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize> {
         let mut state = self.disk.alive()?;
-        let content = &state.file(self.node)?.content;
+        let File { content, bad_sector, .. } = state.file(self.node)?;
         let rest = content.get(position as usize..).unwrap_or(&[]);
         let n = rest.len().min(buffer.len());
+        if bad_sector.is_some_and(|bad| (position..position + n as u64).contains(&bad)) {
+            return Err(error(DiskErrorKind::Io, "read: bad sector"));
+        }
         buffer[..n].copy_from_slice(&rest[..n]);
         Ok(n)
     }
@@ -488,6 +502,7 @@ impl DiskFile for MemoryFile {
         let is_complete = bytes.len() == wanted;
         state.used_bytes += (position + bytes.len() as u64).saturating_sub(length);
         let file = state.file(self.node)?;
+        file.bad_sector.take_if(|bad| (position..position + bytes.len() as u64).contains(bad));
         if !bytes.is_empty() {
             write_into(&mut file.content, position as usize, &bytes);
             file.pending.push(ContentChange::Write(position, bytes));

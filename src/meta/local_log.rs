@@ -13,12 +13,12 @@ pub(crate) fn name() -> LogName {
 }
 
 /// The log has no retention and is only trimmed explicitly.
-pub(crate) fn config() -> LogConfig {
+pub(crate) fn config(segment_bytes: Option<u32>) -> LogConfig {
     LogConfig {
         retention_ms: -1,
         retention_bytes: -1,
         segment_ms: i64::MAX,
-        segment_bytes: SEGMENT_BYTES,
+        segment_bytes: segment_bytes.unwrap_or(SEGMENT_BYTES),
         delete: false,
         ..LogConfig::default()
     }

@@ -128,7 +128,7 @@ impl StoredMetadata {
     pub fn rebuild_quorum<D: Disk>(&self, disk: &D, node: RecoveringNode, survivors: &[NodeId]) -> DiskResult<()> {
         let data = encode_records(node.now, &recovered_records(&self.summary.image, survivors, node.now));
         let raft_log = self.raft_log.recovered(node.now, node.id, node.directory, node.seed, data);
-        restart_with(disk, &local_log::name(), local_log::config(), &raft_log, node.now)
+        restart_with(disk, &local_log::name(), local_log::config(None), &raft_log, node.now)
     }
 }
 
@@ -138,7 +138,7 @@ impl StoredMetadata {
 /// Any disk error.
 pub fn rejoin_quorum<D: Disk>(disk: &D, node: RecoveringNode, voter: NodeId) -> DiskResult<()> {
     let raft_log = StoredRaftLog::rejoining(node.now, node.id, voter, node.seed);
-    restart_with(disk, &local_log::name(), local_log::config(), &raft_log, node.now)
+    restart_with(disk, &local_log::name(), local_log::config(None), &raft_log, node.now)
 }
 
 /// The snapshot of `image` after a recovery.

@@ -146,6 +146,13 @@ impl Isr {
         }
     }
 
+    /// `end` is the leader's log end offset.
+    pub(super) fn check_invariants(&self, end: Offset) {
+        let is_follower = |node: &&NodeId| self.followers.iter().any(|follower| follower.node == **node);
+        assert!(self.members.iter().filter(is_follower).count() + 1 >= self.members.len(), "the ISR has only replicas");
+        assert!(self.followers.iter().all(|follower| follower.fetched <= end), "no follower is ahead of its leader");
+    }
+
     /// Whether this node is the only replica.
     pub(super) fn has_no_followers(&self) -> bool {
         self.followers.is_empty()

@@ -93,7 +93,7 @@ pub struct Leader {
     /// When this node became the leader.
     since: Millis,
     pub(super) local: Local,
-    isr: Isr,
+    pub(super) isr: Isr,
     /// Upper bound on the number of producers known only from a rejected first batch.
     rejected_producers: usize,
 }

@@ -61,6 +61,14 @@ impl Local {
         local
     }
 
+    pub(super) fn check_invariants(&self) {
+        let offsets = [self.start, self.last_stable_offset(), self.high_watermark, self.appended, self.end];
+        assert!(offsets.is_sorted() && self.synced <= self.appended, "{offsets:?} and {} are in order", self.synced);
+        let epochs = self.epochs.entries();
+        assert!(epochs.is_sorted_by(|a, b| a.0 < b.0 && a.1 <= b.1), "the leader epochs {epochs:?} increase");
+        assert!(self.unsynced_markers.iter().all(|marker| (self.synced..self.end).contains(marker)));
+    }
+
     /// Adds a batch at `base` to the producer state. It may be a transaction marker.
     pub(super) fn apply_batch(&mut self, now: Millis, header: &BatchHeader, batch: &[u8], base: Offset) {
         self.producers.apply_batch(header, batch, base, now);

@@ -22,6 +22,14 @@ impl ReplicaView<'_> {
         }
     }
 
+    pub(crate) fn check_invariants(&self) {
+        self.local().check_invariants();
+        if let ReplicaView::Leader(leader) = self {
+            assert!(leader.epochs().latest() <= leader.epoch, "a leader has no records of a later epoch");
+            leader.isr.check_invariants(leader.end());
+        }
+    }
+
     pub fn log(&self) -> LogId {
         match self {
             ReplicaView::Leader(leader) => leader.log,

@@ -138,6 +138,8 @@ pub enum Input<'a> {
     Reload(Arc<BrokerSettings>),
     /// An entry for the audit log.
     LoginFailed(&'a FailedLogin<'a>),
+    /// Why the driver's schema registry cannot read its topic, or `None` once it can.
+    RegistryError(Option<String>),
     /// `Engine::deadline` has been reached.
     Tick,
     /// Shutdown was requested: finish delayed requests and accept no new ones.

@@ -102,6 +102,14 @@ impl<D: Disk> Flusher<D> {
         flusher.lock().unwrap_or_else(PoisonError::into_inner).wal.close(disk)
     }
 
+    pub fn check_invariants(flusher: &Mutex<Self>) {
+        let flusher = flusher.lock().unwrap_or_else(PoisonError::into_inner);
+        // A failed round stops half-way, and is the last.
+        if flusher.failure.is_none() {
+            flusher.wal.check_invariants();
+        }
+    }
+
     /// The error of the first round that failed. Waits for a round in progress.
     pub fn failure(flusher: &Mutex<Flusher<D>>) -> Option<DiskError> {
         flusher.lock().unwrap_or_else(PoisonError::into_inner).failure.clone()

@@ -62,9 +62,6 @@ use open::OpenRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-/// Default delay from a sync to the checkpoint of the recovery points.
-const CHECKPOINT_DELAY_MS: Millis = 60_000;
-
 /// What the driver has to do next.
 #[doc(hidden)]
 pub struct StorageOutput<D: Disk> {
@@ -178,6 +175,7 @@ impl<D: Disk> StorageManager<D> {
         real_paths: Vec<PathBuf>,
         settings: &BrokerSettings,
     ) -> Self {
+        let internal = InternalSettings::of(settings);
         let mut manager = StorageManager {
             watch: watch::Watch::new(dirs.len()),
             dirs,
@@ -200,9 +198,9 @@ impl<D: Disk> StorageManager<D> {
             loaded: Vec::new(),
             holds: hold::Holds::default(),
             uses_writers: false,
-            wal_limits: wal::Limits { total_bytes: InternalSettings::of(settings).write_ahead_max_bytes },
+            wal_limits: wal::Limits { total_bytes: internal.write_ahead_max_bytes },
             timers: Timers {
-                checkpoint_delay_ms: CHECKPOINT_DELAY_MS,
+                checkpoint_delay_ms: internal.checkpoint_delay_ms,
                 checkpoint_at: None,
                 sweep_at: None,
                 retry_at: None,
@@ -249,7 +247,7 @@ impl<D: Disk> StorageManager<D> {
         self.healing = crate::config::internal::HealingSettings::of(settings);
     }
 
-    /// Sets the delay from a sync to the checkpoint of the recovery points.
+    /// Replaces `log.flush.offset.checkpoint.interval.ms`.
     pub fn set_checkpoint_delay(&mut self, delay_ms: Millis) {
         self.timers.checkpoint_delay_ms = delay_ms;
     }
@@ -467,6 +465,11 @@ impl<D: Disk> StorageManager<D> {
 
     pub fn counters(&self) -> StorageCounters {
         self.counters
+    }
+
+    /// Panics if a write-ahead log breaks one of its rules. It waits for the flushers, so only tests call it.
+    pub fn check_invariants(&self) {
+        self.dirs.iter().for_each(|dir| flush::Flusher::check_invariants(&dir.flusher));
     }
 
     fn entry(&mut self, log: LogId) -> Option<&mut Entry<D>> {

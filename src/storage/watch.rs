@@ -106,7 +106,7 @@ impl Watch {
 
 impl<D: Disk> StorageManager<D> {
     /// Probes the directories from the next tick on, and reports [`Input::DirHealth`] and [`Input::LogSizes`].
-    pub fn watch_dirs(&mut self) {
+    pub(crate) fn watch_dirs(&mut self) {
         self.watch.check_at = Some(0);
         for (index, dir) in (0..).zip(&mut self.dirs) {
             (dir.health.path, dir.health.file_system) = (dir.path.display().to_string(), index);

@@ -7,7 +7,6 @@
 //! check began; and all nodes converge once the faults end.
 
 use crate::rng::Rng;
-use crate::world::{Summary, Verbosity};
 use kq::event::DisconnectReason;
 use kq::meta::quorum::{Entry, Index, Peer, Quorum, QuorumConfig, QuorumStatus, Ready, SnapshotData, Term, node_of};
 use kq::types::{Millis, NodeId, Uuid};
@@ -83,12 +82,11 @@ struct World {
     /// The highest committed index at the start of each leadership check, by node and check id.
     leadership_checks: BTreeMap<(NodeId, u64), Index>,
     proposals: u64,
-    summary: Summary,
-    verbosity: Verbosity,
+    acks: u64,
 }
 
 /// Runs the quorum simulation for one seed.
-pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+pub fn run(seed: u64) -> Result<(), String> {
     let mut rng = Rng::new(seed);
     let count = if rng.one_in(3) { 5 } else { 3 };
     let mut world = World {
@@ -105,8 +103,7 @@ pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
         leaders: BTreeMap::new(),
         leadership_checks: BTreeMap::new(),
         proposals: 0,
-        summary: Summary::default(),
-        verbosity,
+        acks: 0,
     };
     let all = count + OBSERVERS;
     for _ in 0..all {
@@ -132,7 +129,7 @@ pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
 
 impl World {
     fn trace(&self, what: impl FnOnce() -> String) {
-        if self.verbosity == Verbosity::Trace {
+        if crate::run::IS_TRACING.get() {
             println!("{:>6} {}", self.now, what());
         }
     }
@@ -287,7 +284,6 @@ impl World {
         node.disk.sync(kept);
         node.disk.written.clear();
         node.waiting.clear();
-        self.summary.crashes += 1;
         self.trace(|| format!("node {id} crashes and keeps {kept} unsynced writes"));
     }
 
@@ -436,7 +432,7 @@ impl World {
             data.iter().for_each(|byte| chain = (chain ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3));
             let before = node.waiting.len();
             node.waiting.retain(|at| *at != (index, term));
-            self.summary.acks += (before - node.waiting.len()) as u64;
+            self.acks += (before - node.waiting.len()) as u64;
             self.agree(id, State { index, chain })?;
         }
         Ok(())
@@ -451,7 +447,7 @@ impl World {
     }
 
     /// Checks that, without faults, all nodes converge and commit new entries, including after a disk replacement.
-    fn recover(&mut self) -> Result<Summary, String> {
+    fn recover(&mut self) -> Result<(), String> {
         self.agree_on_more()?;
         self.settle()?;
         let id = self.rng.below(self.nodes.len() as i64) as NodeId;
@@ -460,8 +456,8 @@ impl World {
         self.start(id)?;
         self.agree_on_more()?;
         self.settle()?;
-        self.summary.fingerprint = self.nodes[0].state.chain ^ self.now as u64;
-        Ok(self.summary)
+        crate::coverage::add(crate::coverage::Counter::Fingerprint, self.nodes[0].state.chain ^ self.now as u64);
+        Ok(())
     }
 
     /// Waits until the voter set is healthy.
@@ -478,12 +474,12 @@ impl World {
 
     fn agree_on_more(&mut self) -> Result<(), String> {
         let (until, known) = (self.now + QUIET_MS, self.chains.keys().last().copied().unwrap_or(0));
-        let acks = self.summary.acks;
+        let acks = self.acks;
         while self.now < until {
             self.step()?;
             let first = self.nodes[0].state.index;
             let same = self.nodes.iter().all(|node| node.state.index == first);
-            if same && first > known && self.summary.acks > acks {
+            if same && first > known && self.acks > acks {
                 return Ok(());
             }
         }

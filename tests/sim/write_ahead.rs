@@ -2,8 +2,8 @@
 //! each change of a disk, and with a failure of each sync. Afterwards every synced record must be there, no removed
 //! record may be back, and no log may count as damaged.
 
+use crate::coverage::{self, Counter};
 use crate::rng::Rng;
-use crate::world::{Summary, Verbosity};
 use kq::config::BrokerSettings;
 use kq::engine::{Effect, Input};
 use kq::event::{Level, LogName, Opened, Tombstones};
@@ -470,7 +470,7 @@ fn play(seed: u64, fault: Fault) -> Driver {
 /// Something that a script does to a partition.
 type Step = fn(&mut Driver, usize);
 
-pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
+pub fn run(seed: u64) -> Result<(), String> {
     let whole = play(seed, Fault::None);
     if !whole.errors.is_empty() || write_ahead_files(&whole.disks[0]).is_empty() {
         return Err(format!("a run without faults has errors or no write-ahead log: {:?}", whole.errors));
@@ -480,20 +480,18 @@ pub fn run(seed: u64, verbosity: Verbosity) -> Result<Summary, String> {
         faults.extend((1..=disk.changes()).map(|change| Fault::Freeze { dir, change }));
         faults.extend((1..=disk.syncs()).map(|sync| Fault::FailSync { dir, sync }));
     }
-    let (mut summary, mut rng) = (Summary::default(), Rng::new(!seed));
+    let mut rng = Rng::new(!seed);
     for fault in faults {
-        if verbosity == Verbosity::Trace {
+        if crate::run::IS_TRACING.get() {
             println!("{fault:?}");
         }
         let mut driver = play(seed, fault);
         driver.rng = Rng::new(rng.bits());
         let cause = driver.errors.first().cloned();
         driver.crash_and_check().map_err(|what| format!("{fault:?} ({cause:?}): {what}"))?;
-        summary.crashes += 1;
-        summary.acks += driver.logs.iter().map(|model| model.synced as u64).sum::<u64>();
-        summary.fingerprint = summary.fingerprint.rotate_left(7) ^ driver.rng.bits();
+        coverage::add(Counter::Fingerprint, driver.rng.bits());
     }
-    Ok(summary)
+    Ok(())
 }
 
 /// Logs with a write-ahead log that is too large for a checkpoint within a few rounds.

@@ -181,20 +181,13 @@ pub fn open_all(
             let stored = meta.get_or_insert(new_meta.clone());
             all.placeholders.0.push((dir.disk.clone(), stored.clone()));
         }
-        // In a cluster, other replicas have what a damaged write-ahead log has lost.
-        let accepts_damage = accepts_lost_logs || !is_alone(settings);
+        let accepts_damage = accepts_lost_logs || kq::engine::has_peers(settings);
         let loaded = LogDir::load_with(dir.path.clone(), dir.disk, meta.is_none().then_some(new_meta), accepts_damage);
         all.loaded.push(loaded.map_err(|error| load_failure(&dir.path, error))?);
         all.ids.push(directory_id);
         all.locks.push(dir.lock);
     }
     Ok(all)
-}
-
-/// Whether the settings name no other node.
-fn is_alone(settings: &BrokerSettings) -> bool {
-    let (cluster, id) = (&settings.cluster, settings.node_id);
-    !cluster.is_cluster() || (cluster.zookeeper.is_none() && cluster.founders(id) == [id])
 }
 
 fn load_failure(path: &Path, error: DiskError) -> String {

@@ -28,8 +28,8 @@ impl LocalNode for EventLoop {
         self.node.status()
     }
 
-    fn set_registry_error(&mut self, error: Option<String>) {
-        self.node.set_registry_error(error);
+    fn report_registry_error(&mut self, error: Option<String>) {
+        self.step(Input::RegistryError(error));
     }
 
     fn serve(&mut self, route: HttpRoute, reply: oneshot::Sender<Page>) {

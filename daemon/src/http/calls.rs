@@ -41,7 +41,7 @@ pub trait LocalNode {
     fn status(&self) -> Status<'_>;
 
     /// Reports why the schema registry cannot read its topic, or that it can.
-    fn set_registry_error(&mut self, error: Option<String>);
+    fn report_registry_error(&mut self, error: Option<String>);
 
     /// Answers a request to `http.listener`.
     fn serve(&mut self, route: HttpRoute, reply: oneshot::Sender<Page>);

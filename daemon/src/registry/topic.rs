@@ -117,7 +117,7 @@ impl Topic {
             return;
         }
         let sent = error.clone();
-        if self.runtime.block_on(self.event_loop.ask(move |node| node.set_registry_error(sent))).is_ok() {
+        if self.runtime.block_on(self.event_loop.ask(move |node| node.report_registry_error(sent))).is_ok() {
             self.reported = error;
         }
     }

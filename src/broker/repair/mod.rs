@@ -176,6 +176,19 @@ impl Repairs {
         }
     }
 
+    pub fn check_invariants(&self) {
+        assert!(self.running.len() <= RUNNING_MAX, "operations are limited");
+        assert!(self.due.iter().all(|(_, log)| self.tasks.contains_key(log)), "only a task is due");
+        for (log, task) in &self.tasks {
+            let is_due = self.due.contains(&(task.due_at, *log));
+            assert_ne!(is_due, self.running.contains_key(log), "a task is either due or running");
+            assert!(!task.entries.is_empty(), "a task ends with its last range");
+            for Entry { range, found, .. } in &task.entries {
+                assert!(found.start <= range.start && range.end <= found.end, "{range:?} is a part of {found:?}");
+            }
+        }
+    }
+
     fn on_damage(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, ranges: &[DamagedRange]) {
         self.server.forget(log);
         let mut former = self.tasks.remove(&log).unwrap_or_default();

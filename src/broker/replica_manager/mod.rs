@@ -138,6 +138,15 @@ impl ReplicaManager {
         self.hosted_mut(log).expect("the partition is hosted")
     }
 
+    pub(crate) fn check_invariants(&self) {
+        for (log, hosted) in self.all_hosted() {
+            if let Some((replica, _)) = hosted.open_replica() {
+                assert_eq!(replica.log(), log, "a replica belongs to its log");
+                replica.check_invariants();
+            }
+        }
+    }
+
     /// All partitions hosted here.
     pub fn all_hosted(&self) -> impl Iterator<Item = (LogId, &HostedPartition)> {
         self.hosted.iter().enumerate().filter_map(|(i, hosted)| Some((LogId(i as u32), hosted.as_deref()?)))

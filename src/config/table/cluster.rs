@@ -37,7 +37,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("initial.broker.registration.timeout.ms", Kind::Int, Some("60000"), Rule::Any, "How long a starting broker tries to register before it exits.").ignored("a broker retries registration until it is stopped"),
     Setting::new("inter.broker.listener.name", Kind::String, None, Rule::Any, "Listener used for traffic between brokers. Defaults to the one named after security.inter.broker.protocol, or else the first that fits."),
     Setting::new("internal.metadata.delete.delay.millis", Kind::Long, Some("60000"), Rule::Any, "Delay before an obsolete metadata file is removed.").unlisted().ignored(METADATA_LOG),
-    Setting::new("internal.metadata.log.segment.bytes", Kind::Int, None, Rule::Any, "Metadata log segment size, for tests.").unlisted().ignored(METADATA_LOG),
+    Setting::new("internal.metadata.log.segment.bytes", Kind::Int, None, Rule::Any, "Metadata log segment size, for tests.").unlisted(),
     Setting::new("internal.metadata.max.batch.size.in.bytes", Kind::Int, Some("8388608"), Rule::Any, "Maximum size of a batch of metadata records.").unlisted().ignored(METADATA_LOG),
     Setting::new("leader.imbalance.check.interval.seconds", Kind::Long, Some("300"), Rule::AtLeast(1), "How often the controller checks for partitions that are not led by their preferred replica."),
     Setting::new("metadata.log.dir", Kind::String, None, Rule::Any, "Directory of the metadata log. Defaults to the first entry of log.dirs.").ignored("the metadata log is always in the first entry of log.dirs"),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Each map leads from the end of a range to its first offset. The counts are in offsets.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq)]
 pub(super) struct Index {
     pub ready: BTreeMap<Offset, Offset>,
     pub dead_letters: BTreeMap<Offset, Offset>,

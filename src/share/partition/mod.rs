@@ -118,6 +118,10 @@ impl SharePartition {
         }
     }
 
+    pub(crate) fn check_invariants(&self) {
+        self.ranges.check_invariants();
+    }
+
     /// The first offset whose delivery is not complete.
     pub fn start_offset(&self) -> Offset {
         self.ranges.start()

@@ -144,6 +144,21 @@ impl Ranges {
         self.index.as_deref()
     }
 
+    pub fn check_invariants(&self) {
+        let mut rebuilt = Index::default();
+        for (offsets, delivery) in self.iter() {
+            assert!(!offsets.is_empty() && delivery.count >= 0, "{offsets:?} is {delivery:?}");
+            let is_acquired = delivery.state == RecordState::Acquired;
+            assert!(!is_acquired || (delivery.lock.is_some() && delivery.count > 0), "{delivery:?} has a holder");
+            assert!(!delivery.dead_letter_in_flight || !is_acquired, "a dead letter is not delivered");
+            rebuilt.add(offsets, delivery);
+        }
+        if let Some(index) = self.index() {
+            rebuilt.touched.clone_from(&index.touched);
+            assert_eq!(*index, rebuilt, "the index matches the ranges");
+        }
+    }
+
     pub fn set_indexed(&mut self, is_indexed: bool) {
         self.index = is_indexed.then(|| {
             let mut index = Box::<Index>::default();

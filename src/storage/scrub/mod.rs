@@ -71,7 +71,7 @@ impl Scrubber {
 
 impl<D: Disk> StorageManager<D> {
     /// Enables background passes. `seed` decides the order of the logs, which should differ between replicas.
-    pub fn use_scrubber(&mut self, seed: u64) {
+    pub(crate) fn use_scrubber(&mut self, seed: u64) {
         self.scrubber.seed = Some(seed);
         (0..self.dirs.len()).for_each(|dir| self.load_scrub_state(dir));
     }

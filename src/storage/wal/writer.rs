@@ -201,6 +201,19 @@ impl<F: DiskFile> WriteAheadLog<F> {
         remove_files(disk)
     }
 
+    pub fn check_invariants(&self) {
+        let files = || self.used.iter().chain(&self.free);
+        assert_eq!(files().count(), self.control.files as usize, "the control file counts every file");
+        assert!(files().map(|file| file.bytes).sum::<u64>() <= self.limits.total_bytes, "the size is limited");
+        assert!(self.used.iter().is_sorted_by_key(|file| file.first), "the used files are in the order of a replay");
+        assert!(self.room <= self.used.back().map_or(0, |file| file.bytes), "the room is in the last used file");
+        assert!(self.payload.is_empty(), "a round leaves no entry unwritten");
+        let oldest = self.used.front().map_or(self.next_number, |file| file.first).max(self.control.first);
+        for (dir, (_, last)) in &self.logs {
+            assert!((oldest..self.next_number).contains(last), "a replay would find the last entry of {dir}");
+        }
+    }
+
     fn tails(&self) -> Vec<Arc<UnsyncedTail<F>>> {
         self.logs.values().map(|(tail, _)| Arc::clone(tail)).collect()
     }

@@ -99,6 +99,13 @@ pub(super) struct CachedPartition {
 }
 
 impl CachedPartition {
+    pub fn check_invariants(&self, timers: &Timers) {
+        assert!(self.timer.is_none_or(|at| timers.contains(&(at, self.id))), "the timer is set");
+        if let Phase::Ready(partition) = &self.phase {
+            partition.check_invariants();
+        }
+    }
+
     /// `None` unless this broker leads the log.
     pub fn new(id: CacheId, key: SharePartitionKey, log: LogId, replicas: &ReplicaManager) -> Option<Self> {
         let hosted = replicas.hosted(log)?;

@@ -113,6 +113,14 @@ pub(crate) struct SharePartitionManager {
 }
 
 impl SharePartitionManager {
+    pub fn check_invariants(&self) {
+        assert!(self.changed.is_empty() && self.runnable.is_empty(), "no work is left between calls");
+        assert_eq!([self.by_key.len(), self.by_log.len()], [self.cache.len(); 2], "the cache is indexed");
+        assert!(self.timers.len() <= self.cache.len() && self.waiting_records >= 0);
+        assert!(self.fetches.values().flatten().all(|id| self.requests.contains_key(id)), "a fetch has its request");
+        self.cache.values().for_each(|cached| cached.check_invariants(&self.timers));
+    }
+
     /// Handles a request. Its session change and acknowledgements take effect in this call, which keeps the requests
     /// of a connection in order.
     pub fn submit(

@@ -123,6 +123,18 @@ impl Controller {
         work
     }
 
+    pub(crate) fn check_healing_invariants(&self) {
+        assert!(self.healer.pass.is_none() || self.healer.due_at.is_some(), "a pass that has begun continues");
+        for (topic, index, HealingMove { from, to, .. }) in self.state.recorded_healing_moves() {
+            assert!(from != to && self.healer.due_at.is_some(), "a move leads to another broker, and is reviewed");
+            let running = self.state.healing_move(topic, index).and(self.state.partition(topic, index));
+            assert!(
+                running.is_none_or(|partition| [from, to].iter().all(|id| partition.replicas.contains(id))),
+                "the old replica stays until the new one is in sync"
+            );
+        }
+    }
+
     fn has_rows_to_remove(&self) -> bool {
         self.state.tables().healing_moves.count() > 0 || !self.stored_healing_state().maintenance.is_empty()
     }

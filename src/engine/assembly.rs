@@ -1,0 +1,39 @@
+//! Puts a node together. kqd and the simulator both use it, so that the simulated node is the one that ships.
+
+use super::{Engine, EngineConfig};
+use crate::config::BrokerSettings;
+use crate::log::Disk;
+use crate::storage::{LogDir, StorageManager};
+use std::path::PathBuf;
+
+/// What the driver has found on its machine.
+pub struct Machine<D: Disk> {
+    pub dirs: Vec<LogDir<D>>,
+    /// The entries of `log.dirs` that could not be loaded. Their partitions stay offline.
+    pub unusable_dirs: Vec<PathBuf>,
+    /// The canonical path of each entry of `log.dirs`.
+    pub real_paths: Vec<PathBuf>,
+    /// There are enough cores for a hand-over to another thread to save time.
+    pub has_spare_cores: bool,
+}
+
+/// Returns a node that waits for [`Input::Start`](super::Input::Start), and the storage that performs its effects.
+pub fn assemble<D: Disk>(mut config: EngineConfig, machine: Machine<D>) -> (Engine, StorageManager<D>) {
+    let Machine { dirs, unusable_dirs, real_paths, has_spare_cores } = machine;
+    config.log_dirs.is_incomplete = !unusable_dirs.is_empty();
+    config.log_dirs.real_paths = real_paths.iter().map(|path| path.display().to_string()).collect();
+    let mut storage = StorageManager::new(dirs, unusable_dirs, real_paths, &config.settings);
+    storage.watch_dirs();
+    // A write that hangs on the event loop would stop the other directories.
+    if has_spare_cores || config.settings.log_dirs.len() > 1 {
+        storage.use_writers();
+    }
+    storage.use_scrubber(config.seed[0]);
+    (Engine::new(config), storage)
+}
+
+/// Whether the settings name another node, which has the records that a damaged write-ahead log has lost.
+pub fn has_peers(settings: &BrokerSettings) -> bool {
+    let (cluster, id) = (&settings.cluster, settings.node_id);
+    cluster.is_cluster() && (cluster.zookeeper.is_some() || cluster.founders(id) != [id])
+}

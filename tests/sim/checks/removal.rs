@@ -1,0 +1,79 @@
+//! Checks each removal of records when it happens. A loss may otherwise show late, or be hidden by retention.
+
+use super::invariants::from;
+use crate::coverage::{self, Counter};
+use crate::scenario::Part;
+use crate::world::Cluster;
+use crate::world::host::Process;
+use kq::engine::{Effect, Input};
+use kq::record::decode;
+use kq::types::LogId;
+
+impl Cluster {
+    /// Whether the host's copies are all that was acknowledged to them.
+    fn is_intact(&self, h: usize) -> bool {
+        let may_lose_cache = self.scenario.has(Part::PageCache) || self.scenario.has(Part::LazyFlush);
+        !(self.hosts[h].has_lost_data || (may_lose_cache && h == self.faults.victim))
+    }
+
+    /// An intact replica truncates no record that was acknowledged to an `acks=all` producer.
+    pub fn check_removal(&mut self, h: usize, effect: &Effect<'_>) {
+        let &Effect::Truncate { log, to, .. } = effect else {
+            if let &Effect::Restart { log, start: 1.., seed: None, .. } = effect
+                && let Some(id) = self.hosts[h].process.as_ref().and_then(|process| process.store.partition_id(log))
+                && !self.keeps_all_records(id)
+            {
+                self.invariants.begins_late(h, id);
+            }
+            return;
+        };
+        let is_intact = self.is_intact(h);
+        let process = self.hosts[h].process.as_mut().filter(|_| is_intact);
+        let Some(content) = process.and_then(|process| process.store.content(log)) else { return };
+        let id = (content.name.topic_id, content.name.partition);
+        let victim = &self.hosts[self.faults.victim];
+        let leads = |process: &Process| process.node.status().leadership(id.0, id.1).is_some();
+        if victim.has_lost_data && self.is_fragile() && victim.process.as_ref().is_some_and(leads) {
+            coverage::add(Counter::FollowedDamagedLeader, 1);
+        }
+        // The next leader may have acknowledged a retry of an uncommitted batch at the same offset.
+        for (header, batch) in from(&content, to).filter(|(header, _)| self.invariants.was_written_once(id, header)) {
+            let records = decode(batch, usize::MAX).expect("whole batches");
+            let value = records.iter().next().and_then(|record| record.ok()?.value).unwrap_or_default();
+            if self.oracle.is_acked(id, header.base_offset, value) {
+                let (name, offset) = (content.name.dir_name(), header.base_offset);
+                return self
+                    .oracle
+                    .violated(format!("n{} truncates acknowledged records: {name} from {offset}", h + 1));
+            }
+        }
+    }
+
+    pub fn check_storage_input(&mut self, h: usize, input: &Input<'_>) {
+        match *input {
+            Input::Trimmed { log, result: Ok(start), .. } if self.is_intact(h) => self.check_start(h, log, start),
+            Input::Opened { log, result: Ok(ref opened), .. } if self.is_intact(h) => {
+                self.check_start(h, log, opened.start);
+                // With all replicas reported as damaged, the partition would have no leader.
+                if opened.damaged {
+                    self.oracle.violated(format!("n{} takes the intact {log:?} for damaged", h + 1));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The start of a log moves only as far as its settings and DeleteRecords allow.
+    fn check_start(&mut self, h: usize, log: LogId, start: i64) {
+        let Some(id) = self.hosts[h].process.as_ref().and_then(|process| process.store.partition_id(log)) else {
+            return;
+        };
+        let Some(topic) = self.topics.iter().find(|topic| topic.id == Some(id.0)) else { return };
+        let expires = topic.is_tiered() || topic.config("retention.bytes").is_some();
+        let may_start_at = self.oracle.partitions.get(&id).map(|it| it.may_start_at.max(self.oracle.inherited_start));
+        if !expires && may_start_at.is_some_and(|ordered| start > ordered) {
+            let name = format!("{}-{}", topic.name, id.1);
+            self.oracle.violated(format!("n{} deletes records without an order: {name} below {start}", h + 1));
+        }
+    }
+}

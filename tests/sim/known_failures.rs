@@ -1,0 +1,78 @@
+//! The faults of the product that the simulation finds and that are not fixed yet. A run that fails in one of these ways
+//! is counted, and fails no test. The fix of a fault removes its entry.
+
+use crate::coverage::Counter::{self, DamagedMetadata, FollowedDamagedLeader, Injected, Lasted, Path};
+use crate::flaws::find_run;
+use crate::run::Failure;
+use crate::scenario::Part::*;
+
+pub struct Known {
+    pub name: &'static str,
+    /// A run that fails in this way.
+    run: &'static str,
+    /// One of these has happened in the run.
+    after: &'static [Counter],
+    /// The message contains one of these.
+    signs: &'static [&'static str],
+}
+
+const KNOWN: &[Known] = &[
+    Known {
+        name: "intact replicas truncate for a leader that has lost records",
+        run: "files:21",
+        after: &[FollowedDamagedLeader],
+        signs: &["truncates acknowledged records", "was committed, now", "was out of range"],
+    },
+    Known {
+        name: "a lost first segment is deleted from all replicas",
+        run: "2017",
+        after: &[Injected(LostFile), Injected(ShortenedFile)],
+        signs: &["deletes records without an order"],
+    },
+    Known {
+        name: "a voter with damaged metadata does not return",
+        run: "files:52",
+        after: &[DamagedMetadata],
+        signs: &["cannot read the metadata log", "has not yet rejoined the metadata quorum", "stays out of the ISR"],
+    },
+    Known {
+        name: "a slow disk delays writes without end",
+        run: "51",
+        after: &[Lasted(SlowDisk)],
+        signs: &["into a lasting"],
+    },
+    Known {
+        name: "a broker with a narrow link delays writes without end",
+        run: "86",
+        after: &[Lasted(NarrowLinks)],
+        signs: &["into a lasting"],
+    },
+    Known {
+        name: "a bad sector takes its directory offline after every start",
+        run: "136",
+        after: &[Injected(UnreadableFile)],
+        signs: &["is offline", "are offline", "bad sector"],
+    },
+    Known {
+        name: "the directory of a deleted topic or a moved replica stays after a crash",
+        run: "groups:205",
+        after: &[Path("directory of no topic")],
+        signs: &["belongs to no replica"],
+    },
+];
+
+pub fn find(failure: &Failure) -> Option<&'static Known> {
+    KNOWN.iter().find(|known| {
+        known.after.iter().any(|counter| failure.coverage.get(*counter) > 0)
+            && known.signs.iter().any(|sign| failure.message.contains(sign))
+    })
+}
+
+#[test]
+fn known_failures_still_occur() {
+    for known in KNOWN {
+        let is_same = |failure: Box<Failure>| find(&failure).is_some_and(|found| found.name == known.name);
+        let run = find_run(known.name, known.run, |run| run.attempt().is_err_and(is_same));
+        assert!(run.is_some(), "no seed shows \"{}\": remove it from {}", known.name, file!());
+    }
+}

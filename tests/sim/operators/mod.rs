@@ -1,0 +1,9 @@
+//! What operators do to a cluster while its workloads run.
+
+pub mod admin;
+pub mod config_admin;
+mod lost_quorum;
+pub mod mirror;
+pub mod quorum_admin;
+pub mod reassigner;
+pub mod restore;

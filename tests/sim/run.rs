@@ -1,0 +1,157 @@
+//! Runs seeds: the course of one run, its name for a replay, many runs on all cores, and the reduction of a failure.
+
+use crate::coverage::Coverage;
+use crate::known_failures;
+use crate::operators::{mirror, restore};
+use crate::scenario::presets::{PRESETS, Preset};
+use crate::scenario::{Part, Scenario};
+use crate::world::Cluster;
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{self, Display};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Mutex;
+
+thread_local! {
+    /// Whether the run on this thread prints every event.
+    pub static IS_TRACING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Names a run, as `[PRESET:]SEED[,-PART…]`. The parts are dropped from its scenario.
+#[derive(Clone)]
+pub struct Run {
+    pub preset: &'static Preset,
+    pub seed: u64,
+    dropped: BTreeSet<Part>,
+}
+
+pub struct Failure {
+    pub run: Run,
+    pub message: String,
+    /// What the run has reached before it failed.
+    pub coverage: Coverage,
+}
+
+/// The usual course of a run.
+pub fn play(scenario: Scenario) -> Result<(), String> {
+    let mut cluster = Cluster::with_workloads(scenario);
+    if cluster.scenario.has(Part::Standby) {
+        return mirror::run(cluster);
+    }
+    cluster.run_with_faults();
+    if cluster.scenario.has(Part::RecoverQuorum) {
+        cluster.lose_and_recover_quorum();
+    }
+    if cluster.scenario.has(Part::Restore) {
+        return restore::run(cluster);
+    }
+    cluster.finish();
+    cluster.result()
+}
+
+impl Run {
+    pub fn new(preset: &'static Preset, seed: u64) -> Run {
+        Run { preset, seed, dropped: BTreeSet::new() }
+    }
+
+    pub fn parse(text: &str) -> Run {
+        let (name, rest) = text.split_once(':').unwrap_or(("", text));
+        let names = || PRESETS.iter().map(|preset| preset.name).collect::<Vec<_>>();
+        let preset = PRESETS.iter().find(|preset| preset.name == name);
+        let mut words = rest.split(",-");
+        let seed = words.next().and_then(|word| word.parse().ok());
+        let part = |word: &str| Part::all().find(|part| format!("{part:?}") == word);
+        Run {
+            preset: preset.unwrap_or_else(|| panic!("{name} is none of the presets {:?}", names())),
+            seed: seed.unwrap_or_else(|| panic!("{text} is not of the form [PRESET:]SEED[,-PART…]")),
+            dropped: words.map(|word| part(word).unwrap_or_else(|| panic!("no part is named {word}"))).collect(),
+        }
+    }
+
+    pub fn scenario(&self) -> Scenario {
+        Scenario::draw(self.seed, self.preset, &self.dropped)
+    }
+
+    pub fn attempt(&self) -> Result<Coverage, Box<Failure>> {
+        let result = catch_unwind(AssertUnwindSafe(|| (self.preset.run)(self.scenario()))).unwrap_or_else(|panic| {
+            let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+            Err(format!("panic: {}", text.unwrap_or_default()))
+        });
+        let coverage = Coverage::take();
+        match result {
+            Ok(()) => Ok(coverage),
+            Err(message) => Err(Box::new(Failure { run: self.clone(), message, coverage })),
+        }
+    }
+}
+
+impl Display for Run {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let colon = if self.preset.name.is_empty() { "" } else { ":" };
+        write!(f, "{}{colon}{}", self.preset.name, self.seed)?;
+        self.dropped.iter().try_for_each(|part| write!(f, ",-{part:?}"))
+    }
+}
+
+impl Failure {
+    /// The first plain words of the message, which failures of one kind have in common.
+    fn kind(&self) -> Vec<&str> {
+        self.message.split(' ').filter(|word| word.chars().all(|c| c.is_ascii_lowercase())).take(6).collect()
+    }
+
+    /// Drops parts from the scenario for as long as it fails in the same way.
+    pub fn reduce(mut self: Box<Self>) -> Box<Failure> {
+        loop {
+            let before = self.run.dropped.len();
+            for part in self.run.scenario().parts.into_iter().rev() {
+                let mut smaller = self.run.clone();
+                smaller.dropped.insert(part);
+                self = smaller.attempt().err().filter(|other| other.kind() == self.kind()).unwrap_or(self);
+            }
+            if self.run.dropped.len() == before {
+                return self;
+            }
+        }
+    }
+}
+
+impl Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Failure { run, message, .. } = self;
+        write!(f, "{message}\n{}\n  again: KQ_SEED={run} cargo test --profile ci --test sim replay", run.scenario())
+    }
+}
+
+#[derive(Default)]
+pub struct Report {
+    pub runs: u64,
+    pub coverage: Coverage,
+    /// How often each known failure occurred.
+    pub known: BTreeMap<&'static str, u64>,
+    pub failures: Vec<Failure>,
+}
+
+/// Attempts the runs on all cores.
+pub fn attempt_all(runs: impl Iterator<Item = Run> + Send) -> Report {
+    let (runs, report) = (Mutex::new(runs), Mutex::new(Report::default()));
+    let next = || runs.lock().expect("no thread panics").next();
+    let work = || {
+        while let Some(run) = next() {
+            let result = run.attempt();
+            let mut report = report.lock().expect("no thread panics");
+            report.runs += 1;
+            report.coverage.merge(result.as_ref().unwrap_or_else(|failure| &failure.coverage));
+            let Err(failure) = result else { continue };
+            match known_failures::find(&failure) {
+                Some(known) => *report.known.entry(known.name).or_default() += 1,
+                None => {
+                    println!("{failure}");
+                    report.failures.push(*failure);
+                }
+            }
+        }
+    };
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| (0..cores).for_each(|_| _ = scope.spawn(work)));
+    report.into_inner().expect("no thread panics")
+}

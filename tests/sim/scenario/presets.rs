@@ -1,0 +1,107 @@
+//! Presets narrow the draw, so that a rare fault shows sooner. Some replace the usual course of a run with a script.
+
+use super::Part::{self, *};
+use super::parts::DESTRUCTIVE;
+use super::{Scenario, scripts};
+use crate::operators::mirror::failback;
+use kq::types::Millis;
+
+pub struct Preset {
+    pub name: &'static str,
+    always: &'static [Part],
+    /// The parts that keep their usual chance, or a third if that is more. `None` is all parts, unchanged.
+    sometimes: Option<&'static [&'static [Part]]>,
+    /// The factor by which all timers are slower.
+    pub pace: Millis,
+    pub run: fn(Scenario) -> Result<(), String>,
+    /// It runs one seed for this many of [`RANDOM`].
+    pub one_in: u64,
+}
+
+/// The variations of a node that no check depends on.
+pub const NODE: &[Part] = &[SeveralDirs, SpareCores, RandomSettings, NoWriteAheadLog];
+const CRASHES: &[Part] = &[Kill, PowerCut, PowerCutOfAll, Restart];
+const CLUSTER: &[Part] =
+    &[ZooKeeper, SpareBrokers, Reassign, CriticalCrash, RollingCrash, Pause, Isolation, Split, Latency];
+
+pub const RANDOM: Preset = Preset { name: "", always: &[], sometimes: None, pace: 1, run: crate::run::play, one_in: 1 };
+
+const fn preset(
+    name: &'static str,
+    always: &'static [Part],
+    sometimes: &'static [&'static [Part]],
+    one_in: u64,
+) -> Preset {
+    Preset { name, always, sometimes: Some(sometimes), one_in, ..RANDOM }
+}
+
+const fn script(preset: Preset, run: fn(Scenario) -> Result<(), String>) -> Preset {
+    Preset { run, ..preset }
+}
+
+const GROUPS: Preset = script(
+    preset(
+        "groups",
+        &[OneBroker, ConsumerGroups, DeleteGroups, Recreate, AddPartitions],
+        &[NODE, CRASHES, &[CrashMidWrite, FullDisk, FailingDisk, MoveDirs]],
+        5,
+    ),
+    crate::checks::groups::run_with_audit,
+);
+
+pub const PRESETS: &[Preset] = &[
+    RANDOM,
+    preset(
+        "storage",
+        &[OneBroker, Producers, PowerCut, CrashMidWrite],
+        &[
+            NODE,
+            CRASHES,
+            &[LazyFlush, Compaction, Retention, MoveDirs, Trim, Recreate, FullDisk, FailingDisk, UnmountedDisk],
+        ],
+        2,
+    ),
+    GROUPS,
+    // A run lasts for minutes, so that offsets expire and patterns are refreshed.
+    Preset { name: "expiry", pace: 100, one_in: 40, ..GROUPS },
+    preset("replication", &[Producers, CriticalCrash, RandomSettings], &[NODE, CRASHES, CLUSTER, &[OneWayLinks]], 10),
+    preset(
+        "files",
+        &[PowerCutOfAll],
+        &[NODE, DESTRUCTIVE, &[ZooKeeper, DedicatedControllers, Compaction, Commits]],
+        20,
+    ),
+    preset("transactions", &[Transactions, CriticalCrash, Kill], &[NODE, CRASHES, CLUSTER, &[Compaction]], 20),
+    preset("queue", &[ShareGroup, CriticalCrash, Kill], &[NODE, CRASHES, CLUSTER, &[WaitingRecords, DeadLetters]], 20),
+    preset("tiered", &[Bucket, TieredTopics, BucketErrors], &[NODE, CRASHES, CLUSTER, &[Restore, Transactions]], 20),
+    preset("mirror", &[Standby, Transactions, Commits], &[NODE, CRASHES, CLUSTER, &[Compaction, Failover]], 50),
+    preset("lost-quorum", &[RecoverQuorum, Commits], &[NODE, CRASHES, &[DedicatedControllers]], 50),
+    preset("configs", &[ChangeConfigs], &[NODE, &[ZooKeeper]], 50),
+    script(preset("failback", &[], &[NODE, &[ZooKeeper, Racks]], 40), failback::run),
+    script(preset("earlier-fetch", &[], &[NODE], 25), scripts::earlier_fetch),
+    script(preset("late-answer", &[], &[NODE], 25), scripts::late_answer),
+    script(
+        preset("lost-page-cache", &[DedicatedControllers, RandomSettings, PageCache], &[NODE], 50),
+        scripts::last_replica,
+    ),
+    script(preset("lost-synced-data", &[DedicatedControllers, LostTails], &[NODE], 50), scripts::last_replica),
+    script(
+        preset("unclean-election", &[DedicatedControllers, Bucket, TieredTopics], &[NODE, &[ZooKeeper]], 40),
+        scripts::unclean_election,
+    ),
+    // These two simulate one layer alone, and take only the seed from the scenario.
+    script(preset("quorum", &[], &[], 1), |scenario| crate::quorum::run(scenario.seed)),
+    script(preset("write-ahead", &[], &[], 50), |scenario| crate::write_ahead::run(scenario.seed)),
+];
+
+impl Preset {
+    /// The chance of a part that usually has `percent`.
+    pub fn percent(&self, part: Part, percent: u64) -> u64 {
+        match self.sometimes {
+            None => percent,
+            _ if self.always.contains(&part) => 100,
+            Some(lists) if lists.iter().any(|list| list.contains(&part)) => percent.max(33),
+            Some(_) => 0,
+        }
+    }
+}

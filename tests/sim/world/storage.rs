@@ -1,0 +1,270 @@
+//! Drives the production [`StorageManager`] on in-memory disks. Each job runs after a seeded delay, and its result arrives
+//! after another, so a crash can fall between any two jobs or between a job and its completion. Where
+//! writes are jobs too, those of different logs run and complete in any order.
+
+use crate::checks::oracle::PartitionId;
+use crate::rng::Rng;
+use crate::workloads::client::frame;
+use kq::api::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest};
+use kq::engine::{Effect, Input};
+use kq::event::LogName;
+use kq::log::DiskFile;
+use kq::log::memory::MemoryDisk;
+use kq::record::{batches, check};
+use kq::storage::{Job, JobResult, Pass, StorageManager, Worker};
+use kq::types::{Epoch, FileRange, LogId, META_LOG, Millis, Offset};
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::path::PathBuf;
+
+/// The longest delay of a write. Most have 1 ms at most.
+const WRITE_STALL_MS: Millis = 25;
+
+pub enum StorageEvent {
+    /// A worker takes its next job.
+    Run(Worker),
+    Write(Box<Job<MemoryDisk>>),
+    Complete(Box<JobResult<MemoryDisk>>),
+    Tick,
+}
+
+impl StorageEvent {
+    /// The directory that this job writes to.
+    pub fn dir(&self) -> Option<usize> {
+        match self {
+            StorageEvent::Run(
+                Worker::Flusher(dir) | Worker::Roller(dir) | Worker::Recovery(dir) | Worker::Mover(dir),
+            ) => Some(*dir),
+            StorageEvent::Write(job) => job.as_write().map(|write| write.dir),
+            _ => None,
+        }
+    }
+}
+
+/// A batch that was appended to a log.
+pub struct Written {
+    pub name: LogName,
+    pub base_offset: Offset,
+    pub epoch: Epoch,
+    pub bytes: Vec<u8>,
+}
+
+/// The whole contents of a log.
+pub struct Content {
+    pub name: LogName,
+    pub start: Offset,
+    pub end: Offset,
+    /// Empty if the log is damaged.
+    pub bytes: Vec<u8>,
+    pub is_damaged: bool,
+}
+
+/// The storage of one run of a node.
+pub struct Storage {
+    pub manager: StorageManager<MemoryDisk>,
+    pass: Pass<'static>,
+    queues: BTreeMap<Worker, VecDeque<Job<MemoryDisk>>>,
+    finished: Vec<JobResult<MemoryDisk>>,
+    finished_writes: Vec<JobResult<MemoryDisk>>,
+    completed_at: Millis,
+    tick_at: Option<Millis>,
+    names: BTreeMap<LogId, LogName>,
+    is_ready: bool,
+    /// Appends whose result is not known yet.
+    appending: Vec<(LogId, Written)>,
+}
+
+fn path_of(dir: usize) -> PathBuf {
+    format!("/disk{dir}").into()
+}
+
+impl Storage {
+    pub fn new(manager: StorageManager<MemoryDisk>) -> Storage {
+        Storage {
+            manager,
+            pass: Pass::default(),
+            queues: BTreeMap::new(),
+            finished: Vec::new(),
+            finished_writes: Vec::new(),
+            completed_at: 0,
+            tick_at: None,
+            names: BTreeMap::new(),
+            is_ready: false,
+            appending: Vec::new(),
+        }
+    }
+
+    /// Carries out a storage effect, and returns any other. Appends and syncs wait for [`Storage::end_pass`].
+    pub fn submit<'a>(&mut self, now: Millis, effect: Effect<'a>) -> Option<Effect<'a>> {
+        match &effect {
+            Effect::Open { log, name, .. } => _ = self.names.insert(*log, name.clone()),
+            &Effect::Append { log, base_offset, epoch, ref batch, .. } => {
+                let name = self.names[&log].clone();
+                self.appending.push((log, Written { name, base_offset, epoch, bytes: batch.to_vec() }));
+            }
+            _ => {}
+        }
+        self.manager.set_record_clock(now);
+        // A pass lasts several steps here, so it has to own its batches.
+        let mut pass: Pass<'a> = std::mem::take(&mut self.pass);
+        let other = self.manager.submit(now, effect, &mut pass);
+        self.pass = pass.into_owned();
+        other
+    }
+
+    pub fn end_pass(&mut self, now: Millis) {
+        self.manager.end_pass(now, &mut self.pass);
+    }
+
+    /// Takes the inputs for the node, and the batches whose appends they complete. As in the daemon, the inputs must be
+    /// delivered before time passes.
+    pub fn take_inputs(&mut self) -> (Vec<Input<'static>>, Vec<Written>) {
+        let (inputs, mut written) = (std::mem::take(&mut self.manager.output().inputs), Vec::new());
+        for input in &inputs {
+            if let Input::Appended { log, result, .. } = input {
+                let end = result.as_ref().map_or(Offset::MAX, |appended| appended.end);
+                let done = self.appending.extract_if(.., |(other, batch)| other == log && batch.base_offset < end);
+                written.extend(done.map(|(_, batch)| batch).filter(|_| result.is_ok()));
+            }
+        }
+        if inputs.is_empty() {
+            self.manager.drop_loaded();
+        }
+        (inputs, written)
+    }
+
+    /// Returns the new events with their times. `now` is the world's time; the node's clock is `skew_ms` ahead.
+    pub fn schedule(&mut self, now: Millis, skew_ms: Millis, rng: &mut Rng) -> Vec<(Millis, StorageEvent)> {
+        let mut events = Vec::new();
+        for job in self.manager.output().jobs.drain(..) {
+            if job.as_write().is_some() {
+                let delay_end = if rng.one_in(50) { WRITE_STALL_MS } else { 2 };
+                match rng.below(delay_end) {
+                    0 => self.finished_writes.push(job.run()),
+                    delay => events.push((now + delay, StorageEvent::Write(Box::new(job)))),
+                }
+                continue;
+            }
+            let worker = job.worker();
+            let queue = self.queues.entry(worker).or_default();
+            // A flusher takes its whole queue at once.
+            if queue.is_empty() || !matches!(worker, Worker::Flusher(_)) {
+                events.push((now + rng.below(6), StorageEvent::Run(worker)));
+            }
+            queue.push_back(job);
+        }
+        for result in self.finished.drain(..) {
+            // All workers post to one mailbox, so results arrive in order.
+            self.completed_at = self.completed_at.max(now + rng.below(3));
+            events.push((self.completed_at, StorageEvent::Complete(Box::new(result))));
+        }
+        for result in self.finished_writes.drain(..) {
+            // A writer may keep a result while it does the next write, so other results can overtake it.
+            events.push((now + rng.below(2), StorageEvent::Complete(Box::new(result))));
+        }
+        let deadline = self.manager.deadline().map(|at| at - skew_ms);
+        if let Some(at) = deadline.filter(|at| self.tick_at.is_none_or(|scheduled| *at < scheduled)) {
+            self.tick_at = Some(at);
+            events.push((at, StorageEvent::Tick));
+        }
+        events
+    }
+
+    pub fn handle(&mut self, now: Millis, event: StorageEvent, rng: &mut Rng) {
+        match event {
+            StorageEvent::Run(worker) => {
+                let queue = self.queues.get_mut(&worker).expect("a queue");
+                let job = match worker {
+                    Worker::Flusher(_) => queue.drain(..).reduce(Job::merge),
+                    Worker::Mover(_) | Worker::Cleaner => queue.pop_front(),
+                    // These have several threads, so any queued job may be the next to finish.
+                    _ => queue.remove(rng.below(queue.len() as i64) as usize),
+                };
+                self.finished.push(job.expect("a job").run());
+            }
+            StorageEvent::Write(job) => self.finished_writes.push(job.run()),
+            StorageEvent::Complete(result) => self.manager.complete(now, *result),
+            StorageEvent::Tick => {
+                self.tick_at = None;
+                self.manager.tick(now);
+            }
+        }
+    }
+
+    pub fn set_ready(&mut self, is_ready: bool) {
+        if is_ready && !std::mem::replace(&mut self.is_ready, true) {
+            self.manager.metadata_caught_up();
+        }
+    }
+
+    /// A clean shutdown.
+    pub fn close(mut self, now: Millis, logs_loaded: bool) -> Result<(), String> {
+        if !self.manager.may_close_cleanly(logs_loaded) {
+            return Ok(());
+        }
+        self.end_pass(now);
+        let jobs = self.queues.into_values().flatten().chain(self.manager.output().jobs.drain(..));
+        jobs.filter(|job| job.worker().blocks_shutdown()).for_each(|job| drop(job.run()));
+        self.manager.close()
+    }
+
+    /// The bytes of a range that was located in this pass. A failed read is reported to the manager, as in the daemon.
+    pub fn read(&mut self, range: &FileRange) -> Result<Vec<u8>, String> {
+        let (file, mut bytes) = (self.manager.file_of(range)?, vec![0; range.len as usize]);
+        match file.read_at(&mut bytes, range.position) {
+            Ok(read) if read < bytes.len() => return Err("a range beyond the end of its file".to_owned()),
+            Ok(_) => {}
+            Err(error) => {
+                let dir = self.manager.logs_from(range.log).next().map_or(0, |(_, dir, _)| dir);
+                self.manager.read_failed(&path_of(dir), &error);
+                return Err(error.what);
+            }
+        }
+        let is_same = self.manager.take_loaded(range).is_none_or(|loaded| loaded == bytes);
+        if is_same { Ok(bytes) } else { Err("the loaded bytes differ from the file".to_owned()) }
+    }
+
+    /// An AlterReplicaLogDirs request that moves a random replica to a random directory.
+    pub fn move_request(&self, rng: &mut Rng) -> Option<Vec<u8>> {
+        let logs = self.manager.logs().filter(|(id, ..)| *id != META_LOG);
+        let names: Vec<&LogName> = logs.map(|(_, _, log)| log.name()).collect();
+        let dirs = self.manager.dir_states().count();
+        if names.is_empty() || dirs < 2 {
+            return None;
+        }
+        let name = names[rng.below(names.len() as i64) as usize];
+        let topics =
+            vec![AlterReplicaLogDirTopic { name: name.topic.as_str().into(), partitions: vec![name.partition] }];
+        let path = path_of(rng.below(dirs as i64) as usize).display().to_string();
+        Some(frame(1, &AlterReplicaLogDirsRequest { dirs: vec![AlterReplicaLogDir { path: path.into(), topics }] }))
+    }
+
+    pub fn partition_id(&self, log: LogId) -> Option<PartitionId> {
+        self.names.get(&log).map(|name| (name.topic_id, name.partition))
+    }
+
+    /// The start and end offsets of a partition's open log.
+    pub fn offsets(&self, partition: PartitionId) -> Option<Range<Offset>> {
+        let mut logs = self.manager.logs().map(|(_, _, log)| log);
+        logs.find(|log| (log.name().topic_id, log.name().partition) == partition).map(|log| log.start()..log.end())
+    }
+
+    /// The open partition logs in a directory.
+    pub fn partitions_in(&self, dir: usize) -> impl Iterator<Item = LogId> {
+        self.manager.logs().filter(move |(log, other, _)| *other == dir && *log != META_LOG).map(|(log, ..)| log)
+    }
+
+    pub fn content(&mut self, id: LogId) -> Option<Content> {
+        let log = self.manager.log_mut(id)?;
+        let is_intact = |bytes: &Vec<u8>| batches(bytes).all(|batch| batch.and_then(|(_, batch)| check(batch)).is_ok());
+        let bytes = log.read_all().ok().filter(is_intact);
+        let (name, start, end, is_damaged) = (log.name().clone(), log.start(), log.end(), bytes.is_none());
+        Some(Content { name, start, end, bytes: bytes.unwrap_or_default(), is_damaged })
+    }
+
+    /// The contents of every open partition log.
+    pub fn contents(&mut self) -> Vec<Content> {
+        let ids: Vec<LogId> = self.manager.logs().map(|(id, ..)| id).filter(|id| *id != META_LOG).collect();
+        ids.into_iter().filter_map(|id| self.content(id)).collect()
+    }
+}
