@@ -13,7 +13,7 @@ use super::writeback::Writeback;
 use crate::runtime::thread_pool::ThreadPool;
 use kq::log::{DiskError, DiskErrorKind, DiskResult, SyncGuard};
 use rustix::fd::{AsRawFd, OwnedFd};
-use rustix::fs::{AtFlags, Mode, OFlags, fdatasync, fstat, openat, statat, syncfs};
+use rustix::fs::{AtFlags, Mode, OFlags, StatVfsMountFlags, fdatasync, fstat, fstatvfs, openat, statat, syncfs};
 use rustix::io::Errno;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -114,7 +114,13 @@ impl Directory {
     }
 
     pub fn sync_file_system(&self) -> bool {
-        let sync = || syncfs(&self.fd).map_err(|e| disk_error(e, "sync the file system of", &self.path));
+        // It returns 0 on a file system that has turned read-only, and before Linux 6.13 on an ext4 that was shut down.
+        let confirm = |()| match fstatvfs(&self.fd)?.f_flag.contains(StatVfsMountFlags::RDONLY) {
+            true => Err(Errno::ROFS),
+            false => fdatasync(&self.fd),
+        };
+        let sync =
+            || syncfs(&self.fd).and_then(confirm).map_err(|e| disk_error(e, "sync the file system of", &self.path));
         self.progress.during_syncfs(|| self.writeback.sync_file_system(sync)) && self.syncs.check().is_ok()
     }
 

@@ -20,7 +20,7 @@ use std::time::Instant;
 const IOV_MAX: usize = 1024;
 /// The magic numbers of ext4, XFS and Btrfs. On others `syncfs` may do less than `fdatasync`; on FUSE it does nothing.
 const SYNCFS_FILE_SYSTEMS: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
-/// The first Linux version whose `syncfs` reports every failure, those of the file system's journal included.
+/// The first Linux version whose `syncfs` reports the failures of writes, those of the file system's journal included.
 const SYNCFS_LINUX_MIN: (u32, u32) = (5, 17);
 
 /// The metadata log holds SCRAM credentials, so only its owner may read it.
@@ -172,7 +172,9 @@ impl Disk for RealDisk {
     fn space(&self) -> DiskResult<Option<DiskSpace>> {
         let stat = rustix::fs::statvfs(&self.dir.path).map_err(|e| disk_error(e, "stat", &self.dir.path))?;
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-        Ok(Some(DiskSpace { total_bytes: bytes(stat.f_blocks), usable_bytes: bytes(stat.f_bavail) }))
+        // Some file systems report no size, such as a tmpfs without a limit.
+        let space = DiskSpace { total_bytes: bytes(stat.f_blocks), usable_bytes: bytes(stat.f_bavail) };
+        Ok((stat.f_blocks > 0).then_some(space))
     }
 
     fn file_system(&self) -> Option<u64> {
