@@ -174,7 +174,7 @@ impl MetaProperties {
     pub fn parse(text: &str) -> Result<MetaProperties, String> {
         let mut fields = BTreeMap::new();
         let is_property = |line: &&str| !line.starts_with(['#', '!']) && !["", WRITE_AHEAD_LINE.trim()].contains(line);
-        for line in text.lines().map(str::trim).filter(is_property) {
+        for line in text.trim_end_matches('\0').lines().map(str::trim).filter(is_property) {
             let (key, value) = line.split_once('=').ok_or_else(|| format!("line `{line}` has no `=`"))?;
             fields.insert(key.trim(), value.trim());
         }
@@ -233,10 +233,12 @@ pub(crate) fn add_write_ahead_mark<D: Disk>(disk: &D) -> DiskResult<()> {
 
 pub(crate) fn remove_write_ahead_mark<D: Disk>(disk: &D) -> DiskResult<()> {
     let Some(text) = meta_text(disk)?.filter(|text| text.contains(WRITE_AHEAD_LINE.trim())) else { return Ok(()) };
-    if !text.ends_with(WRITE_AHEAD_LINE) {
-        return replace_file(disk, "", META_PROPERTIES, text.replace(WRITE_AHEAD_LINE.trim(), "").as_bytes());
+    let unmarked = text.replace(WRITE_AHEAD_LINE, "").replace(WRITE_AHEAD_LINE.trim(), "");
+    match replace_file(disk, "", META_PROPERTIES, unmarked.as_bytes()) {
+        Err(error) if error.kind == DiskErrorKind::Full && text.ends_with(WRITE_AHEAD_LINE) => {}
+        replaced => return replaced,
     }
-    // Unlike a replacement, this works on a full disk.
+    // Only this works on a full disk. A power cut during it can leave zeros, which the parser skips.
     let file = disk.open(META_PROPERTIES)?;
     file.set_len(file.len()? - WRITE_AHEAD_LINE.len() as u64)?;
     file.sync()
@@ -267,6 +269,22 @@ mod tests {
         assert_eq!(parse_epochs("0\n2\n3 10\n2 20\n"), None);
         assert_eq!(parse_epochs("0\n2\n3 10\n4 9\n"), None);
         assert_eq!(parse_epochs(""), None);
+    }
+
+    #[test]
+    fn the_write_ahead_mark_goes_by_a_replacement_or_else_in_place() {
+        let meta = MetaProperties { cluster_id: "c".to_owned(), node_id: 1, directory_id: Uuid([1; 16]) };
+        for is_full in [false, true] {
+            let disk = crate::log::memory::MemoryDisk::new();
+            meta.write(&disk).unwrap();
+            add_write_ahead_mark(&disk).unwrap();
+            let (marked, length) = (disk.open(META_PROPERTIES).unwrap(), meta.format().len() as u64);
+            disk.set_capacity(is_full.then_some(0));
+            remove_write_ahead_mark(&disk).unwrap();
+            assert_eq!(marked.len().unwrap() == length, is_full);
+            assert_eq!(meta_text(&disk).unwrap(), Some(meta.format()));
+        }
+        assert_eq!(MetaProperties::parse(&(meta.format() + "\0\0\0")), Ok(meta));
     }
 
     #[test]

@@ -536,3 +536,12 @@ fn a_damaged_entry_before_valid_ones_is_reported() {
     assert!(driver.errors.iter().any(|error| error.contains("write-ahead log")), "{:?}", driver.errors);
     assert!(driver.logs.iter().all(|model| model.opened.as_ref().is_some_and(|opened| opened.damaged)));
 }
+
+#[test]
+fn a_file_that_ends_early_at_a_block_boundary_is_reported() {
+    let mut driver = spacious(2);
+    driver.disks = driver.disks.each_ref().map(MemoryDisk::power_cut_all_lost);
+    assert!(driver.disks[0].tamper("write-ahead.0", |bytes| bytes.truncate(4096)));
+    driver.restart().unwrap();
+    assert!(driver.errors.iter().any(|error| error.contains("write-ahead log")), "{:?}", driver.errors);
+}

@@ -16,6 +16,8 @@ const HEADER_BYTES: usize = 28;
 const BLOCK_PAYLOAD_BYTES: usize = BLOCK_BYTES - HEADER_BYTES;
 /// Its last character is the version.
 const MAGIC: &[u8] = b"kqw0";
+/// The place of [`Control::bytes`] in its block.
+const CONTROL_BYTES: std::ops::Range<usize> = HEADER_BYTES + 4..HEADER_BYTES + 12;
 const APPEND: u8 = 1;
 const CANCEL: u8 = 2;
 
@@ -39,9 +41,13 @@ pub(super) fn encode_entry(number: i64, payload: &[u8], out: &mut Vec<u8>) {
         out.extend([entry_crc, payload.len() as u32, index as u32].map(u32::to_be_bytes).as_flattened());
         out.extend(part);
         out.resize(start + BLOCK_BYTES, 0);
-        let crc = crc32c(&out[start + 4..]);
-        out[start..start + 4].copy_from_slice(&crc.to_be_bytes());
+        seal(&mut out[start..]);
     }
+}
+
+fn seal(block: &mut [u8]) {
+    let crc = crc32c(&block[4..]);
+    block[..4].copy_from_slice(&crc.to_be_bytes());
 }
 
 /// What a new file is filled with. Unlike zeros, it differs from what a failing disk returns.
@@ -153,18 +159,27 @@ pub(super) struct Control {
     pub first: i64,
     /// The number of files that may have entries.
     pub files: u32,
+    /// Their total size. It follows the payload, where release 0.4.0 writes zeros and reads nothing.
+    pub bytes: u64,
 }
 
 impl Control {
     fn encode(self) -> Vec<u8> {
         let mut block = Vec::new();
         encode_entry(self.first, &self.files.to_be_bytes(), &mut block);
+        block[CONTROL_BYTES].copy_from_slice(&self.bytes.to_be_bytes());
+        seal(&mut block);
         block
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Control> {
-        let block = bytes.chunks(BLOCK_BYTES).find_map(Block::decode)?;
-        Some(Control { first: block.number, files: u32::from_be_bytes(block.payload.try_into().ok()?) })
+        let (block, whole) = bytes.chunks(BLOCK_BYTES).find_map(|whole| Some((Block::decode(whole)?, whole)))?;
+        let files = u32::from_be_bytes(block.payload.try_into().ok()?);
+        Some(Control {
+            first: block.number,
+            files,
+            bytes: u64::from_be_bytes(whole.get(CONTROL_BYTES)?.try_into().ok()?),
+        })
     }
 
     pub fn create<D: Disk>(disk: &D) -> DiskResult<D::File> {

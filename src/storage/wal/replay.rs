@@ -33,6 +33,8 @@ struct Entries {
     complete: BTreeMap<i64, Vec<u8>>,
     /// The highest number in any block.
     last: i64,
+    /// The total size of the files.
+    file_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -51,7 +53,7 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D, accepts_damage: bool) -> Dis
     let stored = read_optional(disk, CONTROL_FILE, READ_BYTES)?;
     let (control, mut is_damaged) = match stored.as_deref().and_then(Control::decode) {
         Some(control) => (control, false),
-        None if stored.is_some() || is_marked => (Control { first: 0, files: names.len() as u32 }, true),
+        None if stored.is_some() || is_marked => (Control { files: names.len() as u32, ..Control::default() }, true),
         None => (Control::default(), false),
     };
     let (mut entries, mut lacks_file) = (Entries::default(), false);
@@ -73,7 +75,7 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D, accepts_damage: bool) -> Dis
         next = number + 1;
         records.into_iter().for_each(|record| collect(&mut logs, record));
     }
-    if lacks_file || entries.last > next {
+    if lacks_file || entries.file_bytes < control.bytes || entries.last > next {
         lose(&mut logs);
     }
     if !is_marked && disk.open(META_PROPERTIES).is_ok() {
@@ -102,6 +104,7 @@ impl Entries {
     /// Adds a file's entries from number `first` on. Returns false if the file has been cut off or overwritten.
     fn read<F: DiskFile>(&mut self, file: &F, first: i64) -> DiskResult<bool> {
         let (mut buffer, mut payload, length) = (vec![0; READ_BYTES], Vec::new(), file.len()?);
+        self.file_bytes += length;
         let mut is_whole = length > 0 && length.is_multiple_of(BLOCK_BYTES as u64);
         for position in (0..length).step_by(READ_BYTES) {
             let read = file.read_at(&mut buffer, position)?;

@@ -236,7 +236,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
             add_write_ahead_mark(disk)?;
             self.control_file = Some(control_file);
         }
-        self.set_control(Control { files: self.control.files + 1, ..self.control })?;
+        self.set_control(Control { files: self.control.files + 1, bytes: self.control.bytes + bytes, ..self.control })?;
         self.free.push_back(WalFile { file, bytes, first: 0 });
         Ok(())
     }
