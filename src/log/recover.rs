@@ -4,6 +4,7 @@
 
 use super::checkpoint::parse_epochs;
 use super::config::LogConfig;
+use super::damage::mark_lost_start;
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{
     CLEANED, DELETED, EPOCHS_FILE, INDEX, LOG, METADATA_FILE, SNAPSHOT, SWAP, TIME_INDEX, parse_file_name,
@@ -112,7 +113,10 @@ impl<D: Disk> Log<D> {
         let dir = name.dir_name();
         let mut found = Recovered { scanned: !opening.clean, ..Recovered::default() };
         let bases = finish_interrupted_operations(&disk, &dir, opening.clean, &mut found)?;
-        let bases = drop_below_start(&disk, &dir, bases, opening.log_start)?;
+        let mut bases = drop_below_start(&disk, &dir, bases, opening.log_start)?;
+        if suspects.is_some() {
+            mark_lost_start(&disk, &dir, &mut bases, opening.log_start)?;
+        }
         let (mut segments, file) = stat(&disk, &dir, &bases, opening.log_start, &config, now)?;
         let end = match opening.clean {
             // Compare with the end offset checkpointed at shutdown, because the CRC does not cover base offsets.
@@ -239,8 +243,7 @@ impl<D: Disk> Log<D> {
     }
 
     pub(super) fn stored_epochs(&self) -> DiskResult<Option<Vec<(Epoch, Offset)>>> {
-        let bytes = read_optional(&self.disk, &format!("{}/{EPOCHS_FILE}", self.dir), SIDE_FILE_BYTES_MAX)?;
-        Ok(bytes.and_then(|bytes| parse_epochs(&String::from_utf8_lossy(&bytes))))
+        read_epochs(&self.disk, &self.dir)
     }
 
     /// Reindexes a segment's valid batches and sets the log end offset after the last one.
@@ -362,6 +365,11 @@ impl<D: Disk> Log<D> {
         }
         Ok(())
     }
+}
+
+pub(super) fn read_epochs<D: Disk>(disk: &D, dir: &str) -> DiskResult<Option<Vec<(Epoch, Offset)>>> {
+    let bytes = read_optional(disk, &format!("{dir}/{EPOCHS_FILE}"), SIDE_FILE_BYTES_MAX)?;
+    Ok(bytes.and_then(|bytes| parse_epochs(&String::from_utf8_lossy(&bytes))))
 }
 
 pub(super) fn snapshot_offsets(names: &[String]) -> Vec<Offset> {

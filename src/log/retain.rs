@@ -59,7 +59,7 @@ impl<D: Disk> Log<D> {
             delete_count = delete_count.min(self.segments.len() - 1);
         }
         if self.config.delete {
-            delete_count = delete_count.max(self.expired(clock, upto)?).max(self.excess(upto));
+            delete_count = delete_count.max(self.breaching(clock, upto)?);
         }
         if delete_count == 0 {
             return Ok(None);
@@ -88,7 +88,7 @@ impl<D: Disk> Log<D> {
             return Ok(true);
         }
         let may_expire = self.config.delete && self.active_segment().size > 0 && self.end <= upto;
-        Ok(may_expire && self.expired(clock, upto)?.max(self.excess(upto)) == self.segments.len())
+        Ok(may_expire && self.breaching(clock, upto)? == self.segments.len())
     }
 
     /// Advances the log start offset to `start` for DeleteRecords and returns the resulting offset. Checkpoint it
@@ -137,6 +137,13 @@ impl<D: Disk> Log<D> {
     /// or forever in a log without a cleanup policy, such as the local part of a tiered one.
     fn is_fully_trimmed(&self) -> bool {
         (self.config.delete || !self.config.compact) && self.active_segment().size > 0 && self.end <= self.start
+    }
+
+    /// Number of leading segments that breach retention. An empty one may have lost its records, whose age and size are
+    /// then unknown, so it goes only with a later segment.
+    fn breaching(&mut self, clock: Millis, upto: Offset) -> DiskResult<usize> {
+        let count = self.expired(clock, upto)?.max(self.excess(upto));
+        Ok(self.segments[..count].iter().rposition(|segment| segment.size > 0).map_or(0, |last| last + 1))
     }
 
     /// Number of leading segments older than `retention.ms`.

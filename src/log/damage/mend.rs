@@ -53,7 +53,8 @@ impl<D: Disk> Log<D> {
         let is_compacted = self.config.compact || offsets.start < self.cleaned_to;
         let i = self.segment_floor(mark.segment);
         // The file may have been cut short, so the mark's size says nothing about its batches.
-        let may_grow = self.must_reach_next_segment(i) && mark.bytes.end == u64::from(self.segments[i].size);
+        let is_cut = self.must_reach_next_segment(i) || mark.bytes.is_empty();
+        let may_grow = is_cut && mark.bytes.end == u64::from(self.segments[i].size);
         let (epochs, tail) = (self.batch_epochs(), self.unsynced_tail());
         let io = self.defer(move |disk: &D, dir: &str| {
             let result = disk.open(&segment_path(dir, mark.segment, LOG)).and_then(|file| {

@@ -5,10 +5,12 @@
 
 mod check;
 mod gap;
+mod lost_start;
 mod mend;
 mod verifier;
 
 pub(crate) use check::{CheckStep, Checked, SegmentCursor};
+pub(super) use lost_start::mark_lost_start;
 pub(crate) use mend::{Mend, PendingMend};
 
 use super::deferred::DeferredIo;
@@ -135,7 +137,20 @@ impl<D: Disk> Log<D> {
         for base in suspects {
             if let Ok(i) = self.segments.binary_search_by_key(&base, |segment| segment.base) {
                 self.mark_segment(i, end, &is_damage)?;
+                self.mark_missing_end(i, &stored)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Renews a `stored` mark for the offsets after the last batch of segment `i`. In a compacted log, no check finds it.
+    fn mark_missing_end(&mut self, i: usize, stored: &[Range<Offset>]) -> DiskResult<()> {
+        let Some(next) = self.segments.get(i + 1).map(|next| next.base) else { return Ok(()) };
+        let Some(known) = stored.iter().find(|known| known.end == next) else { return Ok(()) };
+        let (segment, end) = self.index_batches(i, Offset::MAX)?;
+        if segment.size == self.segments[i].size && known.contains(&end) {
+            let size = u64::from(segment.size);
+            self.add_mark(Mark { segment: segment.base, bytes: size..size, offsets: end..next });
         }
         Ok(())
     }

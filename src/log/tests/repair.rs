@@ -80,6 +80,39 @@ fn a_closed_segment_that_was_cut_short_is_found_and_repaired() {
 }
 
 #[test]
+fn a_lost_first_segment_is_damage_and_does_not_move_the_start() {
+    for (compact, clean, recovery_point) in
+        [(false, true, 100), (true, true, 100), (false, false, 0), (true, false, 50)]
+    {
+        let mut model = closed(&vec![plain(); 100], true);
+        model.log.save_epochs(vec![(7, 0)]);
+        model.sync().unwrap();
+        model.config = Arc::new(LogConfig { compact, delete: true, retention_ms: 1_000, ..small() });
+        assert!(model.disk.take_away(FIRST));
+        for offset in 0..4 {
+            // Every start finds what is still missing.
+            let found = open(&mut model, &name(), Opening { clean, recovery_point, log_start: 0 });
+            assert_eq!((found.start, found.end), (0, 100));
+            assert_eq!(model.log.damaged_ranges().next(), Some(offset..4));
+            assert_eq!(model.log.retain(1_000, 1_000, 100).unwrap(), None);
+            repair_first(&mut model, offset..4);
+        }
+        assert_eq!(model.log.damaged_ranges().count(), 0);
+        model.check(&mut Rng(1));
+    }
+}
+
+#[test]
+fn a_start_that_only_the_leader_epochs_record_is_no_damage() {
+    let mut model = closed(&vec![plain(); 100], true);
+    model.log.save_epochs(vec![(7, 4)]);
+    model.sync().unwrap();
+    assert!(model.disk.take_away(FIRST));
+    let found = open(&mut model, &name(), Opening { clean: true, recovery_point: 100, log_start: 0 });
+    assert_eq!((found.start, model.log.damaged_ranges().count()), (4, 0));
+}
+
+#[test]
 fn damage_below_the_log_start_offset_is_harmless() {
     let size = plain().len();
     for name in [name(), LogName { topic_id: TopicId::ZERO, ..name() }] {

@@ -1,0 +1,35 @@
+//! Segments that are missing at the start of a log. The log start offset moves only for a recorded reason, so their
+//! offsets become damage, which is repaired from another copy. Otherwise the followers would delete theirs.
+
+use super::{MARKS_FILE, MARKS_FILE_BYTES_MAX};
+use crate::log::disk::{Disk, DiskResult};
+use crate::log::names::{INDEX, LOG, TIME_INDEX, read_optional, remove_optional, replace_file, segment_path};
+use crate::log::recover::read_epochs;
+use crate::types::Offset;
+
+/// If records are missing before the first of `bases`, puts an empty segment with a mark in their place.
+pub(in crate::log) fn mark_lost_start<D: Disk>(
+    disk: &D,
+    dir: &str,
+    bases: &mut Vec<Offset>,
+    log_start: Offset,
+) -> DiskResult<()> {
+    let Some(&first) = bases.first().filter(|first| **first > log_start) else { return Ok(()) };
+    // Apache Kafka, and a replica that begins at its leader's start, record the start in the leader epochs first.
+    let Some(&(_, first_epoch_start)) = read_epochs(disk, dir)?.unwrap_or_default().first() else { return Ok(()) };
+    let start = log_start.max(first_epoch_start);
+    if start >= first {
+        return Ok(());
+    }
+    // The mark comes first, because an empty segment of a compacted log shows no damage.
+    let mut marks = read_optional(disk, &format!("{dir}/{MARKS_FILE}"), MARKS_FILE_BYTES_MAX)?.unwrap_or_default();
+    marks.extend(format!("{start} {start} {first}\n").bytes());
+    replace_file(disk, dir, MARKS_FILE, &marks)?;
+    for ext in [INDEX, TIME_INDEX] {
+        remove_optional(disk, &segment_path(dir, start, ext))?;
+    }
+    disk.create(&segment_path(dir, start, LOG))?;
+    disk.sync_dir(dir)?;
+    bases.insert(0, start);
+    Ok(())
+}
