@@ -134,9 +134,8 @@ impl Broker {
             MetadataRecord::PartitionChange(r) => {
                 opening = self.replicas.reconcile_partition(cx!(self, out), r.topic_id, r.partition_id);
                 let partition = self.state.image.partition(r.topic_id, r.partition_id);
-                if partition.is_some_and(|partition| partition.needs_log_end_of(self.state.node)) {
-                    self.cluster.lifecycle.expedite_heartbeat(self.state.now);
-                }
+                let is_needed = partition.is_some_and(|partition| partition.needs_log_end_of(self.state.node));
+                self.cluster.lifecycle.report_log_ends(self.state.now, is_needed);
             }
             MetadataRecord::Table(TableRecord::MirroredTopic(
                 topic,
@@ -164,7 +163,7 @@ impl Broker {
     fn brokers_changed(&mut self, out: &mut Vec<Effect<'_>>) -> bool {
         self.cluster.peers.brokers_changed();
         self.cluster.lifecycle.check_stopping_brokers(cx!(self, out));
-        self.replicas.brokers_changed(cx!(self, out))
+        self.replicas.brokers_changed(cx!(self, out), !self.metadata.stopped_cleanly())
     }
 
     /// Replaces the image with a newer snapshot.

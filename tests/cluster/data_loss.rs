@@ -104,6 +104,20 @@ fn a_replica_that_lost_records_gets_them_from_the_others() {
 }
 
 #[test]
+fn after_a_crash_of_all_brokers_a_loss_that_no_checkpoint_shows_costs_nothing() {
+    for gone in 1..=3 {
+        let (dir, at) = (scratch(&format!("unnoticed-{gone}")), ports());
+        let brokers = start_all(&dir, at);
+        assert_eq!(brokers[0].client().create(TOPIC, 1, &[]), 0);
+        assert_eq!(wait_for_full_isr(&brokers).client().produce_values(TOPIC, &["kept"]), (0, 0));
+        brokers.into_iter().for_each(Broker::kill);
+        std::fs::remove_dir_all(dir.join(format!("node{gone}/data/{TOPIC}-0"))).unwrap();
+        let brokers = start_all(&dir, at);
+        assert_eq!(wait_for_full_isr(&brokers).client().read_all(TOPIC, 0).len(), 1, "node {gone} has lost its log");
+    }
+}
+
+#[test]
 fn a_replica_that_lost_its_directory_does_not_truncate_the_others() {
     let dir = scratch("gone");
     let at = ports();

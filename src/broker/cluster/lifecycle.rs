@@ -53,6 +53,8 @@ pub struct BrokerLifecycle {
     /// Send the next heartbeat immediately, for example because a stopping broker waits for all others to learn the new
     /// leaders.
     expedite: bool,
+    /// The last heartbeat had log ends, which any change of a partition may outdate.
+    has_reported_log_ends: bool,
     /// The controller last contacted. A new controller needs a heartbeat promptly.
     controller: Option<NodeId>,
     /// Voters that have become unreachable since shutdown began.
@@ -108,6 +110,7 @@ impl BrokerLifecycle {
             shutdown: ShutdownState::Running,
             log_at: 0,
             expedite: false,
+            has_reported_log_ends: false,
             controller: None,
             contact_at: None,
             is_fenced: true,
@@ -194,6 +197,13 @@ impl BrokerLifecycle {
     pub fn check_stopping_brokers(&mut self, cx: &Cx<'_, '_>) {
         if cx.image.brokers().any(|broker| broker.shutting_down && !broker.fenced && broker.id != cx.node) {
             self.expedite_heartbeat(cx.now);
+        }
+    }
+
+    /// Renews the log ends at the controller after a partition has changed. `is_needed`: an election waits for this one.
+    pub fn report_log_ends(&mut self, now: Millis, is_needed: bool) {
+        if is_needed || self.has_reported_log_ends {
+            self.expedite_heartbeat(now);
         }
     }
 
@@ -389,6 +399,7 @@ impl BrokerLifecycle {
             log_ends: node.replicas.log_ends(cx),
         };
         (self.request_in_flight, self.expedite) = (true, false);
+        self.has_reported_log_ends = !heartbeat.log_ends.is_empty();
         let deadline = cx.now.saturating_add(cx.settings.cluster.broker_session_timeout_ms.max(1));
         cx.send_to_controller_until(
             deadline,

@@ -142,12 +142,6 @@ impl MetadataLog {
         if log.is_alone() { Some(node) } else { log.leader() }
     }
 
-    pub(crate) fn check_invariants(&self) {
-        if self.active.is_some() {
-            self.controller.check_healing_invariants();
-        }
-    }
-
     /// The active controller's image, which includes uncommitted changes.
     pub fn controller_image(&self) -> Option<&Image> {
         self.active.map(|_| self.controller.state())

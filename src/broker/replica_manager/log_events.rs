@@ -1,6 +1,7 @@
 //! Handles storage completions for partitions: open, append, flush, trim and their failures.
 
 use super::cleanup::request_cleanup;
+use super::crash::Completeness;
 use super::damage::{Damage, is_damaged};
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::PartitionStatus;
@@ -48,6 +49,9 @@ impl ReplicaManager {
                 }
                 hosted.may_have_lost_tail |=
                     !is_damaged(&opened, hosted.durability()) && is_damaged(&opened, Durability::Disk);
+                if opened.unclean {
+                    hosted.completeness = Completeness::Unknown;
+                }
                 if opened.unclean && opened.end > 0 {
                     self.stopped_cleanly = false;
                 }
@@ -58,6 +62,7 @@ impl ReplicaManager {
                 self.take_role(cx, log, opened);
                 self.watch_for_compaction(cx, log);
                 self.update_damage_state(cx, log);
+                self.update_completeness(cx, log);
                 cx.emit(Event::FollowerPositionsLost(log));
                 PartitionStatus::Done
             }

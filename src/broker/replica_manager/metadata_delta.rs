@@ -306,6 +306,7 @@ impl ReplicaManager {
             state @ (State::Opening | State::Offline(_)) => hosted.state = state,
         }
         self.forget_source_if_promoted(cx, log, earlier);
+        self.update_completeness(cx, log);
         self.update_damage_state(cx, log);
     }
 

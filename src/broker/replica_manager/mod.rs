@@ -2,6 +2,7 @@
 
 mod append;
 mod cleanup;
+mod crash;
 mod damage;
 mod delayed;
 mod follower;

@@ -83,6 +83,7 @@ pub struct HostedPartition {
     /// After a crash the log ended below its last known high watermark. This did not count as damage, because
     /// the settings known at the time did not require acknowledged records to be on disk.
     pub may_have_lost_tail: bool,
+    pub(crate) completeness: super::crash::Completeness,
     /// The pending ISR proposal, kept while the log is reopened.
     pub proposed: Option<IsrChange>,
     /// After a failed append, a follower does not fetch before this time, since a full disk is unlikely to clear at
@@ -124,6 +125,7 @@ impl HostedPartition {
             must_exist: false,
             may_have_moved: false,
             may_have_lost_tail: false,
+            completeness: Default::default(),
             proposed: None,
             backoff_until: Millis::MIN,
             stash: None,

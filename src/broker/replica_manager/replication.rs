@@ -5,7 +5,7 @@ use super::healing_throttle::HealingThrottle;
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
-use crate::meta::{Image, LogEnds};
+use crate::meta::Image;
 use crate::replica::Throttle;
 use crate::step::Effect;
 use crate::types::{LogId, Millis, NodeId, Offset};
@@ -38,10 +38,14 @@ impl Replication {
 impl ReplicaManager {
     /// Handles a change in broker registrations. Until this process's own registration appears, leader epochs may
     /// belong to a previous incarnation. Returns whether it has just appeared.
-    pub fn brokers_changed(&mut self, cx: &Cx<'_, '_>) -> bool {
+    pub fn brokers_changed(&mut self, cx: &Cx<'_, '_>, has_crashed: bool) -> bool {
         // A follower that was fenced may be eligible for the ISR again, but will not resend its position.
         self.proposals.due.extend(&self.replication.led);
-        cx.state.is_registered() && !std::mem::replace(&mut self.replication.registered, true)
+        let has_appeared = cx.state.is_registered() && !std::mem::replace(&mut self.replication.registered, true);
+        if has_appeared {
+            self.judge_earlier_replicas(cx, has_crashed);
+        }
+        has_appeared
     }
 
     /// The logs that this node replicates from `leader`.
@@ -62,23 +66,6 @@ impl ReplicaManager {
     /// Whether this node leads any partition that has followers.
     pub(super) fn has_followers(&self) -> bool {
         !self.replication.led.is_empty()
-    }
-
-    /// The log ends of local replicas outside the ISR of leaderless partitions. An unclean election waits for them.
-    pub fn log_ends(&self, cx: &Cx<'_, '_>) -> LogEnds {
-        let mut ends = LogEnds::new();
-        for topic in cx.image.topics() {
-            for (index, known) in (0..).zip(&topic.partitions) {
-                let log = known.needs_log_end_of(cx.node).then(|| self.find(topic.id, index)).flatten();
-                let end = match log.and_then(|log| self.hosted(log)).map(|hosted| &hosted.state) {
-                    Some(State::Following(follower)) => (follower.epochs().latest(), follower.end()),
-                    Some(State::Offline(_)) => (-1, -1),
-                    Some(State::Opening | State::Online(_)) | None => continue,
-                };
-                ends.insert((topic.id, index), end);
-            }
-        }
-        ends
     }
 
     /// When a follower may be sent more data, and how many bytes at once. In-sync followers are never throttled.

@@ -17,7 +17,7 @@ use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, Level};
 use crate::log_message::LogMessage;
-use crate::meta::image::{BrokerImage, PartitionImage};
+use crate::meta::image::{BrokerImage, PartitionImage, TopicImage};
 use crate::meta::{MetadataRecord, NO_LEADER, directory};
 use crate::planted::Flaw;
 use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
@@ -47,6 +47,8 @@ pub(super) struct Session {
     stopping_below: Option<Offset>,
     /// The broker has replayed all metadata below this offset.
     caught_up: Offset,
+    /// When the broker was unfenced, or this controller took over.
+    pub serving_since: Millis,
 }
 
 /// Why a broker is removed from leaderships and ISRs.
@@ -72,6 +74,7 @@ impl Controller {
             fenced_below: Some(end),
             stopping_below: Some(end),
             caught_up: 0,
+            serving_since: now,
         };
         self.sessions = self.state.brokers().map(|broker| (broker.id, session(broker))).collect();
     }
@@ -214,6 +217,7 @@ impl Controller {
             fenced_below: None,
             stopping_below: None,
             caught_up: 0,
+            serving_since: now,
         };
         self.sessions.insert(id, session);
         Arc::make_mut(&mut self.log_ends).remove(&id);
@@ -227,7 +231,8 @@ impl Controller {
             Err(refusal) => return (Vec::new(), Reply::Refused(refusal)),
         };
         let has_log_ends = !log_ends.is_empty();
-        Arc::make_mut(&mut self.log_ends).insert(id, log_ends);
+        let previous_ends = Arc::make_mut(&mut self.log_ends).insert(id, log_ends);
+        let may_allow_election = has_log_ends || previous_ends.is_none_or(|ends| !ends.is_empty());
         let session = self.sessions.entry(id).or_insert(Session {
             epoch,
             last_contact: now,
@@ -236,7 +241,11 @@ impl Controller {
             fenced_below: Some(0),
             stopping_below: Some(0),
             caught_up,
+            serving_since: now,
         });
+        if broker.fenced {
+            session.serving_since = now;
+        }
         (session.last_contact, session.confirmed, session.reconnect_deadline) = (now, true, None);
         session.caught_up = session.caught_up.max(caught_up);
         let session = *session;
@@ -273,8 +282,10 @@ impl Controller {
                 records.extend(moves);
                 (records, false, false)
             }
-        } else if has_log_ends {
-            (self.elect_leaderless_of(id), false, false)
+        } else if may_allow_election {
+            let mut records = self.elect_leaderless_of(id);
+            records.extend(has_log_ends.then(|| self.remove_crashed_follower(id)).into_iter().flatten());
+            (records, false, false)
         } else {
             (Vec::new(), false, false)
         };
@@ -314,6 +325,22 @@ impl Controller {
         self.change_where(&|_, p| p.leader == NO_LEADER && p.replicas.contains(&id), |_, _| {}, Some(id))
     }
 
+    /// Ends the ISR membership that a crashed replica has kept, once the leader turns out to be alive. The replica proves
+    /// its log by catching up.
+    fn remove_crashed_follower(&mut self, id: NodeId) -> Vec<MetadataRecord> {
+        let (ends, leaders) = (Arc::clone(&self.log_ends), self.available_brokers(id));
+        let is_crashed_follower = |topic: &TopicImage, index: Partition, p: &PartitionImage| {
+            p.isr.contains(&id) && leaders.contains(&p.leader) && ends[&id].contains_key(&(topic.id, index))
+        };
+        self.change_without(&is_crashed_follower, |change, _| change.isr.retain(|member| *member != id), None, Some(id))
+    }
+
+    /// The other brokers that are unfenced and send heartbeats.
+    fn available_brokers(&self, but: NodeId) -> Vec<NodeId> {
+        let others = self.sessions.keys().copied().filter(|id| *id != but);
+        others.filter(|id| self.has_recent_heartbeat(*id) && self.is_active_broker(*id)).collect()
+    }
+
     /// Whether every active broker has replayed the metadata up to `below` and so knows the new leaders.
     fn all_caught_up_to(&self, below: Option<Offset>) -> bool {
         let Some(below) = below else { return false };
@@ -335,8 +362,7 @@ impl Controller {
             let counted = p.leader == id || p.isr.contains(&id) || (crashed && p.elr.contains(&id));
             counted && (p.replicas != [id] || matches!(leave, RemovalReason::Fenced))
         };
-        let available: Vec<NodeId> =
-            self.sessions.keys().copied().filter(|other| *other != id && self.has_recent_heartbeat(*other)).collect();
+        let available = self.available_brokers(id);
         let alter = |change: &mut PartitionChangeBuilder<'_>, rules: &ReplicationPolicy| {
             let lost = match leave {
                 RemovalReason::UncleanRestart(before, registration) => {
@@ -345,14 +371,14 @@ impl Controller {
                 RemovalReason::Fenced | RemovalReason::ControlledShutdown | RemovalReason::CleanRestart(_) => false,
             };
             change.lost = lost.then_some(id);
-            // All replicas may have crashed together. The first to return with all its data stays in the ISR, in case
-            // the others never return.
-            let keeps_isr_membership = crashed && !lost && !change.isr.iter().any(|other| available.contains(other));
+            // All replicas may have crashed together. They stay in the ISR until an election has compared their logs.
+            let is_sound = |other: &NodeId| available.contains(other) && !change.has_crashed(*other);
+            let keeps_isr_membership = crashed && !lost && !change.isr.iter().any(is_sound);
             if lost || (change.isr != [id] && !keeps_isr_membership) {
                 change.isr.retain(|member| *member != id);
             }
         };
-        records.extend(self.change_without(&|_, p| is_affected(p), alter, None, Some(id)));
+        records.extend(self.change_without(&|_, _, p| is_affected(p), alter, None, Some(id)));
         records
     }
 

@@ -46,7 +46,7 @@ impl Controller {
         let is_in_failed_dir =
             |p: &PartitionImage| (p.leader == id || p.isr.contains(&id)) && failed.contains(&p.directory(id));
         let leave = |change: &mut PartitionChangeBuilder<'_>, _: &ReplicationPolicy| leave_isr(change, id);
-        records.extend(self.change_without(&|_, p| is_in_failed_dir(p), leave, None, Some(id)));
+        records.extend(self.change_without(&|_, _, p| is_in_failed_dir(p), leave, None, Some(id)));
         let (count, moved) = (failed.len(), records.len() - 1);
         self.log(
             Level::Warn,

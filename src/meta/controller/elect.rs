@@ -1,7 +1,8 @@
 //! Builds a change to one partition, like Kafka's `PartitionChangeBuilder`: completes a finished reassignment, updates
 //! the eligible leader replicas (ELR, KIP-966), elects a leader, and records the differences.
 //!
-//! Leader candidates, in order: a live ISR member; a live ELR member; and the live replica with the
+//! Leader candidates, in order: a live ISR member; a live ELR member; if all of those are back from a crash, the one
+//! with the longest log; and the live replica with the
 //! [most data](super::unclean), if the topic allows unclean election, or if the ISR and ELR are both empty and the last
 //! known leader is back. That replica may lack acknowledged records, so the partition is marked as recovering and an
 //! error is logged. Within the ISR and within the ELR, the best [rank](super::leader_rank) comes first.
@@ -64,6 +65,8 @@ pub(super) struct PartitionChangeBuilder<'a> {
     pub lost: Option<NodeId>,
     /// Log directory assignments that are not in the image yet.
     pub new_directories: Vec<(NodeId, Uuid)>,
+    /// A broker that is being fenced or registers again, which the image does not show yet.
+    leaving: Option<NodeId>,
     elr: Vec<NodeId>,
     last_known: Vec<NodeId>,
 }
@@ -89,6 +92,7 @@ impl<'a> PartitionChangeBuilder<'a> {
             recovering: was.recovering,
             lost: None,
             new_directories: Vec::new(),
+            leaving: None,
             elr: was.elr.clone(),
             last_known: was.last_known_elr.clone(),
         }
@@ -237,7 +241,10 @@ impl<'a> PartitionChangeBuilder<'a> {
 
     fn elect(&self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> ElectionResult {
         let may_lead = |id: NodeId| may_lead(id, self.directory(id));
-        let in_sync = |id: NodeId| self.isr.contains(&id) && self.replicas.contains(&id) && may_lead(id);
+        // A partition may have no leader because of a crash that only the former controller knew of.
+        let is_known = |id: NodeId| self.current.leader != NO_LEADER || self.policy.logs.has_reported(id);
+        let is_sound = |id: NodeId| may_lead(id) && is_known(id) && !self.has_crashed(id);
+        let in_sync = |id: NodeId| self.isr.contains(&id) && self.replicas.contains(&id) && is_sound(id);
         // A replica that is being removed leads only if no other replica can.
         let first = |wanted: &dyn Fn(NodeId) -> bool| {
             let candidates = self.replicas.iter().copied().filter(|id| wanted(*id));
@@ -247,7 +254,7 @@ impl<'a> PartitionChangeBuilder<'a> {
             self.replicas.first().copied().filter(|id| self.mode == ElectionMode::Preferred && in_sync(*id));
         let leader = Some(self.current.leader).filter(|id| in_sync(*id));
         let member = [preferred, leader, first(&in_sync)].into_iter().flatten().min_by_key(|id| self.rank(*id));
-        let eligible = first(&|id| self.elr.contains(&id) && may_lead(id));
+        let eligible = first(&|id| self.elr.contains(&id) && is_sound(id));
         // An ISR that cannot take writes is replaced as if its brokers were fenced.
         let takes_writes = |id: NodeId| self.rank(id).takes_writes();
         if let Some(id) = member.filter(|id| takes_writes(*id) || !eligible.is_some_and(takes_writes)) {
@@ -256,7 +263,50 @@ impl<'a> PartitionChangeBuilder<'a> {
         if let Some(id) = eligible {
             return ElectionResult::Eligible(id);
         }
+        if self.replicas.iter().any(|id| self.is_member(*id) && may_lead(*id)) {
+            return self.elect_after_crash(&may_lead);
+        }
         self.elect_uncleanly(&may_lead).map_or(ElectionResult::NoLeader, ElectionResult::Unclean)
+    }
+
+    fn is_member(&self, id: NodeId) -> bool {
+        self.isr.contains(&id) || self.elr.contains(&id)
+    }
+
+    /// Whether a member of the ISR or ELR is back from a crash, and has neither led nor caught up since.
+    pub fn has_crashed(&self, id: NodeId) -> bool {
+        let was_member = self.current.isr.contains(&id) || self.current.elr.contains(&id);
+        was_member && id != self.current.leader && self.policy.logs.end(id, (self.topic, self.index)).is_some()
+    }
+
+    /// Compares the logs of replicas that have all crashed, because any one may have lost its end (rule 12). It waits a
+    /// while for all replicas, and then for as many as a write needs.
+    fn elect_after_crash(&self, may_lead: &dyn Fn(NodeId) -> bool) -> ElectionResult {
+        let logs = &self.policy.logs;
+        let end = |id: NodeId| logs.end(id, (self.topic, self.index)).filter(|_| may_lead(id));
+        let absence = |id: NodeId| logs.absence(id, self.directory(id)).filter(|_| !may_lead(id));
+        let mut present: Vec<NodeId> = self.replicas.iter().copied().filter(|id| end(*id).is_some()).collect();
+        present.sort_by_key(|id| (std::cmp::Reverse(end(*id)), self.rank(*id), self.removing.contains(id)));
+        let Some(member) = present.iter().copied().find(|id| self.is_member(*id)) else {
+            return ElectionResult::NoLeader;
+        };
+        // A later epoch outside the ISR and ELR may be a deposed leader's. In the same epoch, the longer log has it all.
+        let epoch = |id: NodeId| end(id).map(|(epoch, _)| epoch);
+        let extends = |id: &NodeId| epoch(*id) == epoch(member) && end(*id) > end(member) && !self.adding.contains(id);
+        let best = present.iter().copied().find(extends).unwrap_or(member);
+        let may_report = |id: NodeId| may_lead(id) || absence(id).is_some() || Some(id) == self.leaving;
+        let missing: Vec<NodeId> =
+            self.replicas.iter().copied().filter(|id| !present.contains(id) && may_report(*id)).collect();
+        let has_waited = missing
+            .iter()
+            .all(|other| present.iter().any(|id| self.is_member(*id) && logs.has_waited(*id, absence(*other))));
+        let are_enough = missing.is_empty() || present.len() >= self.policy.min_isr_for(NO_LEADER);
+        match self.mode {
+            _ if has_waited && are_enough => ElectionResult::Eligible(best),
+            ElectionMode::Unclean if has_waited => ElectionResult::Unclean(best),
+            ElectionMode::UncleanNow | ElectionMode::UncleanAnyReplica => ElectionResult::Unclean(best),
+            _ => ElectionResult::NoLeader,
+        }
     }
 
     fn elect_uncleanly(&self, may_lead: &dyn Fn(NodeId) -> bool) -> Option<NodeId> {
@@ -424,13 +474,13 @@ impl Controller {
         alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
         also: Option<NodeId>,
     ) -> Vec<MetadataRecord> {
-        self.change_without(wanted, alter, also, None)
+        self.change_without(&|topic, _, partition| wanted(topic, partition), alter, also, None)
     }
 
     /// Like `change_where`, but broker `without` cannot be elected.
     pub(super) fn change_without(
         &mut self,
-        wanted: &dyn Fn(&TopicImage, &PartitionImage) -> bool,
+        wanted: &dyn Fn(&TopicImage, Partition, &PartitionImage) -> bool,
         alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
         also: Option<NodeId>,
         without: Option<NodeId>,
@@ -442,9 +492,10 @@ impl Controller {
         let mut built = Vec::new();
         for topic in self.state.topics() {
             let mut known = None;
-            for (index, partition) in topic.partitions.iter().enumerate().filter(|(_, p)| wanted(topic, p)) {
+            for (index, partition) in (0..).zip(&topic.partitions).filter(|(index, p)| wanted(topic, *index, p)) {
                 let rules = known.get_or_insert_with(|| self.replication_policy(&topic.name));
-                let mut change = PartitionChangeBuilder::new(topic.id, index as Partition, partition, rules);
+                let mut change = PartitionChangeBuilder::new(topic.id, index, partition, rules);
+                change.leaving = without;
                 if rules.settings.unclean_leader_election_enable {
                     change.mode = ElectionMode::Unclean;
                 }

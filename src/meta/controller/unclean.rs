@@ -1,12 +1,13 @@
-//! Chooses a leader among replicas that may lack acknowledged records (rules 14 and 15).
+//! Chooses a leader among replicas that may lack acknowledged records (rules 12, 14 and 15).
 //!
 //! The others truncate their logs to match it, so the choice waits until it is known which replica has the most data.
-//! Brokers report their log ends in a heartbeat as soon as a partition has no leader.
+//! Brokers report their log ends in a heartbeat as soon as a partition has no leader. Members of the ISR and ELR do so
+//! only after a crash.
 
 use super::Controller;
 use super::command::LogEnds;
 use crate::meta::directory::is_online;
-use crate::types::{Epoch, NodeId, Offset, Partition, TopicId, Uuid};
+use crate::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId, Uuid};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -16,6 +17,9 @@ pub(super) struct BrokerLogs {
     /// The log ends from each broker's last heartbeat.
     ends: Arc<BTreeMap<NodeId, LogEnds>>,
     inactive: Vec<InactiveBroker>,
+    /// For how long each broker has been unfenced under this controller.
+    serving_ms: Vec<(NodeId, Millis)>,
+    session_timeout_ms: Millis,
 }
 
 /// A registered broker that cannot lead now.
@@ -40,6 +44,25 @@ impl BrokerLogs {
         Some(if broker.is_starting { Absence::Starting } else { Absence::Down })
     }
 
+    pub fn end(&self, id: NodeId, partition: (TopicId, Partition)) -> Option<(Epoch, Offset)> {
+        self.ends.get(&id)?.get(&partition).copied()
+    }
+
+    /// Whether this controller has had a heartbeat from the broker.
+    pub fn has_reported(&self, id: NodeId) -> bool {
+        self.ends.contains_key(&id)
+    }
+
+    /// Whether a broker that is back from a crash has waited long enough for another replica. One that is starting may
+    /// be recovering large logs, and gets more time.
+    pub fn has_waited(&self, id: NodeId, other: Option<Absence>) -> bool {
+        let wait_ms = match other {
+            Some(Absence::Starting) => self.session_timeout_ms.saturating_mul(3),
+            Some(Absence::Down) | None => self.session_timeout_ms / 2,
+        };
+        self.serving_ms.iter().any(|(serving, ms)| *serving == id && *ms >= wait_ms)
+    }
+
     /// The first of `candidates` with the highest leader epoch and then the longest log. Returns `None` if there is no
     /// candidate or the choice must wait: a log end is unknown, or all are empty and `awaits_data` is set because another
     /// replica may have records.
@@ -52,7 +75,7 @@ impl BrokerLogs {
         if let ([only], false) = (candidates, awaits_data) {
             return Some(*only);
         }
-        let end = |id: &NodeId| Some((*id, *self.ends.get(id)?.get(&partition)?));
+        let end = |id: &NodeId| Some((*id, self.end(*id, partition)?));
         let ends: Vec<(NodeId, (Epoch, Offset))> = candidates.iter().map(end).collect::<Option<_>>()?;
         // A replica may know a late leader epoch without having any record.
         let (id, (_, end)) = ends.into_iter().rev().max_by_key(|(_, (epoch, end))| (*end > 0, *epoch, *end))?;
@@ -67,6 +90,9 @@ impl Controller {
             log_dirs: broker.log_dirs.clone(),
             is_starting: !broker.shutting_down && self.has_recent_heartbeat(broker.id),
         });
-        BrokerLogs { ends: self.log_ends.clone(), inactive: inactive.collect() }
+        let serving_ms =
+            self.sessions.iter().map(|(id, session)| (*id, self.now.saturating_sub(session.serving_since))).collect();
+        let session_timeout_ms = self.settings.cluster.broker_session_timeout_ms;
+        BrokerLogs { ends: self.log_ends.clone(), inactive: inactive.collect(), serving_ms, session_timeout_ms }
     }
 }

@@ -1,5 +1,6 @@
 //! Scripted controller tests, grouped by the replication rules that they cover.
 
+mod after_crash;
 mod demotions;
 mod dirs;
 mod features;

@@ -1,0 +1,74 @@
+//! Replicas that have come back from a crash. Nothing records where their logs ended, so a disk may have lost the last
+//! records unnoticed. While such a replica may be elected, the broker reports its log end, and the controller compares.
+
+use super::{ReplicaManager, State};
+use crate::broker::context::Cx;
+use crate::meta::LogEnds;
+use crate::types::LogId;
+
+/// Whether a replica is known to have all committed records whenever it is in the ISR or ELR.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Completeness {
+    #[default]
+    Known,
+    /// The log was recovered from a crash.
+    Unknown,
+    /// It has also left the ISR, to which it returns only by catching up.
+    KnownOnReturn,
+}
+
+impl ReplicaManager {
+    /// Call when this process has registered. After a crash, even a log that was not found may have had records.
+    pub(super) fn judge_earlier_replicas(&mut self, cx: &Cx<'_, '_>, has_crashed: bool) {
+        for log in (0..self.hosted.len()).map(|index| LogId(index as u32)) {
+            if let Some(hosted) = self.hosted_mut(log).filter(|_| has_crashed) {
+                hosted.completeness = Completeness::Unknown;
+            }
+            self.update_completeness(cx, log);
+        }
+    }
+
+    /// Call after a log is opened or its partition changes.
+    pub(super) fn update_completeness(&mut self, cx: &Cx<'_, '_>, log: LogId) {
+        let is_current = self.replication.registered;
+        let Some(hosted) = self.hosted_mut(log).filter(|it| is_current && it.completeness != Completeness::Known)
+        else {
+            return;
+        };
+        let Some(known) = cx.image.partition(hosted.name.topic_id, hosted.name.partition) else { return };
+        let is_in_sync = known.isr.contains(&cx.node);
+        hosted.completeness = match hosted.completeness {
+            _ if matches!(hosted.state, State::Online(_)) => Completeness::Known,
+            _ if !is_in_sync => Completeness::KnownOnReturn,
+            Completeness::Unknown => Completeness::Unknown,
+            Completeness::Known | Completeness::KnownOnReturn => Completeness::Known,
+        };
+    }
+
+    /// The log ends that elections compare. A member of the ISR or ELR reports its own only after a crash, which is how
+    /// the controller knows of that. Other replicas report theirs while the partition has no leader.
+    pub fn log_ends(&self, cx: &Cx<'_, '_>) -> LogEnds {
+        let mut ends = LogEnds::new();
+        for (_, hosted) in self.all_hosted() {
+            let key = (hosted.name.topic_id, hosted.name.partition);
+            let Some(known) = cx.image.partition(key.0, key.1).filter(|known| known.replicas.len() > 1) else {
+                continue;
+            };
+            let is_member = known.isr.contains(&cx.node) || known.elr.contains(&cx.node);
+            let is_wanted = match is_member {
+                true => hosted.completeness != Completeness::Known,
+                false => known.needs_log_end_of(cx.node),
+            };
+            match &hosted.state {
+                State::Following(follower) if is_wanted => {
+                    ends.insert(key, (follower.epochs().latest(), follower.end()))
+                }
+                State::Offline(_) if is_wanted => ends.insert(key, (-1, -1)),
+                // The log is being truncated, and must not pass for complete meanwhile.
+                State::Opening if is_wanted && is_member => ends.insert(key, (-1, -1)),
+                _ => None,
+            };
+        }
+        ends
+    }
+}

@@ -1,0 +1,65 @@
+//! Elections among replicas that have all crashed compare their logs (rule 12).
+
+use super::script_runner::ScriptRunner;
+
+/// All three brokers lose power, and a new controller takes over.
+fn after_power_cut(min_isr: u32) -> String {
+    format!(
+        "register 1 dir=1; register 2 dir=2; register 3 dir=3; beat 1; beat 2; beat 3; \
+         create t 1,2,3 min.insync.replicas={min_isr}; new-controller; wait 0"
+    )
+}
+
+/// Registers a broker after its crash, and sends its first heartbeat.
+fn returns(id: u32, end: &str) -> String {
+    format!("register {id} dir={id}; beat {id} end={end}")
+}
+
+/// The partition's last leader, or `None`, and whether any election was unclean.
+fn leader(steps: &[&str]) -> (Option<i32>, bool) {
+    let runner = ScriptRunner::default();
+    let transcript = runner.run_script(&steps.join("; "));
+    let of_line = |line: &str| line.strip_prefix("t-0: leader ")?.split(',').next()?.parse::<i32>().ok();
+    (transcript.lines().rev().find_map(of_line).filter(|id| *id >= 0), transcript.contains("unclean election"))
+}
+
+#[test]
+fn the_longest_log_leads_in_every_order_of_return() {
+    for min_isr in [1, 2] {
+        for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {
+            for short in 1..=3 {
+                let back = order.map(|id| returns(id, if id == short { "0:5" } else { "0:9" })).join("; ");
+                let (elected, is_unclean) = leader(&[&after_power_cut(min_isr), &back]);
+                assert!(elected.is_some_and(|id| id != short as i32) && !is_unclean, "{min_isr} {back}: {elected:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_replica_that_stays_down_is_awaited_only_for_a_while() {
+    let two = format!("{}; {}; {}; refuses 3; wait 0", after_power_cut(2), returns(1, "0:5"), returns(2, "0:9"));
+    assert_eq!(leader(&[&two, "wait 4000; beat 1 end=0:5; beat 2 end=0:9"]), (None, false));
+    assert_eq!(leader(&[&two, "wait 4600; beat 1 end=0:5; beat 2 end=0:9"]), (Some(2), false));
+}
+
+#[test]
+fn a_lone_replica_leads_only_if_it_could_commit_alone_or_an_operator_asks() {
+    let alone = format!("{}; refuses 2; refuses 3; wait 0; wait 4600; beat 1 end=0:5", returns(1, "0:5"));
+    assert_eq!(leader(&[&after_power_cut(1), &alone]), (Some(1), false));
+    assert_eq!(leader(&[&after_power_cut(2), &alone]), (None, false));
+    assert_eq!(leader(&[&after_power_cut(2), &alone, "elect unclean t-0"]), (Some(1), true));
+}
+
+#[test]
+fn a_replica_that_has_not_crashed_leads_at_once() {
+    assert_eq!(leader(&[&after_power_cut(2), &returns(1, "0:9"), "refuses 2; wait 0; beat 3"]), (Some(3), false));
+}
+
+#[test]
+fn a_new_controller_waits_for_the_reports_too() {
+    let first = format!("{}; {}; {}", after_power_cut(2), returns(1, "0:5"), returns(2, "0:9"));
+    let next = "register 3 dir=3; new-controller; wait 0; beat 3 end=0:9; beat 2 end=0:9";
+    assert_eq!(leader(&[&first, next]), (None, false));
+    assert_eq!(leader(&[&first, next, "beat 1 end=0:5"]), (Some(2), false));
+}
