@@ -67,8 +67,6 @@ pub enum Counter {
     Lasted(Part),
     /// A fault has destroyed a part of a node's metadata log.
     DamagedMetadata,
-    /// An intact replica has truncated for a leader that had just lost data.
-    FollowedDamagedLeader,
     Path(&'static str),
     Work(&'static str),
     Exempt(Exemption),

@@ -55,7 +55,7 @@ macro_rules! flaws {
 flaws! {
     flaw_old_epoch_resumed: OldEpochResumed, "replication:0";
     flaw_earlier_fetch_counted: EarlierFetchCounted, "earlier-fetch:0";
-    flaw_joining_not_counted: JoiningNotCounted, "replication:0";
+    flaw_joining_not_counted: JoiningNotCounted, "joining-follower:0";
     flaw_late_answer_taken: LateAnswerTaken, "late-answer:0";
     flaw_cut_at_high_watermark: CutAtHighWatermark, "replication:0";
     flaw_too_few_commit: TooFewCommit, "replication:0";

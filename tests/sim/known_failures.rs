@@ -1,7 +1,7 @@
 //! The faults of the product that the simulation finds and that are not fixed yet. A run that fails in one of these ways
 //! is counted, and fails no test. The fix of a fault removes its entry.
 
-use crate::coverage::Counter::{self, DamagedMetadata, FollowedDamagedLeader, Injected, Lasted, Path};
+use crate::coverage::Counter::{self, DamagedMetadata, Injected, Lasted, Path};
 use crate::flaws::find_run;
 use crate::run::Failure;
 use crate::scenario::Part::*;
@@ -17,18 +17,6 @@ pub struct Known {
 }
 
 const KNOWN: &[Known] = &[
-    Known {
-        name: "intact replicas truncate for a leader that has lost records",
-        run: "files:21",
-        after: &[FollowedDamagedLeader],
-        signs: &["truncates acknowledged records", "was committed, now", "was out of range"],
-    },
-    Known {
-        name: "a lost first segment is deleted from all replicas",
-        run: "2017",
-        after: &[Injected(LostFile), Injected(ShortenedFile)],
-        signs: &["deletes records without an order"],
-    },
     Known {
         name: "a voter with damaged metadata does not return",
         run: "files:52",

@@ -92,6 +92,8 @@ const EFFECTS: &[(&str, &str)] = &[
     ("add.partitions.to.txn.retry.backoff.max.ms", "5"),
     ("advertised.listeners", "PLAINTEXT://example:1"),
     ("auto.create.topics.enable", "false"),
+    ("internal.metadata.log.segment.bytes", "1000"),
+    ("log.flush.offset.checkpoint.interval.ms", "5"),
     ("auto.leader.rebalance.enable", "false"),
     ("broker.heartbeat.interval.ms", "5"),
     ("broker.id", "7"),

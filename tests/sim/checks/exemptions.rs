@@ -21,6 +21,7 @@ exemptions! {
     ForgottenProducer,
     LateRequest,
     PageCacheLoss,
+    UnrecordedEpoch,
     UnnoticedDamage,
     JumpedClock,
     ExpiredJob,

@@ -130,6 +130,11 @@ impl InvariantChecker {
         self.led.clear();
     }
 
+    /// Allows other batches at the offsets and epochs that were written so far.
+    pub fn forget_batches(&mut self) {
+        self.written.clear();
+    }
+
     /// Records that a node deleted records. That proves it is the leader, even if no metadata or write shows it yet.
     pub fn deleted(&mut self, host: usize, partition_id: PartitionId) {
         self.deleters.insert(partition_id, host);

@@ -1,10 +1,8 @@
 //! Checks each removal of records when it happens. A loss may otherwise show late, or be hidden by retention.
 
 use super::invariants::from;
-use crate::coverage::{self, Counter};
 use crate::scenario::Part;
 use crate::world::Cluster;
-use crate::world::host::Process;
 use kq::engine::{Effect, Input};
 use kq::record::decode;
 use kq::types::LogId;
@@ -31,11 +29,6 @@ impl Cluster {
         let process = self.hosts[h].process.as_mut().filter(|_| is_intact);
         let Some(content) = process.and_then(|process| process.store.content(log)) else { return };
         let id = (content.name.topic_id, content.name.partition);
-        let victim = &self.hosts[self.faults.victim];
-        let leads = |process: &Process| process.node.status().leadership(id.0, id.1).is_some();
-        if victim.has_lost_data && self.is_fragile() && victim.process.as_ref().is_some_and(leads) {
-            coverage::add(Counter::FollowedDamagedLeader, 1);
-        }
         // The next leader may have acknowledged a retry of an uncommitted batch at the same offset.
         for (header, batch) in from(&content, to).filter(|(header, _)| self.invariants.was_written_once(id, header)) {
             let records = decode(batch, usize::MAX).expect("whole batches");

@@ -117,6 +117,7 @@ impl Cluster {
                 self.oracle.trace(|| format!("{} n{} {fault:?}: {path} at {at} of {bytes}", self.now, h + 1));
                 coverage::add(Counter::DamagedMetadata, path.starts_with(kq::meta::METADATA_TOPIC).into());
                 match fault {
+                    Part::LostFile if rng.one_in(4) => take_directory_away(&disk, &path),
                     Part::LostFile => _ = disk.take_away(&path),
                     Part::ShortenedFile => _ = disk.tamper(&path, |content| content.truncate(at)),
                     Part::UnreadableFile => disk.make_unreadable(&path, at as u64),
@@ -157,6 +158,12 @@ fn pick_file(disks: &[MemoryDisk], has_metadata: bool, rng: &mut Rng) -> Option<
     // The oldest and the newest segment have roles of their own.
     let any = rng.below(files.len());
     files.get(*rng.pick(&[0, files.len() - 1, any])).cloned()
+}
+
+/// Removes the file at `path`, and all others in its partition's directory.
+fn take_directory_away(disk: &MemoryDisk, path: &str) {
+    let prefix = path.split_inclusive('/').next().unwrap_or(path);
+    disk.image().keys().filter(|other| other.starts_with(prefix)).for_each(|other| _ = disk.take_away(other));
 }
 
 /// Returns the damaged batch, if the position is in one.

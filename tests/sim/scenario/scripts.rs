@@ -90,6 +90,28 @@ pub fn late_answer(scenario: Scenario) -> Result<(), String> {
     })
 }
 
+/// The controller has added a follower to the ISR, and the leader does not know yet. That follower can be elected, so
+/// nothing may be committed without it.
+pub fn joining_follower(scenario: Scenario) -> Result<(), String> {
+    play(scenario, "replica.lag.time.max.ms=10000\nbroker.session.timeout.ms=1000\n", |cluster, roles| {
+        let Roles { first, lags, last } = roles;
+        cluster.elect([first, last, lags]);
+        cluster.write_for(50);
+        cluster.end(last, StopKind::Kill, FOREVER_MS);
+        cluster.wait_for(NODES - 1);
+        cluster.advance(cluster.now + 50);
+        let from_controllers = (NODES..cluster.hosts.len()).map(|controller| (controller, first)).collect();
+        cluster.impose(Condition::Latency(from_controllers, 150), STEP_MS_MAX);
+        cluster.start(last);
+        cluster.advance_until(STEP_MS_MAX, |cluster| cluster.invariants.last().is_some_and(|seen| seen.in_sync));
+        cluster.hold_fetch_responses(first, last);
+        cluster.write_for(40);
+        cluster.end(first, StopKind::Kill, 1_500);
+        cluster.advance(cluster.now + 700);
+        cluster.write_for(100);
+    })
+}
+
 /// The last replica in the ISR returns from a power cut before the others do. It has lost its page cache, or synced
 /// records. It must not lead, because only the others have all committed records.
 pub fn last_replica(scenario: Scenario) -> Result<(), String> {

@@ -4,6 +4,7 @@ use super::host::{DATA_PORT, Host};
 use super::net::{Direction, Packet};
 use super::storage::StorageEvent;
 use super::{Cluster, Event};
+use crate::checks::exemptions::Exemption;
 use crate::checks::invariants::First;
 use crate::coverage;
 use kq::engine::{Effect, Input};
@@ -55,6 +56,9 @@ impl Cluster {
                 Some(Effect::Note { message, .. }) => {
                     coverage::log_message(&message);
                     process.misses_logs |= message.contains("--accept-lost-logs");
+                    if Exemption::UnrecordedEpoch.when(message.contains("cannot record new leader epochs")) {
+                        self.invariants.forget_batches();
+                    }
                     process.share_unloads += u64::from(message.contains("share-partition unloaded"));
                     if message.contains("was not requested") {
                         self.oracle.violated(format!("n{}: {message}", h + 1));
