@@ -57,6 +57,12 @@ impl<'e> Status<'e> {
         self.broker.status().logs_loaded()
     }
 
+    /// Whether a replica has yet to prove its log after a crash, which a clean-shutdown file would hide.
+    #[doc(hidden)]
+    pub fn awaits_log_comparison(&self) -> bool {
+        self.broker.replicas.awaits_comparison(&self.broker.state.image, self.broker.state.node)
+    }
+
     /// Number of delayed requests, for metrics.
     pub fn parked(&self) -> usize {
         self.broker.purgatory.len()

@@ -97,7 +97,7 @@ impl<D: Disk> Log<D> {
         opening: Opening,
         now: Millis,
     ) -> DiskResult<(Log<D>, Recovered)> {
-        Log::open_with_marks(disk, name, config, opening, now, None)
+        Log::open_with_marks(disk, name, config, opening, now, None, false)
     }
 
     /// Like [`Log::open_unsynced`]. With `suspects`, the segments to check besides the marked ones, damage that is marked
@@ -109,13 +109,14 @@ impl<D: Disk> Log<D> {
         opening: Opening,
         now: Millis,
         suspects: Option<BTreeSet<Offset>>,
+        is_start_recorded: bool,
     ) -> DiskResult<(Log<D>, Recovered)> {
         let dir = name.dir_name();
         let mut found = Recovered { scanned: !opening.clean, ..Recovered::default() };
         let bases = finish_interrupted_operations(&disk, &dir, opening.clean, &mut found)?;
         let mut bases = drop_below_start(&disk, &dir, bases, opening.log_start)?;
         if suspects.is_some() {
-            mark_lost_start(&disk, &dir, &mut bases, opening.log_start)?;
+            mark_lost_start(&disk, &dir, &mut bases, opening.log_start, is_start_recorded)?;
         }
         let (mut segments, file) = stat(&disk, &dir, &bases, opening.log_start, &config, now)?;
         let end = match opening.clean {

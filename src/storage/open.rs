@@ -123,7 +123,7 @@ impl<D: Disk> StorageManager<D> {
         let start = previous.and_then(|entry| entry.start).or_else(|| state.log_starts.get(&key).copied());
         let opening = Opening { clean, recovery_point: recovery_point.unwrap_or(0), log_start: start.unwrap_or(0) };
         let high_watermark = state.high_watermarks.get(&key).copied().unwrap_or(0);
-        (OpenMode::Recover { opening, high_watermark }, start, recovery_point)
+        (OpenMode::Recover { opening, high_watermark, has_start: start.is_some() }, start, recovery_point)
     }
 
     /// The directory that holds the log; the one that the metadata names if several do. A new log goes where the
@@ -244,6 +244,8 @@ impl<D: Disk> StorageManager<D> {
         }
         // So may the log start checkpoint, if a crash interrupted the deletion of that topic.
         state.due.log_starts |= state.log_starts.get(&key).is_some_and(|start| *start > opened.start);
+        // Only a recorded start shows that segments are missing. The next periodic checkpoint adds it.
+        state.failed.log_starts |= !state.log_starts.contains_key(&key);
         let cleaned_to = state.cleaner_offsets.get(&key).copied().unwrap_or(0);
         open.set_cleaned_to(cleaned_to.min(open.end()));
         if cleaned_to > open.end() {

@@ -104,6 +104,7 @@ fn reopen<D: Disk>(disk: D, dir: usize, old: &Log<D>, now: Millis) -> DiskResult
         opening,
         now,
         Some(old.suspect_segments()),
+        false,
     )?;
     let dirty = log.take_dirty();
     dirty.sync(&disk)?;

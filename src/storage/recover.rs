@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 pub(super) enum OpenMode<D: Disk> {
     /// The log may exist from an earlier run; the checkpoints say how much of it to trust.
-    Recover { opening: Opening, high_watermark: Offset },
+    Recover { opening: Opening, high_watermark: Offset, has_start: bool },
     /// The log was open until an append failed, so its bytes are what this process wrote. It has lost flushed data if
     /// it ends before `expected_end`.
     Reopen { log: Box<Log<D>>, start: Offset, expected_end: Offset },
@@ -72,7 +72,7 @@ impl<D: Disk> OpenJob<D> {
 
     /// Whether the checkpoints say nothing about the log.
     pub fn is_empty_by_checkpoints(&self) -> bool {
-        let OpenMode::Recover { opening, high_watermark } = &self.mode else { return false };
+        let OpenMode::Recover { opening, high_watermark, .. } = &self.mode else { return false };
         opening.recovery_point.max(opening.log_start).max(*high_watermark) == 0
     }
 
@@ -85,8 +85,9 @@ impl<D: Disk> OpenJob<D> {
         }
         let (name, dir_name) = (&request.name, request.name.dir_name());
         let mut known_epochs = None;
+        let mut has_start = matches!(mode, OpenMode::Recover { has_start: true, .. });
         let (mut opening, mut high_watermark) = match mode {
-            OpenMode::Recover { opening, high_watermark } => (opening, high_watermark),
+            OpenMode::Recover { opening, high_watermark, .. } => (opening, high_watermark),
             OpenMode::Reopen { mut log, start, expected_end } => {
                 // Writes through the old handle must be synced through it, or they would pass for synced.
                 log.sync_all()?;
@@ -140,7 +141,7 @@ impl<D: Disk> OpenJob<D> {
                 let log = Log::create(disk, name, Arc::clone(&request.config), now)?;
                 return Ok(Some((log, Opened { dir, damaged: is_lost, ..Opened::default() })));
             };
-            (*restored, id) = (true, Some(name.topic_id));
+            (*restored, id, has_start) = (true, Some(name.topic_id), false);
             (opening, high_watermark) = checkpointed;
         }
         let unclean = !opening.clean;
@@ -151,7 +152,7 @@ impl<D: Disk> OpenJob<D> {
         // A replay needs every batch.
         let suspects = (request.log != META_LOG && !request.replay).then(BTreeSet::new);
         let (mut log, mut found) =
-            Log::open_with_marks(disk, name, Arc::clone(&request.config), opening, now, suspects)?;
+            Log::open_with_marks(disk, name, Arc::clone(&request.config), opening, now, suspects, has_start)?;
         if let Some(epochs) = known_epochs {
             // The flusher may be replacing the epoch file right now, so the old handle's epochs count.
             found.epochs = log.inherit_epochs(epochs);

@@ -31,7 +31,7 @@ const KNOWN: &[Known] = &[
     },
     Known {
         name: "a broker with a narrow link delays writes without end",
-        run: "86",
+        run: "33",
         after: &[Lasted(NarrowLinks)],
         signs: &["into a lasting"],
     },

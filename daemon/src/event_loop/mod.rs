@@ -195,7 +195,8 @@ impl EventLoop {
     /// Whether the logs may be marked as cleanly shut down. A node that restarted after a crash and never became ready
     /// (for example, without a quorum) must not write a marker that hides the crash.
     pub fn can_mark_clean_shutdown(&self) -> bool {
-        self.executor.storage.may_close_cleanly(self.node.status().logs_loaded())
+        let status = self.node.status();
+        self.executor.storage.may_close_cleanly(status.logs_loaded()) && !status.awaits_log_comparison()
     }
 
     /// Returns the executor, so that the caller can close the logs.

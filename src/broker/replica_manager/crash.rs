@@ -3,8 +3,8 @@
 
 use super::{ReplicaManager, State};
 use crate::broker::context::Cx;
-use crate::meta::LogEnds;
-use crate::types::LogId;
+use crate::meta::{BrokerImage, Image, LogEnds};
+use crate::types::{LogId, NodeId};
 
 /// Whether a replica is known to have all committed records whenever it is in the ISR or ELR.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,8 +45,16 @@ impl ReplicaManager {
         };
     }
 
-    /// The log ends that elections compare. A member of the ISR or ELR reports its own only after a crash, which is how
-    /// the controller knows of that. Other replicas report theirs while the partition has no leader.
+    /// Whether a replica that may be elected has crashed, and has neither led nor caught up since.
+    pub(crate) fn awaits_comparison(&self, image: &Image, node: NodeId) -> bool {
+        self.all_hosted().filter(|(_, hosted)| hosted.completeness != Completeness::Known).any(|(_, hosted)| {
+            let known = image.partition(hosted.name.topic_id, hosted.name.partition);
+            known.is_some_and(|it| it.replicas.len() > 1 && (it.isr.contains(&node) || it.elr.contains(&node)))
+        })
+    }
+
+    /// The log ends that elections compare. A member of the ISR or ELR reports its own after a crash, which is how the
+    /// controller knows of that. Other replicas report theirs while the partition has no leader.
     pub fn log_ends(&self, cx: &Cx<'_, '_>) -> LogEnds {
         let mut ends = LogEnds::new();
         for (_, hosted) in self.all_hosted() {
@@ -55,8 +63,11 @@ impl ReplicaManager {
                 continue;
             };
             let is_member = known.isr.contains(&cx.node) || known.elr.contains(&cx.node);
+            // An ISR member that is unfenced and does not lead has crashed, and is compared with the ELR.
+            let is_active = |id: &NodeId| cx.image.broker(*id).is_some_and(BrokerImage::is_active);
+            let is_compared = || known.needs_log_end_of(cx.node) && known.isr.iter().any(is_active);
             let is_wanted = match is_member {
-                true => hosted.completeness != Completeness::Known,
+                true => hosted.completeness != Completeness::Known || is_compared(),
                 false => known.needs_log_end_of(cx.node),
             };
             match &hosted.state {

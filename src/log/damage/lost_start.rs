@@ -5,20 +5,24 @@ use super::{MARKS_FILE, MARKS_FILE_BYTES_MAX};
 use crate::log::disk::{Disk, DiskResult};
 use crate::log::names::{INDEX, LOG, TIME_INDEX, read_optional, remove_optional, replace_file, segment_path};
 use crate::log::recover::read_epochs;
+use crate::log::segment::open_optional;
 use crate::types::Offset;
 
-/// If records are missing before the first of `bases`, puts an empty segment with a mark in their place.
+/// If records are missing before the first of `bases`, puts an empty segment with a mark in their place. Unless
+/// `is_recorded`, no checkpoint has `log_start`: an operator may have removed it, or moved the log here.
 pub(in crate::log) fn mark_lost_start<D: Disk>(
     disk: &D,
     dir: &str,
     bases: &mut Vec<Offset>,
     log_start: Offset,
+    is_recorded: bool,
 ) -> DiskResult<()> {
     let Some(&first) = bases.first().filter(|first| **first > log_start) else { return Ok(()) };
     // Apache Kafka, and a replica that begins at its leader's start, record the start in the leader epochs first.
     let Some(&(_, first_epoch_start)) = read_epochs(disk, dir)?.unwrap_or_default().first() else { return Ok(()) };
     let start = log_start.max(first_epoch_start);
-    if start >= first {
+    // Retention would have deleted the index too.
+    if start >= first || (!is_recorded && open_optional(disk, &segment_path(dir, start, INDEX))?.is_none()) {
         return Ok(());
     }
     // The mark comes first, because an empty segment of a compacted log shows no damage.

@@ -25,10 +25,15 @@ fn plain() -> Vec<u8> {
 
 /// Opens the log as storage does, which keeps no marks for the metadata log.
 fn open(model: &mut Model, name: &LogName, opening: Opening) -> Recovered {
+    open_with_start(model, name, opening, true)
+}
+
+fn open_with_start(model: &mut Model, name: &LogName, opening: Opening, is_recorded: bool) -> Recovered {
     model.disk = model.disk.kill();
     let suspects = (!name.topic_id.is_zero()).then(BTreeSet::new);
     let (log, found) =
-        Log::open_with_marks(model.disk.clone(), name, model.config.clone(), opening, 0, suspects).unwrap();
+        Log::open_with_marks(model.disk.clone(), name, model.config.clone(), opening, 0, suspects, is_recorded)
+            .unwrap();
     model.log = log;
     found
 }
@@ -110,6 +115,19 @@ fn a_start_that_only_the_leader_epochs_record_is_no_damage() {
     assert!(model.disk.take_away(FIRST));
     let found = open(&mut model, &name(), Opening { clean: true, recovery_point: 100, log_start: 0 });
     assert_eq!((found.start, model.log.damaged_ranges().count()), (4, 0));
+}
+
+#[test]
+fn without_a_checkpointed_start_only_an_index_shows_a_lost_segment() {
+    for (keeps_index, expected) in [(false, (4, 0)), (true, (0, 1))] {
+        let mut model = closed(&vec![plain(); 100], true);
+        model.log.save_epochs(vec![(7, 0)]);
+        model.sync().unwrap();
+        assert!(model.disk.take_away(FIRST) && (keeps_index || model.disk.take_away(&FIRST.replace(".log", ".index"))));
+        let opening = Opening { clean: true, recovery_point: 100, log_start: 0 };
+        let found = open_with_start(&mut model, &name(), opening, false);
+        assert_eq!((found.start, model.log.damaged_ranges().count()), expected);
+    }
 }
 
 #[test]

@@ -10,6 +10,8 @@
 //! Unlike in Kafka, the last ISR member stays in the ISR when its broker is fenced. The effect is the same: it and the
 //! ELR members have every acknowledged record, and the first of them to return may lead.
 
+mod after_crash;
+
 use super::Controller;
 use super::command::{Election, PartitionResult, PartitionSelection, Refusal, Reply};
 use super::leader_rank::Rank;
@@ -254,7 +256,9 @@ impl<'a> PartitionChangeBuilder<'a> {
             self.replicas.first().copied().filter(|id| self.mode == ElectionMode::Preferred && in_sync(*id));
         let leader = Some(self.current.leader).filter(|id| in_sync(*id));
         let member = [preferred, leader, first(&in_sync)].into_iter().flatten().min_by_key(|id| self.rank(*id));
-        let eligible = first(&|id| self.elr.contains(&id) && is_sound(id));
+        // A crashed ISR member may have many records that the ELR lacks, written with `acks=1`.
+        let must_compare = member.is_none() && self.isr.iter().any(|id| may_lead(*id) && self.has_crashed(*id));
+        let eligible = first(&|id| self.elr.contains(&id) && is_sound(id) && !must_compare);
         // An ISR that cannot take writes is replaced as if its brokers were fenced.
         let takes_writes = |id: NodeId| self.rank(id).takes_writes();
         if let Some(id) = member.filter(|id| takes_writes(*id) || !eligible.is_some_and(takes_writes)) {
@@ -263,50 +267,10 @@ impl<'a> PartitionChangeBuilder<'a> {
         if let Some(id) = eligible {
             return ElectionResult::Eligible(id);
         }
-        if self.replicas.iter().any(|id| self.is_member(*id) && may_lead(*id)) {
-            return self.elect_after_crash(&may_lead);
+        if let Some(result) = self.elect_after_crash(&may_lead) {
+            return result;
         }
         self.elect_uncleanly(&may_lead).map_or(ElectionResult::NoLeader, ElectionResult::Unclean)
-    }
-
-    fn is_member(&self, id: NodeId) -> bool {
-        self.isr.contains(&id) || self.elr.contains(&id)
-    }
-
-    /// Whether a member of the ISR or ELR is back from a crash, and has neither led nor caught up since.
-    pub fn has_crashed(&self, id: NodeId) -> bool {
-        let was_member = self.current.isr.contains(&id) || self.current.elr.contains(&id);
-        was_member && id != self.current.leader && self.policy.logs.end(id, (self.topic, self.index)).is_some()
-    }
-
-    /// Compares the logs of replicas that have all crashed, because any one may have lost its end (rule 12). It waits a
-    /// while for all replicas, and then for as many as a write needs.
-    fn elect_after_crash(&self, may_lead: &dyn Fn(NodeId) -> bool) -> ElectionResult {
-        let logs = &self.policy.logs;
-        let end = |id: NodeId| logs.end(id, (self.topic, self.index)).filter(|_| may_lead(id));
-        let absence = |id: NodeId| logs.absence(id, self.directory(id)).filter(|_| !may_lead(id));
-        let mut present: Vec<NodeId> = self.replicas.iter().copied().filter(|id| end(*id).is_some()).collect();
-        present.sort_by_key(|id| (std::cmp::Reverse(end(*id)), self.rank(*id), self.removing.contains(id)));
-        let Some(member) = present.iter().copied().find(|id| self.is_member(*id)) else {
-            return ElectionResult::NoLeader;
-        };
-        // A later epoch outside the ISR and ELR may be a deposed leader's. In the same epoch, the longer log has it all.
-        let epoch = |id: NodeId| end(id).map(|(epoch, _)| epoch);
-        let extends = |id: &NodeId| epoch(*id) == epoch(member) && end(*id) > end(member) && !self.adding.contains(id);
-        let best = present.iter().copied().find(extends).unwrap_or(member);
-        let may_report = |id: NodeId| may_lead(id) || absence(id).is_some() || Some(id) == self.leaving;
-        let missing: Vec<NodeId> =
-            self.replicas.iter().copied().filter(|id| !present.contains(id) && may_report(*id)).collect();
-        let has_waited = missing
-            .iter()
-            .all(|other| present.iter().any(|id| self.is_member(*id) && logs.has_waited(*id, absence(*other))));
-        let are_enough = missing.is_empty() || present.len() >= self.policy.min_isr_for(NO_LEADER);
-        match self.mode {
-            _ if has_waited && are_enough => ElectionResult::Eligible(best),
-            ElectionMode::Unclean if has_waited => ElectionResult::Unclean(best),
-            ElectionMode::UncleanNow | ElectionMode::UncleanAnyReplica => ElectionResult::Unclean(best),
-            _ => ElectionResult::NoLeader,
-        }
     }
 
     fn elect_uncleanly(&self, may_lead: &dyn Fn(NodeId) -> bool) -> Option<NodeId> {

@@ -301,7 +301,7 @@ impl Cluster {
                 // As in kqd, the id is stored before the first partition is created.
                 host.cluster_id = Some(id);
             }
-            if ending == StopKind::Clean {
+            if ending == StopKind::Clean && !process.node.status().awaits_log_comparison() {
                 let closed = process.store.close(self.now + host.skew_ms, process.node.status().logs_loaded());
                 assert!(closed.is_ok() || had_bad_disk || host.has_lost_data, "{closed:?}");
             }

@@ -63,3 +63,21 @@ fn a_new_controller_waits_for_the_reports_too() {
     assert_eq!(leader(&[&first, next]), (None, false));
     assert_eq!(leader(&[&first, next, "beat 1 end=0:5"]), (Some(2), false));
 }
+
+#[test]
+fn an_empty_member_yields_to_a_former_one_once_no_member_is_missing() {
+    let back = format!("{}; refuses 2; wait 0; beat 3 end=0:9; wait 4600; beat 3 end=0:9", returns(1, "-1:0"));
+    let cut = after_power_cut(2).replace("new-controller", "propose t-0 1,2; new-controller");
+    assert_eq!(leader(&[&cut, &back, "beat 1 end=-1:0"]), (None, false));
+    assert_eq!(leader(&[&cut, &back, &returns(2, "0:12")]), (Some(2), false));
+    assert_eq!(leader(&[&cut, &back, &returns(2, "-1:0")]), (Some(3), false));
+}
+
+#[test]
+fn a_crashed_leader_keeps_the_records_that_the_elr_lacks() {
+    let alone = "register 1 dir=1; register 2 dir=2; beat 1; beat 2; create t 1,2 min.insync.replicas=2; \
+                 refuses 2; wait 0; refuses 1; wait 0";
+    let steps = [alone, &returns(1, "0:80"), "register 2 dir=2 clean; beat 2"];
+    assert_eq!(leader(&steps), (None, false));
+    assert_eq!(leader(&[&steps.join("; "), "beat 2 end=0:50"]), (Some(1), false));
+}
