@@ -67,6 +67,8 @@ pub enum Counter {
     Lasted(Part),
     /// A fault has destroyed a part of a node's metadata log.
     DamagedMetadata,
+    /// A fault has removed or shortened a segment of a compacted log.
+    CutCompactedLog,
     Path(&'static str),
     Work(&'static str),
     Exempt(Exemption),

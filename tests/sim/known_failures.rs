@@ -1,7 +1,7 @@
 //! The faults of the product that the simulation finds and that are not fixed yet. A run that fails in one of these ways
 //! is counted, and fails no test. The fix of a fault removes its entry.
 
-use crate::coverage::Counter::{self, DamagedMetadata, Injected, Lasted, Path};
+use crate::coverage::Counter::{self, CutCompactedLog, DamagedMetadata, Injected, Lasted, Path};
 use crate::flaws::find_run;
 use crate::run::Failure;
 use crate::scenario::Part::*;
@@ -18,10 +18,16 @@ pub struct Known {
 
 const KNOWN: &[Known] = &[
     Known {
+        name: "a compacted log lacks a segment unnoticed",
+        run: "877578840667",
+        after: &[CutCompactedLog],
+        signs: &["found None", "different last values"],
+    },
+    Known {
         name: "a voter with damaged metadata does not return",
         run: "files:52",
         after: &[DamagedMetadata],
-        signs: &["cannot read the metadata log", "has not yet rejoined the metadata quorum", "stays out of the ISR"],
+        signs: &["cannot read the metadata log", "does not catch up", "stays out of the ISR"],
     },
     Known {
         name: "a slow disk delays writes without end",

@@ -30,6 +30,7 @@ exemptions! {
     AcceptedLostLogs,
     DisturbedConfig,
     TieredRead,
+    SeparatedCoordinators,
     AfflictedNode,
 }
 

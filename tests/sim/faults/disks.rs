@@ -11,6 +11,7 @@ use crate::world::{Cluster, Event, FOREVER_MS};
 use kq::log::checkpoint::{RECOVERY_POINTS, WRITE_AHEAD_PREFIX, read_offsets};
 use kq::log::memory::MemoryDisk;
 use kq::log::{Disk, DiskErrorKind, parse_dir_name};
+use kq::meta::METADATA_TOPIC;
 use kq::record::batches;
 use kq::types::{Millis, Offset};
 
@@ -115,7 +116,12 @@ impl Cluster {
                 // The end of a file is where a crash does harm.
                 let at = if rng.one_in(2) { rng.below(bytes) } else { bytes - 1 - rng.below(bytes.min(200)) };
                 self.oracle.trace(|| format!("{} n{} {fault:?}: {path} at {at} of {bytes}", self.now, h + 1));
-                coverage::add(Counter::DamagedMetadata, path.starts_with(kq::meta::METADATA_TOPIC).into());
+                coverage::add(Counter::DamagedMetadata, path.starts_with(METADATA_TOPIC).into());
+                let log = path.split_once('/').and_then(|(dir, _)| parse_dir_name(dir));
+                let is_cut = [Part::LostFile, Part::ShortenedFile].contains(&fault) && path.ends_with(".log");
+                let is_compacted =
+                    log.is_some_and(|(topic, _)| topic != METADATA_TOPIC && self.invariants.is_compacted(topic));
+                coverage::add(Counter::CutCompactedLog, (is_cut && is_compacted).into());
                 match fault {
                     Part::LostFile if rng.one_in(4) => take_directory_away(&disk, &path),
                     Part::LostFile => _ = disk.take_away(&path),
@@ -142,7 +148,7 @@ fn pick_file(disks: &[MemoryDisk], has_metadata: bool, rng: &mut Rng) -> Option<
         let mut last_log = String::new();
         for (path, bytes) in disk.image() {
             let log = match path.split_once('/') {
-                Some((dir, _)) if dir.starts_with(kq::meta::METADATA_TOPIC) && !has_metadata => continue,
+                Some((dir, _)) if dir.starts_with(METADATA_TOPIC) && !has_metadata => continue,
                 Some((dir, name)) if parse_dir_name(dir).is_some() && name.ends_with(suffix) => dir,
                 None if path.strip_prefix(WRITE_AHEAD_PREFIX).is_some_and(|it| it != "control") => WRITE_AHEAD_PREFIX,
                 _ => continue,

@@ -23,6 +23,8 @@ pub struct ShareAdmin {
     asked_at: Option<Millis>,
     /// The time of the last request that found no lag in any partition.
     pub drained_at: Millis,
+    /// When the last answered request for the lag was sent.
+    pub described_at: Millis,
     /// Describes the last response, for messages.
     pub last_response: String,
 }
@@ -73,7 +75,7 @@ impl ShareAdmin {
     }
 
     fn described(&mut self, cx: &mut Cx<'_>, asked_at: Millis, response: &DescribeShareGroupOffsetsResponse<'_>) {
-        self.last_response = format!("{:?}", response.groups);
+        (self.last_response, self.described_at) = (format!("{:?}", response.groups), asked_at);
         let group = &response.groups[0];
         cx.wrong_node = group.error_code != 0;
         let (queue, mut drained) = (cx.find_topic(Purpose::Queue).expect("a queue"), 0);
