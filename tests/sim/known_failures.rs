@@ -33,7 +33,7 @@ const KNOWN: &[Known] = &[
         name: "a slow disk delays writes without end",
         run: "51",
         after: &[Lasted(SlowDisk)],
-        signs: &["into a lasting"],
+        signs: &["into a lasting", "the lag is not 0"],
     },
     Known {
         name: "a broker with a narrow link delays writes without end",

@@ -45,6 +45,8 @@ pub(super) struct ReplicationPolicy {
     pub settings: TopicSettings,
     pub logs: BrokerLogs,
     pub ranks: Arc<LeaderRanks>,
+    /// A mirror writes the topic. A reversal truncates it without a new epoch in the log.
+    pub has_mirror: bool,
     /// Each broker's static `min.insync.replicas`. Empty if a dynamic override applies.
     static_min_isr: Vec<(NodeId, usize)>,
     /// Whether the flush setting comes from the brokers' static configs.
@@ -86,6 +88,7 @@ impl Controller {
             settings,
             logs: self.broker_logs(),
             ranks: self.observed.ranks.clone(),
+            has_mirror: self.state.mirror_state(topic).is_some(),
             static_min_isr,
             flush_is_static: by_file(&FLUSH),
         }

@@ -67,6 +67,8 @@ impl Cluster {
         }
         self.count_fault(fault);
         coverage::add(Counter::Lasted(fault), 1);
+        let kinds = [Part::LastingFault, Part::PermanentFault].into_iter().filter(|kind| self.scenario.has(*kind));
+        kinds.for_each(|kind| coverage::injected(&self.scenario, kind));
         let (when, started_at, mut acks) = (format!("into a lasting {fault:?} of n{}", h + 1), self.now, Vec::new());
         while self.oracle.violation.is_none() {
             let (latency_ms, entries) = self.watch_writes(&mut acks);

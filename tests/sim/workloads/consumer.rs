@@ -27,7 +27,7 @@ pub struct Consumer {
     topic: usize,
     partition: i32,
     partition_id: Option<PartitionId>,
-    offset: Option<Offset>,
+    pub offset: Option<Offset>,
     asked: Option<ConsumerRequest>,
     /// The response to the pending request must be ignored.
     stale: bool,

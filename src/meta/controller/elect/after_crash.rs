@@ -30,8 +30,9 @@ impl PartitionChangeBuilder<'_> {
         else {
             return (!is_forced).then_some(ElectionResult::NoLeader);
         };
-        let ahead =
-            || present.iter().copied().filter(|id| end(*id) > end(member) && end(*id).is_some_and(|it| it.1 > 0));
+        let is_ahead = |id: &NodeId| end(*id) > end(member) && end(*id).is_some_and(|(_, end)| end > 0);
+        // A replica outside the ISR and ELR may have missed the reversal of a mirror.
+        let ahead = || present.iter().copied().filter(|id| is_ahead(id) && !self.policy.has_mirror);
         let has_other_epoch = |id: NodeId| end(id).is_some_and(|(other, _)| other != epoch);
         // Outside the ISR and ELR, a later epoch may be a deposed leader's, whose log lacks committed records.
         let best = ahead().find(|id| (offset == 0 || !has_other_epoch(*id)) && !self.adding.contains(id));
