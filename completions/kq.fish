@@ -38,6 +38,7 @@ complete -c kq -n "__fish_kq_needs_command" -f -a "cluster" -d 'Deploy, start, s
 complete -c kq -n "__fish_kq_needs_command" -f -a "broker" -d 'List, describe, demote and decommission brokers'
 complete -c kq -n "__fish_kq_needs_command" -f -a "mirror" -d 'Copy topics from another cluster with the same offsets, to migrate or to keep a standby'
 complete -c kq -n "__fish_kq_needs_command" -f -a "backup" -d 'Show, update and check the backup in the remote store'
+complete -c kq -n "__fish_kq_needs_command" -f -a "set-aside" -d 'List, copy and discard the records that brokers have set aside'
 complete -c kq -n "__fish_kq_needs_command" -f -a "quorum" -d 'Show the metadata quorum and change its voters'
 complete -c kq -n "__fish_kq_needs_command" -f -a "feature" -d 'Show and change cluster-wide feature levels'
 complete -c kq -n "__fish_kq_needs_command" -f -a "config" -d 'Get, set, unset and compare settings'
@@ -68,16 +69,17 @@ complete -c kq -n "__fish_kq_needs_command" -f -a "profile" -d 'Manage named clu
 complete -c kq -n "__fish_kq_needs_command" -f -a "completion" -d 'Print a shell completion script'
 complete -c kq -n "__fish_kq_needs_command" -f -a "generate" -d 'Write completion scripts and man pages to a directory'
 complete -c kq -n "__fish_kq_needs_command" -f -a "version" -d 'Print the version'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim offsets elect-leaders move" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim offsets elect-leaders move" -f -a "create" -d 'Create topics'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim offsets elect-leaders move" -f -a "list" -d 'List topics'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim offsets elect-leaders move" -f -a "describe" -d 'Show the partitions, settings and durability guarantee of topics'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim offsets elect-leaders move" -f -a "alter" -d 'Change the settings or partition count of topics'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim offsets elect-leaders move" -f -a "delete" -d 'Delete topics and all their records'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim offsets elect-leaders move" -f -a "trim" -d 'Delete a topic\'s oldest records'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim offsets elect-leaders move" -f -a "offsets" -d 'Show the start and end offset of each partition, or the offset at a given time'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim offsets elect-leaders move" -f -a "elect-leaders" -d 'Run a preferred leader election, or an unclean election for partitions without a leader'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim offsets elect-leaders move" -f -a "move" -d 'Reassign partitions to other brokers. Shows the plan; -y runs it'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "create" -d 'Create topics'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "list" -d 'List topics'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "describe" -d 'Show the partitions, settings and durability guarantee of topics'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "alter" -d 'Change the settings or partition count of topics'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "delete" -d 'Delete topics and all their records'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "trim" -d 'Delete a topic\'s oldest records'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "erase" -d 'Permanently erase every copy of the records that were deleted from a topic'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "offsets" -d 'Show the start and end offset of each partition, or the offset at a given time'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "elect-leaders" -d 'Run a preferred leader election, or an unclean election for partitions without a leader'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "move" -d 'Reassign partitions to other brokers. Shows the plan; -y runs it'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from create" -s p -l partitions -d 'Number of partitions [default: the broker\'s num.partitions]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from create" -s r -l replication-factor -d 'Number of replicas per partition [default: the broker\'s default.replication.factor]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from create" -s c -l config -d 'Set a topic setting; can be repeated' -r
@@ -217,6 +219,26 @@ complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from trim" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from trim" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from trim" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -l delete-topic -d 'Delete the topic first, so that all of its records are erased'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from erase" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l time -d 'Offset to look up: earliest, latest, max (the record with the largest timestamp), or @TIME (the first record at or after it)' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s p -l partition -d 'Only these partitions' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
@@ -2075,6 +2097,67 @@ complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand
 complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand backup; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and not __fish_seen_subcommand_from list copy discard" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and not __fish_seen_subcommand_from list copy discard" -f -a "list" -d 'List the records that brokers have removed from a log without deleting them'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and not __fish_seen_subcommand_from list copy discard" -f -a "copy" -d 'Produce such records to a topic, with their keys, headers and timestamps'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and not __fish_seen_subcommand_from list copy discard" -f -a "discard" -d 'Delete such records'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from list" -l topic -d 'List only the records of this topic' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from list" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from list" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from list" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from list" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from list" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from list" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from list" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from list" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -l to -d 'The topic to produce to, which must exist' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -l include-undecided -d 'Also copy the records of transactions whose outcome is not among the records'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -l dry-run -d 'Only count the records'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand set-aside; and __fish_seen_subcommand_from discard" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand quorum; and not __fish_seen_subcommand_from status add remove transfer" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand quorum; and not __fish_seen_subcommand_from status add remove transfer" -f -a "status" -d 'Show the metadata quorum\'s leader and the replication progress of its members'
 complete -c kq -n "__fish_kq_using_subcommand quorum; and not __fish_seen_subcommand_from status add remove transfer" -f -a "add" -d 'Promote a running observer controller to a voter'

@@ -23,6 +23,8 @@ pub struct DirHealth {
     pub file_system: u64,
     /// Only the reserve is left, so producers and replication must not use more space.
     pub is_full: bool,
+    /// Why no file can be created or extended, as without inodes or quota.
+    pub allocation_error: Option<String>,
     /// It holds the metadata log.
     pub has_metadata: bool,
 }

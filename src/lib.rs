@@ -16,6 +16,7 @@
 //!  2  remote                                      the bucket's format, and the work on it
 //!  2  log  security  change_log                   storage over Disk; ACLs, SASL, quotas; summaries
 //!  1  wire  record  config                        formats
+//!  1  removal                                     why records may go, and whether they are set aside
 //!  0  types  error  planted  metrics  log_message
 //! ```
 
@@ -42,6 +43,8 @@ pub mod mirror;
 mod planted;
 pub mod record;
 pub mod remote;
+#[doc(hidden)]
+pub mod removal;
 pub mod replica;
 pub mod security;
 pub mod share;

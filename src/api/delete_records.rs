@@ -7,6 +7,7 @@ use crate::broker::{Broker, Delayed, ReplyTo, WaitFor, cx};
 use crate::broker::{PartitionStatus, wait_ms};
 use crate::error::ErrorCode;
 use crate::message;
+use crate::removal::Deletion;
 use crate::step::Effect;
 use crate::types::{LogId, Offset};
 use crate::wire::Str;
@@ -95,7 +96,7 @@ pub(super) fn handle(
     for (log, start, _) in waits {
         match broker.replicas.leader_at(log, -1).map(|leader| (leader.log_start() < start, leader.is_tiered())) {
             Ok((true, true)) => broker.remote.delete_records(cx.now, log, start),
-            Ok((true, false)) => broker.replicas.trim(cx!(broker, out), log, start),
+            Ok((true, false)) => broker.replicas.trim(cx!(broker, out), log, start, Deletion::Order),
             _ => {}
         }
     }

@@ -7,6 +7,7 @@ use super::add_partitions_to_txn::AddPartitionsToTxn;
 use super::authorize::{self, Authorize};
 use super::describe_health::{self, DescribeHealth};
 use super::end_txn::EndTxn;
+use super::erase_records::{self, EraseRecords};
 use super::incremental_alter_configs::{self, IncrementalAlterConfigs};
 use super::init_producer_id::{self, InitProducerId};
 use super::observe_quorum::{self, ObserveQuorumRequest};
@@ -242,6 +243,7 @@ fn decode<'a>(broker: &Broker, frame: Frame<'a>, row: &'static Row, to: ReplyTo)
             && (broker.connections.is_broker_connection(frame.conn) || is_enveloped(broker, frame)));
     let is_local = row.key == IncrementalAlterConfigs::KEY && incremental_alter_configs::is_local(body, to.version);
     let is_local = is_local || (row.key == DescribeHealth::KEY && describe_health::is_local(broker, body));
+    let is_local = is_local || (row.key == EraseRecords::KEY && erase_records::is_local(body));
     // On a standalone node the handler reports a controller that is not available.
     let needs_controller = row.at == ServedBy::Controller && !is_local && settings.cluster.is_cluster();
     Ok(Request { frame, row, to, header, body, is_from_node, needs_controller })

@@ -73,6 +73,8 @@ mod dispatch;
 pub mod elect_leaders;
 pub mod end_txn;
 pub mod envelope;
+#[doc(hidden)]
+pub mod erase_records;
 pub mod expire_delegation_token;
 #[doc(hidden)]
 pub mod export_scram_credentials;
@@ -95,6 +97,8 @@ pub mod list_offsets;
 pub mod list_partition_reassignments;
 pub mod list_transactions;
 mod loggers;
+#[doc(hidden)]
+pub mod manage_set_aside;
 pub mod metadata;
 pub mod observe_quorum;
 pub mod offset_commit;
@@ -453,6 +457,8 @@ table! {
     scrub_logs::ScrubLogs,
     describe_health::DescribeHealth,
     describe_share_waits::DescribeShareWaits,
+    manage_set_aside::ManageSetAside,
+    erase_records::EraseRecords,
 }
 
 /// The row of `key`, if the API is supported.

@@ -4,6 +4,7 @@ pub use crate::broker::repair::RangeState;
 
 use super::{Api, Context};
 use crate::broker::{Broker, META_LOG, cx};
+use crate::error::ErrorCode;
 use crate::message;
 use crate::step::Effect;
 use crate::types::Uuid;
@@ -85,7 +86,11 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ScrubLogsReq
         wanted.is_none_or(|wanted| wanted == topic).then_some(found)
     });
     let response = ScrubLogsResponse {
-        error_code: 0,
+        error_code: if repairs.progress().has_failed && !repairs.progress().is_running {
+            ErrorCode::KafkaStorageError.code()
+        } else {
+            0
+        },
         incarnation_id: state.incarnation,
         is_running: repairs.progress().is_running,
         checked_bytes: repairs.progress().checked_bytes as i64,

@@ -6,6 +6,7 @@ use super::cluster::BrokerLifecycle;
 use super::context::Status;
 use super::fetch::Fetch;
 use super::repair::Repairs;
+use super::set_aside::SetAside;
 use super::share::SharePartitionManager;
 use super::{MetadataLog, NodeState, ReplicaManager};
 use crate::config::excerpt;
@@ -37,6 +38,7 @@ pub(crate) struct Evidence {
 enum DirProblem {
     Stalled,
     Full,
+    Exhausted,
     Unsynced,
     Slow,
     NearlyFull,
@@ -49,6 +51,8 @@ impl DirProblem {
             Some(DirProblem::Stalled)
         } else if dir.is_full {
             Some(DirProblem::Full)
+        } else if dir.allocation_error.is_some() {
+            Some(DirProblem::Exhausted)
         } else if synced_age_ms / 2 > stall_timeout_ms {
             // The margin covers the intervals between probes and between reports.
             Some(DirProblem::Unsynced)
@@ -70,6 +74,7 @@ pub(crate) struct HealthView<'a> {
     pub metadata: &'a MetadataLog,
     pub fetch: &'a Fetch,
     pub repairs: &'a Repairs,
+    pub set_aside: &'a SetAside,
     pub share_partitions: &'a SharePartitionManager,
 }
 
@@ -87,6 +92,7 @@ impl HealthView<'_> {
             self.problem("registry_unavailable", cause, &hint)
         }));
         problems.extend(self.metadata.controller_problems());
+        problems.extend(self.set_aside.problem(self.state));
         problems.extend(self.share_warnings());
         problems.extend(self.share_pauses());
         problems.sort_by_key(|problem| problem.is_warning);
@@ -163,6 +169,11 @@ impl HealthView<'_> {
                 Some(DirProblem::Unsynced) => ("disk_unsynced", "has no recent synced write", inspect.as_str()),
                 Some(DirProblem::Slow) => ("disk_slow", "is so slow that writes may time out", inspect.as_str()),
                 Some(DirProblem::Full) => ("disk_full", "is full", free),
+                Some(DirProblem::Exhausted) => (
+                    "disk_full",
+                    "has free bytes, but refuses new files",
+                    "check its inodes with `df -i`, and its quota",
+                ),
                 Some(DirProblem::NearlyFull) => ("disk_nearly_full", "is nearly full", free),
                 None => continue,
             };

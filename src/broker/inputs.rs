@@ -181,6 +181,7 @@ impl Broker {
             Input::PeerLost { node, channel, loss } => self.on_peer_lost(node, channel, loss, out),
             Input::Remote(result) => self.remote.on_result(cx, result),
             Input::Scrub(event) => self.repairs.on_event(cx, replicas, metadata, *event),
+            Input::SetAside(event) => self.set_aside.on_event(cx, replicas, *event),
             Input::RegistryError(error) => self.health.registry_error = error,
             Input::Reload(file) => self.reload_settings(&file, out),
             Input::LoginFailed(&FailedLogin { user, host, port, scheme, reason }) => {

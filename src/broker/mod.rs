@@ -25,6 +25,7 @@ mod remote;
 pub(crate) mod repair;
 mod replica_manager;
 pub(crate) mod security;
+pub(crate) mod set_aside;
 pub(crate) mod share;
 mod step_aside;
 pub(crate) mod telemetry;
@@ -149,6 +150,7 @@ pub struct Broker {
     pub(crate) remote: remote::RemoteLogManager,
     pub(crate) backups: backup::Backups,
     pub(crate) repairs: repair::Repairs,
+    pub(crate) set_aside: set_aside::SetAside,
     pub(crate) fetch: fetch::Fetch,
     pub(crate) groups: GroupCoordinator,
     pub(crate) txns: TxnCoordinator,
@@ -183,6 +185,7 @@ impl Broker {
             remote: remote::RemoteLogManager::new(settings.clone(), seed[0].rotate_left(13) ^ seed[1]),
             backups: backup::Backups::default(),
             repairs: repair::Repairs::default(),
+            set_aside: set_aside::SetAside::default(),
             fetch: fetch::Fetch {
                 sessions: Sessions::new(slots, seed[0] ^ seed[1].rotate_left(17)),
                 followers: fetch::FollowerFetchSessions::default(),
@@ -279,6 +282,7 @@ impl Broker {
             replicas: &self.replicas,
             metadata: &self.metadata,
             fetch: &self.fetch,
+            set_aside: &self.set_aside,
             repairs: &self.repairs,
             share_partitions: &self.share_partitions,
         }

@@ -3,6 +3,7 @@
 use super::event::{Effect, Input};
 use crate::broker::request_failure_note;
 use crate::event::CloseKind;
+use crate::removal::{Deletion, Removal};
 use crate::step;
 
 /// Defines both directions from the variants that are the same, and from the match arms for the others.
@@ -71,16 +72,16 @@ conversions! {
         Open { log, generation, name, dir, config, replay, must_exist },
         Carry { log, generation, dir },
         Settle { log, generation },
-        Delete { log },
+
         Configure { log, config },
         Append { log, generation, base_offset, epoch, batch },
         Sync { log, generation },
-        Trim { log, generation, start },
+
         Retain { log, generation, upto, tombstones },
         SaveProducers { log, generation, offset, bytes },
         SaveEpochs { log, generation, epochs },
         SaveHighWatermarks { offsets },
-        Truncate { log, generation, to },
+
         Ensemble(value),
         Ask { token, question },
         Note { level, message },
@@ -92,13 +93,19 @@ conversions! {
         Effect::Close { conn, reason } => {
             step::Effect::Close { conn, kind: CloseKind::of(&reason).unwrap_or(CloseKind::InvalidRequest), reason }
         }
-        Effect::Restart { log, generation, start } => step::Effect::Restart { log, generation, start, seed: None },
+        Effect::Delete { log } => step::Effect::Delete { log, reason: Deletion::Order },
+Effect::Trim { log, generation, start } => step::Effect::Trim { log, generation, start, reason: Deletion::Order },
+Effect::Truncate { log, generation, to } => step::Effect::Truncate { log, generation, to, removal: Removal::deleting(Deletion::Order) },
+Effect::Restart { log, generation, start } => step::Effect::Restart { log, generation, start, seed: None, removal: Removal::deleting(Deletion::Order) },
         Effect::Peer { node, lane, address } => step::Effect::Peer { node, channel: lane, address },
         Effect::Send { node, lane, frame } => step::Effect::Send { node, channel: lane, frame },
     }
     from_internal {
         step::Effect::Close { conn, reason, .. } => Effect::Close { conn, reason },
-        step::Effect::Restart { log, generation, start, seed: None } => Effect::Restart { log, generation, start },
+        step::Effect::Delete { log, .. } => Effect::Delete { log },
+step::Effect::Trim { log, generation, start, .. } => Effect::Trim { log, generation, start },
+step::Effect::Truncate { log, generation, to, .. } => Effect::Truncate { log, generation, to },
+step::Effect::Restart { log, generation, start, seed: None, .. } => Effect::Restart { log, generation, start },
         step::Effect::Peer { node, channel, address } => Effect::Peer { node, lane: channel, address },
         step::Effect::Send { node, channel, frame } => Effect::Send { node, lane: channel, frame },
         step::Effect::RequestFailed { api, code, count } => {
@@ -108,7 +115,7 @@ conversions! {
         step::Effect::Restart { seed: Some(_), .. }
         | step::Effect::RelieveDir { .. }
         | step::Effect::Remote(_)
-        | step::Effect::Scrub(_)
+        | step::Effect::Scrub(_) | step::Effect::SetAside(_)
         | step::Effect::Source(_)
         | step::Effect::Telemetry(_)
         | step::Effect::Admit { .. } => return None,

@@ -432,8 +432,8 @@ impl Node {
         self.engine.step(now, input, &mut effects);
         for effect in effects {
             match effect {
-                step::Effect::Restart { log, generation, start, seed: seed @ Some(_) } => {
-                    self.restarts.push(step::Effect::Restart { log, generation, start, seed });
+                step::Effect::Restart { log, generation, start, seed: seed @ Some(_), removal } => {
+                    self.restarts.push(step::Effect::Restart { log, generation, start, seed, removal });
                 }
                 step::Effect::Remote(job) => self.remote_jobs.push(step::Effect::Remote(job)),
                 step::Effect::Source(request) => self.source_requests.push(request),

@@ -50,6 +50,8 @@ pub(crate) struct HealingSettings {
     pub scrub_bytes_per_second: u64,
     /// `log.scrub.interval.ms`.
     pub scrub_interval_ms: Millis,
+    /// `log.set.aside.grace.ms`.
+    pub set_aside_grace_ms: Millis,
     /// `self.healing.bytes.per.second`.
     pub copy_bytes_per_second: u64,
     /// `self.healing.delay.ms`.
@@ -78,6 +80,7 @@ impl HealingSettings {
             stall_timeout_ms: text("log.dir.stall.timeout.ms").parse().unwrap_or_default(),
             scrub_bytes_per_second: text("log.scrub.bytes.per.second").parse().unwrap_or_default(),
             scrub_interval_ms: text("log.scrub.interval.ms").parse().unwrap_or_default(),
+            set_aside_grace_ms: text("log.set.aside.grace.ms").parse().unwrap_or(Millis::MAX),
             copy_bytes_per_second: text("self.healing.bytes.per.second").parse().unwrap_or_default(),
             delay_ms: text("self.healing.delay.ms").parse().unwrap_or_default(),
             disk_percent: text("self.healing.disk.percent").parse().unwrap_or_default(),

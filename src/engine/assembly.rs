@@ -24,6 +24,9 @@ pub fn assemble<D: Disk>(mut config: EngineConfig, machine: Machine<D>) -> (Engi
     config.log_dirs.real_paths = real_paths.iter().map(|path| path.display().to_string()).collect();
     let mut storage = StorageManager::new(dirs, unusable_dirs, real_paths, &config.settings);
     storage.watch_dirs();
+    if !has_peers(&config.settings) {
+        storage.guard_metadata(config.accepts_damaged_metadata);
+    }
     // A write that hangs on the event loop would stop the other directories.
     if has_spare_cores || config.settings.log_dirs.len() > 1 {
         storage.use_writers();

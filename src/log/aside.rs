@@ -3,7 +3,7 @@
 
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::names::{
-    LOG, METADATA_BYTES_MAX, aside_dir_name, deleted_dir_name, numbered_stray_name, parse_file_name, read_optional,
+    LOG, METADATA_BYTES_MAX, aside_dir_name, deleted_dir_name, numbered_name, parse_file_name, read_optional,
     remove_optional, replace_file,
 };
 use super::recover::Opening;
@@ -55,16 +55,10 @@ pub fn restore_aside<D: Disk>(disk: &D, name: &LogName) -> DiskResult<Option<(Op
 /// # Errors
 /// Any disk error.
 pub fn quarantine<D: Disk>(disk: &D, dir: &str, stray: &str) -> DiskResult<Option<String>> {
-    let mut has_records = false;
-    for name in disk.list(dir)? {
-        if parse_file_name(&name).is_some_and(|(_, extension)| extension.starts_with(LOG)) {
-            has_records |= !disk.open(&format!("{dir}/{name}"))?.is_empty()?;
-        }
-    }
     let mut kept = None;
-    if has_records {
+    if has_records(disk, dir)? {
         let taken = disk.list("")?;
-        let mut names = std::iter::once(stray.to_owned()).chain((1..).map(|n| numbered_stray_name(stray, n)));
+        let mut names = std::iter::once(stray.to_owned()).chain((1..).map(|n| numbered_name(stray, n)));
         kept = names.find(|name| !taken.contains(name));
     }
     match &kept {
@@ -73,6 +67,17 @@ pub fn quarantine<D: Disk>(disk: &D, dir: &str, stray: &str) -> DiskResult<Optio
     }
     disk.sync_dir("")?;
     Ok(kept)
+}
+
+pub(crate) fn has_records<D: Disk>(disk: &D, dir: &str) -> DiskResult<bool> {
+    for name in disk.list(dir)? {
+        if parse_file_name(&name).is_some_and(|(_, extension)| extension.starts_with(LOG))
+            && !disk.open(&format!("{dir}/{name}"))?.is_empty()?
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Renames a directory durably.

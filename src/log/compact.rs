@@ -62,7 +62,14 @@ struct Source<D: Disk> {
     end: Offset,
     size: u32,
     created: Millis,
-    file: D::File,
+    /// `None` once its replacement was taken.
+    file: Option<D::File>,
+}
+
+impl<D: Disk> Source<D> {
+    fn file(&self) -> D::File {
+        self.file.clone().expect("a source is read before it is replaced")
+    }
 }
 
 /// The result of a round of compaction, to be passed to [`Log::install`].
@@ -113,7 +120,7 @@ impl<D: Disk> Log<D> {
         for i in 0..last {
             let (base, end) = (self.segments[i].base, self.segment_end(i));
             let (size, created) = (self.segments[i].size, self.segments[i].created);
-            sources.push(Source { base, end, size, created, file: self.segment_file(base)? });
+            sources.push(Source { base, end, size, created, file: Some(self.segment_file(base)?) });
         }
         let (disk, dir, config) = (self.disk.clone(), self.dir.clone(), self.config.clone());
         let (keys_bytes_max, tombstones) = (KEYS_BYTES_MAX, Tombstones::Expire);

@@ -79,6 +79,18 @@ pub trait Disk: Clone + Send + 'static {
         false
     }
 
+    /// Gives a file a second name, which takes no space. Returns false if the file system cannot.
+    #[doc(hidden)]
+    fn try_link(&self, _from: &str, _to: &str) -> bool {
+        false
+    }
+
+    /// Tests that a file can be created and filled. Free bytes do not show a lack of inodes or an exhausted quota.
+    #[doc(hidden)]
+    fn check_allocation(&self) -> DiskResult<()> {
+        Ok(())
+    }
+
     /// The size of the file system, if the disk knows it.
     fn space(&self) -> DiskResult<Option<DiskSpace>> {
         Ok(None)
@@ -166,4 +178,44 @@ pub trait DiskFile: Clone + Send + 'static {
 
     /// Hint: allocate space for the first `bytes` bytes without changing the length.
     fn reserve(&self, _bytes: u64) {}
+
+    /// Whether the file takes less space than its length.
+    #[doc(hidden)]
+    fn is_sparse(&self) -> bool {
+        false
+    }
+}
+
+/// The unit in which a bad sector makes a file unreadable.
+const PAGE_BYTES: u64 = 4096;
+
+/// Like [`DiskFile::read_at`], but unreadable pages come back as zeros. They then fail the checks of any other damage, so
+/// a bad sector costs only the batches that it holds.
+#[inline]
+pub(crate) fn read_or_zeros<F: DiskFile>(file: &F, buffer: &mut [u8], position: u64) -> DiskResult<usize> {
+    read_around_damage(file, buffer, position, F::read_at)
+}
+
+#[inline]
+pub(super) fn read_around_damage<F: DiskFile>(
+    file: &F,
+    buffer: &mut [u8],
+    position: u64,
+    read: impl Fn(&F, &mut [u8], u64) -> DiskResult<usize>,
+) -> DiskResult<usize> {
+    match read(file, buffer, position) {
+        Err(error) if error.kind == DiskErrorKind::Damaged => {}
+        result => return result,
+    }
+    let (mut at, end) = (position, file.len()?.clamp(position, position + buffer.len() as u64));
+    while at < end {
+        let next = end.min((at + 1).next_multiple_of(PAGE_BYTES));
+        let page = &mut buffer[(at - position) as usize..(next - position) as usize];
+        match read(file, page, at) {
+            Err(error) if error.kind == DiskErrorKind::Damaged => page.fill(0),
+            result => _ = result?,
+        }
+        at = next;
+    }
+    Ok((end - position) as usize)
 }

@@ -1,6 +1,7 @@
 //! `Index`: an `.index` or `.timeindex` file, with its newest entries buffered in memory. It costs one write of up to 4
 //! KiB per roughly 2 MB of log and keeps no file open. Index files are not trusted after an unclean shutdown.
 
+use super::disk::read_or_zeros;
 use super::disk::{DiskFile, DiskResult};
 use crate::types::{Millis, Offset};
 
@@ -98,7 +99,7 @@ impl<const W: usize> Index<W> {
         }
         let Some(last) = self.stored.checked_sub(1) else { return Ok(None) };
         let mut entry = [0; W];
-        let read = open()?.read_at(&mut entry, u64::from(last) * W as u64)?;
+        let read = read_or_zeros(&open()?, &mut entry, u64::from(last) * W as u64)?;
         Ok((read == W).then_some(entry))
     }
 
@@ -136,7 +137,7 @@ impl<const W: usize> Index<W> {
         while (high - low) as usize > BLOCK_BYTES / W {
             let middle = low + (high - low) / 2;
             let mut entry = [0; W];
-            if file.read_at(&mut entry, u64::from(middle) * W as u64)? < W {
+            if read_or_zeros(&file, &mut entry, u64::from(middle) * W as u64)? < W {
                 return Ok(found);
             }
             if holds(&entry) {
@@ -148,7 +149,7 @@ impl<const W: usize> Index<W> {
         }
         let mut block = [0; BLOCK_BYTES];
         let block = &mut block[..(high - low) as usize * W];
-        let read = file.read_at(block, u64::from(low) * W as u64)?;
+        let read = read_or_zeros(&file, block, u64::from(low) * W as u64)?;
         let (entries, _) = block[..read].as_chunks::<W>();
         let n = entries.partition_point(&holds);
         Ok(n.checked_sub(1).map(|i| entries[i]).or(found))

@@ -401,6 +401,7 @@ impl Disk for MemoryDisk {
                 let file = state.file(node)?;
                 let freed = file.content.len() as u64;
                 file.content.clear();
+                file.bad_sector = None;
                 file.pending.push(ContentChange::SetLen(0));
                 state.used_bytes = state.used_bytes.saturating_sub(freed);
                 node
@@ -447,6 +448,21 @@ impl Disk for MemoryDisk {
         self.remove(path)
     }
 
+    fn try_link(&self, from: &str, to: &str) -> bool {
+        let link = || {
+            let mut state = self.alive().ok()?;
+            state.change("link", from).ok()?;
+            let node = state.find(from)?;
+            let (directory, name) = state.parent(to).ok()?;
+            directory.names.insert(name.to_owned(), node);
+            directory.pending.push(NameChange::Put(name.to_owned(), node));
+            // Each name counts, because removing one subtracts the file's size.
+            state.used_bytes += state.size_of(node);
+            Some(())
+        };
+        link().is_some()
+    }
+
     fn space(&self) -> DiskResult<Option<DiskSpace>> {
         let state = self.lock();
         let space =
@@ -483,7 +499,7 @@ impl DiskFile for MemoryFile {
         let rest = content.get(position as usize..).unwrap_or(&[]);
         let n = rest.len().min(buffer.len());
         if bad_sector.is_some_and(|bad| (position..position + n as u64).contains(&bad)) {
-            return Err(error(DiskErrorKind::Io, "read: bad sector"));
+            return Err(error(DiskErrorKind::Damaged, "read: bad sector"));
         }
         buffer[..n].copy_from_slice(&rest[..n]);
         Ok(n)
@@ -516,6 +532,7 @@ impl DiskFile for MemoryFile {
         let file = state.file(self.node)?;
         let before = file.content.len() as u64;
         file.content.resize(bytes as usize, 0);
+        file.bad_sector.take_if(|bad| *bad >= bytes);
         file.pending.push(ContentChange::SetLen(bytes));
         state.used_bytes = (state.used_bytes + bytes).saturating_sub(before);
         Ok(())

@@ -13,6 +13,7 @@
 //! <topic>-<partition>/                  one log
 //! <topic>-<partition>.<32 hex>-delete/  a deleted log; removed at startup
 //! <topic>-<partition>.<32 hex>-future/  a log being copied from another directory; removed at startup
+//! <topic>-<partition>.<32 hex>-stray/   records that are set aside; see `stray`
 //! ```
 //!
 //! Checkpoints are text: a line `0`, a line with the entry count, then one `topic partition offset` per line.
@@ -119,6 +120,7 @@ mod scanner;
 mod seed;
 mod segment;
 mod side_writes;
+mod stray;
 mod sync_guard;
 mod tail;
 #[cfg(test)]
@@ -130,11 +132,13 @@ mod txn_index;
 pub use crate::compat::renamed::log::*;
 pub use append::AppendBatch;
 pub(crate) use append::{SegmentWrite, WrittenBatches};
+pub(crate) use aside::has_records;
 pub use aside::{move_away, quarantine, restore_aside, set_aside};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
 pub(crate) use damage::{CheckStep, Checked, Mend, PendingMend, SegmentCursor};
 pub(crate) use deferred::DeferredIo;
+pub(crate) use disk::read_or_zeros;
 pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 pub use epochs::{SavedEpochs, StagedEpochs};
 pub(crate) use export::{BatchSource, LocalLog};
@@ -142,14 +146,19 @@ pub use names::{
     EPOCHS_FILE, METADATA_FILE, aside_dir_name, is_aside_dir, is_deleted_dir, is_stray_dir, parse_dir_name,
     replace_file, stray_dir_name, stray_of_aside, topic_id_of,
 };
-pub(crate) use names::{is_same_topic, read_optional, remove_optional};
+pub(crate) use names::{deleted_dir_name, is_same_topic, read_optional, remove_optional};
 pub use partition::{DirtyFiles, Log};
+pub(crate) use recover::Checks;
 pub use recover::{Opening, Recovered, exists};
 pub(crate) use roll::PendingRoll;
 pub(crate) use seed::LogSeed;
 pub(crate) use side_writes::{SideResult, SideWrites};
+pub(crate) use stray::StrayWriter;
+#[doc(hidden)]
+pub use stray::{Stray, StrayBatches, StrayCursor};
 #[doc(hidden)]
 pub use sync_guard::SyncGuard;
-pub(crate) use tail::{TailAppend, UnsyncedTail, open_if_active};
+pub(crate) use tail::{TailAppend, UnsyncedTail, is_superseded, open_if_active};
+pub(crate) mod synced_end;
 pub use transfer::Transfer;
 pub use truncate::Truncation;

@@ -1,5 +1,6 @@
 //! File and directory names, following Kafka's conventions.
 
+use super::disk::read_or_zeros;
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use crate::event::LogName;
 use crate::types::{Offset, TopicId};
@@ -59,7 +60,7 @@ pub fn is_deleted_dir(name: &str) -> bool {
 }
 
 /// The directory name of a log pending deletion. The topic id makes it unique without randomness.
-pub(super) fn deleted_dir_name(name: &LogName) -> String {
+pub(crate) fn deleted_dir_name(name: &LogName) -> String {
     unique_dir_name(name, DELETE)
 }
 
@@ -83,10 +84,10 @@ pub fn stray_of_aside(name: &str) -> String {
     format!("{}{STRAY}", name.strip_suffix(ASIDE).unwrap_or(name))
 }
 
-/// A variant of a stray directory's name that is no longer than it: `number` replaces the end of the topic id.
-pub(super) fn numbered_stray_name(stray: &str, number: u32) -> String {
-    let (stem, number) = (stray.strip_suffix(STRAY).unwrap_or(stray), format!(".{number}"));
-    format!("{}{number}{STRAY}", &stem[..stem.floor_char_boundary(stem.len().saturating_sub(number.len()))])
+/// A variant of a stray or deleted directory's name that is no longer than it: `number` replaces the end of the topic id.
+pub(super) fn numbered_name(name: &str, number: u32) -> String {
+    let ((stem, end), number) = (name.rsplit_once('-').unwrap_or((name, "")), format!(".{number}"));
+    format!("{}{number}-{end}", &stem[..stem.floor_char_boundary(stem.len().saturating_sub(number.len()))])
 }
 
 /// True for a directory that was set aside because it belongs to no known topic.
@@ -146,7 +147,8 @@ pub(crate) fn read_optional<D: Disk>(disk: &D, path: &str, max: usize) -> DiskRe
         });
     }
     let mut content = vec![0; bytes as usize];
-    let read = file.read_at(&mut content, 0)?;
+    // A partition's small files are validated, and rebuilt if they are damaged.
+    let read = if path.contains('/') { read_or_zeros(&file, &mut content, 0)? } else { file.read_at(&mut content, 0)? };
     content.truncate(read);
     Ok(Some(content))
 }

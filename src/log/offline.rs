@@ -48,7 +48,9 @@ pub(crate) fn restart_with<D: Disk>(
     let mut log = if exists(disk, name)? {
         // All batches are verified, so that the new one follows the last valid one.
         let opening = Opening { clean: false, recovery_point: 0, log_start: starts.get(&key).copied().unwrap_or(0) };
-        Log::open(disk.clone(), name, Arc::new(config), opening, now)?.0
+        let checks = super::Checks { sets_aside: Some(crate::removal::Cause::DamagedMetadata), ..Default::default() };
+        super::synced_end::remove(disk, &name.dir_name())?;
+        Log::open_with_marks(disk.clone(), name, Arc::new(config), opening, now, None, checks)?.0
     } else {
         Log::create(disk.clone(), name, Arc::new(config), now)?
     };

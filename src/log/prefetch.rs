@@ -121,6 +121,11 @@ impl<D: Disk> Log<D> {
             return None;
         }
         let position = recent.or_else(|| self.start_position(i, read.offset).ok())?;
+        if read.offset < self.damage.inherited_end
+            && self.read_positions.verified.end(base, position) < size.min(position + u64::from(read.max_bytes))
+        {
+            return None;
+        }
         let needed = size.min(position + u64::from(read.max_bytes) + ahead_bytes / 2);
         let probed = self.read_positions.cached.end(now, (base, LOG), position).unwrap_or(position);
         if probed < needed {
@@ -153,13 +158,13 @@ impl<D: Disk> Log<D> {
     fn prefetch_segment(&mut self, i: usize, read: &Read, ahead_bytes: u64) -> DiskResult<u64> {
         self.ensure_indexed(i)?;
         let segment = &self.segments[i];
-        let (base, size, index_bytes) = (segment.base, u64::from(segment.size), segment.offsets.stored_bytes());
+        let (size, index_bytes) = (u64::from(segment.size), segment.offsets.stored_bytes());
         if index_bytes > 0 {
             segment.open_file(&self.disk, &self.dir, INDEX)?.prefetch(0, index_bytes);
         }
         let position = self.start_position(i, read.offset)?;
         let left = size - position;
-        self.segment_file(base)?.prefetch(position, left.min(u64::from(read.max_bytes) + ahead_bytes));
+        self.verify_ahead(i, read, position..position + left.min(u64::from(read.max_bytes) + ahead_bytes))?;
         Ok(left)
     }
 

@@ -37,6 +37,7 @@ pub(super) struct ReadPositionCache {
     latest_version: Arc<AtomicU32>,
     pub(super) cached: CachedRanges,
     pub(super) recent: RecentBatches,
+    pub(super) verified: super::damage::VerifiedRanges,
 }
 
 impl ReadPositionCache {

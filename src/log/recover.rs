@@ -1,6 +1,6 @@
 //! Opens and recovers an existing log. After a clean shutdown, only the last index entries and the batches after them
 //! are read. Otherwise every batch from the recovery point on is validated, the log is truncated at the first invalid
-//! one, later segments are deleted (rule 19), and the indexes of the scanned segments are rebuilt.
+//! one, later segments are removed (rule 19), and the indexes of the scanned segments are rebuilt.
 
 use super::checkpoint::parse_epochs;
 use super::config::LogConfig;
@@ -16,6 +16,7 @@ use super::segment::{SEGMENT_BYTES_MAX, Segment, open_optional};
 use crate::event::LogName;
 use crate::record::batch;
 use crate::record::producer::Producers;
+use crate::removal::Cause;
 use crate::types::{Epoch, Millis, Offset};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -65,6 +66,19 @@ pub struct Recovered {
     pub notes: Vec<String>,
 }
 
+/// What a broker's recovery does beyond [`Log::open`].
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Checks {
+    /// A checkpoint has the log start offset.
+    pub is_start_recorded: bool,
+    /// Every batch is needed, so all are validated, and the log ends at the first damage.
+    pub reads_all: bool,
+    /// A log that has lost synced records is an error, and stays as it is.
+    pub refuses_loss: bool,
+    /// What recovery cuts is set aside for this cause.
+    pub sets_aside: Option<Cause>,
+}
+
 impl<D: Disk> Log<D> {
     /// Opens a log whose directory exists, and syncs it.
     ///
@@ -97,7 +111,7 @@ impl<D: Disk> Log<D> {
         opening: Opening,
         now: Millis,
     ) -> DiskResult<(Log<D>, Recovered)> {
-        Log::open_with_marks(disk, name, config, opening, now, None, false)
+        Log::open_with_marks(disk, name, config, opening, now, None, Checks::default())
     }
 
     /// Like [`Log::open_unsynced`]. With `suspects`, the segments to check besides the marked ones, damage that is marked
@@ -109,14 +123,14 @@ impl<D: Disk> Log<D> {
         opening: Opening,
         now: Millis,
         suspects: Option<BTreeSet<Offset>>,
-        is_start_recorded: bool,
+        checks: Checks,
     ) -> DiskResult<(Log<D>, Recovered)> {
         let dir = name.dir_name();
         let mut found = Recovered { scanned: !opening.clean, ..Recovered::default() };
         let bases = finish_interrupted_operations(&disk, &dir, opening.clean, &mut found)?;
         let mut bases = drop_below_start(&disk, &dir, bases, opening.log_start)?;
         if suspects.is_some() {
-            mark_lost_start(&disk, &dir, &mut bases, opening.log_start, is_start_recorded)?;
+            mark_lost_start(&disk, &dir, &mut bases, opening.log_start, checks.is_start_recorded)?;
         }
         let (mut segments, file) = stat(&disk, &dir, &bases, opening.log_start, &config, now)?;
         let end = match opening.clean {
@@ -135,11 +149,11 @@ impl<D: Disk> Log<D> {
         }
         log.start = log.start.max(opening.log_start);
         let known: Vec<_> = log.damaged_ranges().collect();
-        match end {
+        match end.filter(|_| !checks.reads_all) {
             Some(end) => log.end = end,
             None => {
                 found.scanned = true;
-                log.scan(opening.recovery_point, now, &mut found)?;
+                log.scan(opening.recovery_point, checks, now, &mut found)?;
             }
         }
         log.prune_marks(log.end);
@@ -169,23 +183,24 @@ impl<D: Disk> Log<D> {
         let replayed_from = log.load_producers(&mut found)?;
         log.load_transactions(replayed_from, &mut found)?;
         (found.start, found.end) = (log.start, log.end);
+        log.damage.inherited_end = if log.damage.is_kept { log.end } else { 0 };
         Ok((log, found))
     }
 
     /// Validates the log from the recovery point on and truncates it at the first invalid batch. Does not sync.
-    fn scan(&mut self, recovery_point: Offset, now: Millis, found: &mut Recovered) -> DiskResult<()> {
+    fn scan(&mut self, recovery_point: Offset, checks: Checks, now: Millis, found: &mut Recovered) -> DiskResult<()> {
         // Include a segment that ends at the recovery point: if it rolled after the sync, its indexes are unsynced.
-        let first = self.segment_floor(recovery_point.saturating_sub(1));
+        let first = if checks.reads_all { 0 } else { self.segment_floor(recovery_point.saturating_sub(1)) };
         // Invalid bytes below the log start offset must not cost the batches after them.
         let kept_to = recovery_point.max(self.start);
-        let mut first_dropped = None;
+        let mut cut = None;
         let mut files = Vec::new();
         for i in first..self.segments.len() {
             let base = self.segments[i].base;
             // kq's compaction leaves no gaps between segments and never touches offsets above the recovery point.
-            if i > first && base != self.end && base > recovery_point {
+            if i > first && base != self.end && (base > recovery_point || checks.reads_all) {
                 found.notes.push(format!("{}: offsets {} to {base} are missing", self.dir, self.end));
-                first_dropped = Some(i);
+                cut = Some(i - 1);
                 break;
             }
             let file = self.disk.open(&segment_path(&self.dir, base, LOG))?;
@@ -209,12 +224,29 @@ impl<D: Disk> Log<D> {
             if good < length {
                 found.truncated_bytes += length - good;
                 found.notes.push(format!("{}: segment {base} truncated to {good} of {length} bytes", self.dir));
-                file.set_len(good)?;
-                first_dropped = Some(i + 1);
+                cut = Some(i);
                 break;
             }
         }
-        self.drop_from(first_dropped.unwrap_or(self.segments.len()), found)?;
+        if checks.refuses_loss && self.end < recovery_point {
+            return Err(self.corruption_error(&format!(
+                "it is damaged at offset {}, and was on disk up to {recovery_point}",
+                self.end
+            )));
+        }
+        if let Some(i) = cut {
+            let (base, good) = (self.segments[i].base, u64::from(self.segments[i].size));
+            if let Some(cause) = checks.sets_aside {
+                let (warning, is_readable) = self.set_aside_cut((i, good), recovery_point, cause, now)?;
+                found.notes.extend(warning);
+                found.damaged |= !is_readable;
+                self.open_files.clear();
+            }
+            let file = self.disk.open(&segment_path(&self.dir, base, LOG))?;
+            file.set_len(good)?;
+            files.push(file);
+            self.drop_from(i + 1, found)?;
+        }
         let last = self.segments.len() - 1;
         for i in first..self.segments.len() {
             let renewed = match i == last {

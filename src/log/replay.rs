@@ -29,7 +29,7 @@ impl<D: Disk> Log<D> {
 
     /// Returns `None` if it has marked new damage, and must start again.
     fn replay_producers(&mut self, found: &mut Recovered) -> DiskResult<Option<Offset>> {
-        self.damage.gap = None;
+        (self.damage.gap, self.damage.missed) = (None, None);
         let names = self.disk.list(&self.dir)?;
         if names.iter().any(|name| is_txn_file(name)) {
             self.transactions.get_or_insert_default();
@@ -70,7 +70,7 @@ impl<D: Disk> Log<D> {
             let (mut next, mut is_suspect) = (self.segments[i].base, false);
             while let Some((at, head)) = walk.next()? {
                 let after = head.last_offset.saturating_add(1);
-                self.replay_marks(next.max(from)..after, &mut found.producers);
+                self.replay_marks(next..after, from, &mut found.producers);
                 next = after;
                 found.replayed_batches += u64::from(head.base_offset >= from);
                 if let Some(offset) = promoted_at.take_if(|offset| head.last_offset >= *offset) {
@@ -92,15 +92,17 @@ impl<D: Disk> Log<D> {
             if is_suspect && self.mark_for_replay(i)? {
                 return Ok(None);
             }
-            self.replay_marks(next.max(from)..self.segment_end(i), &mut found.producers);
+            self.replay_marks(next..self.segment_end(i), from, &mut found.producers);
         }
         // Expired producers are kept here: the broker expires them, because it must know which they are.
         found.producers.remember_earlier(&older);
         Ok(Some(from))
     }
 
-    fn replay_marks(&mut self, offsets: Range<Offset>, producers: &mut Producers) {
-        if self.note_state_gap(offsets, |offset| producers.last_stable_offset(offset)) {
+    /// `from` is the offset of the snapshot.
+    fn replay_marks(&mut self, offsets: Range<Offset>, from: Offset, producers: &mut Producers) {
+        self.note_missed_retries(offsets.start..offsets.end.min(from));
+        if self.note_state_gap(offsets.start.max(from)..offsets.end, |offset| producers.last_stable_offset(offset)) {
             // Their markers may be in the damage. The replay reopens those that have batches left.
             *producers = producers.without_transactions();
         }

@@ -1,6 +1,7 @@
 //! `BatchScanner`: iterates over the batch headers of a segment file with minimal reads.
 
 use super::damage::Mark;
+use super::disk::read_or_zeros;
 use super::disk::{DiskFile, DiskResult};
 use crate::record::{BatchHeader, check};
 use crate::types::{Epoch, Millis, Offset, ProducerId};
@@ -216,7 +217,7 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
         }
         let want = need.max(chunk).min((self.end - at).try_into().unwrap_or(usize::MAX));
         self.buffer.resize(want, 0);
-        let read = self.file.read_at(&mut self.buffer, at)?;
+        let read = read_or_zeros(self.file, &mut self.buffer, at)?;
         self.buffer.truncate(read);
         self.buffer_at = at;
         Ok(read >= need)

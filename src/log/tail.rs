@@ -111,3 +111,14 @@ pub(crate) fn open_if_active<D: Disk>(disk: &D, dir: &str, id: TopicId, base: Of
     }
     disk.open(&segment_path(dir, base, LOG)).map(Some)
 }
+
+/// Whether the log has a segment after `base`. The roll has then synced that one.
+pub(crate) fn is_superseded<D: Disk>(disk: &D, dir: &str, id: TopicId, base: Offset) -> DiskResult<bool> {
+    let names = match disk.list(dir) {
+        Err(error) if error.kind == DiskErrorKind::NotFound => return Ok(false),
+        names => names?,
+    };
+    let has_later =
+        names.iter().filter_map(|name| parse_file_name(name)).any(|(other, ext)| ext == LOG && other > base);
+    Ok(has_later && topic_id_of(disk, dir)?.is_none_or(|stored| super::is_same_topic(stored, id)))
+}

@@ -94,6 +94,13 @@ impl TopicBackup {
         image.tables().remote_topics.in_stored_order().map(|(id, row)| TopicBackup { id: *id, ..row.clone() })
     }
 
+    /// The records that let the objects of this deleted topic be purged now.
+    pub fn end_grace_period(&self) -> Vec<MetadataRecord> {
+        let fields =
+            [(self.is_lost, TopicBackupField::Lost(false)), (!self.is_purging, TopicBackupField::Purging(true))];
+        fields.into_iter().filter(|(is_due, _)| *is_due).map(|(_, field)| TopicBackup::record(self.id, field)).collect()
+    }
+
     /// The records that store this as a deleted topic, and begin its grace period again.
     pub(super) fn into_records(self, image: &Image) -> Vec<MetadataRecord> {
         let row = TopicBackup { waited_ms: None, ..self };

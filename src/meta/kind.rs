@@ -103,7 +103,9 @@ impl Kind {
             // Tokens are valid only with this cluster's secret key.
             Kind::Table(Table::DelegationToken | Table::TokenOwner) => (Omitted, Untouched),
             // These concern this cluster's brokers.
-            Kind::Table(Table::Demotion | Table::HealingState | Table::HealingMoves) => (Omitted, Untouched),
+            Kind::Table(Table::Demotion | Table::HealingState | Table::HealingMoves | Table::TopicHistory) => {
+                (Omitted, Untouched)
+            }
         }
     }
 

@@ -26,6 +26,7 @@ mod rows;
 mod security;
 mod snapshot;
 pub(crate) mod tables;
+pub(crate) mod topic_history;
 pub mod zookeeper;
 
 pub use crate::compat::meta::Committed;

@@ -17,6 +17,7 @@ use super::healing::{Demotion, HealingMoves, HealingState};
 use super::mirror::{Mirror, MirrorSource, MirroredAcls, MirroredTopic};
 use super::record::{BadRecord, ConfigRecord};
 use super::rows::{Rows, TableRow};
+use super::topic_history::TopicHistory;
 use crate::types::{NodeId, TopicId};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -141,6 +142,8 @@ tables! {
     healing_state: HealingState(ClusterKey, HealingState) = 102, secret: false;
     /// The reassignments that self-healing has started.
     healing_moves: HealingMoves(TopicId, HealingMoves) = 103, secret: false;
+    /// Deletions, reassignments and elections that brokers may have missed.
+    topic_history: TopicHistory(TopicId, TopicHistory) = 104, secret: false;
 }
 
 impl Tables {

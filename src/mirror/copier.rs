@@ -16,6 +16,7 @@ use crate::event::{QueryResult, Read, StorageQuery};
 use crate::log::Truncation;
 use crate::meta::mirror::{MirroredTopic, State};
 use crate::record::BatchHeader;
+use crate::removal::Deletion;
 use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
 use lookup::Lookup;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -136,7 +137,7 @@ impl Copier {
             let start = wanted_start.min(high_watermark);
             match is_tiered {
                 true => cx.remote.delete_records(cx.now, log, start),
-                false => cx.replicas.trim(&mut cx.base, log, start),
+                false => cx.replicas.trim(&mut cx.base, log, start, Deletion::SourceStart),
             }
         }
         if topic.state == State::Sealing {

@@ -75,7 +75,7 @@ impl Fetcher {
 
     /// Whether the next fetch should wait for the local logs. Without those partitions it would be a long poll.
     pub fn is_held(&mut self, cx: &mut Cx<'_, '_>, copies: &BTreeMap<LogId, Copy>) -> bool {
-        while self.held.pop_if(|log| !is_blocked(cx.replicas, *log, copies.get(log))).is_some() {}
+        while self.held.pop_if(|log| !is_blocked(cx, *log, copies.get(log))).is_some() {}
         let is_held = !self.held.is_empty() && !cx.is_due(self.held_until);
         cx.inbox.watch_logs(is_held);
         is_held
@@ -93,7 +93,7 @@ impl Fetcher {
         let (mut added, mut removed) = (Vec::new(), Vec::new());
         for log in std::mem::take(&mut self.changed) {
             let copy = copies.get(&log).filter(|copy| copy.source_leader.is_some_and(|(leader, _)| leader == node));
-            let is_blocked = is_blocked(replicas, log, copy);
+            let is_blocked = is_blocked(cx, log, copy);
             if is_blocked {
                 self.changed.insert(log);
             }
@@ -173,9 +173,13 @@ impl Fetcher {
     }
 }
 
-fn is_blocked(replicas: &ReplicaManager, log: LogId, copy: Option<&Copy>) -> bool {
-    let leader = replicas.leader_at(log, -1).ok();
-    copy.zip(leader).is_some_and(|(copy, leader)| leader.high_watermark() < copy.window || leader.is_under_min_isr())
+fn is_blocked(cx: &Cx<'_, '_>, log: LogId, copy: Option<&Copy>) -> bool {
+    let leader = cx.replicas.leader_at(log, -1).ok();
+    copy.zip(leader).is_some_and(|(copy, leader)| {
+        leader.high_watermark() < copy.window
+            || leader.is_under_min_isr()
+            || cx.replicas.is_at_reserve(cx.base.state, log)
+    })
 }
 
 fn position(replicas: &ReplicaManager, plan: &Plan, log: LogId, copy: &Copy) -> Option<Position> {

@@ -2,6 +2,7 @@
 
 use super::cache::Cache;
 use super::format::damaged;
+use super::grace::kept_segments;
 use super::manifest::{Manifest, TopicInfo, cluster_of, epoch_at, manifest_key, partition_prefix};
 use super::read::RemoteLog;
 use super::store::{ObjectVersion, PutMode, Store, StoreError, StoreErrorKind, StoreResult};
@@ -286,8 +287,11 @@ pub(super) async fn delete_orphans(store: &Store, manifest: &Arc<Manifest>, keys
             names.remove(segment.name.as_str());
         }
     }
-    for segment in &manifest.segments {
+    for segment in manifest.segments.iter().chain(&kept_segments(store, manifest).await?) {
         names.remove(segment.name.as_str());
+    }
+    for page in manifest.grace.pages() {
+        names.remove(page.as_str());
     }
     let orphans: Vec<String> = names.into_iter().map(|name| manifest.key_of(name)).collect();
     if orphans.is_empty() { Ok(()) } else { store.delete(&orphans).await }

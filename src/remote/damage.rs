@@ -142,7 +142,7 @@ pub(crate) fn add_lost_end(
     add_gap(manifest, uploaded.end);
 }
 
-fn add_gap(manifest: &mut Manifest, end: Offset) {
+pub(super) fn add_gap(manifest: &mut Manifest, end: Offset) {
     if end > manifest.end {
         manifest.segments.push(unreadable(format!("{:020}.segment", manifest.end), manifest.end..end));
         manifest.end = end;

@@ -4,6 +4,7 @@ use super::cache::Cache;
 use super::claim::{Claim, delete_orphans, discard, object_name};
 use super::damage::Gap;
 use super::format::damaged;
+use super::grace::{self, GraceRules};
 use super::manifest::{Manifest, TopicInfo, encode_page};
 use super::read::RemoteLog;
 use super::retention::{Dropped, Retention, advance_start, summarize};
@@ -78,6 +79,10 @@ pub(crate) struct Safeguards {
     pub is_rewrite_due: bool,
     /// A log that is compacted beyond this offset may lack values of the last restore point.
     pub rewrite_limit: Option<Offset>,
+    /// `None` leaves the grace copies as they are.
+    pub grace: Option<GraceRules>,
+    /// An operator erases records, so a backup that the log does not continue is replaced at once.
+    pub erases: bool,
 }
 
 /// The size of a local log, and of its closed segments that are not uploaded.
@@ -153,7 +158,7 @@ impl LeaderTask {
         if Flaw::LocalDeletedBeforeUpload.is_planted() && self.mode == Mode::Tiered {
             progress.local_start = local_retention.local_breach(local, self.now, (0, self.stable), true)?;
         }
-        let (mut next, dropped) = match self.drop_segments(&remote, &stored, local, replaces).await {
+        let (mut next, mut dropped) = match self.drop_segments(&remote, &stored, local, replaces).await {
             // A lost page must not stop the uploads, or the disk would fill.
             Err(error) if error.is_lost_object() && !replaces && stored.is_tiered && local.start() <= stored.end => {
                 progress.warning = Some(error);
@@ -164,6 +169,9 @@ impl LeaderTask {
         (next.is_tiered, next.topic) = (self.mode == Mode::Tiered, self.info.clone());
         let ends = self.plan_uploads(local, next.end, replaces, progress)?;
         let mut added = self.upload(store, &remote, &mut next, local, &ends, progress).await?;
+        if let Some(rules) = self.safeguards.grace {
+            added.extend(grace::update(store, (&stored, &mut next), &mut dropped, rules, self.now).await?);
+        }
         while next.segments.len() > self.settings.page_segments {
             let segments: Vec<_> = next.segments.drain(..self.settings.page_segments).collect();
             let page = summarize(object_name(&next, segments[0].base, "page"), &segments, next.start);
@@ -236,7 +244,9 @@ impl LeaderTask {
             Mode::Purge => stored.is_tiered || !stored.segments.is_empty(),
             Mode::Tiered if stored.is_tiered => false,
             _ if stored.diverged_at > 0 => {
-                self.may_upload && self.now.saturating_sub(stored.diverged_at) >= self.settings.delete_grace_ms
+                self.may_upload
+                    && (self.safeguards.erases
+                        || self.now.saturating_sub(stored.diverged_at) >= self.settings.delete_grace_ms)
             }
             Mode::Backup if self.topic.compact && is_complete && !stored.segments.is_empty() => {
                 let later = local.bytes_from(stored.end).map_err(local_error)?;
@@ -282,7 +292,7 @@ impl LeaderTask {
             start = start.max(local.start());
         }
         if self.mode == Mode::Tiered && self.topic.delete && !self.safeguards.keeps_objects {
-            let total = Retention { ms: self.topic.retention_ms, bytes: self.topic.retention_bytes };
+            let total = Retention::of(&self.topic);
             start = total.log_start((remote, stored), local, self.now, (start, self.high_watermark)).await?;
         }
         // Local retention stops at the manifest's end, so this replica may have used another store meanwhile.
@@ -413,7 +423,9 @@ impl LeaderTask {
         progress: &mut Progress,
     ) -> StoreResult<()> {
         if !dropped.keys.is_empty() {
-            (progress.deletions, progress.undeleted) = (dropped.segments, (dropped.segments, dropped.bytes));
+            let (segments, bytes) =
+                (dropped.removed.len() as u64, dropped.removed.iter().map(|segment| segment.bytes).sum());
+            (progress.deletions, progress.undeleted) = (segments, (segments, bytes));
             store.delete(&dropped.keys).await?;
             progress.undeleted = (0, 0);
         }

@@ -6,6 +6,7 @@
 use super::format::{
     damaged, read_bytes, read_list, read_size, read_text, read_uuid, seal, unseal, write_bytes, write_list,
 };
+use super::grace::GraceCopies;
 use super::store::{StoreError, StoreErrorKind, StoreResult};
 use crate::record::transactions::AbortedTxn;
 use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
@@ -104,6 +105,7 @@ pub struct Manifest {
     pub epochs: Vec<(Epoch, Offset)>,
     /// Transactions that a restore has aborted, although the segments' indexes may not list them.
     pub(crate) aborted: Vec<AbortedTxn>,
+    pub(crate) grace: GraceCopies,
     /// Oldest first.
     pub pages: Vec<PageSummary>,
     /// The segments after those of the pages, oldest first. The newest segment is always here.
@@ -143,11 +145,13 @@ impl Manifest {
     /// A page is missing or damaged.
     pub fn referenced_keys(&self, get: impl Fn(&str) -> Option<Vec<u8>>) -> StoreResult<Vec<String>> {
         let mut keys: Vec<String> = self.segments.iter().map(|segment| self.key_of(&segment.name)).collect();
-        for page in &self.pages {
-            let key = self.key_of(&page.name);
+        for (name, start) in
+            self.pages.iter().map(|page| (&page.name, self.start)).chain(self.grace.pages().map(|name| (name, 0)))
+        {
+            let key = self.key_of(name);
             let missing = || StoreError::new(StoreErrorKind::NotFound, format!("{key} is missing"));
             let segments = decode_page(&key, &get(&key).ok_or_else(missing)?)?;
-            let live = segments.iter().filter(|segment| segment.end > self.start);
+            let live = segments.iter().filter(|segment| segment.end > start);
             keys.extend(live.map(|segment| self.key_of(&segment.name)));
             keys.push(key);
         }
@@ -167,7 +171,9 @@ impl Manifest {
             write_bytes(w, self.topic.name.as_bytes());
             w.i32(self.topic.partitions);
             w.i16(self.topic.replication_factor);
-            write_list(w, self.topic.configs.iter(), |w, (name, value)| {
+            let mut configs = self.grace.encode();
+            configs.extend(self.topic.configs.clone());
+            write_list(w, configs.iter(), |w, (name, value)| {
                 write_bytes(w, name.as_bytes());
                 write_bytes(w, value.as_bytes());
             });
@@ -194,7 +200,7 @@ impl Manifest {
     /// # Errors
     /// It is damaged or inconsistent, belongs under another key, or has a newer format.
     pub fn decode(key: &str, bytes: &[u8]) -> StoreResult<Manifest> {
-        let manifest = unseal(key, MANIFEST_MAGIC, bytes, |r| {
+        let mut manifest = unseal(key, MANIFEST_MAGIC, bytes, |r| {
             Ok(Manifest {
                 topic_id: read_uuid(r)?,
                 partition: r.i32()?,
@@ -217,6 +223,7 @@ impl Manifest {
                 max_producer_id: r.i64()?,
                 epochs: read_list(r, |r| Ok((r.i32()?, r.i64()?)))?,
                 aborted: AbortedTxn::decode_all(read_bytes(r)?).collect(),
+                grace: GraceCopies::default(),
                 pages: read_list(r, |r| {
                     Ok(PageSummary {
                         name: read_text(r)?,
@@ -232,6 +239,7 @@ impl Manifest {
         if manifest.key_of(MANIFEST_NAME) != key {
             return Err(damaged(key, "it describes another partition"));
         }
+        manifest.grace = GraceCopies::extract(&mut manifest.topic.configs);
         manifest.validate(key)?;
         Ok(manifest)
     }

@@ -18,6 +18,7 @@ mod claim;
 mod damage;
 mod follower;
 pub(crate) mod format;
+mod grace;
 mod join;
 mod leader;
 mod manifest;
@@ -26,6 +27,9 @@ mod retention;
 mod rollback;
 mod segment;
 mod store;
+pub(crate) use grace::{GraceRules, with_grace_copies};
+pub(crate) use retention::Retention;
+
 #[cfg(test)]
 mod tests;
 mod truncate;

@@ -4,12 +4,13 @@ use super::manifest::{Manifest, PageSummary, RemoteSegment};
 use super::read::RemoteLog;
 use super::segment::local_error;
 use super::store::StoreResult;
+use crate::config::TopicSettings;
 use crate::log::LocalLog;
 use crate::types::{Millis, Offset};
 
 /// A limit on age and on size; -1 for none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Retention {
+pub(crate) struct Retention {
     pub ms: i64,
     pub bytes: i64,
 }
@@ -18,12 +19,49 @@ pub(super) struct Retention {
 #[derive(Debug, Default)]
 pub(super) struct Dropped {
     pub keys: Vec<String>,
-    pub segments: u64,
-    pub bytes: u64,
+    pub removed: Vec<RemoteSegment>,
 }
 
 impl Retention {
     pub const UNLIMITED: Retention = Retention { ms: -1, bytes: -1 };
+
+    /// The total retention of a topic.
+    pub fn of(topic: &TopicSettings) -> Retention {
+        if topic.delete {
+            Retention { ms: topic.retention_ms, bytes: topic.retention_bytes }
+        } else {
+            Retention::UNLIMITED
+        }
+    }
+
+    /// Whether it can remove records that `other` keeps.
+    pub fn is_shorter_than(self, other: Retention) -> bool {
+        self.shortest(Some(other)) != other
+    }
+
+    pub fn shortest(self, other: Option<Retention>) -> Retention {
+        self.combine(other.unwrap_or(self), u64::min)
+    }
+
+    pub(super) fn longest(self, other: Retention) -> Retention {
+        self.combine(other, u64::max)
+    }
+
+    /// As an unsigned number, -1 is the longest limit.
+    fn combine(self, other: Retention, choose: fn(u64, u64) -> u64) -> Retention {
+        let choose = |a: i64, b: i64| choose(a.cast_unsigned(), b.cast_unsigned()).cast_signed();
+        Retention { ms: choose(self.ms, other.ms), bytes: choose(self.bytes, other.bytes) }
+    }
+
+    /// The number of leading `segments` that breach this limit.
+    pub(super) fn expired_count(self, segments: &[RemoteSegment], now: Millis) -> usize {
+        let mut later_bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();
+        let breaches = |segment: &&RemoteSegment| {
+            later_bytes -= segment.bytes;
+            self.is_excess(later_bytes) || self.is_too_old(now, segment.retention_time)
+        };
+        segments.iter().take_while(breaches).count()
+    }
 
     fn is_too_old(self, now: Millis, time: Millis) -> bool {
         self.ms >= 0 && now.saturating_sub(time) > self.ms
@@ -36,7 +74,7 @@ impl Retention {
 
     /// The end of the local segments after `from` that breach this limit and end at or below `upto`, or `from` if there
     /// is none. `is_local`: this is the local limit, for which a timestamp in the future does not count.
-    pub fn local_breach(
+    pub(super) fn local_breach(
         self,
         local: &mut dyn LocalLog,
         now: Millis,
@@ -59,7 +97,13 @@ impl Retention {
     }
 
     /// Whether the local segment `i` is too old.
-    pub fn has_expired(self, local: &mut dyn LocalLog, i: usize, now: Millis, is_local: bool) -> StoreResult<bool> {
+    pub(super) fn has_expired(
+        self,
+        local: &mut dyn LocalLog,
+        i: usize,
+        now: Millis,
+        is_local: bool,
+    ) -> StoreResult<bool> {
         if self.ms < 0 {
             return Ok(false);
         }
@@ -70,7 +114,7 @@ impl Retention {
 
     /// The log start offset under this total limit, which is at least `start`. Each byte counts once: in the bucket if
     /// it is there. Records at and above `high_watermark` stay.
-    pub async fn log_start(
+    pub(super) async fn log_start(
         self,
         (remote, manifest): (&RemoteLog, &Manifest),
         local: &mut dyn LocalLog,
@@ -119,7 +163,8 @@ pub(super) async fn advance_start(
     let mut offset = manifest.start;
     while let Some(segment) = remote.segment_at(offset).await?.filter(|segment| segment.end <= start) {
         dropped.keys.push(manifest.key_of(&segment.name));
-        (dropped.segments, dropped.bytes, offset) = (dropped.segments + 1, dropped.bytes + segment.bytes, segment.end);
+        offset = segment.end;
+        dropped.removed.push(segment);
     }
     let pages = next.pages.partition_point(|page| page.end <= start);
     dropped.keys.extend(next.pages.drain(..pages).map(|page| manifest.key_of(&page.name)));

@@ -5,6 +5,7 @@ use crate::error::ErrorCode;
 use crate::event::{CloseKind, Level, LogName, Peer, PeerChannel, StorageQuery, Tombstones, ZkRequest};
 use crate::log::LogSeed;
 use crate::record::Codec;
+use crate::removal::{Deletion, Removal};
 use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset};
 use crate::wire::Chunk;
 use std::borrow::Cow;
@@ -76,6 +77,7 @@ pub enum Effect<'a> {
     /// Delete a log and its files.
     Delete {
         log: LogId,
+        reason: Deletion,
     },
     /// Change a log's settings, effective immediately.
     Configure {
@@ -104,6 +106,7 @@ pub enum Effect<'a> {
         generation: u32,
         /// The new log start offset.
         start: Offset,
+        reason: Deletion,
     },
     /// Apply retention and compaction below `upto`. Completed by `Input::Trimmed` if the log start offset moves.
     Retain {
@@ -142,6 +145,7 @@ pub enum Effect<'a> {
         generation: u32,
         /// The new log end offset. If it falls inside a batch, the whole batch is removed.
         to: Offset,
+        removal: Removal,
     },
     /// Truncate the log fully and start it at `start`, because the leader has nothing older. Completed by
     /// `Input::Opened`.
@@ -153,6 +157,8 @@ pub enum Effect<'a> {
         start: Offset,
         /// The state of the remote records before `start`.
         seed: Option<Box<LogSeed>>,
+        /// Applies to the records from `start` on. The leader or the bucket has moved past the others.
+        removal: Removal,
     },
     /// Set a node's address for a peer channel. `None` removes the address and closes the connection.
     Peer {
@@ -181,6 +187,7 @@ pub enum Effect<'a> {
     /// Run a job on the remote store at once. Storage first adds a snapshot of its log. Completed by `Input::Remote`.
     Remote(Box<RemoteJob>),
     Scrub(Box<super::ScrubCommand>),
+    SetAside(Box<super::SetAsideCommand>),
     /// Act on a connection to a mirror's source. Completed by `Input::Source`.
     Source(SourceRequest),
     /// Forward a client's metrics to the collector.

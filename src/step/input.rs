@@ -127,6 +127,7 @@ pub enum Input<'a> {
     /// The size of each open log on its disk.
     LogSizes(Vec<(LogId, u64)>),
     Scrub(Box<super::ScrubEvent>),
+    SetAside(Box<super::SetAsideEvent>),
     /// Completes `Effect::Remote`.
     Remote(RemoteResult),
     /// An event of a connection to a mirror's source.

@@ -7,6 +7,7 @@ mod effect;
 mod input;
 mod remote_job;
 mod scrub;
+mod set_aside;
 mod source;
 
 pub use effect::{Effect, TelemetryPush};
@@ -14,4 +15,5 @@ pub use input::{ConnectionFact, FailedLogin, Input, VerifiedFetch};
 pub(crate) use remote_job::{Pool, Snapshot};
 pub use remote_job::{RemoteJob, RemoteResult};
 pub use scrub::{RepairError, ScrubCommand, ScrubEvent, ScrubProgress};
+pub use set_aside::{SetAsideCommand, SetAsideEvent};
 pub use source::{ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecurity};

@@ -64,6 +64,8 @@ pub struct ScrubProgress {
     pub is_running: bool,
     pub checked_bytes: u64,
     pub total_bytes: u64,
+    /// That pass could not read a log.
+    pub has_failed: bool,
     /// When every directory last completed a pass of either kind.
     pub completed_at: Option<Millis>,
 }

@@ -142,7 +142,11 @@ impl<D: Disk> StorageManager<D> {
         let result = match self.open_log(log, generation) {
             Ok((_, open)) if open.recovery_point() == open.end() => Ok(open.end()),
             Ok((dir, open)) => {
-                let Some(append) = open.take_tail(bytes_max) else { return self.sync_files(log, generation) };
+                let Some(append) = open.take_tail(bytes_max) else {
+                    let record = (log == META_LOG).then(|| Task::RecordSynced(open.name().dir_name(), open.end()));
+                    self.dirs[dir].tasks.extend(record);
+                    return self.sync_files(log, generation);
+                };
                 self.dirs[dir].wal.note_append(&append);
                 return self.dirs[dir].tasks.push(Task::Append { log, generation, append });
             }

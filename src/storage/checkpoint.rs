@@ -1,6 +1,6 @@
 //! Schedules flush jobs with the checkpoint files that are due, and applies their results.
 
-use super::delete::Removal;
+use super::delete::DirRemoval;
 use super::flush::{FlushJob, FlushResult, Task};
 use super::hold::Held;
 use super::job::{Work, Worker};
@@ -10,6 +10,7 @@ use crate::log::checkpoint::{CLEANED, HIGH_WATERMARKS, Offsets, RECOVERY_POINTS}
 use crate::log::{Disk, DiskErrorKind, Log, parse_dir_name};
 use crate::planted::Flaw;
 use crate::step::Input;
+use crate::step::SetAsideEvent;
 use crate::types::{LogId, Millis, Offset};
 use std::sync::Arc;
 
@@ -87,6 +88,10 @@ impl<D: Disk> StorageManager<D> {
         for error in &result.deferred_errors {
             self.disk_failed(dir, error);
         }
+        for token in result.erased {
+            let error = sync_error.clone().or_else(|| result.deferred_errors.first().map(storage_error));
+            self.send_set_aside_event(SetAsideEvent::Erased { token, result: error.map_or(Ok(()), Err) });
+        }
         if let Some(report) = result.wal {
             self.dirs[dir].wal.note_round(report);
         }
@@ -155,7 +160,7 @@ impl<D: Disk> StorageManager<D> {
                 continue;
             }
             if let Some(emptied) = self.emptied.remove(&name).filter(|_| checkpoint_error.is_none()) {
-                let removal = Removal::with_directory(self.dirs[dir].disk.clone(), emptied);
+                let removal = DirRemoval::with_directory(self.dirs[dir].disk.clone(), emptied);
                 self.spawn(Worker::Recovery(dir), Work::Remove(removal));
             }
             self.release_name(now, &name);

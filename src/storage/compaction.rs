@@ -46,6 +46,8 @@ pub(super) struct Cleaner<D: Disk> {
     running: BTreeMap<LogId, RunningRound>,
     /// The running rounds that are between two jobs, in order.
     paused: VecDeque<(LogId, Box<Round<D>>)>,
+    /// The running rounds whose last part is being installed.
+    installing: BTreeMap<LogId, Box<Round<D>>>,
     /// The logs whose files the flusher is swapping.
     swapping: BTreeMap<LogId, Swap<D>>,
     /// When a check last synced each compacted log.
@@ -80,6 +82,7 @@ struct RunningRound {
     started_at: Millis,
     request: CleanRequest,
     is_retention_postponed: bool,
+    freed_bytes: u64,
 }
 
 /// `log.cleaner.io.max.bytes.per.second`, shared by all rounds.
@@ -114,6 +117,7 @@ impl<D: Disk> Default for Cleaner<D> {
             awaiting_sync: BTreeMap::new(),
             running: BTreeMap::new(),
             paused: VecDeque::new(),
+            installing: BTreeMap::new(),
             swapping: BTreeMap::new(),
             synced_at: BTreeMap::new(),
             retention_interval_ms: 0,
@@ -198,6 +202,7 @@ pub(super) struct CompactResult<D: Disk> {
 
 enum RoundState<D: Disk> {
     Paused(Box<Round<D>>),
+    Part(Box<Round<D>>, Compacted),
     Finished(DiskResult<Compacted>),
     Cancelled,
 }
@@ -212,7 +217,10 @@ impl<D: Disk> CompactJob<D> {
         });
         let io_bytes = round.io_bytes() - before;
         let state = match stepped {
-            Some(Ok(false)) => RoundState::Paused(round),
+            Some(Ok(false)) => match round.take_part() {
+                Some(part) => RoundState::Part(round, part),
+                None => RoundState::Paused(round),
+            },
             Some(Ok(true)) => RoundState::Finished(Ok(round.finish())),
             Some(Err(error)) => RoundState::Finished(Err(error)),
             None => {
@@ -314,10 +322,11 @@ impl<D: Disk> StorageManager<D> {
                     started_at: now,
                     request,
                     is_retention_postponed: false,
+                    freed_bytes: 0,
                 };
                 self.busy.insert(log);
                 self.cleaner.running.insert(log, running);
-                self.cleaner.paused.push_back((log, Box::new(Round::new(plan))));
+                self.cleaner.paused.push_back((log, Box::new(Round::in_parts(plan))));
             }
             Ok(_) => {}
             Err(error) => self.disk_failed(dir, &error),
@@ -343,6 +352,10 @@ impl<D: Disk> StorageManager<D> {
             // A write in flight may have indexes of the old segments.
             RoundState::Finished(result) => {
                 self.after_writes(now, log, Held::Swap { generation, result: Box::new(result) });
+            }
+            RoundState::Part(round, part) => {
+                self.cleaner.installing.insert(log, round);
+                self.after_writes(now, log, Held::Swap { generation, result: Box::new(Ok(part)) });
             }
             RoundState::Cancelled => self.end_round(now, log, true),
         }
@@ -371,11 +384,19 @@ impl<D: Disk> StorageManager<D> {
         let markers = compacted.removed_aborts().to_vec();
         let warnings = std::mem::take(&mut compacted.notes);
         let (kept, dropped) = (compacted.records_kept, compacted.records_dropped);
+        let is_stale = open.is_stale(&compacted);
         let freed = open.start_swap(compacted);
+        if is_stale {
+            self.cleaner.installing.remove(&log);
+        }
         if !markers.is_empty() {
             self.out.inputs.push(Input::AbortsRemoved { log, generation, markers });
         }
         warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning));
+        let freed = self.cleaner.running.get_mut(&log).map_or(freed, |round| {
+            round.freed_bytes += freed;
+            round.freed_bytes
+        });
         let summary = format!("{name}: compaction dropped {dropped} records, kept {kept}, freed {freed} bytes");
         self.queue_swap(log, generation, freed, summary);
     }
@@ -412,7 +433,10 @@ impl<D: Disk> StorageManager<D> {
             let Some(swap) = self.cleaner.swapping.remove(&log) else { continue };
             let may_continue = outcome.is_none_or(|outcome| self.swap_ended(now, log, &swap, outcome));
             swap.held.into_iter().for_each(|lookup| self.start_lookup(lookup));
-            if self.cleaner.running.contains_key(&log) {
+            let is_installed = self.open_log(log, generation).is_ok_and(|(_, open)| !open.has_unfinished_swap());
+            if let Some(round) = self.cleaner.installing.remove(&log).filter(|_| is_installed) {
+                self.cleaner.paused.push_back((log, round));
+            } else if self.cleaner.running.contains_key(&log) {
                 self.end_round(now, log, may_continue);
             } else {
                 self.start_deferred_move(log);
@@ -439,7 +463,9 @@ impl<D: Disk> StorageManager<D> {
         let (key, cleaned_to) = (checkpoint_key(open.name()), open.cleaned_to());
         self.dirs[dir].cleaner_offsets.insert(key, cleaned_to);
         self.dirs[dir].due.cleaner_offsets = true;
-        self.report(Level::Info, swap.summary.clone());
+        if !self.cleaner.installing.contains_key(&log) {
+            self.report(Level::Info, swap.summary.clone());
+        }
         if has_transactions {
             // Until the new transaction indexes are synced, a crash would make recovery rebuild them.
             self.after_writes(now, log, Held::SyncIfDirty { generation: swap.generation });
@@ -453,6 +479,7 @@ impl<D: Disk> StorageManager<D> {
         let Some(RunningRound { request, is_retention_postponed, .. }) = self.cleaner.running.remove(&log) else {
             return;
         };
+        self.cleaner.installing.remove(&log);
         self.busy.remove(&log);
         self.start_deferred_move(log);
         if is_retention_postponed {

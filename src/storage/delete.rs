@@ -9,23 +9,25 @@ use super::flush::Task;
 use super::job::{Outcome, Work, Worker};
 use super::{StorageManager, checkpoint_key};
 use crate::event::LogName;
+use crate::log::has_records;
 use crate::log::{Disk, DiskErrorKind, DiskResult, is_same_topic, move_away, topic_id_of};
+use crate::types::TopicId;
 use crate::types::{LogId, Millis};
 
 /// Removes a directory that no log uses. The next startup retries whatever fails.
-pub(super) struct Removal<D: Disk> {
+pub(super) struct DirRemoval<D: Disk> {
     disk: D,
     name: String,
     keeps_dir: bool,
 }
 
-impl<D: Disk> Removal<D> {
+impl<D: Disk> DirRemoval<D> {
     pub fn with_directory(disk: D, name: String) -> Self {
-        Removal { disk, name, keeps_dir: false }
+        DirRemoval { disk, name, keeps_dir: false }
     }
 
     pub fn files_only(disk: D, name: String) -> Self {
-        Removal { disk, name, keeps_dir: true }
+        DirRemoval { disk, name, keeps_dir: true }
     }
 
     /// Returns warnings.
@@ -52,7 +54,9 @@ impl<D: Disk> DiscardJob<D> {
     pub fn run(self) -> Outcome<D> {
         let name = self.name.dir_name();
         let renamed = topic_id_of(&self.disk, &name).and_then(|id| {
-            if !id.is_some_and(|id| is_same_topic(id, self.name.topic_id)) {
+            // A full disk may have left a directory with neither an ID nor records.
+            let is_empty = || id.is_none() && has_records(&self.disk, &name) == Ok(false);
+            if !is_same_topic(id.unwrap_or(TopicId::ZERO), self.name.topic_id) && !is_empty() {
                 return Ok(None);
             }
             let renamed = move_away(&self.disk, &self.name)?;
@@ -90,6 +94,22 @@ impl<D: Disk> StorageManager<D> {
         }
     }
 
+    /// Deletes a partition directory that the node has not opened. Returns false if a log has its name.
+    pub(super) fn discard_unopened(&mut self, dir: usize, name: LogName) -> bool {
+        let (key, folder) = (checkpoint_key(&name), name.dir_name());
+        if self.deleting.contains_key(&folder)
+            || self.entries.iter().flatten().any(|entry| checkpoint_key(&entry.name) == key)
+        {
+            return false;
+        }
+        let state = &mut self.dirs[dir];
+        state.unopened.remove(&folder);
+        state.log_count = state.log_count.saturating_sub(1);
+        state.mark_stale(key);
+        self.discard(dir, name);
+        true
+    }
+
     /// Deletes a log that could not be opened.
     pub(super) fn discard(&mut self, dir: usize, name: LogName) {
         self.deleting.entry(name.dir_name()).or_default();
@@ -109,7 +129,7 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn renamed_for_deletion(&mut self, dir: usize, name: String, renamed: String) {
         self.dirs[dir].due.deleted.push(name.clone());
         self.emptied.insert(name, renamed.clone());
-        let removal = Removal::files_only(self.dirs[dir].disk.clone(), renamed);
+        let removal = DirRemoval::files_only(self.dirs[dir].disk.clone(), renamed);
         self.spawn(Worker::Recovery(dir), Work::Remove(removal));
     }
 

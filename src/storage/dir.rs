@@ -1,10 +1,11 @@
 //! One log directory: its checkpoints as loaded at startup, and the work queued for its flusher.
 
-use super::delete::Removal;
+use super::delete::DirRemoval;
 use super::flush::{Flusher, LogOffset, Task};
 use super::ignore_missing;
 use super::recover::OpenJob;
 use super::reserve::{Purpose, Reserve, make_room, release_file};
+use super::set_aside::Strays;
 use super::wal::{self, Background};
 use crate::event::StorageError;
 use crate::log::checkpoint::{
@@ -41,13 +42,14 @@ pub struct LogDir<D: Disk> {
     /// Partition directories found at startup that the node has not opened yet.
     pub(super) unopened: BTreeSet<String>,
     pub(super) log_count: usize,
+    pub(super) strays: Strays,
     pub(super) reserve: Reserve,
     /// Partitions whose entries in the checkpoint files describe an earlier topic of the same name. The files are
     /// rewritten before such a log is created, or a crash would let it inherit the entries.
     pub(super) stale: BTreeSet<(String, Partition)>,
     pub(super) opens_after_checkpoint: Vec<Box<OpenJob<D>>>,
     /// Deleted logs found at startup.
-    pub(super) leftovers: Vec<Removal<D>>,
+    pub(super) leftovers: Vec<DirRemoval<D>>,
     /// Tasks for the next flush job.
     pub(super) tasks: Vec<Task<D>>,
     pub(super) due: DueCheckpoints,
@@ -92,22 +94,24 @@ impl<D: Disk> LogDir<D> {
     /// # Errors
     /// Any disk error.
     pub fn load(path: PathBuf, disk: D, new_meta: Option<MetaProperties>) -> DiskResult<Self> {
-        Self::load_with(path, disk, new_meta, true)
+        Self::load_with(path, disk, new_meta, &[], true)
     }
 
-    /// Without `accepts_damage`, a write-ahead log that has lost entries is an error of the kind `Damaged`.
+    /// `others` are all of the node's log directories, to which an operator may have moved a log. Without
+    /// `accepts_damage`, a write-ahead log that has lost entries is an error of the kind `Damaged`.
     #[doc(hidden)]
     pub fn load_with(
         path: PathBuf,
         disk: D,
         new_meta: Option<MetaProperties>,
+        others: &[D],
         accepts_damage: bool,
     ) -> DiskResult<Self> {
         make_room(&disk, Purpose::Writing);
         drop_untrusted_cache(&disk)?;
-        let replayed = match wal::replay(&disk, accepts_damage) {
+        let replayed = match wal::replay(&disk, others, accepts_damage) {
             Err(error) if error.kind == DiskErrorKind::Full && release_file(&disk).is_ok() => {
-                wal::replay(&disk, accepts_damage)?
+                wal::replay(&disk, others, accepts_damage)?
             }
             replayed => replayed?,
         };
@@ -122,7 +126,7 @@ impl<D: Disk> LogDir<D> {
             }
         }
         let is_current = stale.is_empty() || write_offsets(&disk, RECOVERY_POINTS, &recovery_points).is_ok();
-        let remove = if is_current { Removal::with_directory } else { Removal::files_only };
+        let remove = if is_current { DirRemoval::with_directory } else { DirRemoval::files_only };
         let unopened: BTreeSet<String> = names.into_iter().filter(|name| parse_dir_name(name).is_some()).collect();
         Ok(LogDir {
             path,
@@ -136,6 +140,7 @@ impl<D: Disk> LogDir<D> {
             cleaner_offsets: read_offsets(&disk, CLEANED)?,
             high_watermarks: read_offsets(&disk, HIGH_WATERMARKS)?,
             log_count: unopened.len(),
+            strays: Strays::default(),
             reserve: Reserve::default(),
             unopened,
             stale,

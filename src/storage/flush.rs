@@ -16,6 +16,7 @@ use super::truncate::TruncatedLog;
 use super::wal::{Limits, Request, RoundReport, WriteAheadLog};
 use super::write::WriteJob;
 use crate::log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, write_offsets};
+use crate::log::synced_end;
 use crate::log::{
     DeferredIo, DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs, TailAppend,
     UnsyncedTail,
@@ -55,6 +56,10 @@ pub(super) enum Task<D: Disk> {
         path: String,
         bytes: u64,
     },
+    /// Record that the metadata log in this directory is on disk up to an offset, once it is.
+    RecordSynced(String, Offset),
+    /// Overwrite the write-ahead log, and report that with this token.
+    Erase(u64),
     /// Sync every log, because the recovered logs have too many files to keep open.
     SyncEverything,
     /// Replace the log start checkpoint, and report the starts in `advanced` as durable.
@@ -138,6 +143,7 @@ pub(super) struct FlushResult<D: Disk> {
     pub synced: Vec<LogOffset>,
     pub advanced_starts: Vec<LogOffset>,
     pub released: Vec<String>,
+    pub erased: Vec<u64>,
     /// The old and the new name of each deleted log's directory.
     pub renamed: Vec<(String, String)>,
     pub truncated: Vec<(Box<TruncatedLog<D>>, DiskResult<()>)>,
@@ -173,6 +179,7 @@ impl<D: Disk> FlushJob<D> {
             synced: Vec::new(),
             advanced_starts: Vec::new(),
             released: Vec::new(),
+            erased: Vec::new(),
             renamed: Vec::new(),
             truncated: Vec::new(),
             promotions: Vec::new(),
@@ -198,7 +205,7 @@ impl<D: Disk> FlushJob<D> {
             // Producer snapshots and renames get only one attempt.
             make_room(disk, Purpose::Freeing);
         }
-        let mut has_probe = false;
+        let (mut has_probe, mut metadata_end) = (false, None);
         for task in self.tasks {
             match task {
                 Task::Sync { log, generation, dirty, tail } => {
@@ -219,6 +226,11 @@ impl<D: Disk> FlushJob<D> {
                     if let Ok(file) = disk.open(&path) {
                         file.reserve(bytes);
                     }
+                }
+                Task::RecordSynced(dir, end) => metadata_end = Some((dir, end)),
+                Task::Erase(token) => {
+                    requests.push(Request::Erase);
+                    result.erased.push(token);
                 }
                 Task::SyncEverything => dirty_set.everything = true,
                 Task::LogStarts { starts, advanced } => {
@@ -251,6 +263,9 @@ impl<D: Disk> FlushJob<D> {
                 Ok(report) => result.wal = Some(report),
                 Err(error) => result.failure = Some(error),
             }
+        }
+        if let Some((dir, end)) = metadata_end.filter(|_| result.failure.is_none()) {
+            result.failure = synced_end::write(disk, &dir, end).err().filter(|error| error.kind == DiskErrorKind::Io);
         }
         if !deletions.is_empty() {
             result.rename_deleted(disk, deletions);

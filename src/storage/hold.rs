@@ -177,13 +177,14 @@ impl<D: Disk> StorageManager<D> {
                 self.after_writes(now, log, Held::Retain(CleanRequest { generation, upto, tombstones }));
                 return None;
             }
-            Effect::Delete { log } => {
+            Effect::Delete { log, reason } => {
+                self.report_deletion(log, "all records", reason);
                 if !(self.uses_writers && self.delete_after_promotion(log)) {
                     self.delete_at_once(now, log);
                 }
                 return None;
             }
-            Effect::Trim { log, generation, start } => (log, Effect::Trim { log, generation, start }),
+            Effect::Trim { log, generation, start, reason } => (log, Effect::Trim { log, generation, start, reason }),
             Effect::SaveEpochs { log, generation, epochs } => (log, Effect::SaveEpochs { log, generation, epochs }),
             Effect::SaveProducers { log, generation, offset, bytes } => {
                 (log, Effect::SaveProducers { log, generation, offset, bytes })
@@ -198,8 +199,12 @@ impl<D: Disk> StorageManager<D> {
             Effect::Open { log, generation, name, dir, config, replay, must_exist } => {
                 (log, Effect::Open { log, generation, name, dir, config, replay, must_exist })
             }
-            Effect::Truncate { log, generation, to } => (log, Effect::Truncate { log, generation, to }),
-            Effect::Restart { log, generation, start, seed } => (log, Effect::Restart { log, generation, start, seed }),
+            Effect::Truncate { log, generation, to, removal } => {
+                (log, Effect::Truncate { log, generation, to, removal })
+            }
+            Effect::Restart { log, generation, start, seed, removal } => {
+                (log, Effect::Restart { log, generation, start, seed, removal })
+            }
             // These may have the generation of one that is held.
             Effect::Carry { log, generation, dir } if self.uses_writers => {
                 (log, Effect::Carry { log, generation, dir })

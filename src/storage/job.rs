@@ -1,7 +1,7 @@
 //! Storage work that may block, as values that a driver runs on the worker that each one names.
 
 use super::compaction::{CompactJob, CompactResult};
-use super::delete::{DiscardJob, Removal};
+use super::delete::{DirRemoval, DiscardJob};
 use super::flush::{FlushJob, FlushResult};
 use super::lookup::Lookup;
 use super::moves::{CopyJob, FutureLog};
@@ -11,13 +11,15 @@ use super::query::{self, ReadJob};
 use super::recover::{OpenJob, OpenResult};
 use super::reserve::{SpaceJob, SpaceSample};
 use super::scrub::ScrubJob;
-use super::strays::StrayScan;
+use super::set_aside::{SetAsideJob, SetAsideResult};
 use super::truncate::TruncatedLog;
 use super::wal::{BackgroundJob, BackgroundResult};
 use super::write::WriteJob;
 use crate::event::QueryResult;
+use crate::event::StorageError;
 use crate::log::{Disk, DiskResult, PendingRoll, Transfer};
 use crate::record::inspect::LogValidator;
+use crate::types::FileRange;
 use crate::types::LogId;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -143,8 +145,8 @@ pub(super) enum Work<D: Disk> {
     AbandonCopy(Box<Transfer<D>>),
     Compact(Box<CompactJob<D>>),
     Discard(DiscardJob<D>),
-    Remove(Removal<D>),
-    ScanStrays(StrayScan<D>),
+    Remove(DirRemoval<D>),
+    SetAside(Box<SetAsideJob<D>>),
     Read(ReadJob<D>),
     Scrub(Box<ScrubJob<D>>),
     Lookup(Box<Lookup<D>>),
@@ -187,7 +189,13 @@ pub(super) enum Outcome<D: Disk> {
         token: u64,
         answer: QueryResult,
     },
+    Read {
+        token: u64,
+        range: FileRange,
+        result: Result<Vec<u8>, StorageError>,
+    },
     LookedUp(Box<Lookup<D>>),
+    SetAside(Box<SetAsideResult>),
     Warnings(Vec<String>),
 }
 
@@ -258,7 +266,7 @@ impl<D: Disk> Job<D> {
             Work::Compact(job) => job.run(),
             Work::Discard(job) => job.run(),
             Work::Remove(removal) => Outcome::Warnings(removal.run()),
-            Work::ScanStrays(scan) => Outcome::Warnings(scan.run()),
+            Work::SetAside(job) => Outcome::SetAside(Box::new(job.run())),
             Work::Read(job) => job.run(),
             Work::Scrub(job) => job.run(),
             Work::Lookup(lookup) => lookup.run(),

@@ -230,6 +230,8 @@ impl<D: Disk> StorageManager<D> {
             return Err(StorageError::new(format!("{} was reopened", snapshot.log.name().dir_name())));
         }
         open.adopt_indexes(&snapshot.log);
+        let found = open.adopt_verdicts(&snapshot.log);
+        self.report_damage(snapshot.id, &found);
         self.write_side_files(snapshot.id).map_err(|error| {
             self.disk_failed(dir, &error);
             storage_error(&error)

@@ -33,6 +33,7 @@ mod recover;
 mod reserve;
 mod roll;
 mod scrub;
+mod set_aside;
 mod shutdown;
 mod strays;
 mod sweep;
@@ -55,6 +56,7 @@ use crate::config::BrokerSettings;
 use crate::config::internal::InternalSettings;
 use crate::event::{Level, LogName, Opened, QueryResult, StorageError};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation};
+use crate::removal::{Cause, Deletion};
 use crate::step::{Effect, Input};
 use crate::types::{FileRange, LogId, Millis, Offset, Partition};
 use job::{Outcome, Work};
@@ -119,6 +121,10 @@ pub struct StorageManager<D: Disk> {
     timers: Timers,
     /// No other node has replicas.
     is_standalone: bool,
+    /// No other node has the metadata, and the operator has not accepted a loss of it.
+    refuses_damaged_metadata: bool,
+    /// Why the end of a damaged metadata log is set aside.
+    metadata_cause: Cause,
     /// The clock that record timestamps are compared with. Delays use the monotonic `now` instead.
     record_clock: Millis,
     counters: StorageCounters,
@@ -206,6 +212,8 @@ impl<D: Disk> StorageManager<D> {
                 retry_at: None,
             },
             is_standalone: !settings.cluster.is_cluster(),
+            refuses_damaged_metadata: false,
+            metadata_cause: Cause::Damage,
             record_clock: 0,
             counters: StorageCounters::default(),
             changes: ChangeLog::default(),
@@ -218,6 +226,10 @@ impl<D: Disk> StorageManager<D> {
             if let logs @ 1.. = manager.dirs[dir].replayed.logs {
                 let path = manager.dirs[dir].path.display();
                 manager.report(Level::Info, format!("replayed the write-ahead log in {path} for {logs} partitions"));
+            }
+            for warning in std::mem::take(&mut manager.dirs[dir].replayed.warnings) {
+                let path = manager.dirs[dir].path.display();
+                manager.report(Level::Warn, format!("the write-ahead log in {path} {warning}"));
             }
             if manager.dirs[dir].replayed.is_damaged {
                 let message = format!(
@@ -247,6 +259,12 @@ impl<D: Disk> StorageManager<D> {
         self.healing = crate::config::internal::HealingSettings::of(settings);
     }
 
+    /// For a node that has the only copy of the metadata.
+    pub(crate) fn guard_metadata(&mut self, accepts_damage: bool) {
+        (self.refuses_damaged_metadata, self.metadata_cause) =
+            (!accepts_damage, if accepts_damage { Cause::DamagedMetadata } else { Cause::Damage });
+    }
+
     /// Replaces `log.flush.offset.checkpoint.interval.ms`.
     pub fn set_checkpoint_delay(&mut self, delay_ms: Millis) {
         self.timers.checkpoint_delay_ms = delay_ms;
@@ -271,6 +289,7 @@ impl<D: Disk> StorageManager<D> {
             }
             Effect::Sync { log, generation } => pass.syncs.push((log, generation)),
             Effect::Scrub(command) => self.scrub(now, *command),
+            Effect::SetAside(command) => self.on_set_aside_command(*command),
             Effect::Ask { token, question } => self.query(now, token, question),
             Effect::Retain { log, generation, upto, tombstones }
                 if self.postpone_cleanup(log, generation, upto, tombstones) => {}
@@ -328,7 +347,10 @@ impl<D: Disk> StorageManager<D> {
                     open.configure(config);
                 }
             }
-            Effect::Trim { log, generation, start } => self.advance_log_start(log, generation, start),
+            Effect::Trim { log, generation, start, reason } => {
+                self.report_deletion(log, format_args!("the records below offset {start}"), reason);
+                self.advance_log_start(log, generation, start);
+            }
             Effect::Retain { log, generation, upto, tombstones } => self.clean(now, log, generation, upto, tombstones),
             Effect::SaveProducers { log, generation, offset, bytes } => {
                 self.save_producers(now, log, generation, offset, bytes);
@@ -338,9 +360,11 @@ impl<D: Disk> StorageManager<D> {
                     open.save_epochs(epochs);
                 }
             }
-            Effect::Truncate { log, generation, to } => self.truncate(now, log, generation, Truncation::From(to), None),
-            Effect::Restart { log, generation, start, seed } => {
-                self.truncate(now, log, generation, Truncation::All(start), seed.map(|seed| *seed))
+            Effect::Truncate { log, generation, to, removal } => {
+                self.truncate(now, log, generation, Truncation::From(to), None, removal)
+            }
+            Effect::Restart { log, generation, start, seed, removal } => {
+                self.truncate(now, log, generation, Truncation::All(start), seed.map(|seed| *seed), removal)
             }
             Effect::SaveHighWatermarks { offsets } => self.save_high_watermarks(&offsets),
             other => return Some(other),
@@ -371,12 +395,15 @@ impl<D: Disk> StorageManager<D> {
             Outcome::Compacted(result) => self.compaction_stepped(now, *result),
             Outcome::Scrubbed(job) => self.scrubbed(now, *job),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
-            Outcome::Answer { token, answer } => {
-                if let QueryResult::Content(Err(error)) = &answer {
+            Outcome::Answer { token, answer } => self.answer(token, answer),
+            Outcome::Read { token, range, result } => {
+                if let Err(error) = &result {
                     self.report_failed_read(error);
+                    self.suspect_damage(range.log, range.segment..range.segment);
                 }
-                self.answer(token, answer);
+                self.answer(token, QueryResult::Content(result));
             }
+            Outcome::SetAside(event) => self.on_set_aside_job(*event),
             Outcome::LookedUp(lookup) => self.looked_up(now, *lookup),
             Outcome::Warnings(warnings) => warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning)),
         }
@@ -428,6 +455,9 @@ impl<D: Disk> StorageManager<D> {
 
     /// Reports that the driver failed to read a segment file.
     pub fn read_failed(&mut self, path: &Path, error: &DiskError) {
+        if error.kind == DiskErrorKind::Damaged {
+            return self.suspect_segment(path);
+        }
         // The last directory of a standalone node stays online: its other records can still be read.
         let may_fail = !self.is_standalone || self.dirs.iter().filter(|dir| dir.online).count() > 1;
         if let Some(dir) = self.dirs.iter().position(|dir| path.starts_with(&dir.path)).filter(|_| may_fail) {
@@ -509,6 +539,12 @@ impl<D: Disk> StorageManager<D> {
                 format!("log directory {path} is offline until restart (hint: check the disk, then restart kqd)");
             self.report(Level::Error, message);
             self.out.inputs.push(Input::DirFailed { dir });
+        }
+    }
+
+    fn report_deletion(&mut self, log: LogId, records: impl std::fmt::Display, reason: Deletion) {
+        if let Some(name) = self.entry(log).map(|entry| entry.name.dir_name()) {
+            self.report(Level::Debug, format!("{name}: deleting {records}, because {reason}"));
         }
     }
 

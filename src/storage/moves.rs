@@ -16,6 +16,7 @@ use std::collections::VecDeque;
 const CAUGHT_UP_BYTES: u64 = 4 << 20;
 /// A log that grows as fast as it is copied is paused anyway after this many rounds.
 const COPY_ROUNDS_MAX: usize = 16;
+const UNTHROTTLED_STEP_BYTES: u64 = 64 << 20;
 const STEPS_PER_SECOND: u64 = 4;
 const STEP_MS: Millis = 1_000 / STEPS_PER_SECOND as Millis;
 
@@ -69,6 +70,8 @@ pub(super) struct CopyJob<D: Disk> {
     copy: Option<Transfer<D>>,
     /// The most that this step copies. `None` is unthrottled, and 0 ends the copy.
     step_bytes: Option<u64>,
+    /// The free space that the target directory must keep.
+    reserve_bytes: u64,
     /// The size of the log at the previous step.
     log_bytes: u64,
 }
@@ -93,11 +96,13 @@ impl<D: Disk> CopyJob<D> {
         let target = self.target.clone()?;
         let copy = match self.copy.take() {
             Some(copy) => copy,
-            None => Transfer::begin(self.source.clone(), target, &self.name)?.with_preallocation(self.preallocated),
+            None => {
+                Transfer::begin(self.source.clone(), target.clone(), &self.name)?.with_preallocation(self.preallocated)
+            }
         };
         let copy = self.copy.insert(copy);
         match self.step_bytes {
-            None => catch_up(copy).map(|()| Some(0)),
+            None => catch_up(copy, &target, self.reserve_bytes).map(|()| Some(0)),
             Some(0) => Ok(Some(0)),
             Some(bytes) => {
                 let unused = bytes - copy.step(bytes)?;
@@ -107,11 +112,27 @@ impl<D: Disk> CopyJob<D> {
     }
 }
 
+fn at_reserve() -> DiskError {
+    let what = "the log directory is full, apart from its reserve (hint: free some space, and start the move again)";
+    DiskError { kind: DiskErrorKind::Full, what: what.to_owned() }
+}
+
 /// Copies and syncs until little is left.
-fn catch_up<D: Disk>(copy: &mut Transfer<D>) -> DiskResult<()> {
+fn catch_up<D: Disk>(copy: &mut Transfer<D>, target: &D, reserve_bytes: u64) -> DiskResult<()> {
     for _ in 0..COPY_ROUNDS_MAX {
-        let bytes = copy.catch_up()?;
-        copy.sync()?;
+        let mut bytes = 0;
+        loop {
+            // Producers use the same space meanwhile, so it is measured before each step.
+            let free = target.space()?.map_or(u64::MAX, |space| space.usable_bytes.saturating_sub(reserve_bytes));
+            if free == 0 {
+                return Err(at_reserve());
+            }
+            let (step_bytes, before) = (free.min(UNTHROTTLED_STEP_BYTES), bytes);
+            bytes += copy.step(step_bytes)?;
+            if bytes - before < step_bytes {
+                break;
+            }
+        }
         if bytes <= CAUGHT_UP_BYTES {
             break;
         }
@@ -149,7 +170,19 @@ impl<D: Disk> StorageManager<D> {
         let source = self.dirs[from].disk.clone();
         let target = self.dirs[dir].mark_in_use().map(|()| self.dirs[dir].disk.clone());
         let (copy, step_bytes) = (None, None);
-        let job = CopyJob { log, generation, name, dir, source, target, preallocated, copy, step_bytes, log_bytes };
+        let job = CopyJob {
+            log,
+            generation,
+            name,
+            dir,
+            source,
+            target,
+            preallocated,
+            copy,
+            step_bytes,
+            reserve_bytes: 0,
+            log_bytes,
+        };
         if self.copy_rate(&job).is_some() {
             self.pacer.waiting.push_back(Box::new(job));
         } else {
@@ -198,8 +231,10 @@ impl<D: Disk> StorageManager<D> {
 
     fn spawn_copy(&mut self, mut job: Box<CopyJob<D>>, step_bytes: Option<u64>) {
         if self.dirs[job.dir].health.is_full {
-            job.target = Err(DiskError { kind: DiskErrorKind::Full, what: "the log directory is full".to_owned() });
+            job.target = Err(at_reserve());
         }
+        job.reserve_bytes =
+            self.dirs[job.dir].health.space.map_or(0, |space| self.healing.reserve_of(space.total_bytes));
         job.step_bytes = step_bytes;
         self.spawn(Worker::Mover(job.dir), Work::Copy(job));
     }

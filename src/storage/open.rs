@@ -1,13 +1,15 @@
 //! Opening logs: chooses the directory, starts the recovery job, and reconciles the checkpoints with its result.
 
-use super::delete::Removal;
+use super::delete::DirRemoval;
 use super::flush::Task;
 use super::job::{Work, Worker};
 use super::recover::{OpenJob, OpenMode, OpenResult};
 use super::{Entry, StorageManager, checkpoint_key, storage_error};
 use crate::event::{Level, LogName, Opened, StorageError};
 use crate::log::checkpoint::HIGH_WATERMARKS;
+use crate::log::{Checks, DiskErrorKind};
 use crate::log::{Disk, Log, LogConfig, Opening, aside_dir_name};
+use crate::removal::Cause;
 use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis, Offset};
 use std::sync::Arc;
@@ -72,7 +74,15 @@ impl<D: Disk> StorageManager<D> {
             }));
             if online {
                 let (disk, metadata_is_current) = (self.dirs[dir].disk.clone(), self.metadata_is_current);
+                let is_metadata = log == META_LOG;
+                let checks = Checks {
+                    reads_all: is_metadata,
+                    refuses_loss: is_metadata && self.refuses_damaged_metadata,
+                    sets_aside: Some(if is_metadata { self.metadata_cause } else { Cause::Damage }),
+                    ..Checks::default()
+                };
                 let job = Box::new(OpenJob {
+                    checks,
                     disk,
                     dir,
                     request,
@@ -134,6 +144,7 @@ impl<D: Disk> StorageManager<D> {
         let is_assigned = |dir: &usize| Some(*dir) == assigned;
         if let Some(dir) = self.candidates(request).min_by_key(|dir| !is_assigned(dir)) {
             self.dirs[dir].unopened.remove(&name);
+            self.list_strays(dir);
             return Some(dir);
         }
         if !self.metadata_is_current && self.dirs.len() > 1 {
@@ -187,9 +198,12 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn opened(&mut self, mut done: OpenResult<D>) {
         let (log, generation, dir) = (done.log, done.generation, done.dir);
         self.move_targets.remove(&log);
+        if !done.warnings.is_empty() {
+            self.list_strays(dir);
+        }
         done.warnings.drain(..).for_each(|warning| self.report(Level::Warn, warning));
         if let Some((source, name)) = done.moved_from.take() {
-            let removal = Removal::with_directory(self.dirs[source].disk.clone(), name);
+            let removal = DirRemoval::with_directory(self.dirs[source].disk.clone(), name);
             self.spawn(Worker::Recovery(dir), Work::Remove(removal));
         }
         let dir_name = done.name.dir_name();
@@ -222,7 +236,11 @@ impl<D: Disk> StorageManager<D> {
                 Err(error) => {
                     self.make_room_after(dir, &error);
                     self.disk_failed(dir, &error);
-                    self.out.inputs.push(Input::Opened { log, generation, result: Err(storage_error(&error)) });
+                    let mut fault = storage_error(&error);
+                    if log == META_LOG && error.kind == DiskErrorKind::Damaged {
+                        fault.message += "; nothing was changed (hint: restore its directory from a backup, or start once with kqd --accept-damaged-metadata to continue with the records before the damage)";
+                    }
+                    self.out.inputs.push(Input::Opened { log, generation, result: Err(fault) });
                 }
             }
         }

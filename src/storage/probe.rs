@@ -10,6 +10,7 @@ pub(super) struct Probe {
     pub elapsed_us: DiskResult<u64>,
     pub space: DiskResult<Option<DiskSpace>>,
     pub file_system: Option<u64>,
+    pub allocation: DiskResult<()>,
 }
 
 impl Probe {
@@ -20,6 +21,7 @@ impl Probe {
             space: disk.space(),
             privileged_bytes: disk.privileged_bytes(),
             file_system: disk.file_system(),
+            allocation: disk.check_allocation(),
         }
     }
 }

@@ -12,6 +12,7 @@ use super::open::OpenRequest;
 use super::recover::{OpenResult, describe};
 use super::{StorageManager, checkpoint_key};
 use crate::event::{Opened, StorageError, StorageQuery};
+use crate::log::Checks;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig, Opening, Transfer};
 use crate::step::Input;
 use crate::types::{LogId, Millis};
@@ -104,7 +105,7 @@ fn reopen<D: Disk>(disk: D, dir: usize, old: &Log<D>, now: Millis) -> DiskResult
         opening,
         now,
         Some(old.suspect_segments()),
-        false,
+        Checks::default(),
     )?;
     let dirty = log.take_dirty();
     dirty.sync(&disk)?;

@@ -53,7 +53,7 @@ impl<D: Disk> ReadJob<D> {
             }
             Err(error) => Err(StorageError::new(error.what)),
         };
-        Outcome::Answer { token: self.token, answer: QueryResult::Content(result) }
+        Outcome::Read { token: self.token, range: self.range, result }
     }
 }
 

@@ -4,6 +4,7 @@ use super::job::Outcome;
 use super::open::OpenRequest;
 use super::strays::{log_name, stray_warning};
 use crate::event::{LogName, Opened};
+use crate::log::{Checks, synced_end};
 use crate::log::{
     Disk, DiskError, DiskFile, DiskResult, Log, Opening, Recovered, exists, is_aside_dir, is_same_topic, quarantine,
     restore_aside, set_aside, stray_dir_name, topic_id_of,
@@ -27,6 +28,7 @@ pub(super) struct OpenJob<D: Disk> {
     pub mode: OpenMode<D>,
     pub now: Millis,
     pub metadata_is_current: bool,
+    pub checks: Checks,
     /// Another log directory has a partition directory of this name.
     pub has_candidates: bool,
     /// Stale entries could not be removed from the checkpoints, so the log must not be created.
@@ -79,7 +81,8 @@ impl<D: Disk> OpenJob<D> {
     /// `None`: see [`Outcome::Foreign`].
     fn open(self, restored: &mut bool, warnings: &mut Vec<String>) -> DiskResult<Option<(Log<D>, Opened)>> {
         let has_entries = !self.is_empty_by_checkpoints();
-        let OpenJob { disk, dir, request, mode, now, metadata_is_current, has_candidates, checkpoint_error } = self;
+        let OpenJob { disk, dir, request, mode, now, metadata_is_current, checks, has_candidates, checkpoint_error } =
+            self;
         if let Some(error) = checkpoint_error {
             return Err(error);
         }
@@ -103,6 +106,9 @@ impl<D: Disk> OpenJob<D> {
             }
         };
         let mut is_present = exists(&disk, name)?;
+        if is_present && request.log == META_LOG {
+            opening.recovery_point = opening.recovery_point.max(synced_end::read(&disk, &dir_name)?.unwrap_or(0));
+        }
         let is_lost = !is_present && opening.recovery_point > 0;
         let mut id = if is_present { topic_id_of(&disk, &dir_name)? } else { None };
         let is_foreign = match id {
@@ -151,8 +157,15 @@ impl<D: Disk> OpenJob<D> {
         }
         // A replay needs every batch.
         let suspects = (request.log != META_LOG && !request.replay).then(BTreeSet::new);
-        let (mut log, mut found) =
-            Log::open_with_marks(disk, name, Arc::clone(&request.config), opening, now, suspects, has_start)?;
+        let (mut log, mut found) = Log::open_with_marks(
+            disk,
+            name,
+            Arc::clone(&request.config),
+            opening,
+            now,
+            suspects,
+            Checks { is_start_recorded: has_start, ..checks },
+        )?;
         if let Some(epochs) = known_epochs {
             // The flusher may be replacing the epoch file right now, so the old handle's epochs count.
             found.epochs = log.inherit_epochs(epochs);

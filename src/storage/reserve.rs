@@ -95,6 +95,15 @@ fn allocate_file<D: Disk>(disk: &D, bytes: u64) -> DiskResult<()> {
     let file = disk.open(RESERVE_FILE).or_else(|_| disk.create(RESERVE_FILE))?;
     file.set_len(bytes)?;
     file.reserve(bytes);
+    if file.is_sparse() {
+        // Without `fallocate`, only a write takes the space. Zeros would be compressed away.
+        let words = std::iter::successors(Some(bytes), |word| {
+            Some(word.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29) ^ 1)
+        })
+        .flat_map(u64::to_le_bytes);
+        file.write_at(&[&words.take(bytes as usize).collect::<Vec<u8>>()], 0)?;
+        file.sync()?;
+    }
     Ok(())
 }
 

@@ -1,46 +1,25 @@
-//! Partition directories that belong to no known topic. They are renamed and reported; one with records is never deleted.
+//! Partition directories that belong to no known topic. One whose name is needed is renamed, and then
+//! counts as [set aside](super::set_aside).
 
 use super::dir::LogDir;
-use super::job::{Work, Worker};
+
 use super::{StorageManager, checkpoint_key};
 use crate::event::{Level, LogName};
 use crate::log::{
-    Disk, DiskResult, aside_dir_name, is_aside_dir, is_stray_dir, parse_dir_name, quarantine, stray_dir_name,
-    stray_of_aside, topic_id_of,
+    Disk, DiskResult, aside_dir_name, is_aside_dir, parse_dir_name, quarantine, stray_dir_name, stray_of_aside,
+    topic_id_of,
 };
 use crate::types::TopicId;
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 
-/// Turns the logs that were set aside and not restored into strays.
-pub(super) struct StrayScan<D: Disk> {
-    disk: D,
-    path: PathBuf,
-    /// Set-aside logs that an open may still restore.
-    wanted: BTreeSet<String>,
-}
-
-impl<D: Disk> StrayScan<D> {
-    /// Returns warnings.
-    pub fn run(self) -> Vec<String> {
-        let names = self.disk.list("").unwrap_or_default();
-        let mut warnings = Vec::new();
-        for name in names.iter().filter(|name| is_aside_dir(name) && !self.wanted.contains(*name)) {
-            // After a failure, the next startup tries again.
-            if let Ok(Some(kept)) = quarantine(&self.disk, name, &stray_of_aside(name)) {
-                warnings.push(stray_warning(&self.path.join(name).display().to_string(), &kept));
-            }
-        }
-        let earlier = names.iter().filter(|name| is_stray_dir(name)).count();
-        if earlier > 0 {
-            warnings.push(format!(
-                "{} holds {earlier} *-stray directories of unknown topics (hint: delete them if their records are not \
-                 needed)",
-                self.path.display()
-            ));
-        }
-        warnings
-    }
+/// Turns the logs that made way for another topic's into strays, unless an open may still restore them. Returns warnings.
+pub(super) fn quarantine_unwanted<D: Disk>(disk: &D, wanted: &BTreeSet<String>) -> Vec<String> {
+    let names = disk.list("").unwrap_or_default();
+    let unwanted = names.iter().filter(|name| is_aside_dir(name) && !wanted.contains(*name));
+    // After a failure, the next startup tries again.
+    unwanted
+        .filter_map(|name| Some(stray_warning(name, &quarantine(disk, name, &stray_of_aside(name)).ok()??)))
+        .collect()
 }
 
 impl<D: Disk> StorageManager<D> {
@@ -57,18 +36,8 @@ impl<D: Disk> StorageManager<D> {
                 // If this fails, the next start reports the damage again.
                 let _ = self.dirs[index].disk.remove(super::wal::DAMAGED_FILE);
             }
-            let dir = &self.dirs[index];
-            for path in dir.unopened.iter().map(|name| dir.path.join(name)) {
-                let message = format!(
-                    "{} belongs to no topic and is left unchanged (hint: delete it if its records are not needed)",
-                    path.display()
-                );
-                self.out.log_events.push((Level::Warn, message));
-            }
-            if dir.online {
-                let scan = StrayScan { disk: dir.disk.clone(), path: dir.path.clone(), wanted: wanted.clone() };
-                self.spawn(Worker::Recovery(index), Work::ScanStrays(scan));
-            }
+            self.dirs[index].strays.begin(wanted.clone());
+            self.list_strays(index);
         }
     }
 
@@ -98,7 +67,7 @@ impl<D: Disk> StorageManager<D> {
                 let path = dir.path.join(&name).display().to_string();
                 let message = match dir.rename_to_stray(&name) {
                     Ok(stray) => format!(
-                        "{path} is a second copy of a log, and was renamed to {stray} (hint: delete it to free its space)"
+                        "{path} is a second copy of a log, and was renamed to {stray} (hint: kq set-aside list)"
                     ),
                     Err(error) => format!(
                         "{path} is a second copy of a log, and could not be renamed: {error} (hint: move it out of the \
@@ -128,7 +97,7 @@ impl<D: Disk> StorageManager<D> {
 }
 
 impl<D: Disk> LogDir<D> {
-    fn rename_to_stray(&mut self, name: &str) -> DiskResult<String> {
+    pub(super) fn rename_to_stray(&mut self, name: &str) -> DiskResult<String> {
         let stray = match is_aside_dir(name) {
             true => stray_of_aside(name),
             false => stray_dir_name(&log_name(name, topic_id_of(&self.disk, name)?.unwrap_or(TopicId::ZERO))),
@@ -145,8 +114,7 @@ impl<D: Disk> LogDir<D> {
 
 pub(super) fn stray_warning(dir: &str, renamed_to: &str) -> String {
     format!(
-        "{dir} holds records of another topic with the same name, and was renamed to {renamed_to} (hint: delete it if \
-         that topic was deleted)"
+        "{dir} holds records of another topic with the same name, and was renamed to {renamed_to} (hint: kq set-aside list)"
     )
 }
 

@@ -8,6 +8,7 @@ use crate::log::memory::MemoryDisk;
 use crate::log::{Disk, DiskErrorKind, DiskFile, LogConfig};
 use crate::record::builder::Builder;
 use crate::record::compress::Codec;
+use crate::removal::Deletion;
 use crate::step::{Effect, Input};
 use crate::types::{LogId, Millis, Offset, Uuid};
 use std::borrow::Cow;
@@ -134,7 +135,7 @@ fn rolls_snapshots_retention_and_deletion_wait_only_in_jobs() {
 
     // The second batch starts a roll, which the deletion overtakes.
     (3..5).for_each(|offset| harness.produce(SLOW, offset));
-    harness.submit(Effect::Delete { log: SLOW });
+    harness.submit(Effect::Delete { log: SLOW, reason: Deletion::Order });
     harness.drain();
     assert!(!harness.slow_files().iter().any(|path| path.starts_with("slow-0")));
 }
@@ -170,7 +171,7 @@ fn the_first_trim_frees_a_disk_that_another_program_keeps_filling() {
     };
 
     fill();
-    harness.submit(Effect::Trim { log: SLOW, generation: 0, start: 1 });
+    harness.submit(Effect::Trim { log: SLOW, generation: 0, start: 1, reason: Deletion::Order });
     harness.drain();
     assert!(harness.inputs.iter().any(|input| matches!(input, Input::Trimmed { result: Ok(1), .. })));
     assert_eq!(reserve.len().unwrap(), 7 << 20);

@@ -7,9 +7,11 @@ use super::flush::Task;
 use super::job::{Work, Worker};
 use super::recover::{OpenResult, describe};
 use super::{StorageManager, checkpoint_key, storage_error};
+use crate::event::Level;
 use crate::event::StorageError;
 use crate::log::checkpoint::HIGH_WATERMARKS;
 use crate::log::{Disk, DiskResult, Log, LogSeed, Truncation};
+use crate::removal::Removal;
 use crate::step::Input;
 use crate::types::{LogId, Millis};
 
@@ -21,12 +23,18 @@ pub(super) struct TruncatedLog<D: Disk> {
     open: Log<D>,
     truncation: Truncation,
     seed: Option<LogSeed>,
+    removal: Removal,
+    warning: Option<String>,
     now: Millis,
 }
 
 impl<D: Disk> TruncatedLog<D> {
     pub fn truncate(&mut self) -> DiskResult<()> {
         self.open.sync_tail()?;
+        let (Truncation::From(from) | Truncation::All(from)) = self.truncation;
+        if let Some(cause) = self.removal.cause() {
+            self.warning = self.open.set_aside_tail(from, cause, self.now)?;
+        }
         match &self.seed {
             Some(seed) => self.open.restart_with(seed, self.now),
             None => self.open.apply_truncation(self.truncation, self.now),
@@ -48,6 +56,7 @@ impl<D: Disk> StorageManager<D> {
         generation: u32,
         truncation: Truncation,
         seed: Option<LogSeed>,
+        removal: Removal,
     ) {
         let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         (entry.generation, entry.in_job) = (generation, false);
@@ -83,11 +92,17 @@ impl<D: Disk> StorageManager<D> {
             open,
             truncation,
             seed,
+            removal,
+            warning: None,
             now,
         })));
     }
 
-    pub(super) fn truncated(&mut self, truncated: Box<TruncatedLog<D>>, outcome: DiskResult<()>) {
+    pub(super) fn truncated(&mut self, mut truncated: Box<TruncatedLog<D>>, outcome: DiskResult<()>) {
+        if let Some(warning) = truncated.warning.take() {
+            self.report(Level::Warn, warning);
+            self.list_strays(truncated.dir);
+        }
         let TruncatedLog { log, generation, dir, ref open, truncation, .. } = *truncated;
         if let Err(error) = outcome {
             self.make_room_after(dir, &error);

@@ -283,6 +283,7 @@ impl<D: Disk> StorageManager<D> {
         let space = probe.space.ok().flatten();
         watch.total_bytes = space.map_or(0, |space| space.total_bytes);
         health.space = space.map(|space| space.without(probe.privileged_bytes));
+        health.allocation_error = probe.allocation.err().map(|error| error.what);
         health.file_system = probe.file_system.unwrap_or(health.file_system);
         match probe.elapsed_us {
             Ok(us) => {
@@ -298,6 +299,9 @@ impl<D: Disk> StorageManager<D> {
             Err(error) => self.disk_failed(dir, &error.unsynced()),
         }
         self.on_space_sampled(now, dir);
+        if self.dirs[dir].strays.has_any() {
+            self.list_strays(dir);
+        }
         self.report_dir_health(dir);
     }
 }

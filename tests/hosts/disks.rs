@@ -9,6 +9,8 @@ use crate::workloads::{saturate, watch_isr_size};
 use crate::writer::TOPIC;
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -59,6 +61,46 @@ pub fn power_cuts_of_all(stage: &mut Stage, rng: &mut Rng, time: Duration) {
         lose_power(stage, &[1, 2, 3]);
         stage.heal(15 * SECOND);
     });
+}
+
+/// After each power cut of all brokers, another one comes back short, and starts first.
+pub fn power_cuts_with_damage(stage: &mut Stage, rng: &mut Rng, time: Duration) {
+    let end = Instant::now() + time;
+    for round in (0..).take_while(|round| *round < BROKERS || Instant::now() < end) {
+        stage.wait(Duration::from_millis(1000 + rng.below(1000)));
+        lose_power(stage, &[1, 2, 3]);
+        let victim = round % BROKERS + 1;
+        stage.log(&format!("broker {victim} loses the end of its write-ahead log"));
+        if let Err(why) = damage_last_entries(&stage.host(victim).log_dirs()[0], 1 + 4 * rng.below(2_i64)) {
+            stage.history.wrong(format!("cannot damage broker {victim}: {why}"));
+        }
+        stage.start(victim);
+        stage.wait(Duration::from_millis(500));
+        stage.heal(15 * SECOND);
+        stage.wait_for_full_isr();
+    }
+}
+
+/// Flips a bit in the last `count` entries of a write-ahead log, which a replay cannot tell from a torn write.
+fn damage_last_entries(dir: &Path, count: i64) -> io::Result<()> {
+    const BLOCK_BYTES: usize = 4096;
+    let mut blocks = Vec::new();
+    for path in (0..).map(|index| dir.join(format!("write-ahead.{index}"))).take_while(|path| path.exists()) {
+        for (index, block) in std::fs::read(&path)?.chunks_exact(BLOCK_BYTES).enumerate() {
+            let number = i64::from_be_bytes(block[8..16].try_into().expect("eight bytes"));
+            blocks.push((number, path.clone(), (index * BLOCK_BYTES) as u64, block[0]));
+        }
+    }
+    let last = blocks
+        .iter()
+        .map(|block| block.0)
+        .max()
+        .filter(|last| *last >= 0)
+        .ok_or_else(|| io::Error::other("it has no entry"))?;
+    for (_, path, position, byte) in blocks.into_iter().filter(|block| block.0 >= 0 && block.0 > last - count) {
+        File::options().write(true).open(path)?.write_all_at(&[byte ^ 1], position)?;
+    }
+    Ok(())
 }
 
 /// Cuts the power of all brokers until a client sees that offsets have gone back (I6), or `time` has passed.

@@ -2,6 +2,7 @@
 
 use crate::disks::{
     bad_directory, full_disks, last_standing, one_full_disk, power_cuts, power_cuts_of_one, power_cuts_until_loss,
+    power_cuts_with_damage,
 };
 use crate::fault::{self, Fault, Role};
 use crate::quorum::quorum;
@@ -100,6 +101,13 @@ pub const ROWS: &[Row] = &[
         settings: &[],
         hosts: Hosts { disk: LARGE_DISK, ..PLAIN },
         script: power_cuts,
+    },
+    Row {
+        number: "8d",
+        name: "power cut of all three, after which each in turn has lost its last records",
+        settings: &[],
+        hosts: Hosts { disk: LARGE_DISK, ..PLAIN },
+        script: power_cuts_with_damage,
     },
     Row {
         number: "8p",

@@ -13,6 +13,9 @@ const PATHS: &[(&str, &str)] = &[
     ("damaged write-ahead log", "so any partition there may have lost"),
     ("log shorter than its recovery point", "below its recovery point"),
     ("directory of no topic", "belongs to no topic"),
+    ("directory of a deleted topic or a moved replica", "on, because the"),
+    ("records set aside", "are set aside in"),
+    ("replay into a moved directory", "has moved to another log directory"),
     ("truncation of a follower", "log truncated"),
     ("replica copied from the start", "outside the leader's log"),
     ("repair from another copy", "restored from an intact copy"),
@@ -65,10 +68,7 @@ pub enum Counter {
     Injected(Part),
     /// Service was checked while this fault lasted.
     Lasted(Part),
-    /// A fault has destroyed a part of a node's metadata log.
-    DamagedMetadata,
-    /// A fault has removed or shortened a segment of a compacted log.
-    CutCompactedLog,
+
     Path(&'static str),
     Work(&'static str),
     Exempt(Exemption),

@@ -1,7 +1,7 @@
 //! The faults of the product that the simulation finds and that are not fixed yet. A run that fails in one of these ways
 //! is counted, and fails no test. The fix of a fault removes its entry.
 
-use crate::coverage::Counter::{self, CutCompactedLog, DamagedMetadata, Injected, Lasted, Path};
+use crate::coverage::Counter::{self, Lasted};
 use crate::flaws::find_run;
 use crate::run::Failure;
 use crate::scenario::Part::*;
@@ -18,18 +18,6 @@ pub struct Known {
 
 const KNOWN: &[Known] = &[
     Known {
-        name: "a compacted log lacks a segment unnoticed",
-        run: "877578840667",
-        after: &[CutCompactedLog],
-        signs: &["found None", "different last values"],
-    },
-    Known {
-        name: "a voter with damaged metadata does not return",
-        run: "files:52",
-        after: &[DamagedMetadata],
-        signs: &["cannot read the metadata log", "does not catch up", "stays out of the ISR"],
-    },
-    Known {
         name: "a slow disk delays writes without end",
         run: "51",
         after: &[Lasted(SlowDisk)],
@@ -40,18 +28,6 @@ const KNOWN: &[Known] = &[
         run: "33",
         after: &[Lasted(NarrowLinks)],
         signs: &["into a lasting"],
-    },
-    Known {
-        name: "a bad sector takes its directory offline after every start",
-        run: "136",
-        after: &[Injected(UnreadableFile)],
-        signs: &["is offline", "are offline", "bad sector"],
-    },
-    Known {
-        name: "the directory of a deleted topic or a moved replica stays after a crash",
-        run: "groups:205",
-        after: &[Path("directory of no topic")],
-        signs: &["belongs to no replica"],
     },
 ];
 

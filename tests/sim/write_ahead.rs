@@ -11,6 +11,7 @@ use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
 use kq::log::memory::MemoryDisk;
 use kq::log::{Disk, DiskResult, LogConfig};
 use kq::record::{Builder, Codec, batches, decode};
+use kq::removal::{Deletion, Removal};
 use kq::storage::{Job, LogDir, Pass, StorageManager, Worker};
 use kq::types::{Epoch, LogId, Millis, Offset, Uuid};
 use std::borrow::Cow;
@@ -303,12 +304,17 @@ impl Driver {
         model.generation += 1;
         model.epoch += Epoch::from(self.rng.one_in(2));
         let (log, generation) = self.handle(partition);
-        self.submit([Effect::Truncate { log, generation, to: end as Offset }]);
+        self.submit([Effect::Truncate {
+            log,
+            generation,
+            to: end as Offset,
+            removal: Removal::deleting(Deletion::Order),
+        }]);
         self.wait_for(partition, |model| model.opened.is_some());
     }
 
     fn recreate(&mut self, partition: usize) {
-        self.submit([Effect::Delete { log: self.handle(partition).0 }]);
+        self.submit([Effect::Delete { log: self.handle(partition).0, reason: Deletion::Order }]);
         let model = &mut self.logs[partition];
         (model.synced, model.next_end) = (0, Some(0));
         self.open(partition);

@@ -283,7 +283,7 @@ impl ScriptRunner {
                 Effect::Trim { log, start, .. } => {
                     writeln!(self.out, "trim {} below {start}", self.logs[&log].name).unwrap();
                 }
-                Effect::Delete { log } => writeln!(self.out, "delete {}", self.logs[&log].name).unwrap(),
+                Effect::Delete { log, .. } => writeln!(self.out, "delete {}", self.logs[&log].name).unwrap(),
                 Effect::Close { reason, .. } => writeln!(self.out, "close: {reason}").unwrap(),
                 // The cluster tests check the messages about state changes.
                 Effect::Note { level: Level::Info, .. } => {}

@@ -42,6 +42,7 @@ mod retry;
 pub(crate) mod scrub;
 mod security;
 mod security_changes;
+pub(crate) mod set_aside;
 mod settings;
 pub mod share;
 mod stream;

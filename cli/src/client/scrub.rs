@@ -99,7 +99,7 @@ impl BrokerScrub {
         let answer = kafka.call::<ScrubLogs>(To::Broker(id), &request)?;
         let response = answer.read()?;
         let code = ErrorCode::from_code(response.error_code);
-        if code != ErrorCode::None {
+        if ![ErrorCode::None, ErrorCode::KafkaStorageError].contains(&code) {
             return Err(Failure::from_error_code(code, format!("broker {id}"), None));
         }
         if *self.incarnation.get_or_insert(response.incarnation_id) != response.incarnation_id {
@@ -116,6 +116,10 @@ impl BrokerScrub {
             state: RangeState::from_code(range.state),
         });
         self.findings = findings.collect();
+        if code != ErrorCode::None && !self.findings.iter().any(|finding| finding.state == RangeState::Repairing) {
+            let failure = Failure::new("KAFKA_STORAGE_ERROR", format!("broker {id} could not read some of its logs"));
+            return Err(failure.hint("`kq logs --level error` shows which, and why"));
+        }
         Ok(())
     }
 }

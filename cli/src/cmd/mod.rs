@@ -37,6 +37,7 @@ mod resources;
 mod restore;
 mod resume;
 mod schema;
+mod set_aside;
 mod shorthand;
 mod token;
 mod top;
@@ -71,7 +72,7 @@ Getting started
   ui                serve a web console for topics, records, groups and cluster health
 
 Topics and records
-  topic             create, list, describe, alter, delete, trim, offsets, elect-leaders, move
+  topic             create, list, describe, alter, delete, trim, erase, offsets, elect-leaders, move
   console-producer  write records: `kq produce orders`
   console-consumer  read records: `kq consume orders --from-beginning`
   push              deliver records to a URL: `kq push -t orders -g hooks --url URL`
@@ -91,6 +92,7 @@ Cluster
   config            get, set, unset, diff: dynamic settings of topics, brokers and groups
   backup            status, now, verify, reset: the backup in the remote store
   restore           restore topics or a whole cluster from the remote store: `kq restore --list`
+  set-aside         list, copy, discard: records that a broker has removed from a log, but kept
   doctor            check connectivity from this machine to the cluster
   dump-log          print the contents of log segments, indexes and snapshots
   bench             produce, consume, e2e; compare (with Apache Kafka); curves
@@ -201,6 +203,12 @@ enum Command {
     Backup {
         #[command(subcommand)]
         verb: backup::Verb,
+    },
+    /// List, copy and discard the records that brokers have set aside
+    #[command(subcommand_required = true, arg_required_else_help = true)]
+    SetAside {
+        #[command(subcommand)]
+        verb: set_aside::Verb,
     },
     /// Show the metadata quorum and change its voters
     #[command(subcommand_required = true, arg_required_else_help = true)]
@@ -325,6 +333,7 @@ impl Cli {
             Command::Broker { verb } => verb.run(ctx),
             Command::Mirror { verb } => verb.run(ctx),
             Command::Backup { verb } => verb.run(ctx),
+            Command::SetAside { verb } => verb.run(ctx),
             Command::Quorum { verb } => verb.run(ctx),
             Command::Feature { verb } => verb.run(ctx),
             Command::Config { verb } => verb.run(ctx),

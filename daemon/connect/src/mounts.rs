@@ -9,6 +9,7 @@ pub struct Mount {
     pub kind: String,
     /// The directory of the file system that is mounted.
     root: String,
+    source: String,
 }
 
 impl Mount {
@@ -16,6 +17,11 @@ impl Mount {
     pub fn of(path: &Path, process: &Path) -> Option<Mount> {
         let real = path.ancestors().find_map(|path| std::fs::canonicalize(path).ok())?;
         deepest(&real, &std::fs::read_to_string(process.join("mountinfo")).ok()?)
+    }
+
+    /// What is mounted, such as `/dev/sda1`.
+    pub fn source(&self) -> &str {
+        &self.source
     }
 
     /// Whether this is the `/tmp` or `/var/tmp` of a unit with `PrivateTmp`, which systemd deletes when the unit stops.
@@ -30,8 +36,9 @@ fn deepest(path: &Path, mounts: &str) -> Option<Mount> {
         let (left, right) = line.split_once(" - ")?;
         let mut fields = left.split(' ').skip(3).map(|field| field.replace("\\040", " "));
         let (root, point) = (fields.next()?, PathBuf::from(fields.next()?));
-        let kind = right.split(' ').next()?.to_owned();
-        path.starts_with(&point).then_some(Mount { point, kind, root })
+        let mut words = right.split(' ').map(str::to_owned);
+        let (kind, source) = (words.next()?, words.next()?);
+        path.starts_with(&point).then_some(Mount { point, kind, root, source })
     };
     mounts.lines().filter_map(mount).max_by_key(|mount| mount.point.components().count())
 }

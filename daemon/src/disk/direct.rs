@@ -22,8 +22,8 @@ pub(super) fn read(fd: BorrowedFd<'_>, buffer: &mut [u8], position: u64) -> Resu
             buffer.copy_from_slice(&memory[start + skipped..][..buffer.len()]);
             Ok(Some(buffer.len()))
         }
-        Err(Errno::IO) => Err(Errno::IO),
-        // An ordinary read distinguishes a short file from a short read.
-        _ => Ok(None),
+        // An ordinary read distinguishes a short file from a short read, and needs no alignment or pinned memory.
+        Ok(_) | Err(Errno::INVAL | Errno::OPNOTSUPP | Errno::NOMEM | Errno::AGAIN | Errno::FAULT) => Ok(None),
+        Err(errno) => Err(errno),
     }
 }

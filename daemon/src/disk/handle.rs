@@ -77,7 +77,7 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Directory {
     pub fn new(path: PathBuf, fd: OwnedFd, cache: Arc<FileCache>, trusts_syncfs: bool) -> Directory {
         let (reaper, writeback) = (ThreadPool::new("kqd-reap", 1), Writeback::new(trusts_syncfs));
-        let progress = Progress::new(fstat(&fd).ok().map(|stat| stat.st_dev));
+        let progress = Progress::new(fstat(&fd).ok().map(|stat| stat.st_dev), &path);
         Directory {
             path,
             fd,

@@ -166,6 +166,8 @@ pub fn open_all(
         has_partitions: has_run && contents.has_partitions,
         placeholders: Placeholders::default(),
     };
+    let disks: Vec<RealDisk> = dirs.iter().map(|dir| dir.disk.clone()).collect();
+    let mut failure = None;
     for (dir, mut meta) in dirs.into_iter().zip(metas) {
         if let Some(meta) = meta.as_mut().filter(|meta| meta.node_id != settings.node_id) {
             let changed = node_id::change(&dir.disk, meta, settings, new_id()?);
@@ -182,12 +184,34 @@ pub fn open_all(
             all.placeholders.0.push((dir.disk.clone(), stored.clone()));
         }
         let accepts_damage = accepts_lost_logs || kq::engine::has_peers(settings);
-        let loaded = LogDir::load_with(dir.path.clone(), dir.disk, meta.is_none().then_some(new_meta), accepts_damage);
-        all.loaded.push(loaded.map_err(|error| load_failure(&dir.path, error))?);
+        let has_metadata =
+            all.loaded.is_empty() && !contents.has_metadata_log || dir.disk.is_dir(&format!("{METADATA_TOPIC}-0"));
+        let loaded = LogDir::load_with(
+            dir.path.clone(),
+            dir.disk.clone(),
+            meta.is_none().then_some(new_meta),
+            &disks,
+            accepts_damage,
+        );
+        match loaded {
+            Ok(loaded) => all.loaded.push(loaded),
+            Err(error) if has_metadata || !has_run || error.kind == DiskErrorKind::Damaged => {
+                failure = Some(load_failure(&dir.path, error));
+                break;
+            }
+            Err(error) => {
+                all.placeholders.0.retain(|(_, meta)| meta.directory_id != directory_id);
+                all.unusable.push((dir.path.clone(), load_failure(&dir.path, error)));
+                all.locks.push(dir.lock);
+                continue;
+            }
+        }
         all.ids.push(directory_id);
         all.locks.push(dir.lock);
     }
-    Ok(all)
+    let Some(failure) = failure else { return Ok(all) };
+    all.loaded.iter().for_each(LogDir::abandon);
+    Err(failure)
 }
 
 fn load_failure(path: &Path, error: DiskError) -> String {

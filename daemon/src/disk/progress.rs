@@ -2,7 +2,9 @@
 
 use super::RealDisk;
 use kq::log::Disk;
+use kq_connect::mounts::Mount;
 use std::cell::Cell;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::Duration;
@@ -26,14 +28,19 @@ pub(super) fn mark_flusher_thread() {
 #[derive(Default)]
 pub(super) struct Progress {
     pub device: Option<u64>,
+    /// The block device whose counters show the progress of `syncfs`.
+    block_device: Option<u64>,
     operations: AtomicU64,
     running_syncfs: AtomicU64,
     counts_all_threads: AtomicBool,
 }
 
 impl Progress {
-    pub fn new(device: Option<u64>) -> Progress {
-        Progress { device, ..Progress::default() }
+    pub fn new(device: Option<u64>, path: &Path) -> Progress {
+        // Btrfs numbers each subvolume like a device of its own, which has no counters.
+        let source = || Some(rustix::fs::stat(Mount::of(path, Path::new("/proc/self"))?.source()).ok()?.st_rdev);
+        let block_device = device.filter(|device| rustix::fs::major(*device) != 0).or_else(source);
+        Progress { device, block_device, ..Progress::default() }
     }
 
     pub fn count(&self) {
@@ -53,7 +60,7 @@ impl Progress {
 
     /// A number that changes with any progress. Reading it does not wait for the disk.
     pub fn value(&self) -> u64 {
-        let sectors = self.device.filter(|_| self.running_syncfs.load(Relaxed) > 0).and_then(written_sectors);
+        let sectors = self.block_device.filter(|_| self.running_syncfs.load(Relaxed) > 0).and_then(written_sectors);
         self.operations.load(Relaxed) + sectors.unwrap_or(0) / STEP_SECTORS
     }
 }

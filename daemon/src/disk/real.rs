@@ -53,6 +53,15 @@ pub(super) fn disk_error(errno: Errno, operation: &str, path: &Path) -> DiskErro
     DiskError { kind, what: format!("cannot {operation} {}: {errno}", path.display()) }
 }
 
+/// A failed read costs only its range. A disk that has failed altogether also fails the next write.
+fn read_error(errno: Errno, path: &Path) -> DiskError {
+    let error = disk_error(errno, "read", path);
+    // The block layer's codes for a bad sector and a failed integrity check, and those of ext4 and XFS for corruption.
+    let is_damage =
+        [Errno::IO, Errno::NODATA, Errno::ILSEQ, Errno::REMOTEIO, Errno::BADMSG, Errno::UCLEAN].contains(&errno);
+    if is_damage { DiskError { kind: DiskErrorKind::Damaged, ..error } } else { error }
+}
+
 impl RealDisk {
     /// Opens an existing directory.
     ///
@@ -99,7 +108,11 @@ impl Disk for RealDisk {
     type File = RealFile;
 
     fn create_dir(&self, path: &str) -> DiskResult<()> {
-        let mode = if path.strip_prefix(METADATA_TOPIC) == Some("-0") { METADATA_DIR_MODE } else { 0o755 };
+        let mode = if path.strip_prefix(METADATA_TOPIC).is_some_and(|rest| rest == "-0" || rest.starts_with("-0.")) {
+            METADATA_DIR_MODE
+        } else {
+            0o755
+        };
         match rustix::fs::mkdirat(&self.dir.fd, path, Mode::from_raw_mode(mode)) {
             Ok(()) | Err(Errno::EXIST) => Ok(()),
             Err(e) => Err(disk_error(e, "make", &self.dir.path.join(path))),
@@ -167,6 +180,26 @@ impl Disk for RealDisk {
 
     fn try_sync_file_system(&self) -> bool {
         self.dir.sync_file_system()
+    }
+
+    fn try_link(&self, from: &str, to: &str) -> bool {
+        rustix::fs::linkat(&self.dir.fd, from, &self.dir.fd, to, AtFlags::empty()).is_ok()
+    }
+
+    fn check_allocation(&self) -> DiskResult<()> {
+        const NAME: &str = ".kq_probe.new";
+        let allocate = || {
+            let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::CLOEXEC;
+            let file = rustix::fs::openat(&self.dir.fd, NAME, flags, Mode::from_raw_mode(0o644))?;
+            rustix::fs::unlinkat(&self.dir.fd, NAME, AtFlags::empty())?;
+            // The page is never written, but counts against a quota at once.
+            rustix::io::write(&file, &[1; 4096])
+        };
+        match allocate() {
+            Err(e @ (Errno::NOSPC | Errno::DQUOT)) => Err(disk_error(e, "create a file in", &self.dir.path)),
+            // The probe's own write finds any other fault.
+            _ => Ok(()),
+        }
     }
 
     fn space(&self) -> DiskResult<Option<DiskSpace>> {
@@ -248,7 +281,7 @@ impl DiskFile for RealFile {
             match retry_on_intr(|| rustix::io::pread(&*file, &mut buffer[done..], at)) {
                 Ok(0) => break,
                 Ok(n) => done += n,
-                Err(e) => return Err(disk_error(e, "read", self.path())),
+                Err(e) => return Err(read_error(e, self.path())),
             }
         }
         Ok(done)
@@ -256,8 +289,7 @@ impl DiskFile for RealFile {
 
     fn read_uncached(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize> {
         let file = self.descriptor()?;
-        let read =
-            super::direct::read(file.as_fd(), buffer, position).map_err(|e| disk_error(e, "read", self.path()))?;
+        let read = super::direct::read(file.as_fd(), buffer, position).map_err(|e| read_error(e, self.path()))?;
         read.map_or_else(|| self.read_at(buffer, position), Ok)
     }
 
@@ -296,6 +328,11 @@ impl DiskFile for RealFile {
         let Ok(file) = self.descriptor() else { return };
         // If preallocation fails, a full disk affects this file like any other.
         let _ = rustix::fs::fallocate(&*file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes);
+    }
+
+    fn is_sparse(&self) -> bool {
+        let stat = self.descriptor().ok().and_then(|file| rustix::fs::fstat(file).ok());
+        stat.is_some_and(|stat| i128::from(stat.st_blocks) * 512 < i128::from(stat.st_size))
     }
 
     fn start_writeback(&self) {

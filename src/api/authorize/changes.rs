@@ -21,8 +21,10 @@ use crate::api::delete_records::DeleteRecords;
 use crate::api::delete_share_group_offsets::DeleteShareGroupOffsets;
 use crate::api::delete_topics::DeleteTopics;
 use crate::api::elect_leaders::ElectLeaders;
+use crate::api::erase_records::{self, EraseRecords};
 use crate::api::heal_cluster::{self, HealCluster};
 use crate::api::incremental_alter_configs::IncrementalAlterConfigs;
+use crate::api::manage_set_aside::{self, ManageSetAside};
 use crate::api::offset_delete::OffsetDelete;
 use crate::api::remove_raft_voter::RemoveRaftVoter;
 use crate::api::restore_backup::RestoreBackup;
@@ -70,6 +72,10 @@ changes! {
     },
     DeleteRecords: request => names("topics", request.topics.iter().map(|topic| &*topic.name)),
     ScrubLogs: request => names("give_up", request.give_up.iter().map(|range| &*range.topic)),
+    ManageSetAside: request => {
+        names("discard", [&*request.path].into_iter()).filter(|_| request.action == manage_set_aside::DISCARD)
+    },
+    EraseRecords: request => names("erase", [&*request.topic].into_iter()).filter(|_| request.step == erase_records::BEGIN),
     CreateAcls: request => {
         let acls = request.creations.iter().map(|new| {
             let codes = [new.resource_type, new.resource_pattern_type, new.operation, new.permission_type];

@@ -12,6 +12,7 @@ mod group_describe;
 mod groups;
 mod heal_cluster;
 mod records;
+mod set_aside;
 mod share;
 mod streams;
 mod topics;

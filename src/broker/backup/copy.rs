@@ -17,9 +17,11 @@ use crate::record::compact::filler;
 use crate::record::transactions::Cut;
 use crate::record::{BatchHeader, Builder, Marker, RecordError, TimestampType, decode};
 use crate::remote::format::damaged;
+use crate::remote::with_grace_copies;
 use crate::remote::{
     Cache, Manifest, RemoteLog, Store, StoreError, StoreErrorKind, StoreResult, add_lost_end, load_or_rebuild,
 };
+use crate::removal::Deletion;
 use crate::types::{LogId, Millis, Offset, Partition, ProducerId, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -204,6 +206,10 @@ impl PartitionCopy {
             // Only the log start offset is left to move.
             return Phase::Paused(cx.now.saturating_add(TRIM_WAIT_MS));
         }
+        if parts.replicas.is_at_reserve(cx.state, log) {
+            let message = "the log directory is full, apart from its reserve; the restore continues once it has space";
+            return back_off(cx, &source.name, &Refusal::new(ErrorCode::KafkaStorageError, message));
+        }
         if !parts.remote.is_store_known() {
             let message = "the remote store is not known to be this cluster's";
             return back_off(cx, &source.name, &Refusal::new(ErrorCode::KafkaStorageError, message));
@@ -240,7 +246,7 @@ fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Option<Pha
     let has_start = leader.log_start() >= start;
     match (!has_start && start <= leader.high_watermark(), leader.is_tiered()) {
         (true, true) => parts.remote.delete_records(cx.now, log, start),
-        (true, false) => parts.replicas.trim(cx, log, start),
+        (true, false) => parts.replicas.trim(cx, log, start, Deletion::SourceStart),
         (false, _) => {}
     }
     if end >= source.offsets.end {
@@ -286,6 +292,9 @@ async fn read(
         None => {
             let mut found = load_or_rebuild(&store, source.topic, source.partition).await?;
             add_lost_end(&mut found, (source.topic, source.partition), Some(&source.offsets));
+            if let Some((manifest, _)) = found.as_mut().filter(|(manifest, _)| source.offsets.start < manifest.start) {
+                *manifest = with_grace_copies(&store, manifest).await?;
+            }
             found.map(|(mut manifest, _)| {
                 source.cut.iter().for_each(|cut| manifest.roll_back(cut));
                 Arc::new(manifest)

@@ -5,6 +5,7 @@ use super::points::stored;
 use crate::meta::TOPIC_PARTITIONS_MAX;
 use crate::meta::backup::TopicBackup;
 use crate::record::transactions::Cut;
+use crate::remote::with_grace_copies;
 use crate::remote::{
     Cache, Gap, Manifest, PutMode, RemoteLog, RemoteSegment, Store, StoreError, StoreErrorKind, StoreResult,
     add_lost_end, join_all, lacks_manifest, load_or_rebuild, topic_prefix,
@@ -26,15 +27,19 @@ pub(crate) struct PartitionPlan {
     pub max_timestamp: Millis,
     pub gaps: Vec<Gap>,
     is_rebuilt: bool,
+    /// The number of offsets that come from grace copies.
+    recovered: i64,
     /// The number of offsets that are beyond the topic's retention.
     expired: i64,
 }
 
+/// With `is_copy`, the records that a lowered retention has removed come back too.
 pub(super) async fn read_topic(
     store: Store,
     backup: Uuid,
     topic: TopicBackup,
     until: Option<Millis>,
+    is_copy: bool,
     now: Millis,
 ) -> StoreResult<Vec<(Found, PartitionPlan)>> {
     // The metadata may be older than the topic's last partitions.
@@ -50,7 +55,7 @@ pub(super) async fn read_topic(
             .zip(&mut all)
             .for_each(|(index, found)| add_lost_end(found, (topic.id, index), uploaded.get(&(topic.id, index))));
     }
-    let reads = all.into_iter().map(|found| read_partition(&store, &topic, found, until, now)).collect();
+    let reads = all.into_iter().map(|found| read_partition(&store, &topic, found, until, is_copy, now)).collect();
     join_all(reads, REQUESTS_MAX).await.into_iter().collect()
 }
 
@@ -59,6 +64,7 @@ async fn read_partition(
     topic: &TopicBackup,
     found: Found,
     until: Option<Millis>,
+    is_copy: bool,
     now: Millis,
 ) -> StoreResult<(Found, PartitionPlan)> {
     let Some((manifest, mode)) = found else {
@@ -69,6 +75,8 @@ async fn read_partition(
             format!("cluster {} is deleting the records of partition {}", manifest.cluster_id, manifest.partition);
         return Err(StoreError::new(StoreErrorKind::Fenced, message));
     }
+    let (live_start, manifest) =
+        (manifest.start, if is_copy { with_grace_copies(store, &manifest).await? } else { manifest });
     let (log, mut end) = (RemoteLog::new(store.clone(), Arc::new(manifest.clone()), Cache::default()), manifest.end);
     if let Some(until) = until.filter(|until| *until < manifest.max_timestamp()) {
         end = log.find_time(until + 1, end).await?.map_or(end, |(offset, _)| offset.max(manifest.start));
@@ -83,6 +91,7 @@ async fn read_partition(
         max_timestamp: manifest.max_timestamp(),
         gaps,
         is_rebuilt: manifest.cluster_id.is_empty(),
+        recovered: (live_start.min(end) - manifest.start).max(0),
         expired: (retained_from(topic, &segments, now).min(end) - manifest.start).max(0),
     };
     Ok((Some((manifest, mode)), plan))
@@ -122,6 +131,10 @@ pub(super) fn warnings(topic: &TopicBackup, partitions: &[PartitionPlan], cuts: 
     };
     let counts = [
         (gaps.count() as i64, "more gaps, which `kq backup verify` lists"),
+        (
+            partitions.iter().map(|part| part.recovered).sum(),
+            "offset(s) that a lowered retention has removed come back",
+        ),
         (rebuilt, "lost manifest(s) are rebuilt from the segments"),
         (
             later,

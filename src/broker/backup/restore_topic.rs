@@ -131,7 +131,9 @@ impl TopicRestorer {
             );
         }
         let (read_source, backup_id) = (source.clone(), request.backup_id);
-        let read = move |store: Store| read_topic(store, backup_id, read_source, until, now);
+        let is_renamed = request.topics[index].new_name.as_ref().is_some_and(|name| *name != source.name);
+        let is_copy = request.copy || until.is_some() || is_renamed;
+        let read = move |store: Store| read_topic(store, backup_id, read_source, until, is_copy, now);
         cx.run_remote(Pool::Metadata, "read manifests", read, scope.resume(Outcome::Read));
         Phase::Reading(Box::new(source))
     }

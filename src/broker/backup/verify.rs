@@ -4,6 +4,7 @@ use super::points::stored;
 use super::{Parts, backup_prefix, metadata};
 use crate::broker::Cx;
 use crate::record::batch;
+use crate::remote::with_grace_copies;
 use crate::remote::{
     Cache, Gap, PutMode, RemoteLog, Store, StoreError, StoreErrorKind, StoreResult, add_lost_end, lacks_manifest,
     load_manifest, load_or_rebuild,
@@ -128,6 +129,7 @@ pub(super) async fn has_dropped_segments(store: &Store, known: &crate::remote::M
         return Ok(false);
     }
     let Some((current, _)) = load_manifest(store, known.topic_id, known.partition).await? else { return Ok(true) };
+    let current = if known.start < current.start { with_grace_copies(store, &current).await? } else { current };
     Ok(current.is_deleted || current.pages != known.pages || !current.segments.starts_with(&known.segments))
 }
 

@@ -7,6 +7,7 @@ use crate::event::{Appended, Level, Opened, StorageError, Tombstones};
 use crate::meta::quorum::{self, Quorum, Restored};
 use crate::meta::record::BadRecord;
 use crate::meta::{MetaLog, local_log};
+use crate::removal::Deletion;
 use crate::step::Effect;
 use crate::types::META_LOG;
 use crate::types::{Millis, Offset, Uuid};
@@ -26,8 +27,15 @@ impl MetadataLog {
         }
     }
 
-    /// Replaces the log with a snapshot of the image as soon as one can be taken.
+    /// Replaces the log with a snapshot of the image as soon as one can be taken, or with a new ZooKeeper marker.
     pub(crate) fn request_snapshot(&mut self, cx: &mut Cx<'_, '_>) {
+        if cx.settings.cluster.zookeeper.is_some() {
+            if self.snapshot.is_none() {
+                self.snapshot = Some((0, self.end));
+                self.append_zookeeper_marker(cx);
+            }
+            return;
+        }
         self.bytes = self.bytes.max(cx.settings.cluster.metadata_snapshot_bytes);
         cx.emit(Event::DriveQuorum);
     }
@@ -97,13 +105,20 @@ impl MetadataLog {
         };
         // A directory without the marker is new, so any earlier data of this node is lost.
         self.stopped_cleanly &= !opened.unclean && marked;
+        self.end = opened.end;
         if !marked {
-            let (generation, base_offset) = (self.generation, opened.end);
-            let batch = Cow::Owned(quorum::zookeeper_marker(cx.now));
-            cx.out.push(Effect::Append { log: META_LOG, generation, base_offset, epoch: 0, batch });
+            self.append_zookeeper_marker(cx);
         }
         self.log = Some(MetaLog::Ensemble(Box::new(self.open_zookeeper_log(cx))));
         cx.emit(Event::DriveQuorum);
+    }
+
+    fn append_zookeeper_marker(&mut self, cx: &mut Cx<'_, '_>) {
+        let (generation, base_offset, batch) =
+            (self.generation, self.end, Cow::Owned(quorum::zookeeper_marker(cx.now)));
+        self.end += 1;
+        self.writing.push_back((self.end, 0));
+        cx.out.push(Effect::Append { log: META_LOG, generation, base_offset, epoch: 0, batch });
     }
 
     fn install_quorum(&mut self, opened: &Opened, quorum: Quorum, restored: &Restored) {
@@ -129,7 +144,7 @@ impl MetadataLog {
         }
         let end = match result {
             Ok(end) => end,
-            // The marker has been read, and the log is never written again.
+            // The log holds only the marker.
             Err(_) if cx.settings.cluster.zookeeper.is_some() => return,
             Err(fault) => return self.metadata_failed(cx, fault),
         };
@@ -139,7 +154,7 @@ impl MetadataLog {
             }
             if let Some((_, start)) = self.snapshot.take_if(|(snapshot, _)| *snapshot <= mark) {
                 self.snapshot_backoff_ms = 0;
-                cx.out.push(Effect::Trim { log: META_LOG, generation, start });
+                cx.out.push(Effect::Trim { log: META_LOG, generation, start, reason: Deletion::Snapshot });
             }
         }
         cx.emit(Event::DriveQuorum);

@@ -1,5 +1,6 @@
 //! Starts a leader's tasks, and applies their results to the replica.
 
+use super::erase::grace_rules;
 use super::status::Operation;
 use super::truncate::Truncation;
 use super::{HAS_STORE, IS_HOSTED, IS_TRACKED, Phase, RemoteLogManager, Role, closed_log, interval_ms};
@@ -54,6 +55,8 @@ pub(super) struct LeaderState {
     loss: Option<StoreError>,
     /// The first offset that a check could not read.
     suspect: Option<Offset>,
+    /// An operator erases what the bucket has beyond the log.
+    pub erases: bool,
     /// When the term began, or the backup was last replaced.
     replaced_at: Millis,
 }
@@ -75,6 +78,7 @@ impl LeaderState {
             audit_at: cx.now.saturating_add(settings.backup_max_age_ms),
             loss: None,
             suspect: None,
+            erases: false,
             replaced_at: cx.now,
         }
     }
@@ -205,6 +209,8 @@ impl RemoteLogManager {
             && manifest.start >= leader.start()
             && (hosted.remote.settings.is_backed_up || manifest.segments.is_empty())
             && cx.now < state.orphan_check_at.min(state.audit_at)
+            && !state.erases
+            && (manifest.end == 0 || !manifest.grace.is_outdated(grace_rules(cx, hosted, settings, false), now))
             && state.loss.is_none()
             && manifest.topic == topic_info(cx, hosted);
         if is_idle_backup {
@@ -330,7 +336,10 @@ impl RemoteLogManager {
             keeps_objects: cx.image.keeps_objects(hosted.name.topic_id),
             audits: (is_upload || remote.is_copy_disabled) && cx.now >= state.audit_at,
             suspect: state.suspect,
-            is_rewrite_due: cx.now - state.replaced_at >= settings.delete_grace_ms.max(settings.backup_max_age_ms),
+            grace: Some(grace_rules(cx, hosted, settings, state.erases)),
+            erases: state.erases,
+            is_rewrite_due: state.erases
+                || cx.now - state.replaced_at >= settings.delete_grace_ms.max(settings.backup_max_age_ms),
             rewrite_limit: hosted.rewrite_limit(),
         };
         if safeguards.keeps_objects {
@@ -354,10 +363,12 @@ impl RemoteLogManager {
             goal: state.goal.unwrap_or((last_stable, now)),
             is_overdue: state.goal.is_some(),
             may_upload: is_upload && !(remote.is_tiered && remote.is_copy_disabled),
-            checks_orphans: cx.now >= state.orphan_check_at,
+            checks_orphans: cx.now >= state.orphan_check_at || (state.erases && !safeguards.keeps_objects),
             skips_damage: tracked.failures >= DAMAGE_RETRIES_MAX,
             safeguards,
         };
+        let (shortest, erases) =
+            (hosted.remote.shortest_retention, state.erases && (is_upload || mode != Mode::Backup));
         let (term, generation) = (tracked.term, tracked.role.generation);
         if stable < last_stable && (task.is_overdue || mode == Mode::Tiered) {
             replicas.sync_for_upload(cx, log);
@@ -370,10 +381,19 @@ impl RemoteLogManager {
             let backlog = Backlog::of(&*local, result.as_ref().map_or(known_end, |claim| claim.manifest.end));
             (result, progress, Some(backlog))
         };
-        let operation = remote_call(move |manager, cx, replicas, (result, progress, backlog)| {
-            manager.running_uploads -= usize::from(is_upload);
-            manager.on_leader_task(cx, replicas, (log, term), result, progress, backlog);
-        });
+        let operation = remote_call(
+            move |manager, cx, replicas, (result, progress, backlog): (StoreResult<Claim>, Progress, _)| {
+                manager.running_uploads -= usize::from(is_upload);
+                if result.is_ok()
+                    && progress.warning.is_none()
+                    && let Some(tracked) = manager.current(replicas, log, term)
+                {
+                    tracked.leader.erases &= !erases;
+                    replicas.forget_short_retention(log, shortest);
+                }
+                manager.on_leader_task(cx, replicas, (log, term), result, progress, backlog);
+            },
+        );
         self.running_uploads += usize::from(is_upload);
         let pool = if is_upload { Pool::Copy } else { Pool::Metadata };
         cx.run_remote_on(pool, "leader task", Some((log, generation)), work, operation);

@@ -3,6 +3,7 @@
 //! A partition has one job at a time. A change of its role, leader epoch or log generation starts a new term, and the
 //! result of an earlier term's job is ignored. That job may still be running, which the manifest's fencing makes safe.
 
+mod erase;
 mod follower;
 mod health;
 mod jobs;

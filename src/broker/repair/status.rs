@@ -142,7 +142,7 @@ fn outdated_replica(state: &NodeState, replicas: &ReplicaManager, log: LogId) ->
 /// What a damaged metadata log means, and what to do.
 fn metadata_advice(has_zookeeper: bool) -> (&'static str, &'static str) {
     if has_zookeeper {
-        let hint = "stop this node, delete its __cluster_metadata-0 directory, and start it to write a new marker";
+        let hint = "the node writes a new marker by itself; check its disk";
         return ("it holds only a marker, and the metadata is in ZooKeeper", hint);
     }
     let hint = "do not restart this node until a snapshot has replaced the log; a metadata change, such as \

@@ -10,6 +10,7 @@ use crate::event::{Level, Opened};
 use crate::log::Truncation;
 use crate::meta::{PartitionImage, directory};
 use crate::planted::Flaw;
+use crate::removal::{Deletion, Removal};
 use crate::replica::Durability;
 use crate::types::{LogId, NodeId};
 
@@ -69,7 +70,7 @@ impl ReplicaManager {
         {
             let start = follower.log_start();
             self.expect_hosted_mut(log).damage = Damage::Emptied;
-            return self.truncate_follower_log(cx, log, Truncation::All(start));
+            return self.truncate_follower_log(cx, log, Truncation::All(start), Removal::deleting(Deletion::Recopied));
         }
         let damage = match (&hosted.state, hosted.damage) {
             (_, Damage::None) | (State::Online(_), Damage::Leaving(_)) => Damage::None,

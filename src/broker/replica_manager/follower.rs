@@ -6,6 +6,8 @@ use crate::change_log::Change;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::log::Truncation;
+use crate::removal::Deletion;
+use crate::removal::{IncompleteLeader, Removal, Tail};
 use crate::replica::{FetchPartitionResponse, Position, ReplicatedBatch, Step};
 use crate::step::Effect;
 use crate::types::{LogId, ProducerId};
@@ -34,12 +36,12 @@ impl ReplicaManager {
         let ends_loss = hosted.damage == Damage::Emptied && is_accepted && position.offset == follower.end();
         match follower.handle_fetched(cx.now, &position, &response, is_verified) {
             Step::Append { batches, new_epoch } => self.append_as_follower(cx, log, batches, new_epoch),
-            Step::Truncate(to) => return self.truncate_follower_log(cx, log, Truncation::From(to)),
+            Step::Truncate(to) => return self.follow_truncation(cx, log, Truncation::From(to)),
             Step::Restart(start, batches) => {
                 if !batches.is_empty() {
                     hosted.stash = Some((epoch, batches.to_vec()));
                 }
-                return self.truncate_follower_log(cx, log, Truncation::All(start));
+                return self.follow_truncation(cx, log, Truncation::All(start));
             }
             Step::Backoff(ms) => {
                 self.replication.follow_at.insert((cx.now.saturating_add(ms), log));
@@ -58,7 +60,7 @@ impl ReplicaManager {
         let trim_due = follower.trim_due();
         let is_committed = hosted.known_high_watermark() > known;
         if let Some(start) = trim_due {
-            self.trim(cx, log, start);
+            self.trim(cx, log, start, Deletion::SourceStart);
         }
         if ends_loss {
             self.expect_hosted_mut(log).damage = Damage::Reported(0);
@@ -112,11 +114,44 @@ impl ReplicaManager {
         }));
     }
 
-    pub(super) fn truncate_follower_log(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
+    /// Truncates as the leader asks, unless it lacks committed records that this replica can bring back.
+    fn follow_truncation(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
+        let (Truncation::From(to) | Truncation::All(to)) = truncation;
+        let hosted = self.expect_hosted(log);
+        let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
+        let (name, first_offset) = (&hosted.name, to.max(follower.start()));
+        if first_offset >= follower.end() {
+            return self.truncate_follower_log(cx, log, truncation, Removal::deleting(Deletion::SourceStart));
+        }
+        let known = cx.image.partition(name.topic_id, name.partition);
+        let is_member = known.is_some_and(|known| known.isr.contains(&cx.node) || known.elr.contains(&cx.node));
+        let tail = Tail {
+            first_offset,
+            first_epoch: follower.epochs().of(first_offset),
+            high_watermark: follower.high_watermark(),
+            unverified_epoch: cx.image.unverified_epoch(name.topic_id, name.partition),
+            is_eligible: is_member
+                && hosted.damage == Damage::None
+                && !self.resignations.is_report_refused(log, follower.epoch),
+            is_mirrored: hosted.mirror_state.is_some(),
+        };
+        match Removal::of_tail(tail) {
+            Ok(removal) => self.truncate_follower_log(cx, log, truncation, removal),
+            Err(IncompleteLeader) => self.report_leader(cx, log, first_offset),
+        }
+    }
+
+    pub(super) fn truncate_follower_log(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        log: LogId,
+        truncation: Truncation,
+        removal: Removal,
+    ) {
         let generation = self.begin_truncation(cx, log, truncation);
         cx.out.push(match truncation {
-            Truncation::From(to) => Effect::Truncate { log, generation, to },
-            Truncation::All(start) => Effect::Restart { log, generation, start, seed: None },
+            Truncation::From(to) => Effect::Truncate { log, generation, to, removal },
+            Truncation::All(start) => Effect::Restart { log, generation, start, seed: None, removal },
         });
         self.update_role_index(cx, log);
     }

@@ -4,7 +4,10 @@
 //!
 //! The removal is an AlterPartition request with the current ISR minus the sender. Leaving is always safe, so nothing
 //! waits for the result: if the request is lost or rejected, the next failed write sends another.
+//!
+//! A follower that finds committed records missing on its leader reports that in the same way, with only itself as the ISR.
 
+use super::HostedPartition;
 use super::metadata_delta::effective_min_isr;
 use super::{ReplicaManager, State};
 use crate::broker::context::Cx;
@@ -12,6 +15,8 @@ use crate::broker::continuation::ControllerCall;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::{Command, IsrChange, NO_LEADER, Reply};
+use crate::replica::FOLLOW_BACKOFF_MS;
+use crate::types::{Epoch, Offset};
 use crate::types::{LogId, Millis};
 use std::collections::BTreeMap;
 
@@ -33,6 +38,8 @@ pub(super) struct Resignations {
     in_flight: bool,
     /// When each log last gave up leadership.
     resigned_at: BTreeMap<LogId, Millis>,
+    /// The leader epoch whose leader each log has last reported, and whether the controller cannot take such a report.
+    reports: BTreeMap<LogId, (Epoch, bool)>,
 }
 
 impl Resignations {
@@ -45,10 +52,35 @@ impl Resignations {
     pub(super) fn forget(&mut self, log: LogId) {
         self.due.remove(&log);
         self.resigned_at.remove(&log);
+        self.reports.remove(&log);
+    }
+
+    pub(super) fn is_report_refused(&self, log: LogId, epoch: Epoch) -> bool {
+        self.reports.get(&log) == Some(&(epoch, true))
     }
 }
 
 impl ReplicaManager {
+    /// Keeps a follower's log as it is, and asks the controller to elect it. The next fetch repeats that.
+    pub(super) fn report_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId, from: Offset) {
+        let hosted = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut).expect("the partition is hosted");
+        let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
+        let until = cx.now.saturating_add(cx.settings.cluster.broker_heartbeat_interval_ms.min(FOLLOW_BACKOFF_MS));
+        follower.pause_until(until);
+        self.replication.follow_at.insert((until, log));
+        hosted.stash = None;
+        if self
+            .resignations
+            .reports
+            .insert(log, (follower.epoch, false))
+            .is_none_or(|(epoch, _)| epoch != follower.epoch)
+        {
+            let (name, leader, last) = (hosted.name.dir_name(), follower.leader, follower.high_watermark() - 1);
+            cx.log(Level::Error, format!("{name}: its leader {leader} lacks the committed offsets {from} to {last}; asking for another election"));
+        }
+        self.resignations.failed(cx.now, log);
+    }
+
     /// Runs after every step: sends the removals that are due.
     pub fn send_resignations(&mut self, cx: &mut Cx<'_, '_>) {
         if self.resignations.due.is_empty() || self.resignations.in_flight || !cx.status.is_ready() {
@@ -77,6 +109,13 @@ impl ReplicaManager {
         for (log, result) in logs.into_iter().zip(results) {
             let Some(name) = self.hosted(log).map(|hosted| hosted.name.dir_name()) else { continue };
             match result {
+                _ if self.is_reporting(log) => {
+                    // A controller of release 0.4.0 knows no such report, so the records are set aside.
+                    let is_refused = result == Err(ErrorCode::InvalidRequest);
+                    self.resignations.reports.entry(log).and_modify(|(_, refused)| *refused |= is_refused);
+                    continue;
+                }
+                Err(ErrorCode::NewLeaderElected) if self.resignations.reports.remove(&log).is_some() => continue,
                 Ok(_) => {}
                 Err(ErrorCode::NewLeaderElected) => drop(self.resignations.resigned_at.insert(log, cx.now)),
                 Err(_) => continue,
@@ -85,6 +124,14 @@ impl ReplicaManager {
                 format!("cannot write {name} on this broker; the replica has left the ISR until it catches up");
             cx.log(Level::Warn, message);
         }
+    }
+
+    fn is_reporting(&self, log: LogId) -> bool {
+        let epoch = self
+            .hosted(log)
+            .filter(|hosted| matches!(hosted.state, State::Following(_)))
+            .and_then(HostedPartition::role_epoch);
+        epoch.is_some_and(|epoch| self.resignations.reports.get(&log) == Some(&(epoch, false)))
     }
 
     /// Whether followers have fetched everything in the local log.
@@ -108,12 +155,17 @@ impl ReplicaManager {
             1
         });
         let is_removable = known.isr.contains(&cx.node) && known.isr.len() > remaining_min;
-        (is_removable && !keeps_leading && known.leader != NO_LEADER).then(|| IsrChange {
+        let is_report = self.is_reporting(log);
+        if is_report && !known.isr.contains(&cx.node) && !known.elr.contains(&cx.node) {
+            return None;
+        }
+        let others = known.isr.iter().filter(|id| **id != cx.node).map(|id| (*id, -1));
+        ((is_report || (is_removable && !keeps_leading)) && known.leader != NO_LEADER).then(|| IsrChange {
             topic: hosted.name.topic_id,
             partition: hosted.name.partition,
             leader_epoch: known.leader_epoch,
             partition_epoch: known.partition_epoch,
-            isr: known.isr.iter().filter(|id| **id != cx.node).map(|id| (*id, -1)).collect(),
+            isr: if is_report { vec![(cx.node, -1)] } else { others.collect() },
             recovering: false,
         })
     }

@@ -9,6 +9,7 @@ use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
 use crate::event::{Appended, Level, Opened, StorageError};
 use crate::record::producer::Producers;
+use crate::removal::Deletion;
 use crate::replica::{Durability, FOLLOW_BACKOFF_MS, Moved};
 use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset, ProducerId, promotion_offset};
@@ -227,11 +228,11 @@ impl ReplicaManager {
     }
 
     /// Advances the log start offset to `start`.
-    pub fn trim(&mut self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset) {
+    pub fn trim(&mut self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset, reason: Deletion) {
         let Some(generation) = self.hosted(log).map(|hosted| hosted.generation) else { return };
         // Save producer state first: a deleted batch may be retried after a power failure.
         self.save_producers_below(cx, log, start);
-        cx.out.push(Effect::Trim { log, generation, start });
+        cx.out.push(Effect::Trim { log, generation, start, reason });
     }
 
     /// Writes a producer snapshot if the records from `start` on are not enough to rebuild the producer state.

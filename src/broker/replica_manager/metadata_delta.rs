@@ -10,6 +10,8 @@ use crate::error::ErrorCode;
 use crate::event::{LogName, Opened};
 use crate::meta::{Image, PartitionImage};
 use crate::planted::Flaw;
+use crate::remote::Retention;
+use crate::removal::Deletion;
 use crate::replica::{Assignment, Durability, Follower, Leader, Moved};
 use crate::step::Effect;
 use crate::types::{LogId, NodeId, Partition, TopicId};
@@ -126,6 +128,11 @@ impl ReplicaManager {
     fn remove_replica(&mut self, cx: &mut Cx<'_, '_>, log: LogId, code: ErrorCode) {
         let Some(hosted) = self.hosted_mut(log) else { return };
         let (id, index) = (hosted.name.topic_id, hosted.name.partition as usize);
+        let reason = if cx.image.topic_by_id(id).is_some() && code != ErrorCode::UnknownTopicOrPartition {
+            Deletion::Reassigned
+        } else {
+            Deletion::DeletedTopic
+        };
         let was_opening = matches!(hosted.state, State::Opening);
         // Woken fetches run again and must not find the log.
         if let Some(slot) = self.by_topic.get_mut(&id).and_then(|logs| logs.get_mut(index)) {
@@ -139,7 +146,7 @@ impl ReplicaManager {
         for (token, index) in opening {
             cx.complete_part(token, index, PartitionStatus::Failed(code));
         }
-        cx.out.push(Effect::Delete { log });
+        cx.out.push(Effect::Delete { log, reason });
         if was_opening {
             self.count_startup_log(cx);
         }
@@ -320,6 +327,10 @@ impl ReplicaManager {
             let Some((log, hosted)) = log.and_then(|log| Some((log, self.hosted_mut(log)?))) else { continue };
             if hosted.settings == settings && hosted.internal == internal {
                 continue;
+            }
+            let (old, new) = (Retention::of(&hosted.settings), Retention::of(&settings));
+            if new.is_shorter_than(old) {
+                hosted.remote.shortest_retention = Some(new.shortest(hosted.remote.shortest_retention));
             }
             (hosted.settings, hosted.internal) = (settings.clone(), internal);
             self.reconfigure_remote(cx, log, internal.remote);

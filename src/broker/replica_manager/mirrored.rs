@@ -10,6 +10,7 @@ use crate::planted::Flaw;
 use crate::record::compact::filler;
 use crate::record::producer::Producer;
 use crate::record::{BatchHeader, Marker};
+use crate::removal::{Cause, Removal};
 use crate::replica::Follower;
 use crate::step::Effect;
 use crate::types::{Epoch, LogId, Offset, PROMOTED_EPOCH, changes_producers};
@@ -54,7 +55,7 @@ impl ReplicaManager {
     /// Truncates the log of a read-only leader, which leads again afterwards. Its followers then find that they diverge.
     pub(crate) fn truncate_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
         self.suspend_leader(cx, log);
-        self.truncate_follower_log(cx, log, truncation);
+        self.truncate_follower_log(cx, log, truncation, Removal::setting_aside(Cause::FailBack));
     }
 
     /// Makes a read-only leader a follower of itself, which is the role in which a log is truncated.

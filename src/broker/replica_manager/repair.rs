@@ -9,6 +9,7 @@ use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::health::DamagedRange;
+use crate::removal::{Cause, Removal};
 use crate::replica::{Epochs, ReplicaView};
 use crate::step::Effect;
 use crate::types::{LogId, NodeId, Offset};
@@ -78,7 +79,7 @@ impl ReplicaManager {
         let message = format!("{name}: damage blocks replication; discarding the uncommitted offsets {to} to {last}");
         cx.log(Level::Error, message);
         let generation = self.prepare_reopen(log);
-        cx.out.push(Effect::Truncate { log, generation, to });
+        cx.out.push(Effect::Truncate { log, generation, to, removal: Removal::setting_aside(Cause::Damage) });
         self.update_role_index(cx, log);
         self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower);
     }

@@ -5,6 +5,7 @@ use super::cleanup::request_cleanup;
 use super::metadata_delta::effective_min_isr;
 use super::{BatchRejection, HostedPartition, ReplicaManager, State};
 use crate::broker::context::Cx;
+use crate::broker::context::NodeState;
 use crate::error::ErrorCode;
 use crate::group::OFFSETS_TOPIC;
 use crate::health::DirHealth;
@@ -56,6 +57,20 @@ impl ReplicaManager {
         let may_heal = cx.state.internal.healing.is_enabled && cx.status.is_ready() && cx.state.dir_health.len() > 1;
         if may_heal && !cx.image.tables().healing_state.get_or_default(&ClusterKey).is_paused {
             cx.out.push(Effect::RelieveDir { dir });
+        }
+    }
+
+    /// Whether a log's directory has only its reserve left, so that no mirror or restore may write to it.
+    pub(crate) fn is_at_reserve(&self, state: &NodeState, log: LogId) -> bool {
+        self.hosted(log).and_then(|hosted| state.dir_health.get(&hosted.dir?)).is_some_and(|health| health.is_full)
+    }
+
+    /// Applies a log's retention now.
+    pub(crate) fn clean_now(&self, cx: &mut Cx<'_, '_>, log: LogId) {
+        if let Some(hosted) =
+            self.hosted(log).filter(|hosted| self.retention_at.is_some() && hosted.open_replica().is_some())
+        {
+            request_cleanup(cx, log, hosted);
         }
     }
 

@@ -11,6 +11,8 @@ use crate::log::{LogSeed, Truncation};
 use crate::meta::mirror::State as MirrorState;
 use crate::planted::Flaw;
 use crate::remote::Manifest;
+use crate::remote::Retention;
+use crate::removal::{Cause, Deletion, Removal};
 use crate::step::Effect;
 use crate::types::{Epoch, LogId, Offset};
 use std::sync::Arc;
@@ -24,6 +26,8 @@ pub(crate) struct RemoteState {
     /// What the leader serves from the bucket, once that is known.
     pub manifest: Option<Arc<Manifest>>,
     pub holds: super::holds::PointHolds,
+    /// The shortest retention since this replica last updated the bucket. It may have been raised again meanwhile.
+    pub shortest_retention: Option<Retention>,
     /// The log has lost records, and has not been compared or followed another leader since.
     is_damaged: bool,
     /// The leader epoch in which the log was compared.
@@ -86,6 +90,13 @@ impl ReplicaManager {
         }
     }
 
+    /// The bucket has recorded that the retention was as short as `seen`.
+    pub(crate) fn forget_short_retention(&mut self, log: LogId, seen: Option<Retention>) {
+        if let Some(hosted) = self.hosted_mut(log) {
+            hosted.remote.shortest_retention.take_if(|shortest| Some(*shortest) == seen);
+        }
+    }
+
     /// Lets a held leader serve.
     pub(crate) fn release_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.remote.is_held) else { return };
@@ -98,9 +109,17 @@ impl ReplicaManager {
 
     /// Empties the log of a follower or a held leader, and continues it after the remote records that `seed` describes.
     pub(crate) fn restart_with(&mut self, cx: &mut Cx<'_, '_>, log: LogId, seed: LogSeed) {
-        if self.hosted(log).is_some_and(|hosted| matches!(hosted.state, State::Following(_))) {
+        if let Some(hosted) = self.hosted(log).filter(|hosted| matches!(hosted.state, State::Following(_))) {
+            // Only a reversed mirror ends the bucket's records before the local ones.
+            let cause = if hosted.is_truncating() { Cause::FailBack } else { Cause::Election };
             let generation = self.begin_truncation(cx, log, Truncation::All(seed.start));
-            cx.out.push(Effect::Restart { log, generation, start: seed.start, seed: Some(Box::new(seed)) });
+            cx.out.push(Effect::Restart {
+                log,
+                generation,
+                start: seed.start,
+                seed: Some(Box::new(seed)),
+                removal: Removal::setting_aside(cause),
+            });
             self.update_role_index(cx, log);
         }
     }
@@ -115,7 +134,7 @@ impl ReplicaManager {
         let is_trim_due = start > leader.start();
         hosted.remote.manifest = Some(manifest);
         if is_trim_due {
-            self.trim(cx, log, start);
+            self.trim(cx, log, start, Deletion::SourceStart);
         }
         if has_moved {
             self.complete_delete_records(cx, log);
@@ -140,7 +159,7 @@ impl ReplicaManager {
             }
             _ => return,
         }
-        self.trim(cx, log, start);
+        self.trim(cx, log, start, Deletion::Uploaded);
     }
 
     /// Syncs a leader's log although its durability setting does not require it, because only synced records are

@@ -12,6 +12,7 @@ use crate::event::{Level, QueryResult};
 use crate::group::{Loaded, partition_of};
 use crate::meta::{self, FirstUse, Image, NewTopic, feature};
 use crate::record::{self, Codec, RecordError};
+use crate::removal::Deletion;
 use crate::share::state::{self, coordinator_key, record::Record};
 use crate::share::{SHARE_STATE_TOPIC, ShareError, SharePartitionKey, StateCommand, StateResult};
 use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
@@ -295,7 +296,7 @@ impl ShareCoordinator {
     pub fn prune(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, offset: Offset) {
         if replicas.leader_at(log, -1).is_ok_and(|leader| leader.start() < offset && offset <= leader.high_watermark())
         {
-            replicas.trim(cx, log, offset);
+            replicas.trim(cx, log, offset, Deletion::Snapshot);
         }
     }
 

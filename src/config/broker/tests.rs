@@ -290,6 +290,7 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
     "log.dir.stall.timeout.ms",
     "log.scrub.bytes.per.second",
     "log.scrub.interval.ms",
+    "log.set.aside.grace.ms",
     "self.healing.bytes.per.second",
     "self.healing.delay.ms",
     "self.healing.disk.percent",

@@ -33,6 +33,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("log.remote.copy.lag.ms", Kind::Long, Some("0"), Rule::AtLeast(-1), "Age at which a closed segment of a tiered topic is uploaded; -1 uses the local retention.").cluster_wide().topic("remote.copy.lag.ms"),
     Setting::new("log.scrub.bytes.per.second", Kind::Long, Some("4194304"), Rule::AtLeast(0), "Rate at which each log directory is read to find damage. 0 turns the background scrub off (kq only).").cluster_wide(),
     Setting::new("log.scrub.interval.ms", Kind::Long, Some("604800000"), Rule::AtLeast(1), "Minimum time between the starts of two background scrubs of a log directory (kq only).").cluster_wide(),
+    Setting::new("log.set.aside.grace.ms", Kind::Long, Some("604800000"), Rule::AtLeast(0), "How long a broker keeps the records that it has set aside after an election, a failback or damage (kq only).").cluster_wide(),
     Setting::new("log.segment.bytes", Kind::Int, Some("1073741824"), Rule::AtLeast(1048576), "Size at which the active segment is rolled.").cluster_wide().topic("segment.bytes"),
     Setting::new("log.segment.delete.delay.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "Delay before the files of a deleted segment are removed from disk.").cluster_wide().topic("file.delete.delay.ms"),
     Setting::new("log.write.ahead.max.bytes", Kind::Int, Some("134217728"), Rule::AtLeast(0), "Maximum size of each log directory's write-ahead log. With 0, every sync writes to the partitions' own files (kq only)."),

@@ -38,6 +38,8 @@ pub(crate) struct Round<D: Disk> {
     group: Option<Group<D>>,
     /// Bytes read and written so far.
     io_bytes: u64,
+    /// The caller takes the outputs in parts, so that the round needs no more space than two segments.
+    is_in_parts: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -122,7 +124,37 @@ impl<D: Disk> Round<D> {
             scanned_to: 0,
             group: None,
             io_bytes: 0,
+            is_in_parts: false,
         }
+    }
+
+    pub(crate) fn in_parts(plan: CompactionPlan<D>) -> Self {
+        Round { is_in_parts: true, ..Round::new(plan) }
+    }
+
+    fn has_part(&self) -> bool {
+        let bytes = || self.result.outputs.iter().map(|output| u64::from(output.segment.size)).sum::<u64>();
+        let is_between_groups =
+            self.phase == Phase::Copy && self.group.is_none() && self.source < self.plan.sources.len();
+        self.is_in_parts && is_between_groups && 2 * bytes() > u64::from(self.plan.config.segment_bytes)
+    }
+
+    /// The outputs so far, once they are large. The round may continue only after they are installed: a later part may
+    /// drop the tombstones of their values.
+    pub(crate) fn take_part(&mut self) -> Option<Compacted> {
+        self.has_part().then(|| {
+            // An open file would keep its space.
+            self.plan.sources[..self.source].iter_mut().for_each(|source| source.file = None);
+            Compacted {
+                outputs: std::mem::take(&mut self.result.outputs),
+                cleaned_to: self.plan.cleaned_to,
+                removed_aborts: std::mem::take(&mut self.result.removed_aborts),
+                last_removed_marker: self.result.last_removed_marker.take(),
+                records_kept: 0,
+                records_dropped: 0,
+                notes: Vec::new(),
+            }
+        })
     }
 
     pub(crate) fn io_bytes(&self) -> u64 {
@@ -135,7 +167,7 @@ impl<D: Disk> Round<D> {
     /// Any disk error. Partial output is removed immediately, because it may have taken the last free space.
     pub(crate) fn step(&mut self, bytes: u64) -> DiskResult<bool> {
         let limit = self.io_bytes.saturating_add(bytes);
-        while self.phase != Phase::Done && self.io_bytes < limit {
+        while self.phase != Phase::Done && self.io_bytes < limit && !self.has_part() {
             let advanced = if self.phase == Phase::Copy { self.copy(limit) } else { self.scan(limit) };
             match advanced {
                 Ok(()) => {}
@@ -170,7 +202,11 @@ impl<D: Disk> Round<D> {
 
     /// Removes the round's `.cleaned` files. Any that remain are removed when the log is next opened.
     pub(crate) fn remove_files(&self) {
-        self.plan.sources.iter().for_each(|source| self.remove_cleaned_files(source));
+        self.plan
+            .sources
+            .iter()
+            .filter(|source| source.file.is_some())
+            .for_each(|source| self.remove_cleaned_files(source));
     }
 
     fn remove_unfinished_files(&self) {
@@ -197,7 +233,7 @@ impl<D: Disk> Round<D> {
             self.start_copy();
             return Ok(());
         };
-        let (file, size, end) = (source.file.clone(), u64::from(source.size), source.end);
+        let (file, size, end) = (source.file(), u64::from(source.size), source.end);
         self.scanned_to = self.scanned_to.max(source.base);
         let maps_keys = self.phase == Phase::Map && end > self.plan.cleaned_to;
         let read_bytes = if maps_keys { self.read_bytes(limit) } else { HEADER_SCAN_BYTES };
@@ -225,8 +261,8 @@ impl<D: Disk> Round<D> {
                 return Ok(());
             }
         }
+        self.fail_if_damaged(|| self.scanned_to < end)?;
         if scanner.position() < size {
-            self.fail_if_damaged(|| self.scanned_to < end)?;
             self.retained.mark_incomplete();
         }
         if maps_keys {
@@ -337,7 +373,7 @@ impl<D: Disk> Round<D> {
     /// Returns whether the current source has no more batches.
     fn copy_batches(&mut self, group: &mut Group<D>, limit: u64) -> DiskResult<bool> {
         let source = &self.plan.sources[self.source];
-        let (file, size) = (source.file.clone(), u64::from(source.size));
+        let (file, size) = (source.file(), u64::from(source.size));
         let mut scanner = BatchScanner::new(&file, self.position, size, self.read_bytes(limit));
         while let Some((at, head)) = scanner.next()? {
             self.position = scanner.position();

@@ -142,10 +142,7 @@ impl<D: Disk> Log<D> {
 
     /// Applies a result in memory, and returns the number of bytes freed. [`Log::defer_swap`] changes the files.
     pub(crate) fn start_swap(&mut self, compacted: Compacted) -> u64 {
-        // If a source has left the log, no output is used: if some old values remain, their tombstones must not count
-        // as processed. Nor is any used if the round may have read damaged batches.
-        let is_stale =
-            self.damage.is_new || compacted.outputs.iter().any(|output| self.position_of_run(&output.covers).is_none());
+        let is_stale = self.is_stale(&compacted);
         let steps: VecDeque<Step> = if is_stale {
             output_paths(&self.dir, &compacted).iter().map(|path| Step::Remove(format!("{path}{CLEANED}"))).collect()
         } else {
@@ -159,6 +156,12 @@ impl<D: Disk> Log<D> {
         }
         self.swap = Some(Box::new(swap));
         before.saturating_sub(self.sizes_bytes)
+    }
+
+    /// If a source has left the log, no output is used: if some old values remain, their tombstones must not count as
+    /// processed. Nor is any used if the round may have read damaged batches.
+    pub(crate) fn is_stale(&self, compacted: &Compacted) -> bool {
+        self.damage.is_new || compacted.outputs.iter().any(|output| self.position_of_run(&output.covers).is_none())
     }
 
     pub(crate) fn has_unfinished_swap(&self) -> bool {

@@ -2,8 +2,10 @@
 
 use super::Mark;
 use super::verifier::{Boundary, Part, Verifier, Window};
+use crate::log::disk::DiskErrorKind;
 use crate::log::disk::{Disk, DiskResult};
 use crate::log::index::{read_offset_entry, read_time_entry};
+use crate::log::names::LOG;
 use crate::log::names::{INDEX, TIME_INDEX};
 use crate::log::partition::Log;
 use crate::log::scanner::{BatchSummary, SCAN_BYTES};
@@ -227,7 +229,17 @@ impl<D: Disk> Log<D> {
         bypasses_cache: bool,
     ) -> DiskResult<Verifier<'a, D::File>> {
         let (segment, size) = (self.segments[i].base, u64::from(self.segments[i].size));
-        let window = Window::new(self.segment_file(segment)?, size, chunk_bytes, bypasses_cache);
+        // An open file may have lost its name. Only a snapshot looks, and its result is dropped if the segment has left the log.
+        let may_be_lost = self.is_snapshot && self.damage.is_kept && i + 1 < self.segments.len();
+        let file = match may_be_lost {
+            true => self.segments[i].open_file(&self.disk, &self.dir, LOG),
+            false => self.segment_file(segment),
+        };
+        let file = match file {
+            Err(error) if may_be_lost && error.kind == DiskErrorKind::NotFound => None,
+            file => Some(file?),
+        };
+        let window = Window::new(file, size, chunk_bytes, bypasses_cache);
         let (at, end) = (Boundary::new(0, segment), Boundary::new(size, self.segment_end(i)));
         let must_reach_end = self.must_reach_next_segment(i);
         Ok(Verifier { window, segment, at, end, must_reach_end, marks: self.marks_of(segment), epochs })

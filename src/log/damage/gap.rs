@@ -19,10 +19,24 @@ impl<D: Disk> Log<D> {
         self.damage.gap.is_some()
     }
 
+    /// Whether the last replay has missed batches.
+    pub(crate) fn needs_replay(&self) -> bool {
+        self.has_state_gap() || self.damage.missed.is_some()
+    }
+
     /// Whether another replay would still miss batches that the last one has missed.
     pub(crate) fn is_state_gap_damaged(&self) -> bool {
-        let Some(StateGap { offsets, .. }) = &self.damage.gap else { return false };
-        self.damaged_ranges().any(|range| range.start < offsets.end && offsets.start < range.end)
+        let offsets = self.damage.gap.as_ref().map(|gap| &gap.offsets).or(self.damage.missed.as_ref());
+        offsets.is_some_and(|offsets| {
+            self.damaged_ranges().any(|range| range.start < offsets.end && offsets.start < range.end)
+        })
+    }
+
+    pub(in crate::log) fn note_missed_retries(&mut self, offsets: Range<Offset>) {
+        if self.first_barrier(offsets.start.max(self.start)..offsets.end).is_some() {
+            self.damage.missed =
+                Some(self.damage.missed.as_ref().map_or(offsets.start, |known| known.start)..offsets.end);
+        }
     }
 
     /// Notes the marks in `offsets`, given the replay's last stable offset so far. Returns whether one lies below

@@ -25,7 +25,7 @@ pub(in crate::log) fn mark_lost_start<D: Disk>(
     if start >= first || (!is_recorded && open_optional(disk, &segment_path(dir, start, INDEX))?.is_none()) {
         return Ok(());
     }
-    // The mark comes first, because an empty segment of a compacted log shows no damage.
+    // With the mark, the repair begins before a reader or the scrub finds the empty segment.
     let mut marks = read_optional(disk, &format!("{dir}/{MARKS_FILE}"), MARKS_FILE_BYTES_MAX)?.unwrap_or_default();
     marks.extend(format!("{start} {start} {first}\n").bytes());
     replace_file(disk, dir, MARKS_FILE, &marks)?;

@@ -5,9 +5,11 @@
 use super::Mark;
 use super::verifier::epoch_at;
 use crate::log::deferred::DeferredIo;
+use crate::log::disk::read_or_zeros;
 use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use crate::log::names::{LOG, segment_path};
 use crate::log::partition::Log;
+use crate::log::segment::open_or_create;
 use crate::log::segment::{SEGMENT_BYTES_MAX, open_optional};
 use crate::record::batch::{self, BatchHeader, HEADER_BYTES, LENGTH_OVERHEAD_BYTES};
 use crate::record::compact::filler;
@@ -17,6 +19,8 @@ use std::sync::{Arc, OnceLock};
 
 /// The checksum's place in a batch. It covers all later bytes.
 const CRC: Range<usize> = 17..21;
+/// The start of the names of the files with bytes that an operator has given up.
+const LOST_PREFIX: &str = ".kq_lost_";
 const CHUNK_BYTES: u64 = 512 << 10;
 /// A header, and a control record without a value.
 const PADDING_BYTES_MIN: u64 = HEADER_BYTES as u64 + 11;
@@ -47,18 +51,21 @@ impl PendingMend {
 impl<D: Disk> Log<D> {
     /// Returns `None` if no mark has these offsets.
     pub(crate) fn defer_mend(&mut self, offsets: &Range<Offset>, mend: Mend) -> Option<(PendingMend, DeferredIo<D>)> {
-        let mark = self.damage.marks.iter().find(|mark| mark.offsets == *offsets)?.clone();
+        let mark = self.mark_of(offsets)?.clone();
         let outcome = Arc::new(OnceLock::new());
         let pending = PendingMend { mark: mark.clone(), outcome: Arc::clone(&outcome) };
         let is_compacted = self.config.compact || offsets.start < self.cleaned_to;
         let i = self.segment_floor(mark.segment);
         // The file may have been cut short, so the mark's size says nothing about its batches.
-        let is_cut = self.must_reach_next_segment(i) || mark.bytes.is_empty();
+        let is_cut = (self.must_reach_next_segment(i) && !is_compacted) || mark.bytes.is_empty();
+        // Another copy may be compacted differently, and no bytes are left that could show it.
+        let is_unknown = mark.bytes.is_empty() && self.config.compact && offsets.start < self.cleaned_to;
         let may_grow = is_cut && mark.bytes.end == u64::from(self.segments[i].size);
         let (epochs, tail) = (self.batch_epochs(), self.unsynced_tail());
         let io = self.defer(move |disk: &D, dir: &str| {
-            let result = disk.open(&segment_path(dir, mark.segment, LOG)).and_then(|file| {
+            let result = open_or_create(disk, &segment_path(dir, mark.segment, LOG)).and_then(|file| {
                 let mended = match &mend {
+                    Mend::Repair(_) if is_unknown => None,
                     Mend::Repair(batches) => repair(&file, &mark, batches, &epochs, is_compacted, may_grow)?,
                     Mend::GiveUp if may_grow => {
                         let bytes = mark.bytes.start..mark.bytes.end.max(mark.bytes.start + PADDING_BYTES_MIN);
@@ -68,6 +75,7 @@ impl<D: Disk> Log<D> {
                 };
                 if mended.is_some() {
                     file.sync().map_err(DiskError::unsynced)?;
+                    disk.sync_dir(dir).map_err(DiskError::unsynced)?;
                     tail.as_ref().map_or(Ok(()), |tail| tail.check())?;
                 }
                 Ok(mended)
@@ -77,6 +85,16 @@ impl<D: Disk> Log<D> {
             failure.map_or(Ok(Vec::new()), Err)
         });
         Some((pending, io))
+    }
+
+    /// Removes the bytes that an operator has given up.
+    pub(crate) fn defer_erase_lost(&mut self) -> DeferredIo<D> {
+        self.defer(|disk: &D, dir: &str| {
+            for name in disk.list(dir)?.iter().filter(|name| name.starts_with(LOST_PREFIX)) {
+                disk.remove(&format!("{dir}/{name}"))?;
+            }
+            Ok(Vec::new())
+        })
     }
 
     /// Removes the overwritten part of a mark.
@@ -140,7 +158,7 @@ fn repair<F: DiskFile>(
         || (size_of_all(&chosen) == mark.bytes.end - mark.bytes.start && !reaches_end(mark, &chosen))
     {
         let mut local = vec![0; bytes.len().min((mark.bytes.end - mark.bytes.start) as usize)];
-        file.read_at(&mut local, mark.bytes.start)?;
+        read_or_zeros(file, &mut local, mark.bytes.start)?;
         chosen = recognized(&local, &offered);
     }
     if chosen.is_empty() && is_compacted {
@@ -158,7 +176,12 @@ fn repair<F: DiskFile>(
 
 fn write_batches<F: DiskFile>(file: &F, mark: &Mark, batches: &[Batch<'_>]) -> DiskResult<()> {
     let parts: Vec<&[u8]> = batches.iter().map(|(_, bytes)| *bytes).collect();
-    file.write_at(&parts, mark.bytes.start)
+    file.write_at(&parts, mark.bytes.start).map_err(confined)
+}
+
+/// A write to a part of an unreadable page fails, which says nothing about the rest of the disk.
+fn confined(error: DiskError) -> DiskError {
+    if error.kind == DiskErrorKind::Io { DiskError { kind: DiskErrorKind::Damaged, ..error } } else { error }
 }
 
 fn size_of_all(batches: &[Batch<'_>]) -> u64 {
@@ -211,20 +234,20 @@ fn give_up<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &Mark, epochs: &[
         let (position, base) = (mark.bytes.start + n * (size / count), start + n as i64);
         let (bytes, last) = if n + 1 == count { (mark.bytes.end - position, end - 1) } else { (size / count, base) };
         let epoch = epoch_at(epochs, base).or(epochs.first().map(|(epoch, _)| *epoch)).unwrap_or(0);
-        file.write_at(&[&padding(base, last, epoch, bytes as usize)], position)?;
+        file.write_at(&[&padding(base, last, epoch, bytes as usize)], position).map_err(confined)?;
     }
     Ok(Some((mark.bytes.end, end)))
 }
 
 fn save_bytes<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &Mark) -> DiskResult<()> {
-    let path = format!("{dir}/.kq_lost_{}_{}", mark.offsets.start, mark.offsets.end - 1);
+    let path = format!("{dir}/{LOST_PREFIX}{}_{}", mark.offsets.start, mark.offsets.end - 1);
     // An interrupted attempt has saved the bytes before it overwrote any.
     if open_optional(disk, &path)?.is_none() {
         let staged = format!("{path}.tmp");
         let copy = disk.create(&staged)?;
         for position in mark.bytes.clone().step_by(CHUNK_BYTES as usize) {
             let mut chunk = vec![0; CHUNK_BYTES.min(mark.bytes.end - position) as usize];
-            file.read_at(&mut chunk, position)?;
+            read_or_zeros(file, &mut chunk, position)?;
             copy.write_at(&[&chunk], position - mark.bytes.start)?;
         }
         copy.sync()?;

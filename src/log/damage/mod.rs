@@ -4,14 +4,17 @@
 //! stale line, or a file that an operator has restored, cannot make a mark cover the wrong bytes.
 
 mod check;
+mod first_read;
 mod gap;
 mod lost_start;
 mod mend;
 mod verifier;
 
 pub(crate) use check::{CheckStep, Checked, SegmentCursor};
+pub(super) use first_read::VerifiedRanges;
 pub(super) use lost_start::mark_lost_start;
 pub(crate) use mend::{Mend, PendingMend};
+pub(super) use verifier::visit_intact;
 
 use super::deferred::DeferredIo;
 use super::disk::{Disk, DiskResult};
@@ -43,6 +46,12 @@ pub(super) struct Damage {
     /// Damage was found since the last compaction was planned.
     pub is_new: bool,
     pub gap: Option<gap::StateGap>,
+    /// Damage before the producer snapshot, whose batches a producer may still retry.
+    pub missed: Option<Range<Offset>>,
+    /// Another process has written the lower offsets, so they are [verified](first_read) before they are served.
+    pub inherited_end: Offset,
+    /// The damage that a snapshot of the log has found.
+    pub found: Vec<Mark>,
     /// The file is out of date.
     is_due: bool,
     /// Segments that were mended during a move, whose copy may have the damaged bytes.
@@ -137,22 +146,13 @@ impl<D: Disk> Log<D> {
         for base in suspects {
             if let Ok(i) = self.segments.binary_search_by_key(&base, |segment| segment.base) {
                 self.mark_segment(i, end, &is_damage)?;
-                self.mark_missing_end(i, &stored)?;
             }
         }
         Ok(())
     }
 
-    /// Renews a `stored` mark for the offsets after the last batch of segment `i`. In a compacted log, no check finds it.
-    fn mark_missing_end(&mut self, i: usize, stored: &[Range<Offset>]) -> DiskResult<()> {
-        let Some(next) = self.segments.get(i + 1).map(|next| next.base) else { return Ok(()) };
-        let Some(known) = stored.iter().find(|known| known.end == next) else { return Ok(()) };
-        let (segment, end) = self.index_batches(i, Offset::MAX)?;
-        if segment.size == self.segments[i].size && known.contains(&end) {
-            let size = u64::from(segment.size);
-            self.add_mark(Mark { segment: segment.base, bytes: size..size, offsets: end..next });
-        }
-        Ok(())
+    pub(crate) fn mark_of(&self, offsets: &Range<Offset>) -> Option<&Mark> {
+        self.damage.marks.iter().find(|mark| mark.offsets == *offsets)
     }
 
     pub(super) fn marks_of(&self, segment: Offset) -> Vec<Mark> {
@@ -163,19 +163,16 @@ impl<D: Disk> Log<D> {
         self.damage.marks.iter().find(|mark| mark.segment == segment && mark.bytes.start == position)
     }
 
-    /// Whether segment `i` is closed and not known to be compacted, so that missing offsets at its end are damage.
+    /// Whether missing offsets at the end of segment `i` are damage. A closed segment ends where the next one begins,
+    /// because compaction keeps its last batch, and replicas fill gaps with empty batches.
     pub(super) fn must_reach_next_segment(&self, i: usize) -> bool {
-        let is_compacted = self.config.compact || self.segments[i].base < self.cleaned_to;
-        self.damage.is_kept && !is_compacted && i + 1 < self.segments.len()
+        self.damage.is_kept && i + 1 < self.segments.len()
     }
 
     /// Fails if segment `i`, which has no batch at or after `offset`, was cut short.
-    pub(super) fn check_segment_end(&mut self, i: usize, offset: Offset) -> DiskResult<()> {
-        let (base, size) = (self.segments[i].base, u64::from(self.segments[i].size));
-        if offset.max(self.start) < self.segment_end(i)
-            && self.must_reach_next_segment(i)
-            && !verifier::looks_compacted(&self.segment_file(base)?, base, size)?
-        {
+    pub(super) fn check_segment_end(&self, i: usize, offset: Offset) -> DiskResult<()> {
+        let base = self.segments[i].base;
+        if offset.max(self.start) < self.segment_end(i) && self.must_reach_next_segment(i) {
             return Err(self.corruption_error(&format!("segment {base} ends before offset {offset}")));
         }
         Ok(())

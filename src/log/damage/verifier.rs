@@ -4,16 +4,19 @@
 //! the other two are compared with the neighbours and the leader epoch cache.
 
 use super::Mark;
+use crate::log::disk::read_around_damage;
 use crate::log::disk::{DiskFile, DiskResult};
-use crate::log::scanner::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
+use crate::log::scanner::SCAN_BYTES;
+use crate::log::scanner::{BatchSummary, HEADER_BYTES};
 use crate::record::batch;
 use crate::types::{Epoch, Offset};
+use std::ops::Range;
 
 const HEADER: u64 = HEADER_BYTES as u64;
 /// A larger batch is read only if a header follows it, because a damaged length can claim a gigabyte.
 const TRUSTED_LENGTH_MAX: u32 = 16 << 20;
-/// The number of batches in which [`looks_compacted`] searches for a gap.
-const SAMPLED_BATCHES: usize = 256;
+/// The place of the magic byte in a batch.
+const MAGIC_AT: u64 = 16;
 
 /// The place between two batches.
 #[derive(Clone, Copy, Debug)]
@@ -36,9 +39,9 @@ pub(super) enum Part {
     Damage(Mark),
 }
 
-/// A buffered part of a file. Bytes that the file has lost read as zeros.
+/// A buffered part of a file. Bytes that are lost or unreadable read as zeros, as do those of a missing file.
 pub(super) struct Window<F> {
-    file: F,
+    file: Option<F>,
     size: u64,
     chunk_bytes: u64,
     bypasses_cache: bool,
@@ -47,7 +50,7 @@ pub(super) struct Window<F> {
 }
 
 impl<F: DiskFile> Window<F> {
-    pub fn new(file: F, size: u64, chunk_bytes: u64, bypasses_cache: bool) -> Self {
+    pub fn new(file: Option<F>, size: u64, chunk_bytes: u64, bypasses_cache: bool) -> Self {
         Window { file, size, chunk_bytes, bypasses_cache, start: 0, bytes: Vec::new() }
     }
 
@@ -56,13 +59,29 @@ impl<F: DiskFile> Window<F> {
             // The next header is needed with every batch.
             let wanted = self.chunk_bytes.max(len + HEADER).min(self.size.saturating_sub(position)).max(len);
             (self.start, self.bytes) = (position, vec![0; wanted as usize]);
-            if self.bypasses_cache {
-                self.file.read_uncached(&mut self.bytes, position)?;
-            } else {
-                self.file.read_at(&mut self.bytes, position)?;
+            if let Some(file) = &self.file {
+                read_around_damage(
+                    file,
+                    &mut self.bytes,
+                    position,
+                    if self.bypasses_cache { F::read_uncached } else { F::read_at },
+                )?;
             }
         }
         Ok(&self.bytes[(position - self.start) as usize..][..len as usize])
+    }
+
+    /// The first position from `from` on at which a batch could begin.
+    fn find_magic(&mut self, mut from: u64, limit: u64) -> DiskResult<Option<u64>> {
+        while from + HEADER <= limit {
+            self.get(from, HEADER)?;
+            let buffered = &self.bytes[(from + MAGIC_AT - self.start) as usize..];
+            match buffered.iter().position(|byte| *byte == 2) {
+                Some(at) => return Ok(Some(from + at as u64)),
+                None => from += buffered.len() as u64,
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -83,18 +102,25 @@ pub(super) fn epoch_at(epochs: &[(Epoch, Offset)], offset: Offset) -> Option<Epo
     epochs[..epochs.partition_point(|(_, start)| *start <= offset)].last().map(|(epoch, _)| *epoch)
 }
 
-/// Whether a segment's first batches have gaps. Apache Kafka's compaction also leaves them between segments, and the
-/// topic's cleanup policy may have changed since.
-pub(super) fn looks_compacted<F: DiskFile>(file: &F, base: Offset, size: u64) -> DiskResult<bool> {
-    let (mut walk, mut next) = (BatchScanner::new(file, 0, size, HEADER_SCAN_BYTES), base);
-    for _ in 0..SAMPLED_BATCHES {
-        let Some((_, head)) = walk.next()? else { break };
-        if head.base_offset > next {
-            return Ok(true);
+/// Visits the intact batches among `bytes` of a segment that no log has open, until `visit` returns false. Returns where
+/// it has stopped, and how many of the bytes before that are damaged.
+pub(in crate::log) fn visit_intact<F: DiskFile>(
+    file: &F,
+    bytes: Range<u64>,
+    mut visit: impl FnMut(u64, &BatchSummary, &[u8]) -> bool,
+) -> DiskResult<(u64, u64)> {
+    let window = Window::new(Some(file.clone()), bytes.end, SCAN_BYTES as u64, false);
+    let (at, end) = (Boundary::new(bytes.start, 0), Boundary::new(bytes.end, Offset::MAX));
+    let mut verifier = Verifier { window, segment: 0, at, end, must_reach_end: false, marks: Vec::new(), epochs: &[] };
+    let mut damaged_bytes = 0;
+    while let Some(part) = verifier.next_part()? {
+        match part {
+            Part::Damage(mark) => damaged_bytes += mark.bytes.end - mark.bytes.start,
+            Part::Batch(at, head) if visit(at, &head, verifier.window.get(at, u64::from(head.size))?) => {}
+            Part::Batch(..) => break,
         }
-        next = head.last_offset.saturating_add(1);
     }
-    Ok(false)
+    Ok((verifier.at.position, damaged_bytes))
 }
 
 impl<F: DiskFile> Verifier<'_, F> {
@@ -126,9 +152,7 @@ impl<F: DiskFile> Verifier<'_, F> {
         if self.must_reach_end && self.at.offset < self.end.offset {
             let (size, offsets) = (self.end.position, self.at.offset..self.end.offset);
             self.at = self.end;
-            if !looks_compacted(&self.window.file, self.segment, size)? {
-                return Ok(Some(Part::Damage(Mark { segment: self.segment, bytes: size..size, offsets })));
-            }
+            return Ok(Some(Part::Damage(Mark { segment: self.segment, bytes: size..size, offsets })));
         }
         Ok(None)
     }
@@ -171,7 +195,9 @@ impl<F: DiskFile> Verifier<'_, F> {
                 return Ok(Boundary::new(at.position, next.base_offset));
             }
         }
-        for position in from.position + HEADER..limit.position {
+        let mut position = from.position + HEADER - 1;
+        while let Some(next) = self.window.find_magic(position + 1, limit.position)? {
+            position = next;
             let at = Boundary::new(position, from.offset + 1);
             if let Some(head) = self.fitting_header(at, limit)?
                 && self.has_successor(position, &head, limit)?

@@ -31,9 +31,16 @@ fn open(model: &mut Model, name: &LogName, opening: Opening) -> Recovered {
 fn open_with_start(model: &mut Model, name: &LogName, opening: Opening, is_recorded: bool) -> Recovered {
     model.disk = model.disk.kill();
     let suspects = (!name.topic_id.is_zero()).then(BTreeSet::new);
-    let (log, found) =
-        Log::open_with_marks(model.disk.clone(), name, model.config.clone(), opening, 0, suspects, is_recorded)
-            .unwrap();
+    let (log, found) = Log::open_with_marks(
+        model.disk.clone(),
+        name,
+        model.config.clone(),
+        opening,
+        0,
+        suspects,
+        crate::log::Checks { is_start_recorded: is_recorded, ..Default::default() },
+    )
+    .unwrap();
     model.log = log;
     found
 }

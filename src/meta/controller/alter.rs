@@ -1,12 +1,14 @@
 //! AlterPartition: a leader proposes a new ISR. The controller accepts it if the partition has not changed since
 //! (KIP-497), every member is eligible (KIP-841), and every member's broker epoch is current (KIP-903).
 //!
-//! Unlike in Kafka, any ISR member, including the leader, may propose the current ISR minus itself.
+//! Unlike in Kafka, any ISR member, including the leader, may propose the current ISR minus itself. A follower in the ISR or
+//! ELR proposes only itself if the leader lacks committed records, and is then elected.
 
 use super::Controller;
 use super::command::{IsrChange, PartitionState, Reply};
 use super::elect::{ElectionMode, PartitionChangeBuilder};
 use crate::error::ErrorCode;
+use crate::event::Level;
 use crate::meta::MetadataRecord;
 use crate::meta::image::PartitionImage;
 use crate::meta::record::PartitionChangeRecord;
@@ -45,6 +47,27 @@ impl Controller {
         let topic = self.state.topic_by_id(part.topic).ok_or(ErrorCode::UnknownTopicId)?;
         let partition = self.state.partition(part.topic, part.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         check(broker, &part, partition)?;
+        if reports_leader(broker, &part, partition) {
+            if !self.may_serve(broker, partition.directory(broker)) {
+                return Err(ErrorCode::IneligibleReplica);
+            }
+            let (index, former) = (part.partition, partition.leader);
+            let message = format!(
+                "broker {former} lacks committed records of {}-{index}, so broker {broker}, which has them, takes over (hint: check the disk of broker {former})",
+                topic.name
+            );
+            // The other followers may have truncated those records already.
+            records.push(MetadataRecord::PartitionChange(PartitionChangeRecord {
+                partition_id: index,
+                topic_id: part.topic,
+                leader: broker,
+                isr: Some(vec![broker]),
+                eligible_leader_replicas: Some(Vec::new()),
+                ..PartitionChangeRecord::default()
+            }));
+            self.log(Level::Error, message);
+            return Err(ErrorCode::NewLeaderElected);
+        }
         if self.expels_successors(broker, &part, partition) {
             // A duplicate may be accepted later. That is safe, because the leader then waits for a larger ISR.
             return Err(ErrorCode::OperationNotAttempted);
@@ -90,6 +113,14 @@ impl Controller {
     }
 }
 
+fn reports_leader(broker: NodeId, part: &IsrChange, partition: &PartitionImage) -> bool {
+    let is_eligible = partition.isr.contains(&broker) || partition.elr.contains(&broker);
+    is_eligible
+        && partition.leader >= 0
+        && partition.leader != broker
+        && matches!(part.isr[..], [(id, _)] if id == broker)
+}
+
 /// Validates a proposal with the checks of Kafka's `ReplicationControlManager`, in the same order.
 fn check(broker: NodeId, part: &IsrChange, partition: &PartitionImage) -> Result<(), ErrorCode> {
     if part.leader_epoch > partition.leader_epoch || part.partition_epoch > partition.partition_epoch {
@@ -102,7 +133,7 @@ fn check(broker: NodeId, part: &IsrChange, partition: &PartitionImage) -> Result
     let others = partition.isr.iter().filter(|id| **id != broker);
     let resigns =
         partition.isr.len() > 1 && partition.isr.contains(&broker) && others.eq(part.isr.iter().map(|(id, _)| id));
-    if broker != partition.leader && !resigns {
+    if broker != partition.leader && !resigns && !reports_leader(broker, part, partition) {
         return Err(ErrorCode::InvalidRequest);
     }
     if part.partition_epoch < partition.partition_epoch {

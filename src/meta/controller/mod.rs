@@ -18,6 +18,7 @@ mod dirs;
 mod elect;
 mod features;
 pub(crate) mod heal;
+mod history;
 mod leader_rank;
 mod limits;
 mod mirror;
@@ -306,10 +307,13 @@ impl Controller {
     }
 
     fn apply(&mut self, records: Vec<MetadataRecord>) {
-        for record in &records {
-            self.state.apply(record);
+        for record in records {
+            let history = self.history_of(&record);
+            for record in std::iter::once(record).chain(history) {
+                self.state.apply(&record);
+                self.pending_records.push(record);
+            }
         }
-        self.pending_records.extend(records);
     }
 
     fn decide(&mut self, now: Millis, command: Command) -> (Vec<MetadataRecord>, Reply) {

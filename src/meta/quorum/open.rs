@@ -27,14 +27,21 @@ impl Quorum {
     /// # Errors
     /// The Raft log is unreadable, has lost records that no other node may have, belongs to another node, or belongs to
     /// a cluster although this node is standalone.
-    pub fn open(config: QuorumConfig, now: Millis, raft_log: &[u8]) -> Result<(Quorum, Restored), BadRecord> {
-        let mut content = raft_log::decode(raft_log)?;
+    pub fn open(mut config: QuorumConfig, now: Millis, raft_log: &[u8]) -> Result<(Quorum, Restored), BadRecord> {
+        let is_sole_initial_voter = config.founders == [config.node];
+        let mut content =
+            if is_sole_initial_voter { raft_log::decode(raft_log)? } else { raft_log::decode_remains(raft_log)? };
         if content.in_zookeeper {
             return Err(BadRecord::new("this cluster's metadata is stored in ZooKeeper (hint: set zookeeper.connect)"));
         }
+        let lacks_base =
+            !raft_log.is_empty() && content.peer == 0 && content.base.voters.is_empty() && !content.keyless;
+        if lacks_base || content.orphan_index.is_some() {
+            // The node continues as after the loss of its disk.
+            (content, config.damaged) = (raft_log::Content::default(), true);
+        }
         let own = initial_peer_id(config.node);
         let is_new = content.base.voters.is_empty() && !content.keyless;
-        let is_sole_initial_voter = config.founders == [config.node];
         if content.keyless || (is_new && is_sole_initial_voter) {
             content.base.voters = vec![Voter { peer: own, ..Voter::default() }];
         }

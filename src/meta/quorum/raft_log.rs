@@ -128,6 +128,15 @@ pub(super) fn count(write: &[u8]) -> i64 {
 /// # Errors
 /// [`BadRecord`] if the Raft log is corrupt or has an unknown format.
 pub(super) fn decode(content: &[u8]) -> Result<Content, BadRecord> {
+    let all = decode_remains(content)?;
+    match all.orphan_index {
+        Some(index) => Err(BadRecord::new(format!("the entries before entry {index} are missing"))),
+        None => Ok(all),
+    }
+}
+
+/// Like [`decode`], for a Raft log that may have lost its first segments.
+pub(super) fn decode_remains(content: &[u8]) -> Result<Content, BadRecord> {
     let mut all = Content::default();
     let mut old = Vec::new();
     for batch in batch::batches(content) {
@@ -151,9 +160,7 @@ pub(super) fn decode(content: &[u8]) -> Result<Content, BadRecord> {
             }
         }
     }
-    if let Some(index) = all.orphan_index {
-        return Err(BadRecord::new(format!("the entries before entry {index} are missing")));
-    }
+
     if all.base.index == 1 && !old.is_empty() && all.base.data.is_empty() {
         all.base.data = old;
         all.keyless = all.legacy_voters.is_empty() && all.peer == 0;

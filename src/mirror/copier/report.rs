@@ -53,6 +53,10 @@ impl Copier {
                 _ => copy.delay.clone(),
             };
             let under_min_isr = || leader.is_under_min_isr().then(|| "the ISR is below min.insync.replicas".to_owned());
+            let at_reserve = || {
+                (copy.is_active() && replicas.is_at_reserve(state, leader.log))
+                    .then(|| "the log directory is full, apart from its reserve".to_owned())
+            };
             let partition = PartitionReport {
                 partition_index: copy.index,
                 leader_epoch: leader.epoch,
@@ -64,7 +68,7 @@ impl Copier {
                 lag_ms: copy.lag_ms(state.clocks().1, leader.end()),
                 contact_age_ms: if copy.source_end < 0 { -1 } else { state.now - copy.contact_at },
                 failure: copy.failure.clone().map(Into::into),
-                delay: under_min_isr().or_else(waiting).map(Into::into),
+                delay: at_reserve().or_else(under_min_isr).or_else(waiting).map(Into::into),
             };
             let new = || TopicReport {
                 topic_id: topic.id,

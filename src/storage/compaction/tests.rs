@@ -5,6 +5,7 @@ use crate::event::{LogName, QueryResult, Read, StorageQuery, Tombstones};
 use crate::log::memory::MemoryDisk;
 use crate::log::{DiskErrorKind, DiskFile, Log, LogConfig, Opening};
 use crate::record::{Builder, Codec, batches, decode};
+use crate::removal::{Deletion, Removal};
 use crate::step::{Effect, Input};
 use crate::storage::{Job, LogDir, Pass, StorageManager};
 use crate::types::{LogId, Millis, Offset, Uuid};
@@ -200,7 +201,7 @@ fn a_throttled_round_follows_new_settings_and_deletion_at_once() {
     while !harness.has_cleaned_files() {
         assert!(harness.wait_for_throttle());
     }
-    harness.submit(Effect::Delete { log: A });
+    harness.submit(Effect::Delete { log: A, reason: Deletion::Order });
     harness.run_jobs();
     assert!(harness.manager.cleaner.running.keys().eq([&B]) && !harness.has_cleaned_files());
     harness.submit(Effect::Settings { settings: Arc::new(settings(SMALL_BUFFER)) });
@@ -333,7 +334,12 @@ fn a_power_failure_after_a_stopped_swap_loses_nothing() {
 fn truncation_first_completes_a_stopped_swap() {
     let mut harness = Harness::new("");
     assert!(harness.fail_swap_at(4));
-    harness.submit(Effect::Truncate { log: A, generation: 1, to: KEYS + 5 });
+    harness.submit(Effect::Truncate {
+        log: A,
+        generation: 1,
+        to: KEYS + 5,
+        removal: Removal::deleting(Deletion::Order),
+    });
     harness.run_jobs();
     assert!(!harness.has_temporary_files());
     let content = harness.manager.log_mut(A).unwrap().read_all().unwrap();
@@ -353,7 +359,7 @@ fn records_that_are_deleted_during_a_stopped_swap_do_not_come_back() {
             if harness.manager.all_dirs_offline() {
                 continue;
             }
-            harness.submit(Effect::Trim { log: A, generation: 0, start });
+            harness.submit(Effect::Trim { log: A, generation: 0, start, reason: Deletion::Order });
             for _ in 0..3 {
                 harness.run_jobs();
                 let content = harness.manager.log_mut(A).unwrap().read_all().unwrap();

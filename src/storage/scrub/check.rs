@@ -2,11 +2,13 @@
 
 use super::job::{Action, Layout, View};
 use crate::event::Level;
+use crate::log::Log;
 use crate::log::{CheckStep, Checked, Disk, DiskErrorKind, DiskResult, SegmentCursor};
 use crate::step::ScrubEvent;
 use crate::storage::StorageManager;
 use crate::types::{LogId, Millis, Offset};
 use std::ops::Range;
+use std::path::Path;
 
 /// The size of a step at full speed.
 const STEP_BYTES: u64 = 1 << 20;
@@ -60,6 +62,31 @@ impl<D: Disk> StorageManager<D> {
         self.scrubber.wake(now);
     }
 
+    /// Checks the segment whose file a driver could not read.
+    pub(in crate::storage) fn suspect_segment(&mut self, path: &Path) {
+        let base = path.file_name().and_then(|name| name.to_str()?.split('.').next()?.parse::<Offset>().ok());
+        let is_its_log =
+            |dir: usize, open: &Log<D>| path.parent() == Some(&self.dirs[dir].path.join(open.name().dir_name()));
+        let log = self.logs().find(|(_, dir, open)| is_its_log(*dir, open)).map(|(log, ..)| log);
+        if let Some((log, base)) = log.zip(base) {
+            self.queue_check(log, &(base..base), Purpose::Suspicion);
+            self.scrubber.wake(self.holds.last_pass);
+        }
+    }
+
+    /// Logs and publishes new marks.
+    pub(in crate::storage) fn report_damage(&mut self, log: LogId, found: &[Range<Offset>]) {
+        let Some(open) = self.log_mut(log).filter(|_| !found.is_empty()) else { return };
+        let name = open.name().dir_name();
+        let places: Vec<_> = found.iter().filter_map(|offsets| open.mark_of(offsets).cloned()).collect();
+        for mark in places {
+            let (first, last, byte, base) = (mark.offsets.start, mark.offsets.end - 1, mark.bytes.start, mark.segment);
+            let message = format!("{name}: offsets {first} to {last} are damaged, at byte {byte} of segment {base}");
+            self.report(Level::Error, format!("{message} (hint: kq cluster health)"));
+        }
+        self.publish_damage(log);
+    }
+
     pub(super) fn queue_check(&mut self, log: LogId, offsets: &Range<Offset>, purpose: Purpose) {
         let found = self.entry(log).and_then(|entry| Some((entry.dir, entry.log.as_ref()?.whole_segments(offsets))));
         let Some((dir, left)) = found else { return self.end_check(log, purpose, false) };
@@ -88,6 +115,7 @@ impl<D: Disk> StorageManager<D> {
             return self.end_check(check.log, check.purpose, check.is_complete);
         }
         let Some(view) = self.scrub_view(check.log, check.left.start) else {
+            self.scrubber.progress.has_failed |= check.purpose == Purpose::Manual && self.entry(check.log).is_some();
             return self.end_check(check.log, check.purpose, false);
         };
         // Retention and truncation may have removed a part.
@@ -131,6 +159,7 @@ impl<D: Disk> StorageManager<D> {
             }
             Err(error) => {
                 (check.left.start, check.is_complete) = (segment.end, false);
+                self.scrubber.progress.has_failed |= check.purpose == Purpose::Manual;
                 self.report(Level::Error, format!("cannot scrub {}: {error}", view.layout.name.dir_name()));
                 if error.kind == DiskErrorKind::Io {
                     let path = self.dirs[view.layout.dir].path.clone();
@@ -156,14 +185,7 @@ impl<D: Disk> StorageManager<D> {
         if let Some(base) = rebuilt.filter(|_| check.purpose != Purpose::Mended) {
             self.report(Level::Warn, format!("{name}: rebuilt the indexes of segment {base}, which did not match it"));
         }
-        for mark in &checked.marks {
-            let (first, last, byte, base) = (mark.offsets.start, mark.offsets.end - 1, mark.bytes.start, mark.segment);
-            let message = format!("{name}: offsets {first} to {last} are damaged, at byte {byte} of segment {base}");
-            self.report(Level::Error, format!("{message} (hint: kq cluster health)"));
-        }
-        if !checked.marks.is_empty() {
-            self.publish_damage(check.log);
-        }
+        self.report_damage(check.log, &checked.marks.into_iter().map(|mark| mark.offsets).collect::<Vec<_>>());
         if let Err(error) = self.write_side_files(check.log) {
             self.disk_failed(view.layout.dir, &error);
         }

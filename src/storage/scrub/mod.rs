@@ -118,7 +118,7 @@ impl<D: Disk> StorageManager<D> {
         if log != META_LOG {
             open.keep_damage();
         }
-        let has_gap = open.has_state_gap();
+        let has_gap = open.needs_replay();
         if open.has_marks() || self.scrubber.reported.contains_key(&log) {
             self.scrubber.reported.insert(log, None);
         }

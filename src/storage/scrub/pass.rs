@@ -95,7 +95,7 @@ impl<D: Disk> StorageManager<D> {
         let wanted: Option<BTreeSet<LogId>> = logs.map(BTreeSet::from_iter);
         let progress = &mut self.scrubber.progress;
         if !progress.is_running {
-            (progress.checked_bytes, progress.total_bytes) = (0, 0);
+            (progress.checked_bytes, progress.total_bytes, progress.has_failed) = (0, 0, false);
         }
         for dir in 0..self.dirs.len() {
             let mut pass = self.scrubber.dirs[dir].manual.take().unwrap_or_default();
@@ -171,6 +171,7 @@ impl<D: Disk> StorageManager<D> {
         // The end is fixed now, because a log may grow faster than it is read.
         let (end, synced) = self.log_mut(log).map_or((0, 0), |open| (open.end(), open.recovery_point()));
         if is_manual {
+            self.scrubber.progress.has_failed |= self.entry(log).is_some() && self.layout(log).is_none();
             return Some(Check::new(log, 0..end, Purpose::Manual));
         }
         let cursor = &mut self.scrubber.dirs[dir].schedule.saved.cursor;

@@ -8,6 +8,7 @@
 //! everything while it is full. So does the metadata log, which offline commands can therefore read without a replay.
 
 mod background;
+mod entries;
 mod format;
 mod replay;
 mod writer;

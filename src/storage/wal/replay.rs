@@ -1,87 +1,92 @@
 //! Writes the write-ahead log's appends to their segments again, before any log is opened, and then removes it.
 //!
 //! An entry is written only once the previous one is durable. An incomplete last entry was therefore never
-//! acknowledged, and any other is lost data.
+//! acknowledged, and any other is lost data. The entries are read one at a time: once to find each log's appends, and
+//! once more to write them.
 
-use super::format::{BLOCK_BYTES, Block, CONTROL_FILE, Control, Record, decode_records, file_name, has_header};
+use super::entries::Entries;
+use super::format::{BLOCK_BYTES, CONTROL_FILE, Control, Record, decode_records};
+use crate::event::LogName;
 use crate::log::checkpoint::{META_PROPERTIES, WRITE_AHEAD_PREFIX, has_write_ahead_mark, remove_write_ahead_mark};
 use crate::log::{
-    Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, open_if_active, read_optional, remove_optional,
+    Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, StrayWriter, deleted_dir_name, is_superseded, open_if_active,
+    parse_dir_name, read_or_zeros, remove_optional,
 };
-use crate::record::crc::crc32c;
+use crate::record::batch::batches;
+use crate::removal::Cause;
 use crate::types::{Offset, TopicId};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Exists from the replay of a damaged write-ahead log until the node has reported its partitions as damaged.
 pub(in crate::storage) const DAMAGED_FILE: &str = "write-ahead.damaged";
-const READ_BYTES: usize = 64 * BLOCK_BYTES;
-/// The number of segments that are open and synced together.
-const SYNC_FILES: usize = 256;
+/// The number of segments from which one `syncfs` replaces their syncs.
+const SYNCFS_FILES: usize = 256;
+
+/// The number of an entry, and the index of a record in it.
+type Place = (i64, usize);
 
 /// What the write-ahead log has for one log's active segment.
-struct Appends<'a> {
+struct Appends {
     segment: (TopicId, Offset),
-    /// Each with its position.
-    batches: Vec<(u64, &'a [u8])>,
-    /// The number of `batches` that precede a lost entry, which may have cancelled them.
-    doubtful: usize,
+    first: Place,
+    /// The appends in lower entries precede a lost entry, which may have cancelled them.
+    certain_from: i64,
 }
 
-#[derive(Default)]
-struct Entries {
-    /// The payload of each complete entry, by its number.
-    complete: BTreeMap<i64, Vec<u8>>,
-    /// The highest number in any block.
-    last: i64,
-    /// The total size of the files.
-    file_bytes: u64,
+/// Where a log's appends go.
+enum Target<D: Disk> {
+    Segment(D::File),
+    /// The segment in the log directory that has the log now, if it holds nothing else in their place.
+    Moved(D::File),
+    Stray(StrayWriter<D>, D::File, Option<Range<Offset>>),
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::storage) struct Replayed {
     pub logs: usize,
     /// Entries were lost, in this start or in one that could not report it. Any log may lack synced data.
     pub is_damaged: bool,
+    pub warnings: Vec<String>,
 }
 
-/// Without `accepts_damage`, lost entries are an error of the kind `Damaged`, and nothing is changed.
-pub(in crate::storage) fn replay<D: Disk>(disk: &D, accepts_damage: bool) -> DiskResult<Replayed> {
+/// `others` are the node's other log directories. Without `accepts_damage`, lost entries are an error of the kind
+/// `Damaged`, and nothing is changed.
+pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage: bool) -> DiskResult<Replayed> {
     let (names, is_marked) = (file_names(disk)?, has_write_ahead_mark(disk)?);
     if names.is_empty() && !is_marked {
         return Ok(Replayed::default());
     }
-    let stored = read_optional(disk, CONTROL_FILE, READ_BYTES)?;
+    let stored = match disk.open(CONTROL_FILE) {
+        Err(error) if error.kind == DiskErrorKind::NotFound => None,
+        file => {
+            let mut bytes = vec![0; 2 * BLOCK_BYTES];
+            read_or_zeros(&file?, &mut bytes, 0)?;
+            Some(bytes)
+        }
+    };
     let (control, mut is_damaged) = match stored.as_deref().and_then(Control::decode) {
         Some(control) => (control, false),
         None if stored.is_some() || is_marked => (Control { files: names.len() as u32, ..Control::default() }, true),
         None => (Control::default(), false),
     };
-    let (mut entries, mut lacks_file) = (Entries::default(), false);
-    for index in 0..control.files {
-        match disk.open(&file_name(index)) {
-            Err(error) if error.kind == DiskErrorKind::NotFound => lacks_file = true,
-            file => lacks_file |= !entries.read(&file?, control.first)?,
-        }
-    }
+    let entries = Entries::find(disk, control)?;
     let (mut logs, mut next) = (BTreeMap::new(), control.first);
-    let mut lose = |logs: &mut BTreeMap<&str, Appends<'_>>| {
-        is_damaged = true;
-        doubt(logs);
-    };
-    for (number, records) in entries.complete.iter().filter_map(|(n, payload)| Some((*n, decode_records(payload)?))) {
-        if number > next {
-            lose(&mut logs);
+    entries.for_each(|number, payload| {
+        let Some(records) = decode_records(payload) else { return Ok(()) };
+        if std::mem::replace(&mut next, number + 1) < number {
+            is_damaged = true;
+            logs.values_mut().for_each(|appends: &mut Appends| appends.certain_from = number);
         }
-        next = number + 1;
-        records.into_iter().for_each(|record| collect(&mut logs, record));
+        (0..).zip(records).for_each(|(index, record)| collect(&mut logs, (number, index), &record));
+        Ok(())
+    })?;
+    let lacks_end = !entries.is_whole || entries.last > next;
+    // If the mark was removed by hand, an earlier release may have written other records since.
+    if lacks_end || (!is_marked && disk.open(META_PROPERTIES).is_ok()) {
+        logs.values_mut().for_each(|appends| appends.certain_from = i64::MAX);
     }
-    if lacks_file || entries.file_bytes < control.bytes || entries.last > next {
-        lose(&mut logs);
-    }
-    if !is_marked && disk.open(META_PROPERTIES).is_ok() {
-        // The mark was removed by hand, so an earlier release may have written other records since.
-        doubt(&mut logs);
-    }
+    is_damaged |= lacks_end;
     if is_damaged && !accepts_damage {
         let what = "the write-ahead log is damaged or incomplete, and holds acknowledged records".to_owned();
         return Err(DiskError { kind: DiskErrorKind::Damaged, what });
@@ -89,88 +94,123 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D, accepts_damage: bool) -> Dis
         disk.create(DAMAGED_FILE)?;
         disk.sync_dir("")?;
     }
-    let replayed =
-        Replayed { logs: logs.len(), is_damaged: is_damaged || names.iter().any(|name| name == DAMAGED_FILE) };
-    write_segments(disk, logs.into_iter().collect())?;
+    let warnings = write_segments(disk, others, &entries, &logs)?;
     remove_files(disk)?;
-    Ok(replayed)
+    Ok(Replayed { logs: logs.len(), is_damaged: is_damaged || names.iter().any(|name| name == DAMAGED_FILE), warnings })
 }
 
-fn doubt(logs: &mut BTreeMap<&str, Appends<'_>>) {
-    logs.values_mut().for_each(|appends| appends.doubtful = appends.batches.len());
-}
-
-impl Entries {
-    /// Adds a file's entries from number `first` on. Returns false if the file has been cut off or overwritten.
-    fn read<F: DiskFile>(&mut self, file: &F, first: i64) -> DiskResult<bool> {
-        let (mut buffer, mut payload, length) = (vec![0; READ_BYTES], Vec::new(), file.len()?);
-        self.file_bytes += length;
-        let mut is_whole = length > 0 && length.is_multiple_of(BLOCK_BYTES as u64);
-        for position in (0..length).step_by(READ_BYTES) {
-            let read = file.read_at(&mut buffer, position)?;
-            for bytes in buffer[..read].chunks(BLOCK_BYTES) {
-                is_whole &= has_header(bytes);
-                let Some(block) = Block::decode(bytes) else { continue };
-                if block.number < first {
-                    // The rest is unused, or left from an earlier use of the file.
-                    return Ok(is_whole);
-                }
-                self.last = self.last.max(block.number);
-                if block.index == 0 {
-                    payload.clear();
-                }
-                payload.extend_from_slice(block.payload);
-                if payload.len() == block.entry.1 && crc32c(&payload) == block.entry.0 {
-                    self.complete.insert(block.number, std::mem::take(&mut payload));
-                }
-            }
-        }
-        Ok(is_whole)
-    }
-}
-
-fn collect<'a>(logs: &mut BTreeMap<&'a str, Appends<'a>>, record: Record<'a>) {
-    match record {
+fn collect(logs: &mut BTreeMap<String, Appends>, place: Place, record: &Record<'_>) {
+    match *record {
         Record::Cancel { dir } => _ = logs.remove(dir),
-        Record::Append { dir, topic_id, base, position, batches } => {
-            let new = || Appends { segment: (topic_id, base), batches: Vec::new(), doubtful: 0 };
-            let appends = logs.entry(dir).or_insert_with(new);
-            if appends.segment != (topic_id, base) {
-                *appends = new();
+        Record::Append { dir, topic_id, base, .. } => {
+            if logs.get(dir).is_none_or(|appends| appends.segment != (topic_id, base)) {
+                logs.insert(dir.to_owned(), Appends { segment: (topic_id, base), first: place, certain_from: 0 });
             }
-            appends.batches.push((u64::from(position), batches));
         }
     }
 }
 
-fn write_segments<D: Disk>(disk: &D, logs: Vec<(&str, Appends<'_>)>) -> DiskResult<()> {
-    for group in logs.chunks(SYNC_FILES) {
-        let mut files = Vec::new();
-        for (dir, Appends { segment: (topic_id, base), batches, doubtful }) in group {
-            let Some(file) = open_if_active(disk, dir, *topic_id, *base)? else { continue };
-            for (position, bytes) in &batches[..*doubtful] {
-                if holds_nothing_else(&file, *position, bytes)? {
-                    file.write_at(&[bytes], *position)?;
-                }
+/// Visits the appends that no later record has cancelled, each with its log, its position and whether it is certain.
+fn for_each_append<F: DiskFile>(
+    entries: &Entries<F>,
+    logs: &BTreeMap<String, Appends>,
+    mut visit: impl FnMut(&str, u64, &[u8], bool) -> DiskResult<()>,
+) -> DiskResult<()> {
+    entries.for_each(|number, payload| {
+        for (index, record) in (0..).zip(decode_records(payload).unwrap_or_default()) {
+            if let Record::Append { dir, position, batches, .. } = record
+                && let Some(appends) = logs.get(dir).filter(|appends| (number, index) >= appends.first)
+            {
+                visit(dir, u64::from(position), batches, number >= appends.certain_from)?;
             }
-            // Bytes that are in the page cache are written too, because the kernel may have failed to write them.
-            for run in batches[*doubtful..].chunk_by(|a, b| a.0 + a.1.len() as u64 == b.0) {
-                file.write_at(&run.iter().map(|(_, bytes)| *bytes).collect::<Vec<_>>(), run[0].0)?;
-            }
-            file.start_writeback();
-            files.push(file);
         }
-        if files.len() < SYNC_FILES || !disk.try_sync_file_system() {
-            files.iter().try_for_each(DiskFile::sync)?;
+        Ok(())
+    })
+}
+
+/// Returns warnings about the logs whose directories are gone.
+fn write_segments<D: Disk>(
+    disk: &D,
+    others: &[D],
+    entries: &Entries<D::File>,
+    logs: &BTreeMap<String, Appends>,
+) -> DiskResult<Vec<String>> {
+    let name_of = |dir: &str| {
+        let (topic, partition) = parse_dir_name(dir).unwrap_or((dir, 0));
+        LogName { topic: topic.to_owned(), topic_id: logs[dir].segment.0, partition }
+    };
+    let stray = |dir: &str| {
+        let writer = StrayWriter::begin(disk, &name_of(dir))?;
+        let file = writer.create_segment(logs[dir].segment.1)?;
+        Ok(Target::Stray(writer, file, None))
+    };
+    let mut targets = BTreeMap::new();
+    for (dir, Appends { segment: (id, base), .. }) in logs {
+        let moved = |other: &D| open_if_active(other, dir, *id, *base).ok()?.map(Target::Moved);
+        let target = match open_if_active(disk, dir, *id, *base)? {
+            Some(file) => Target::Segment(file),
+            None if is_superseded(disk, dir, *id, *base)? || disk.is_dir(&deleted_dir_name(&name_of(dir))) => continue,
+            None => others.iter().find_map(moved).map_or_else(|| stray(dir), Ok)?,
+        };
+        targets.insert(dir.as_str(), target);
+    }
+    if targets.values().any(|target| matches!(target, Target::Moved(..))) {
+        // The log may have been used there, while this directory was offline.
+        for_each_append(entries, logs, |dir, position, bytes, _| {
+            if let Some(target) = targets.get_mut(dir)
+                && matches!(target, Target::Moved(file) if holds_nothing_else(file, position, bytes) != Ok(true))
+            {
+                *target = stray(dir)?;
+            }
+            Ok(())
+        })?;
+    }
+    for_each_append(entries, logs, |dir, position, bytes, is_certain| match targets.get_mut(dir) {
+        // Bytes that are in the page cache are written too, because the kernel may have failed to write them.
+        Some(Target::Segment(file)) if is_certain || holds_nothing_else(file, position, bytes)? => {
+            file.write_at(&[bytes], position)
+        }
+        Some(Target::Moved(file)) => file.write_at(&[bytes], position),
+        Some(Target::Stray(_, file, offsets)) => {
+            for (header, _) in batches(bytes).map_while(Result::ok) {
+                offsets.get_or_insert(header.base_offset..0).end = header.next_offset();
+            }
+            file.write_at(&[bytes], file.len()?)
+        }
+        Some(Target::Segment(_)) | None => Ok(()),
+    })?;
+    let is_synced = targets.len() >= SYNCFS_FILES && disk.try_sync_file_system();
+    for target in targets.values().filter(|_| !is_synced) {
+        if let Target::Segment(file) = target {
+            file.start_writeback();
         }
     }
-    Ok(())
+    let mut warnings = Vec::new();
+    for (dir, target) in targets {
+        match target {
+            Target::Segment(_) if is_synced => {}
+            Target::Segment(file) => file.sync()?,
+            Target::Moved(file) => {
+                file.sync()?;
+                warnings.push(format!(
+                    "had records of {dir}, which has moved to another log directory, and wrote them there"
+                ));
+            }
+            Target::Stray(writer, _, offsets) => {
+                let folder = writer.finish(Cause::MissingLog, None, offsets.unwrap_or_default())?;
+                warnings.push(format!(
+                    "had records of {dir}, whose segment is missing; they are set aside in {folder} (hint: kq set-aside list)"
+                ));
+            }
+        }
+    }
+    Ok(warnings)
 }
 
 /// Whether writing `bytes` would only fill holes.
 fn holds_nothing_else<F: DiskFile>(file: &F, position: u64, bytes: &[u8]) -> DiskResult<bool> {
     let mut stored = vec![0; bytes.len()];
-    file.read_at(&mut stored, position)?;
+    read_or_zeros(file, &mut stored, position)?;
     Ok(stored.iter().zip(bytes).all(|(stored, byte)| *stored == 0 || stored == byte))
 }
 

@@ -2,6 +2,7 @@
 
 use super::Limits;
 use super::background::{NewFile, Step};
+use super::format::unused_block;
 use super::format::{Control, append_bytes, encode_entry, entry_bytes, put_append, put_cancel};
 use super::replay::remove_files;
 use crate::log::checkpoint::add_write_ahead_mark;
@@ -23,6 +24,8 @@ pub(in crate::storage) enum Request<F> {
     Checkpoint,
     /// The segments have everything in the entries below this number.
     Free(i64),
+    /// Sync the segments and overwrite all entries, so that no copy of deleted records is left.
+    Erase,
 }
 
 /// The state after a round, and the background work that it calls for.
@@ -162,6 +165,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
                     (is_checkpoint_due, self.lacks_space) = (true, false);
                     Ok(())
                 }
+                Request::Erase => self.erase().map_err(DiskError::unsynced),
                 Request::Free(number) => {
                     self.is_checkpointing = false;
                     self.free_below(number)
@@ -238,6 +242,19 @@ impl<F: DiskFile> WriteAheadLog<F> {
         }
         self.set_control(Control { files: self.control.files + 1, bytes: self.control.bytes + bytes, ..self.control })?;
         self.free.push_back(WalFile { file, bytes, first: 0 });
+        Ok(())
+    }
+
+    fn erase(&mut self) -> DiskResult<()> {
+        sync_tails(&self.tails())?;
+        self.free_below(self.next_number)?;
+        let blocks = unused_block().repeat(64);
+        for WalFile { file, bytes, .. } in &self.free {
+            for position in (0..*bytes).step_by(blocks.len()) {
+                file.write_at(&[&blocks[..blocks.len().min((bytes - position) as usize)]], position)?;
+            }
+            file.sync()?;
+        }
         Ok(())
     }
 

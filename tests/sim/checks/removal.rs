@@ -5,6 +5,7 @@ use crate::scenario::Part;
 use crate::world::Cluster;
 use kq::engine::{Effect, Input};
 use kq::record::decode;
+use kq::removal::Cause;
 use kq::types::LogId;
 
 impl Cluster {
@@ -16,7 +17,7 @@ impl Cluster {
 
     /// An intact replica truncates no record that was acknowledged to an `acks=all` producer.
     pub fn check_removal(&mut self, h: usize, effect: &Effect<'_>) {
-        let &Effect::Truncate { log, to, .. } = effect else {
+        let &Effect::Truncate { log, to, removal, .. } = effect else {
             if let &Effect::Restart { log, start: 1.., seed: None, .. } = effect
                 && let Some(id) = self.hosts[h].process.as_ref().and_then(|process| process.store.partition_id(log))
                 && !self.keeps_all_records(id)
@@ -29,6 +30,16 @@ impl Cluster {
         let process = self.hosts[h].process.as_mut().filter(|_| is_intact);
         let Some(content) = process.and_then(|process| process.store.content(log)) else { return };
         let id = (content.name.topic_id, content.name.partition);
+        // A replica that copies a compacted log guesses where an epoch begins, so its followers may truncate once more.
+        let is_explained =
+            self.invariants.is_compacted(&content.name.topic) || (0..self.hosts.len()).any(|h| !self.is_intact(h));
+        if removal.cause() == Some(Cause::Diverged) && !is_explained {
+            return self.oracle.violated(format!(
+                "n{} sets {} aside from {to} for no reason",
+                h + 1,
+                content.name.dir_name()
+            ));
+        }
         // The next leader may have acknowledged a retry of an uncommitted batch at the same offset.
         for (header, batch) in from(&content, to).filter(|(header, _)| self.invariants.was_written_once(id, header)) {
             let records = decode(batch, usize::MAX).expect("whole batches");

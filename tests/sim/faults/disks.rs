@@ -2,7 +2,9 @@
 
 use super::processes::any_crash;
 use super::{Condition, Faults};
-use crate::coverage::{self, Counter};
+use kq::log::checkpoint::{CLEANED, HIGH_WATERMARKS, LOG_STARTS, write_offsets};
+use kq::log::{DiskFile, DiskResult};
+
 use crate::rng::Rng;
 use crate::scenario::Part;
 use crate::world::host::{DISK_BYTES, StopKind};
@@ -109,19 +111,13 @@ impl Cluster {
             Part::LostDisk => {}
             Part::LostTails => host.disks.iter().for_each(|disk| damage_tails(disk, &mut rng)),
             _ => {
-                let Some((disk, path, bytes)) = pick_file(&host.disks, !self.scenario.has(Part::ZooKeeper), &mut rng)
-                else {
+                let Some((disk, path, bytes)) = pick_file(&host.disks, &mut rng) else {
                     return;
                 };
                 // The end of a file is where a crash does harm.
                 let at = if rng.one_in(2) { rng.below(bytes) } else { bytes - 1 - rng.below(bytes.min(200)) };
                 self.oracle.trace(|| format!("{} n{} {fault:?}: {path} at {at} of {bytes}", self.now, h + 1));
-                coverage::add(Counter::DamagedMetadata, path.starts_with(METADATA_TOPIC).into());
-                let log = path.split_once('/').and_then(|(dir, _)| parse_dir_name(dir));
-                let is_cut = [Part::LostFile, Part::ShortenedFile].contains(&fault) && path.ends_with(".log");
-                let is_compacted =
-                    log.is_some_and(|(topic, _)| topic != METADATA_TOPIC && self.invariants.is_compacted(topic));
-                coverage::add(Counter::CutCompactedLog, (is_cut && is_compacted).into());
+
                 match fault {
                     Part::LostFile if rng.one_in(4) => take_directory_away(&disk, &path),
                     Part::LostFile => _ = disk.take_away(&path),
@@ -133,6 +129,39 @@ impl Cluster {
         }
     }
 
+    /// The operator moves a partition's directory to the other disk of a stopped host, with its checkpoint entries.
+    pub fn move_directory_by_hand(&mut self, h: usize) {
+        let (disks, from) = (&self.hosts[h].disks, self.rng.below(2_usize));
+        let [source, target] = [&disks[from], &disks[1 - from]];
+        let mut names = source.list("").unwrap_or_default();
+        let is_movable = |name: &String| {
+            parse_dir_name(name).is_some_and(|(topic, _)| topic != METADATA_TOPIC) && !target.is_dir(name)
+        };
+        names.retain(is_movable);
+        let Some(name) = names.get(self.rng.below(names.len())) else { return };
+        let key = parse_dir_name(name).map(|(topic, partition)| (topic.to_owned(), partition)).expect("a partition");
+        let run = || -> DiskResult<()> {
+            target.create_dir(name)?;
+            for (path, bytes) in source.image().iter().filter(|(path, _)| path.starts_with(&format!("{name}/"))) {
+                let file = target.create(path)?;
+                file.write_at(&[bytes], 0)?;
+                file.sync()?;
+            }
+            target.sync_dir(name)?;
+            source.remove_dir(name)?;
+            for file in [RECOVERY_POINTS, LOG_STARTS, CLEANED, HIGH_WATERMARKS] {
+                let (mut old, mut new) = (read_offsets(source, file)?, read_offsets(target, file)?);
+                new.remove(&key);
+                new.extend(old.remove_entry(&key));
+                write_offsets(source, file, &old)?;
+                write_offsets(target, file, &new)?;
+            }
+            Ok(())
+        };
+        run().expect("the disks work");
+        self.oracle.trace(|| format!("{} n{}: {name} is moved by hand from disk {from}", self.now, h + 1));
+    }
+
     /// The host never returns, unless the run starts it.
     pub fn lose_host(&mut self, h: usize) {
         self.end(h, StopKind::PowerCut, FOREVER_MS);
@@ -140,15 +169,13 @@ impl Cluster {
 }
 
 /// Picks a segment, an index or a file of the write-ahead log. Returns its disk, its path and the bytes in use.
-/// With ZooKeeper the metadata log is only a marker, whose repair is left to the operator.
-fn pick_file(disks: &[MemoryDisk], has_metadata: bool, rng: &mut Rng) -> Option<(MemoryDisk, String, usize)> {
+fn pick_file(disks: &[MemoryDisk], rng: &mut Rng) -> Option<(MemoryDisk, String, usize)> {
     let mut logs: Vec<Vec<(MemoryDisk, String, usize)>> = Vec::new();
     let suffix = if rng.one_in(8) { "index" } else { ".log" };
     for disk in disks {
         let mut last_log = String::new();
         for (path, bytes) in disk.image() {
             let log = match path.split_once('/') {
-                Some((dir, _)) if dir.starts_with(METADATA_TOPIC) && !has_metadata => continue,
                 Some((dir, name)) if parse_dir_name(dir).is_some() && name.ends_with(suffix) => dir,
                 None if path.strip_prefix(WRITE_AHEAD_PREFIX).is_some_and(|it| it != "control") => WRITE_AHEAD_PREFIX,
                 _ => continue,

@@ -13,6 +13,7 @@ use crate::scenario::{Part, Scenario};
 use kq::config::BrokerSettings;
 use kq::engine::{Engine, Input, Machine, assemble, has_peers};
 use kq::event::PeerChannel;
+use kq::log::DiskErrorKind;
 use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
 use kq::log::memory::MemoryDisk;
 use kq::log::{Disk, DiskResult};
@@ -230,7 +231,8 @@ impl Cluster {
         let real_paths: Vec<PathBuf> = settings.log_dirs.iter().map(PathBuf::from).collect();
         let (mut disks, mut unusable_dirs) = (host.disks.clone(), Vec::new());
         config.log_dirs.ids.clone_from(&host.disk_ids);
-        if std::mem::take(&mut host.loses_mount) {
+        let loses_mount = std::mem::take(&mut host.loses_mount);
+        if loses_mount {
             host.has_bad_disk = true;
             if self.brokers == 1 && self.rng.one_in(2) {
                 // The mount point is an empty directory, which looks like a new disk. It takes no data here, because
@@ -240,21 +242,26 @@ impl Cluster {
             } else {
                 (_, _, unusable_dirs) = (disks.pop(), config.log_dirs.ids.pop(), real_paths[1..].to_vec());
             }
-            // The operator mounts the disk and restarts the node.
-            let (incarnation, at) = (host.incarnation, self.now + 1 + self.rng.below(self.scenario.fault_ms));
-            self.at(at, Event::KillIfRunning { host: h, incarnation });
         }
         let mut dirs = Vec::new();
-        for ((disk, path), &directory_id) in disks.into_iter().zip(&real_paths).zip(&config.log_dirs.ids) {
+        for ((disk, path), directory_id) in disks.iter().cloned().zip(&real_paths).zip(config.log_dirs.ids.clone()) {
             let meta = MetaProperties { cluster_id: cluster_id.to_text(), node_id: settings.node_id, directory_id };
             let new_meta = Some(meta).filter(|_| disk.open(META_PROPERTIES).is_err());
             disk.guard_syncs();
-            dirs.push(LogDir::load_with(
-                path.clone(),
-                disk,
-                new_meta,
-                config.accepts_lost_logs || has_peers(&settings),
-            )?);
+            let (has_run, accepts_damage) = (new_meta.is_none(), config.accepts_lost_logs || has_peers(&settings));
+            match LogDir::load_with(path.clone(), disk, new_meta, &disks, accepts_damage) {
+                Err(error) if !dirs.is_empty() && has_run && error.kind != DiskErrorKind::Damaged => {
+                    config.log_dirs.ids.retain(|id| *id != directory_id);
+                    unusable_dirs.push(path.clone());
+                    host.has_bad_disk = true;
+                }
+                loaded => dirs.push(loaded?),
+            }
+        }
+        if loses_mount || !unusable_dirs.is_empty() {
+            // The operator mounts or repairs the disk, and restarts the node.
+            let (incarnation, at) = (host.incarnation, self.now + 1 + self.rng.below(self.scenario.fault_ms));
+            self.at(at, Event::KillIfRunning { host: h, incarnation });
         }
         config.log_dirs.has_partitions =
             dirs.iter().flat_map(LogDir::partitions).any(|name| !name.starts_with(METADATA_TOPIC));
@@ -313,6 +320,15 @@ impl Cluster {
             };
         }
         (host.incarnation, host.paused_until) = (host.incarnation + 1, 0);
+        let may_move = self.scenario.has(Part::MoveDirs) && host.disks.len() == 2 && host.last_error.is_empty();
+        if may_move
+            && ending == StopKind::PowerCut
+            && !had_bad_disk
+            && !self.faults.has_full_disk(h)
+            && self.rng.one_in(3)
+        {
+            self.move_directory_by_hand(h);
+        }
         self.damage_stopped_host(h);
         self.disconnect_zk(h, ending == StopKind::Clean);
         self.hang_up_all(h, ending);

@@ -5,6 +5,7 @@ mod create;
 mod delete;
 mod describe;
 mod elect_leaders;
+mod erase;
 mod list;
 mod moves;
 mod offsets;
@@ -24,6 +25,7 @@ pub enum Verb {
     #[command(alias = "rm")]
     Delete(delete::Args),
     Trim(trim::Args),
+    Erase(erase::Args),
     Offsets(offsets::Args),
     ElectLeaders(elect_leaders::Args),
     #[command(alias = "reassign")]
@@ -42,6 +44,7 @@ impl Verb {
             Verb::Alter(args) => perform("topic.alter", args.common.settings(), |ui| alter::run(ui, ctx, &args)),
             Verb::Delete(args) => perform("topic.delete", args.common.settings(), |ui| delete::run(ui, ctx, &args)),
             Verb::Trim(args) => perform("topic.trim", args.common.settings(), |ui| trim::run(ui, ctx, &args)),
+            Verb::Erase(args) => perform("topic.erase", args.common.settings(), |ui| erase::run(ui, ctx, &args)),
             Verb::Offsets(args) => perform("topic.offsets", args.common.settings(), |ui| offsets::run(ui, ctx, &args)),
             Verb::ElectLeaders(args) => {
                 perform("topic.elect-leaders", args.common.settings(), |ui| elect_leaders::run(ui, ctx, &args))

@@ -1,0 +1,128 @@
+//! EraseRecords (16028, kq only), v0. Deletes every copy that kq keeps of the records that a topic no longer has.
+//!
+//! No node stores an erasure. The client asks the controller and every broker, polls until nothing is pending, and then
+//! lets each broker finish. It can start over at any time.
+
+use super::restore_backup::error_fields;
+use super::{Api, Context, ServedBy};
+use crate::broker::backup::BackupRequest;
+use crate::broker::{Broker, cx, respond};
+use crate::error::ErrorCode;
+use crate::event::StorageError;
+use crate::message;
+use crate::meta::Refusal;
+use crate::meta::backup::TopicBackup;
+
+use crate::removal::Deletion;
+use crate::step::Effect;
+use crate::types::{LogId, Uuid};
+use crate::wire::Str;
+
+/// Ends the grace periods of deleted topics in the bucket.
+pub const AT_CONTROLLER: i8 = 0;
+pub const BEGIN: i8 = 1;
+pub const POLL: i8 = 2;
+/// Overwrites the write-ahead logs.
+pub const FINISH: i8 = 3;
+
+pub enum EraseRecords {}
+
+impl Api for EraseRecords {
+    const KEY: i16 = 16028;
+    const NAME: &'static str = "EraseRecords";
+    const SERVED: (i16, i16) = (0, 0);
+    const AT: ServedBy = ServedBy::Controller;
+    type Request<'a> = EraseRecordsRequest<'a>;
+    type Response<'a> = EraseRecordsResponse<'a>;
+}
+
+message! {
+    EraseRecordsRequest<'a>: key 16028, versions 0..=0, flexible 0;
+    struct EraseRecordsRequest<'a> {
+        step: i8 [0..],
+        // Includes the deleted topics of this name.
+        topic: Str<'a> [0..],
+        // A topic that the client has deleted, which the node may not know yet.
+        deleted_id: Uuid [0..],
+    }
+}
+
+message! {
+    EraseRecordsResponse<'a>: key 16028, versions 0..=0, flexible 0;
+    struct EraseRecordsResponse<'a> {
+        error_code: i16 [0..],
+        error_message: Option<Str<'a>> [0.., null 0..],
+        // What is still to be deleted.
+        pending: Option<Str<'a>> [0.., null 0..],
+    }
+}
+
+/// Whether this node answers for itself.
+pub(super) fn is_local(body: &[u8]) -> bool {
+    body.first() != Some(&AT_CONTROLLER.cast_unsigned())
+}
+
+fn response(result: Result<Option<&'static str>, Refusal>) -> EraseRecordsResponse<'static> {
+    let (error_code, error_message) = error_fields(result.as_ref().err());
+    EraseRecordsResponse { error_code, error_message, pending: result.ok().flatten().map(Into::into) }
+}
+
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: EraseRecordsRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let (to, topic) = (cx.to, &*request.topic);
+    let dirs = broker.replicas.dirs();
+    let result = match request.step {
+        _ if broker.state.image.topic_by_id(request.deleted_id).is_some() => Ok(Some("the topic's logs")),
+        AT_CONTROLLER => {
+            let rows: Vec<_> = TopicBackup::all(&broker.state.image).filter(|row| row.name == topic).collect();
+            let pending = (!rows.is_empty()).then_some("a deleted topic's objects in the remote store");
+            let records: Vec<_> = rows.iter().flat_map(TopicBackup::end_grace_period).collect();
+            if !records.is_empty() {
+                let reply = move |_: &Broker, result: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
+                    to.reply(&response(result.map(|()| pending)), out);
+                };
+                return broker.backups.serve(cx!(broker, out), BackupRequest::Commit(records, respond(reply)));
+            }
+            Ok(pending)
+        }
+        _ if dirs.incomplete || !dirs.offline.is_empty() => {
+            Err(Refusal::new(ErrorCode::KafkaStorageError, "A log directory is offline, and may hold such records."))
+        }
+        BEGIN | POLL => Ok(erase_copies(broker, topic, request.step == BEGIN, out)),
+        FINISH => {
+            let reply = move |_: &Broker, result: Result<(), StorageError>, out: &mut Vec<Effect<'_>>| {
+                to.reply(
+                    &response(result.map(|()| None).map_err(|error| Refusal::new(error.code, error.message))),
+                    out,
+                );
+            };
+            return broker.set_aside.erase_remains(cx!(broker, out), topic.to_owned(), respond(reply));
+        }
+        _ => Err(Refusal::new(ErrorCode::InvalidRequest, "The step is unknown.")),
+    };
+    to.reply(&response(result), out);
+}
+
+/// Returns what is pending.
+fn erase_copies(broker: &mut Broker, topic: &str, begins: bool, out: &mut Vec<Effect<'_>>) -> Option<&'static str> {
+    let strays = broker.set_aside.all().filter(|(_, stray)| stray.name.topic == topic);
+    let strays: Vec<_> = strays.map(|(dir, stray)| (dir, stray.folder.clone())).collect();
+    let is_listed = broker.set_aside.is_complete(&broker.state, &broker.replicas);
+    let mut pending = (!strays.is_empty() || !is_listed).then_some("records that are set aside");
+    for stray in strays {
+        broker.set_aside.discard(cx!(broker, out), stray, Deletion::Order);
+    }
+    let logs = broker.replicas.all_hosted().filter(|(_, hosted)| hosted.name.topic == topic);
+    for log in logs.map(|(log, _)| log).collect::<Vec<LogId>>() {
+        broker.replicas.clean_now(cx!(broker, out), log);
+        let hosted = broker.replicas.hosted(log).expect("the partition is hosted");
+        if broker.remote.erase(broker.state.now, hosted, log, begins) {
+            pending = Some("objects in the remote store");
+        }
+    }
+    pending
+}

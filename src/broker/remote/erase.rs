@@ -1,0 +1,43 @@
+//! The bucket's copies of records that a partition no longer has: how long they stay, and their erasure.
+
+use super::RemoteLogManager;
+use crate::broker::context::Cx;
+use crate::broker::replica_manager::HostedPartition;
+use crate::config::remote::RemoteSettings;
+use crate::meta::backup::RestoredTopic;
+use crate::remote::{GraceRules, Mode, Retention};
+use crate::types::{LogId, Millis};
+
+pub(super) fn grace_rules(
+    cx: &Cx<'_, '_>,
+    hosted: &HostedPartition,
+    settings: &RemoteSettings,
+    erases: bool,
+) -> GraceRules {
+    let (id, keeps_none) = (hosted.name.topic_id, erases || Mode::of(&hosted.remote.settings) == Some(Mode::Purge));
+    GraceRules {
+        retention: Retention::of(&hosted.settings),
+        shortest: hosted.remote.shortest_retention,
+        grace_ms: if keeps_none { 0 } else { settings.delete_grace_ms },
+        is_held: RestoredTopic::is_copying_from(cx.image, id) || (!keeps_none && cx.image.keeps_objects(id)),
+    }
+}
+
+impl RemoteLogManager {
+    /// Has a leader delete those copies. Returns whether any may be left. The caller repeats that, since leaders change.
+    pub fn erase(&mut self, now: Millis, hosted: &HostedPartition, log: LogId, begins: bool) -> bool {
+        let (Some(tracked), Ok(leader)) = (self.partitions.get_mut(&log), hosted.leader()) else { return false };
+        let state = &mut tracked.leader;
+        let is_erased = state.manifest.as_ref().is_some_and(|manifest| {
+            manifest.grace.is_empty()
+                && manifest.diverged_at == 0
+                && (manifest.is_tiered || manifest.start >= leader.start())
+        });
+        if state.erases || (is_erased && !begins) {
+            return state.erases;
+        }
+        state.erases = true;
+        self.expedite(now, log);
+        true
+    }
+}

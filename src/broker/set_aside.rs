@@ -1,0 +1,164 @@
+//! [`SetAside`]: the records that this node has [set aside](crate::removal). It reports them, serves them, and discards
+//! those that the metadata or their grace period releases.
+
+use super::Callback;
+use super::context::{Cx, NodeState};
+use super::replica_manager::ReplicaManager;
+use crate::event::{Level, StorageError};
+use crate::health::Problem;
+use crate::log::{Stray, StrayBatches, StrayCursor, is_stray_dir};
+use crate::removal::{Cause, Deletion};
+use crate::step::{Effect, SetAsideCommand, SetAsideEvent};
+use crate::types::Millis;
+use std::collections::BTreeMap;
+
+/// Maximum number of reads that wait for storage.
+const READS_MAX: usize = 16;
+
+#[derive(Debug, Default)]
+pub(crate) struct SetAside {
+    /// By log directory, once storage has listed it.
+    strays: BTreeMap<usize, Vec<Stray>>,
+    /// When each directory was last discarded. One that cannot be removed is not tried again at once.
+    discarded_at: BTreeMap<(usize, String), Millis>,
+    /// When a log directory last made room. Its free space is only known after the next probe.
+    made_room_at: BTreeMap<usize, Millis>,
+    reads: BTreeMap<u64, Callback<Result<StrayBatches, StorageError>>>,
+    /// Each with the number of log directories that have not answered.
+    erasures: BTreeMap<u64, (usize, Callback<Result<(), StorageError>>)>,
+    last_token: u64,
+}
+
+impl SetAside {
+    /// Each with the index of its log directory.
+    pub fn all(&self) -> impl Iterator<Item = (usize, &Stray)> {
+        self.strays.iter().flat_map(|(dir, strays)| strays.iter().map(move |stray| (*dir, stray)))
+    }
+
+    /// Whether every configured log directory is online and listed.
+    pub fn is_complete(&self, state: &NodeState, replicas: &ReplicaManager) -> bool {
+        let dirs = replicas.dirs();
+        !dirs.incomplete && dirs.offline.is_empty() && self.strays.len() == state.dir_health.len()
+    }
+
+    pub fn expires_at(state: &NodeState, stray: &Stray) -> Option<Millis> {
+        let at = stray.set_aside_at.filter(|_| stray.cause.has_grace_period())?;
+        Some(at.saturating_add(state.internal.healing.set_aside_grace_ms))
+    }
+
+    pub fn on_event(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, event: SetAsideEvent) {
+        match event {
+            SetAsideEvent::Listed { dir, strays } => self.on_listed(cx, replicas, dir, strays),
+            SetAsideEvent::Read { token, result } => {
+                let operation = self.reads.remove(&token).expect("storage answers a read once");
+                cx.complete(operation, result);
+            }
+            SetAsideEvent::Erased { token, result } => match self.erasures.remove(&token) {
+                Some((left @ 2.., operation)) if result.is_ok() => {
+                    _ = self.erasures.insert(token, (left - 1, operation))
+                }
+                Some((_, operation)) => cx.complete(operation, result),
+                // Another directory has failed.
+                None => {}
+            },
+        }
+    }
+
+    pub fn read(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        (dir, folder): (usize, String),
+        from: StrayCursor,
+        operation: Callback<Result<StrayBatches, StorageError>>,
+    ) {
+        if self.reads.len() >= READS_MAX {
+            return cx.complete(operation, Err(StorageError::new("too many reads are in progress")));
+        }
+        self.last_token += 1;
+        self.reads.insert(self.last_token, operation);
+        send(cx, SetAsideCommand::Read { token: self.last_token, dir, folder, from });
+    }
+
+    pub fn discard(&mut self, cx: &mut Cx<'_, '_>, (dir, folder): (usize, String), reason: Deletion) {
+        let is_recent = |at: &Millis| cx.now - *at < cx.state.internal.healing.stall_timeout_ms;
+        if !self.discarded_at.get(&(dir, folder.clone())).is_some_and(is_recent) {
+            self.discarded_at.insert((dir, folder.clone()), cx.now);
+            send(cx, SetAsideCommand::Discard { dir, folder, reason });
+        }
+    }
+
+    /// Removes what is left of a topic's deleted records outside of segments and strays.
+    pub fn erase_remains(&mut self, cx: &mut Cx<'_, '_>, topic: String, operation: Callback<Result<(), StorageError>>) {
+        self.last_token += 1;
+        self.erasures.insert(self.last_token, (cx.state.dir_health.len(), operation));
+        send(cx, SetAsideCommand::Erase { token: self.last_token, topic });
+    }
+
+    pub fn problem(&self, state: &NodeState) -> Option<Problem> {
+        let mut strays = self.all().map(|(_, stray)| stray).filter(|stray| stray.bytes > 0);
+        let (name, others) = (strays.next()?.name.dir_name(), strays.count());
+        let others = if others > 0 { format!(", and {others} more range(s)") } else { String::new() };
+        let cause = format!("it has set aside records of {}{others}", name.escape_debug());
+        let hint = "`kq set-aside list` shows why; copy them into a topic, or discard them".to_owned();
+        Some(Problem { node: state.node, kind: "records_set_aside", is_warning: true, cause, hint })
+    }
+
+    fn on_listed(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, dir: usize, strays: Vec<Stray>) {
+        let is_in = |all: &[Stray], folder: &String| all.binary_search_by(|stray| stray.folder.cmp(folder)).is_ok();
+        self.discarded_at.retain(|(other, folder), _| *other != dir || is_in(&strays, folder));
+        let former = self.strays.remove(&dir).unwrap_or_default();
+        let mut expiring = Vec::new();
+        for stray in &strays {
+            match release_of(cx, replicas, stray) {
+                Some(reason) => self.discard(cx, (dir, stray.folder.clone()), reason),
+                None if stray.cause.has_grace_period() => expiring.push(stray),
+                None if stray.cause == Cause::UnknownReplica && !is_in(&former, &stray.folder) => {
+                    let path = cx.state.dir_health.get(&dir).map_or("", |health| &health.path);
+                    let message = format!(
+                        "{path}/{} belongs to no topic on this broker, and is left unchanged (hint: kq set-aside list)",
+                        stray.folder
+                    );
+                    cx.log(Level::Warn, message);
+                }
+                None => {}
+            }
+        }
+        self.make_room(cx, dir, expiring);
+        self.strays.insert(dir, strays);
+    }
+
+    /// Discards the oldest of `expiring`, until twice the directory's reserve is free.
+    fn make_room(&mut self, cx: &mut Cx<'_, '_>, dir: usize, mut expiring: Vec<&Stray>) {
+        let Some(health) = cx.state.dir_health.get(&dir) else { return };
+        let is_measured = self.made_room_at.get(&dir).is_none_or(|at| health.synced_at > Some(*at));
+        let Some(space) = health.space.filter(|_| is_measured) else { return };
+        let mut missing =
+            (2 * cx.state.internal.healing.reserve_of(space.total_bytes)).saturating_sub(space.usable_bytes);
+        expiring.sort_by_key(|stray| std::cmp::Reverse(stray.set_aside_at));
+        while let Some(stray) = expiring.pop().filter(|_| missing > 0) {
+            missing = missing.saturating_sub(stray.bytes);
+            self.made_room_at.insert(dir, cx.now + cx.state.internal.healing.stall_timeout_ms / 2);
+            self.discard(cx, (dir, stray.folder.clone()), Deletion::SpaceNeeded);
+        }
+    }
+}
+
+/// The evidence that a stray may be deleted.
+fn release_of(cx: &Cx<'_, '_>, replicas: &ReplicaManager, stray: &Stray) -> Option<Deletion> {
+    let (topic, partition) = (stray.name.topic_id, stray.name.partition);
+    let replica = replicas.find(topic, partition).and_then(|log| replicas.hosted(log)?.open_replica());
+    let is_passed = replica.is_some_and(|(view, _)| view.log_start() >= stray.offsets.end);
+    if cx.image.was_deleted(topic) {
+        Some(Deletion::DeletedTopic)
+    } else if !is_stray_dir(&stray.folder) && cx.image.has_moved_from(topic, partition, cx.node) {
+        Some(Deletion::Reassigned)
+    } else if SetAside::expires_at(cx.state, stray)? <= cx.state.clocks().0 {
+        Some(Deletion::GraceOver)
+    } else {
+        is_passed.then_some(Deletion::SourceStart)
+    }
+}
+
+fn send(cx: &mut Cx<'_, '_>, command: SetAsideCommand) {
+    cx.out.push(Effect::SetAside(Box::new(command)));
+}

@@ -1,0 +1,57 @@
+//! Adds the [history](crate::meta::topic_history) of a topic to every decision that deletes it, moves a replica, or
+//! elects a leader whose log may be incomplete.
+
+use super::Controller;
+use crate::meta::MetadataRecord;
+use crate::meta::rows::TableRow;
+use crate::meta::topic_history::{TopicHistory, TopicHistoryField};
+
+/// The number of deleted topics that are remembered. A directory of an earlier one stays until an operator discards it.
+const DELETED_TOPICS_MAX: usize = 10_000;
+
+impl Controller {
+    /// The records that follow `record`, which is not applied yet.
+    pub(super) fn history_of(&self, record: &MetadataRecord) -> Vec<MetadataRecord> {
+        let history = &self.state.tables().topic_history;
+        match record {
+            // A restore can bring a topic back under its id.
+            MetadataRecord::Topic(topic) => history.delete(topic.topic_id),
+            MetadataRecord::RemoveTopic(topic) => {
+                let deleted = TopicHistory { deleted_at: Some(self.now), ..TopicHistory::default() };
+                [self.forget_oldest_deletions(), history.replace(topic.topic_id, &deleted)].concat()
+            }
+            MetadataRecord::PartitionChange(change) if change.leader >= 0 || change.replicas.is_some() => {
+                let (id, index) = (change.topic_id, change.partition_id);
+                let Some(before) = self.state.partition(id, index) else { return Vec::new() };
+                let mut after = before.clone();
+                after.replay(change);
+                let moved = |node: &i32| (index, i64::from(*node));
+                let removed = before.replicas.iter().filter(|node| !after.replicas.contains(node)).map(moved);
+                let back =
+                    after.replicas.iter().map(moved).filter(|key| history.get_or_default(&id).moved.contains(key));
+                let mut fields: Vec<_> = removed
+                    .map(|key| (key, true))
+                    .chain(back.map(|key| (key, false)))
+                    .map(TopicHistoryField::Moved)
+                    .collect();
+                let has_crashed = self.log_ends.get(&after.leader).is_some_and(|ends| ends.contains_key(&(id, index)));
+                if change.leader >= 0 && after.replicas.len() > 1 && (after.recovering || has_crashed) {
+                    fields.push(TopicHistoryField::UnverifiedEpoch((index, Some(after.leader_epoch))));
+                }
+                fields.into_iter().map(|field| TopicHistory::record(id, field)).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Forgets a tenth at a time, so that few deletions have to sort.
+    fn forget_oldest_deletions(&self) -> Vec<MetadataRecord> {
+        let history = &self.state.tables().topic_history;
+        if history.count() < DELETED_TOPICS_MAX || history.count() < DELETED_TOPICS_MAX + self.state.topics().count() {
+            return Vec::new();
+        }
+        let mut deleted: Vec<_> = history.iter().filter_map(|(id, row)| Some((row.deleted_at?, *id))).collect();
+        deleted.sort_unstable();
+        deleted.into_iter().take(DELETED_TOPICS_MAX / 10).flat_map(|(_, id)| history.delete(id)).collect()
+    }
+}

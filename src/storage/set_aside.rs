@@ -1,0 +1,170 @@
+//! Lists, reads and discards the records that are [set aside](crate::removal). The broker decides what goes.
+//!
+//! A partition directory that the node has not opened counts too. It keeps its name, because later metadata may want it.
+
+use super::flush::Task;
+use super::job::Work;
+use super::strays::quarantine_unwanted;
+use super::{StorageManager, Worker, storage_error};
+use crate::event::Level;
+use crate::log::{Disk, DiskErrorKind, Stray, StrayCursor, is_stray_dir};
+use crate::removal::Deletion;
+use crate::step::{Input, SetAsideCommand, SetAsideEvent};
+use crate::types::Millis;
+use std::collections::BTreeSet;
+
+const READ_BYTES: usize = 1 << 20;
+
+/// What a log directory has set aside.
+#[derive(Default)]
+pub(super) struct Strays {
+    /// `None` until the node is ready.
+    known: Option<Vec<Stray>>,
+    is_listing: bool,
+    /// The running job may miss a change.
+    is_outdated: bool,
+    /// The work that the next job does first.
+    discards: Vec<(Stray, Deletion)>,
+    wanted: Option<BTreeSet<String>>,
+}
+
+impl Strays {
+    /// `wanted` are the logs that made way for another topic's, and that an open may still restore.
+    pub fn begin(&mut self, wanted: BTreeSet<String>) {
+        (self.known, self.wanted) = (Some(Vec::new()), Some(wanted));
+    }
+
+    pub fn has_any(&self) -> bool {
+        self.known.as_ref().is_some_and(|known| !known.is_empty())
+    }
+}
+
+pub(super) enum SetAsideJob<D: Disk> {
+    List { dir: usize, disk: D, strays: Strays, unopened: BTreeSet<String> },
+    Read { token: u64, disk: D, folder: String, from: StrayCursor },
+}
+
+pub(super) struct SetAsideResult {
+    event: SetAsideEvent,
+    warnings: Vec<String>,
+}
+
+impl<D: Disk> SetAsideJob<D> {
+    pub fn run(self) -> SetAsideResult {
+        match self {
+            SetAsideJob::Read { token, disk, folder, from } => {
+                let result = Stray::read(&disk, &folder, from, READ_BYTES).map_err(|error| storage_error(&error));
+                SetAsideResult { event: SetAsideEvent::Read { token, result }, warnings: Vec::new() }
+            }
+            SetAsideJob::List { dir, disk, strays: Strays { known, discards, wanted, .. }, unopened } => {
+                let mut warnings = wanted.map(|wanted| quarantine_unwanted(&disk, &wanted)).unwrap_or_default();
+                warnings.extend(discards.iter().filter_map(|(stray, reason)| discard(&disk, stray, *reason)));
+                let mut known = known.unwrap_or_default();
+                let Ok(mut names) = disk.list("") else {
+                    return SetAsideResult { event: SetAsideEvent::Listed { dir, strays: known }, warnings };
+                };
+                // A discarded directory's name may be in use again.
+                known.retain(|old| discards.iter().all(|(stray, _)| stray.folder != old.folder));
+                names.retain(|name| is_stray_dir(name) || unopened.contains(name));
+                let describe = |name: &String| match known.binary_search_by(|stray| stray.folder.cmp(name)) {
+                    Ok(at) => Some(known[at].clone()),
+                    Err(_) => Stray::describe(&disk, name).ok(),
+                };
+                let strays = names.iter().filter_map(describe).collect();
+                SetAsideResult { event: SetAsideEvent::Listed { dir, strays }, warnings }
+            }
+        }
+    }
+}
+
+fn deleted(Stray { folder, offsets, .. }: &Stray, reason: Deletion) -> String {
+    format!(
+        "deleted {folder} with {} offset(s) from {} on, because {reason}",
+        offsets.end - offsets.start,
+        offsets.start
+    )
+}
+
+/// Returns the line for `server.log`.
+fn discard<D: Disk>(disk: &D, stray: &Stray, reason: Deletion) -> Option<String> {
+    // After a crash, a part of the directory would look like a log that the metadata does not know.
+    let renamed = format!("{}.0-delete", stray.folder.trim_end_matches("-stray"));
+    let name = if disk.rename(&stray.folder, &renamed).is_ok() { &renamed } else { &stray.folder };
+    match disk.sync_dir("").and_then(|()| disk.remove_dir(name)).and_then(|()| disk.sync_dir("")) {
+        Ok(()) => Some(deleted(stray, reason)),
+        Err(error) if error.kind == DiskErrorKind::NotFound => None,
+        Err(error) => Some(error.what),
+    }
+}
+
+impl<D: Disk> StorageManager<D> {
+    pub(super) fn on_set_aside_command(&mut self, command: SetAsideCommand) {
+        match command {
+            SetAsideCommand::Read { token, dir, folder, from } => {
+                let job = SetAsideJob::Read { token, disk: self.dirs[dir].disk.clone(), folder, from };
+                self.spawn(Worker::TimeLookup(dir), Work::SetAside(Box::new(job)));
+            }
+            SetAsideCommand::Discard { dir, folder, reason } => self.discard_stray(dir, &folder, reason),
+            SetAsideCommand::Erase { token, topic } => self.erase(token, &topic),
+        }
+    }
+
+    /// Call this when the directory may have gained or lost a stray.
+    pub(super) fn list_strays(&mut self, dir: usize) {
+        let state = &mut self.dirs[dir];
+        let Some(known) = state.strays.known.as_ref().filter(|_| state.online) else { return };
+        state.strays.is_outdated = std::mem::replace(&mut state.strays.is_listing, true);
+        if !state.strays.is_outdated {
+            let (discards, wanted) = (std::mem::take(&mut state.strays.discards), state.strays.wanted.take());
+            let strays = Strays { known: Some(known.clone()), discards, wanted, ..Strays::default() };
+            let job = SetAsideJob::List { dir, disk: state.disk.clone(), strays, unopened: state.unopened.clone() };
+            self.spawn(Worker::Recovery(dir), Work::SetAside(Box::new(job)));
+        }
+    }
+
+    pub(super) fn on_set_aside_job(&mut self, SetAsideResult { mut event, warnings }: SetAsideResult) {
+        warnings.into_iter().for_each(|warning| self.report(Level::Warn, warning));
+        if let SetAsideEvent::Listed { dir, strays } = &mut event {
+            let state = &mut self.dirs[*dir];
+            strays.retain(|stray| is_stray_dir(&stray.folder) || state.unopened.contains(&stray.folder));
+            (state.strays.known, state.strays.is_listing) = (Some(strays.clone()), false);
+            if state.strays.is_outdated {
+                self.list_strays(*dir);
+            }
+        }
+        self.send_set_aside_event(event);
+    }
+
+    pub(super) fn send_set_aside_event(&mut self, event: SetAsideEvent) {
+        self.out.inputs.push(Input::SetAside(Box::new(event)));
+    }
+
+    fn discard_stray(&mut self, dir: usize, folder: &str, reason: Deletion) {
+        let state = &mut self.dirs[dir];
+        let known = state.strays.known.iter().flatten().find(|stray| stray.folder == folder);
+        let Some(stray) = known.filter(|_| state.online).cloned() else { return };
+        if is_stray_dir(folder) {
+            state.strays.discards.push((stray, reason));
+        } else if !state.unopened.contains(folder) {
+            return;
+        } else if self.discard_unopened(dir, stray.name.clone()) {
+            self.report(Level::Warn, deleted(&stray, reason));
+        } else {
+            match self.dirs[dir].rename_to_stray(folder) {
+                Ok(folder) => self.dirs[dir].strays.discards.push((Stray { folder, ..stray }, reason)),
+                Err(error) => self.disk_failed(dir, &error),
+            }
+        }
+        self.list_strays(dir);
+    }
+
+    fn erase(&mut self, token: u64, topic: &str) {
+        for entry in self.entries.iter_mut().flatten().filter(|entry| entry.name.topic == topic) {
+            let Some(open) = &mut entry.log else { continue };
+            let is_checkpointed = entry.start >= Some(open.start());
+            let sweep = is_checkpointed.then(|| open.defer_sweep(Millis::MAX)).flatten();
+            self.dirs[entry.dir].tasks.extend(sweep.into_iter().chain([open.defer_erase_lost()]).map(Task::Deferred));
+        }
+        self.dirs.iter_mut().for_each(|dir| dir.tasks.push(Task::Erase(token)));
+    }
+}
