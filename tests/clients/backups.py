@@ -2,6 +2,8 @@
 import contextlib
 import itertools
 import json
+import os
+import pathlib
 import time
 
 import clients
@@ -95,3 +97,14 @@ def await_text(bucket, pattern, text):
 def committed(target, group):
     rows = data(target, f"group lag {group} --by partition")
     return {(row["topic"], row["partition"]): row["current_offset"] for row in rows}
+
+
+def files_with(text, *directories):
+    """The files below these directories that contain the text. A broker may remove files meanwhile."""
+    found = []
+    for directory in directories:
+        for parent, _, names in os.walk(directory):
+            for path in (pathlib.Path(parent, name) for name in names):
+                with contextlib.suppress(FileNotFoundError):
+                    found += [path] * (text.encode() in path.read_bytes())
+    return sorted(found)

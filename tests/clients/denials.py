@@ -182,6 +182,8 @@ def rows(topic_id):
         ("DescribeRemoteLogs", None, {"Topics": None}, CLOSED, CLOSED),
         ("DescribeHealth", None, {}, CLOSED, CLOSED),
         ("DescribeShareWaits", None, group, CLOSED, CLOSED),
+        *[("ManageSetAside", None, {"Action": action, "Topic": TOPIC}, CLOSED, CLOSED) for action in range(3)],
+        *[("EraseRecords", None, {"Step": step, "Topic": TOPIC}, CLOSED, CLOSED) for step in range(4)],
     ]]
 
 
@@ -220,6 +222,9 @@ KQD_ANSWERS = {
     ("HealCluster", False): [31],
     ("HealCluster", True): [31],
     ("VerifyBackup", False): [31],
+    ("ManageSetAside", False): [31],
+    ("EraseRecords", False): [31],
+    ("EraseRecords", True): [31],
     # Like Metadata, it leaves out what the principal may not describe.
     ("DescribeRemoteLogs", False): [0],
 }

@@ -62,8 +62,14 @@ OWN_APIS = {
                      ERROR + _fields(PointAt="int64", CopiedFrom="uuid", NextOffset="int64", Gaps="[]Gap")),
     "DescribeRemoteLogs": (16019, _fields(Topics="[]string"), [ERROR_CODE, *_fields(
         StoreUrl="string", StoreError="string", BackupAgeMs="int64", BackupMaxAgeMs="int64", Partitions="[]Partition")]),
-    "DescribeHealth": (16025, _fields(OfController="bool"), [ERROR_CODE, *_fields(Problems="[]Problem")]),
+    "DescribeHealth": (16025, _fields(OfController="bool"), [ERROR_CODE, {
+        "name": "Problems", "type": "[]Problem", "versions": "0+", "fields": _fields(
+            NodeId="int32", IsBroker="bool", Kind="string", IsWarning="bool", Cause="string", Hint="string")}]),
     "DescribeShareWaits": (16026, _fields(GroupId="string"), [ERROR_CODE, *_fields(Partitions="[]Partition")]),
+    "ManageSetAside": (16027, _fields(Action="int8", Topic="string", Path="string", Segment="int64", Position="int64"),
+                       ERROR + _fields(IsComplete="bool", Entries="[]Entry", Batches="bytes", DamagedBytes="int64",
+                                       NextSegment="int64", NextPosition="int64")),
+    "EraseRecords": (16028, _fields(Step="int8", Topic="string", DeletedId="uuid"), ERROR + _fields(Pending="string")),
 }
 
 

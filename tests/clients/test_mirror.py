@@ -89,6 +89,21 @@ def states(target, name):
     return {row["topic"]: row["state"] for row in status(target, name)["topics"]}
 
 
+def test_a_new_mirror_waits_at_the_reserve(source, own_broker, topic):
+    target = own_broker(SMALL | {"log.dir.stall.timeout.ms": 6000})
+    create_topic(source, topic)
+    send(producer(source), topic, values(*"abc"))
+    run(target, "config", "set", "cluster", f"log.dir.reserve.bytes={1 << 60}")
+    until("the directory counts as full", lambda: "is full" in run(target, "cluster", "health", code=None)["stderr"])
+    run(target, "mirror", "create", topic, "--from", source.bootstrap, "--topics", topic, *FAST_SYNC)
+    until("the mirror names the reserve", lambda: status(target, topic)["problems"],
+          lambda problems: "full, apart from its reserve" in str(problems))
+    assert read(target, topic, partitions=1) == []
+    run(target, "config", "set", "cluster", "log.dir.reserve.bytes=0")
+    await_copy(source, target, topic, 1)
+    until("the mirror is healthy", lambda: status(target, topic)["problems"] == [])
+
+
 def test_changes_at_the_source_follow(kafka, target, topic, mirror):
     create_topic(kafka, topic)
     send(producer(kafka), topic, values(*"abcdef"))

@@ -1,0 +1,105 @@
+"""The bucket keeps the records that a lowered retention removes, for its grace period."""
+
+import backups
+import pytest
+from backups import (
+    EARLIEST,
+    await_backup,
+    consume,
+    create,
+    data,
+    files_with,
+    kq,
+    offset,
+    produce,
+    store,
+    until,
+)
+from conftest import KIND
+
+# The local retention may not exceed the total one.
+TIERED = backups.TIERED | {"local.retention.ms": "1"}
+pytestmark = [
+    pytest.mark.skipif(KIND != "kqd", reason="Kafka has no backups"),
+    pytest.mark.parametrize("configs", [{}, TIERED], ids=["backed-up", "tiered"]),
+]
+bucket, start = backups.bucket, backups.start
+
+COUNT, MARKER = 300, "removed-value"
+
+
+@pytest.fixture
+def server(start, bucket):
+    settings = {
+        "log.initial.task.delay.ms": "0",
+        "log.retention.check.interval.ms": "100",
+        "log.segment.delete.delay.ms": "0",
+    }
+    return start(store(bucket) | settings)
+
+
+@pytest.fixture
+def removed(server, bucket, configs):
+    """The records of the topic `orders`, which `retention.ms=7` has removed."""
+    create(server, "orders", configs)
+    produce(server, "orders", (f"k{n}:{MARKER}" for n in range(COUNT)))
+    await_backup(server, orders=COUNT)
+    records, objects = consume(server, "orders"), files_with(MARKER, bucket)
+    assert len(records) == COUNT and objects
+    kq(server, "config set topic orders retention.ms=7")
+    until(lambda: offset(server, "orders", EARLIEST) == COUNT, "the topic is empty")
+    until(lambda: not files_with(MARKER, server.data / "orders-0"), "the disk is freed")
+    await_backup(server, orders=0)
+    assert files_with(MARKER, bucket) == objects
+    return records
+
+
+def test_a_restore_brings_them_back_until_the_grace_period_ends(
+    server, bucket, removed
+):
+    kq(server, "config set topic orders retention.ms=7d")
+    produce(server, "orders", ["k:later"])
+    await_backup(server, orders=1)
+    (later,) = consume(server, "orders")
+    server.kill()
+    server.start()
+    objects = files_with(MARKER, bucket)
+    kq(server, "restore orders --as recovered -y")
+    assert consume(server, "recovered") == sorted([*removed, later])
+    assert consume(server, "orders") == [later]
+
+    kq(server, "config set cluster remote.log.delete.grace.ms=1")
+    until(lambda: not any(path.exists() for path in objects), "the objects are deleted")
+    kq(server, "restore orders --as too-late -y")
+    assert consume(server, "too-late") == [later]
+    assert consume(server, "recovered") == sorted([*removed, later])
+
+
+@pytest.mark.usefixtures("removed")
+def test_an_erasure_deletes_them_at_once(server, bucket):
+    kq(server, "config set topic orders retention.ms=7d")
+    produce(server, "orders", ["k:later"])
+    await_backup(server, orders=1)
+    (later,) = consume(server, "orders")
+    assert data(server, "topic erase orders -y --timeout 30s") == [
+        {"topic": "orders", "exists": True, "brokers": 1, "result": "erased"}
+    ]
+    assert files_with(MARKER, bucket, server.data) == []
+    kq(server, "restore orders --as again -y")
+    assert consume(server, "again") == consume(server, "orders") == [later]
+
+
+def test_ordinary_expiry_keeps_nothing(server, bucket, configs):
+    create(server, "orders", configs | {"retention.ms": "1000"})
+
+    def is_uploaded():
+        # On a busy machine, a record can expire before it is seen in the bucket.
+        produce(server, "orders", [f"k:{MARKER}"])
+        return files_with(MARKER, bucket)
+
+    until(is_uploaded, "the bucket has a record")
+    until(
+        lambda: not consume(server, "orders") and not files_with(MARKER, bucket),
+        "all records have expired",
+    )
+    assert "86400000" in kq(server, "config get broker 1 remote.log.delete.grace.ms")
