@@ -48,7 +48,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: RepairReplic
         let error_code = result.as_ref().err().map_or(0, |code| code.code());
         to.reply(&RepairReplicaResponse { error_code, batches: result.unwrap_or_default().into() }, out);
     };
-    let actions = [Action::Read, Action::Verify, Action::ApproveRecopy];
+    let actions = [Action::Read, Action::Verify, Action::ApproveRecopy, Action::Producers];
     let Some(action) = actions.into_iter().find(|action| *action as i8 == request.action) else {
         return reply(broker, Err(ErrorCode::InvalidRequest), out);
     };

@@ -213,26 +213,44 @@ pub(crate) enum Event {
     /// The log is open or has a new role, so this node may now lead it.
     LeaderReady(LogId),
     /// The leader has written up to `appended`. `committed`: the high watermark has advanced.
-    LeaderAdvanced { log: LogId, appended: Offset, committed: bool },
+    LeaderAdvanced {
+        log: LogId,
+        appended: Offset,
+        committed: bool,
+    },
     /// The log is closed, or this node no longer leads it.
     LeaderLost(LogId),
     /// `is_awaited`: a DeleteRecords request waits for the followers to learn the new offset.
-    LogStartAdvanced { log: LogId, is_awaited: bool },
+    LogStartAdvanced {
+        log: LogId,
+        is_awaited: bool,
+    },
     /// The leader has lost its followers' positions, which they have no reason to send again.
     FollowerPositionsLost(LogId),
     /// A local follower has a new leader or position.
     FollowerChanged(LogId),
     /// A local follower has written, and if necessary flushed, what it fetched.
-    FollowerPersisted { log: LogId, leader: NodeId },
+    FollowerPersisted {
+        log: LogId,
+        leader: NodeId,
+    },
     /// A local follower cannot use the batch that its leader has sent for this offset.
-    BadBatchFetched { log: LogId, leader: NodeId, offset: Offset },
+    BadBatchFetched {
+        log: LogId,
+        leader: NodeId,
+        offset: Offset,
+    },
+    ProducersNeeded(super::replica_manager::PendingRestart),
     /// A reader cannot use these offsets of a local log.
     DamageSuspected(LogId, std::ops::Range<Offset>),
 
     /// The role or the settings of a replica that may use the remote store have changed, or it is gone.
     RemoteRoleChanged(LogId),
     /// A local follower's fetch offset is only in the remote store.
-    OffsetMovedToRemote { log: LogId, leader_local_start: Offset },
+    OffsetMovedToRemote {
+        log: LogId,
+        leader_local_start: Offset,
+    },
     /// Work for the remote store.
     RemoteJob(Box<RemoteJob>),
     /// A read from a tiered partition that this broker leads.
@@ -248,7 +266,10 @@ pub(crate) enum Event {
     /// A command for the coordinator of a share-partition, local or remote.
     ShareStateCall(Box<(StateCall, Callback<StateResult>)>),
     /// The records of a share state log below `offset` are replaced by committed snapshots.
-    ShareStateRedundant { log: LogId, offset: Offset },
+    ShareStateRedundant {
+        log: LogId,
+        offset: Offset,
+    },
 
     /// A share-partition has records for its group's dead-letter topic.
     WriteDeadLetters(Box<DeadLetters>, Callback<Result<(), ShareError>>),

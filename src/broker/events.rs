@@ -72,6 +72,9 @@ impl Broker {
             Event::BadBatchFetched { log, leader, offset } => {
                 self.repairs.report_bad_batch(cx!(self, out), &self.replicas, log, leader, offset);
             }
+            Event::ProducersNeeded(restart) => {
+                self.repairs.request_producers(cx!(self, out), &mut self.replicas, restart)
+            }
             Event::DamageSuspected(log, offsets) => self.repairs.suspect(cx!(self, out), log, offsets),
             Event::LogStartAdvanced { log, is_awaited } => {
                 self.share_partitions.on_log_changed(cx!(self, out), &mut self.replicas, log);

@@ -432,6 +432,10 @@ impl Node {
         self.engine.step(now, input, &mut effects);
         for effect in effects {
             match effect {
+                // A driver without a remote store takes no seeds.
+                step::Effect::Restart { log, generation, start, seed: Some(seed), .. } if seed.epochs.is_empty() => {
+                    out.push(Effect::Restart { log, generation, start })
+                }
                 step::Effect::Restart { log, generation, start, seed: seed @ Some(_), removal } => {
                     self.restarts.push(step::Effect::Restart { log, generation, start, seed, removal });
                 }

@@ -91,6 +91,10 @@ impl Fetcher {
     ) -> Option<FetchRequest<'static>> {
         let replicas = &*cx.replicas;
         let (mut added, mut removed) = (Vec::new(), Vec::new());
+        if cx.base.state.dir_health.values().any(|health| health.is_full) {
+            // An idle partition would otherwise stay in the session, and receive one more response.
+            self.changed.extend(self.positions.keys().filter(|log| replicas.is_at_reserve(cx.base.state, **log)));
+        }
         for log in std::mem::take(&mut self.changed) {
             let copy = copies.get(&log).filter(|copy| copy.source_leader.is_some_and(|(leader, _)| leader == node));
             let is_blocked = is_blocked(cx, log, copy);

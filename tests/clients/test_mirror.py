@@ -429,3 +429,26 @@ if SOAK:
         for measure in (backlog["mb_per_sec"], backlog["cpu_s_per_gb"], lag["p50_ms"]):
             assert measure["kqd"] > 0 and measure["kafka"] > 0, measure
         assert idle["memory_peak_mib"]["kqd"] > 0 and "cpu_idle_percent" in idle
+
+
+def test_an_idle_mirror_waits_at_the_reserve(source, own_broker, topic):
+    target = own_broker(SMALL | {"log.dir.stall.timeout.ms": 6000})
+    create_topic(source, topic)
+    send(producer(source), topic, values("before"))
+    run(target, "mirror", "create", topic, "--from", source.bootstrap, "--topics", topic, *FAST_SYNC)
+    await_copy(source, target, topic, 1)
+    run(target, "config", "set", "cluster", f"log.dir.reserve.bytes={1 << 60}")
+    until("the mirror names the reserve", lambda: status(target, topic)["problems"],
+          lambda problems: "full, apart from its reserve" in str(problems))
+
+    def await_silence(seconds):
+        until("the mirror does not fetch", lambda: status(target, topic)["partitions"][0],
+              lambda row: row["contact_s"] >= seconds)
+
+    await_silence(1)
+    send(producer(source), topic, values("later"))
+    await_silence(2)
+    assert [row[4] for row in read(target, topic, partitions=1)] == [b"before"]
+    run(target, "config", "set", "cluster", "log.dir.reserve.bytes=0")
+    await_copy(source, target, topic, 1)
+    until("the mirror is healthy", lambda: status(target, topic)["problems"] == [])

@@ -2,7 +2,7 @@
 
 use crate::broker::{Broker, command, eventually, run_to_exit};
 use crate::client::Client;
-use crate::roles::start_all;
+use crate::roles::{start_all, start_together};
 use crate::setup::{ports, scratch};
 use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
@@ -62,7 +62,7 @@ fn a_single_node_does_not_drop_topics_because_of_corrupt_metadata() {
     assert!(client.read_all("second", 0).is_empty());
     let mut directories = std::fs::read_dir(dir.path().join("data")).unwrap().map(|entry| entry.unwrap().path());
     let aside = directories
-        .find(|path| path.to_string_lossy().ends_with("-stray"))
+        .find(|path| path.to_string_lossy().contains("/second-0.") && path.to_string_lossy().ends_with("-stray"))
         .expect("the old partition directory should be renamed to *-stray");
     assert!(std::fs::metadata(aside.join(format!("{:020}.log", 0))).unwrap().len() > 0);
     assert_eq!(broker.stop(), Some(0));
@@ -101,6 +101,38 @@ fn a_replica_that_lost_records_gets_them_from_the_others() {
         assert_eq!(read.into_iter().map(|(_, value)| value).collect::<Vec<_>>(), sent, "node {damaged} was damaged");
         brokers[damaged - 1].wait_for_log("the disk is damaged");
     }
+}
+
+#[test]
+fn a_follower_replaces_a_leader_that_lacks_committed_records() {
+    let (dir, at) = (scratch("rolled-back"), ports());
+    let brokers = start_all(&dir, at);
+    assert_eq!(brokers[0].client().create(TOPIC, 1, &[("min.insync.replicas", "2")]), 0);
+    let (data, mut sizes) = (dir.join("node3/data"), Vec::new());
+    let log = data.join(format!("{TOPIC}-0/{:020}.log", 0));
+    for value in ["first", "second"] {
+        assert_eq!(wait_for_full_isr(&brokers).client().produce_values(TOPIC, &[value]).0, 0);
+        sizes.push(std::fs::metadata(&log).unwrap().len());
+    }
+    // The high watermark reaches a follower with its next fetch.
+    let checkpoint = dir.join("node2/data/replication-offset-checkpoint");
+    eventually("node 2 knows both records as committed", || {
+        std::fs::read_to_string(&checkpoint).is_ok_and(|text| text.contains("kept 0 2"))
+    });
+    // Node 3 is the last in the ISR, and its disk then returns to an earlier state in which nothing is amiss.
+    assert_eq!(brokers.map(Broker::stop), [Some(0); 3]);
+    std::fs::File::options().write(true).open(&log).unwrap().set_len(sizes[0]).unwrap();
+    std::fs::write(log.with_extension("timeindex"), "").unwrap();
+    for name in ["recovery-point-offset-checkpoint", "replication-offset-checkpoint"] {
+        let text = std::fs::read_to_string(data.join(name)).unwrap();
+        std::fs::write(data.join(name), text.replace("kept 0 2", "kept 0 1")).unwrap();
+    }
+    let [second, third] = start_together(&dir, at, [2, 3]);
+    second.wait_for_log("its leader 3 lacks the committed offsets 1 to 1");
+    eventually("node 3 has the record again", || std::fs::metadata(&log).unwrap().len() == sizes[1]);
+    let [first] = start_together(&dir, at, [1]);
+    let brokers = [first, second, third];
+    assert_eq!(wait_for_full_isr(&brokers).client().read_all(TOPIC, 0).len(), 2);
 }
 
 #[test]

@@ -69,8 +69,8 @@ const ENTRIES: &[Column<Entry>] = &[
     Column::new("broker", "integer: broker id", |e| json!(e.broker)),
     Column::new("topic", "string: topic name", |e| json!(e.topic)),
     Column::new("partition", "integer: partition number", |e| json!(e.partition)),
-    Column::new("first_offset", "integer: first offset", |e| json!(e.offsets.start)),
-    Column::new("last_offset", "integer: last offset", |e| json!(e.offsets.end - 1)),
+    Column::new("first_offset", "integer or null: first offset", |e| json!(e.offsets.clone().next())),
+    Column::new("last_offset", "integer or null: last offset", |e| json!(e.offsets.clone().next_back())),
     Column::new("size_bytes", "integer: size on disk", |e| json!(e.bytes)),
     Column::new(
         "cause",

@@ -2,6 +2,7 @@
 
 use super::{READ_BYTES_MAX, Repairs, patience_ms, repair_call, send};
 use crate::broker::peer_queue::PeerCall;
+use crate::broker::replica_manager::PendingRestart;
 use crate::broker::{Callback, Cx, HostedPartition, ReplicaManager};
 use crate::error::ErrorCode;
 use crate::event::StorageError;
@@ -23,6 +24,8 @@ pub(crate) enum Action {
     Verify = 1,
     /// Succeeds if the leader's whole log is intact. After OPERATION_NOT_ATTEMPTED the caller asks again.
     ApproveRecopy = 2,
+    /// Returns a snapshot of the producers of the records below the first offset.
+    Producers = 3,
 }
 
 #[derive(Debug)]
@@ -112,6 +115,19 @@ impl Repairs {
         }
     }
 
+    pub fn request_producers(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, restart: PendingRestart) {
+        let Some(hosted) = replicas.hosted(restart.log) else { return };
+        if !serves_repairs(cx, restart.leader) {
+            return replicas.restart_follower(cx, restart, Err(ErrorCode::InvalidRequest));
+        }
+        let call = ReplicaCall::new(cx, hosted, Action::Producers, restart.start..restart.start);
+        self.peers.push(
+            restart.leader,
+            call,
+            repair_call(move |_, cx, replicas, result| replicas.restart_follower(cx, restart, result)),
+        );
+    }
+
     pub fn serve(
         &mut self,
         cx: &mut Cx<'_, '_>,
@@ -126,6 +142,7 @@ impl Repairs {
         let (log, offsets) = (view.log(), call.offsets.start..call.offsets.end.min(view.appended()));
         let result = match call.action {
             Action::ApproveRecopy => self.approve_recopy(cx, replicas, log, call.caller),
+            Action::Producers => Ok(view.producers().below(offsets.start).encode()),
             _ if offsets.start >= view.end() => Err(ErrorCode::OffsetNotAvailable),
             _ if offsets.start < view.start() || call.offsets.is_empty() => Err(ErrorCode::OffsetOutOfRange),
             _ if self.is_damaged_at(log, offsets.start) => Err(ErrorCode::CorruptMessage),

@@ -2,15 +2,15 @@
 
 use super::{Damage, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
-use crate::change_log::Change;
+
 use crate::error::ErrorCode;
-use crate::event::Level;
+
 use crate::log::Truncation;
 use crate::removal::Deletion;
-use crate::removal::{IncompleteLeader, Removal, Tail};
+
 use crate::replica::{FetchPartitionResponse, Position, ReplicatedBatch, Step};
 use crate::step::Effect;
-use crate::types::{LogId, ProducerId};
+use crate::types::LogId;
 use std::borrow::Cow;
 
 impl ReplicaManager {
@@ -112,84 +112,5 @@ impl ReplicaManager {
             epoch,
             batch: bytes,
         }));
-    }
-
-    /// Truncates as the leader asks, unless it lacks committed records that this replica can bring back.
-    fn follow_truncation(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
-        let (Truncation::From(to) | Truncation::All(to)) = truncation;
-        let hosted = self.expect_hosted(log);
-        let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
-        let (name, first_offset) = (&hosted.name, to.max(follower.start()));
-        if first_offset >= follower.end() {
-            return self.truncate_follower_log(cx, log, truncation, Removal::deleting(Deletion::SourceStart));
-        }
-        let known = cx.image.partition(name.topic_id, name.partition);
-        let is_member = known.is_some_and(|known| known.isr.contains(&cx.node) || known.elr.contains(&cx.node));
-        let tail = Tail {
-            first_offset,
-            first_epoch: follower.epochs().of(first_offset),
-            high_watermark: follower.high_watermark(),
-            unverified_epoch: cx.image.unverified_epoch(name.topic_id, name.partition),
-            is_eligible: is_member
-                && hosted.damage == Damage::None
-                && !self.resignations.is_report_refused(log, follower.epoch),
-            is_mirrored: hosted.mirror_state.is_some(),
-        };
-        match Removal::of_tail(tail) {
-            Ok(removal) => self.truncate_follower_log(cx, log, truncation, removal),
-            Err(IncompleteLeader) => self.report_leader(cx, log, first_offset),
-        }
-    }
-
-    pub(super) fn truncate_follower_log(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        log: LogId,
-        truncation: Truncation,
-        removal: Removal,
-    ) {
-        let generation = self.begin_truncation(cx, log, truncation);
-        cx.out.push(match truncation {
-            Truncation::From(to) => Effect::Truncate { log, generation, to, removal },
-            Truncation::All(start) => Effect::Restart { log, generation, start, seed: None, removal },
-        });
-        self.update_role_index(cx, log);
-    }
-
-    /// Closes a follower for a truncation, and returns the log's new generation.
-    pub(super) fn begin_truncation(&mut self, cx: &Cx<'_, '_>, log: LogId, truncation: Truncation) -> u32 {
-        self.generations += 1;
-        let (generation, expire_ms) = (self.generations, cx.settings.producer_id_expiration_ms);
-        let hosted = self.expect_hosted_mut(log);
-        let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
-        let name = hosted.name.dir_name();
-        let (start, end, leader) = (follower.start(), follower.end(), follower.leader);
-        let high_watermark = follower.high_watermark();
-        let (retained_end, to, reason) = match truncation {
-            Truncation::From(to) => (to, to, "it diverges from the leader's log"),
-            Truncation::All(at) if hosted.damage == Damage::Emptied => {
-                (start, at, "it is damaged, and is copied again")
-            }
-            Truncation::All(at) => (start, at, "it is outside the leader's log, so all of it is discarded"),
-        };
-        let is_reversed = hosted.mirror_state == Some(crate::meta::mirror::State::Truncating);
-        let reason = if is_reversed { "its mirror is reversed" } else { reason };
-        // The leader lacks committed records that it has not deleted only after an unclean election.
-        let level = if to < high_watermark && end > start && !is_reversed { Level::Warn } else { Level::Info };
-        cx.state.log_change(Change { level, text: "log truncated", subject: &name, reason }, |line| {
-            let line = line.field("topic", &hosted.name.topic).field("partition", hosted.name.partition);
-            line.field("from", end).field("to", to).field("high_watermark", high_watermark).field("leader", leader)
-        });
-        hosted.expire_rejected_producers(cx.now);
-        hosted.expire_producers(cx.now, expire_ms);
-        if matches!(truncation, Truncation::All(_)) || retained_end < high_watermark {
-            // Producer state becomes incomplete: this replica never saw the batches below the leader's start offset,
-            // and producers do not resend committed batches.
-            hosted.producers_complete_from = ProducerId::MAX;
-        }
-        hosted.generation = generation;
-        hosted.high_watermark = high_watermark.min(to);
-        hosted.state = State::Opening;
-        generation
     }
 }

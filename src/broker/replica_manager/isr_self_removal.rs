@@ -65,9 +65,7 @@ impl ReplicaManager {
     pub(super) fn report_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId, from: Offset) {
         let hosted = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut).expect("the partition is hosted");
         let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
-        let until = cx.now.saturating_add(cx.settings.cluster.broker_heartbeat_interval_ms.min(FOLLOW_BACKOFF_MS));
-        follower.pause_until(until);
-        self.replication.follow_at.insert((until, log));
+
         hosted.stash = None;
         if self
             .resignations
@@ -78,6 +76,10 @@ impl ReplicaManager {
             let (name, leader, last) = (hosted.name.dir_name(), follower.leader, follower.high_watermark() - 1);
             cx.log(Level::Error, format!("{name}: its leader {leader} lacks the committed offsets {from} to {last}; asking for another election"));
         }
+        self.pause_follower(
+            log,
+            cx.now.saturating_add(cx.settings.cluster.broker_heartbeat_interval_ms.min(FOLLOW_BACKOFF_MS)),
+        );
         self.resignations.failed(cx.now, log);
     }
 

@@ -25,6 +25,7 @@ mod stall;
 mod tiered;
 mod traffic;
 mod transactions;
+mod truncation;
 
 pub use append::{AppendInfo, BatchRejection, validation_rules};
 pub use damage::Damage;
@@ -34,6 +35,7 @@ pub use partition::{HostedPartition, State};
 pub use pre_leadership::TopicRef;
 pub use rejected_sequences::{RejectedSequences, SequenceRange};
 pub use transactions::{TxnProducer, VerificationGuard};
+pub(crate) use truncation::PendingRestart;
 
 use super::context::Cx;
 use crate::error::ErrorCode;

@@ -119,11 +119,8 @@ impl ReplicaManager {
         let cost_ms = (response.batches.len() / DROPPED_BYTES_PER_MS) as Millis;
         self.full_dirs.dropped_until = (self.full_dirs.dropped_until.max(cx.now) + cost_ms).min(cx.now + PAUSE_MS_MAX);
         let until = self.full_dirs.dropped_until.max(cx.now + FOLLOW_BACKOFF_MS);
-        if let State::Following(follower) = &mut self.expect_hosted_mut(log).state {
-            follower.pause_until(until);
-            self.replication.follow_at.insert((until, log));
-            self.resignations.failed(cx.now, log);
-        }
+        self.pause_follower(log, until);
+        self.resignations.failed(cx.now, log);
         FetchPartitionResponse { batches: &[], ..response }
     }
 }

@@ -14,7 +14,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("remote.log.cache.chunk.bytes", Kind::Long, Some("4194304"), Rule::Between(1024, 1 << 30), "Size of one request when the disk cache reads from the remote store."),
     Setting::new("remote.log.cache.dir", Kind::String, None, Rule::Any, "Directory of the disk cache for remote reads. Defaults to remote-cache in the first log directory."),
     Setting::new("remote.log.cache.read.ahead.bytes", Kind::Long, Some("33554432"), Rule::AtLeast(0), "How far the disk cache reads ahead of a consumer."),
-    Setting::new("remote.log.delete.grace.ms", Kind::Long, Some("86400000"), Rule::AtLeast(0), "How long the remote store keeps a deleted topic, or a backup that its log no longer continues, so that it can be restored.").cluster_wide(),
+    Setting::new("remote.log.delete.grace.ms", Kind::Long, Some("86400000"), Rule::AtLeast(0), "How long the remote store keeps a deleted topic, records that a lowered retention has removed, or a backup that its log no longer continues, so that they can be restored.").cluster_wide(),
     Setting::new("remote.log.index.file.cache.total.size.bytes", Kind::Long, Some("1073741824"), Rule::AtLeast(1), "Memory for the indexes of remote segments. kq uses at most 64 MiB.").cluster_wide(),
     Setting::new("remote.log.index.file.cache.ttl.ms", Kind::Long, Some("900000"), Rule::AtLeast(-1), "How long an unused remote index stays in the cache.").unlisted().ignored(STORE_PLUGIN),
     Setting::new("remote.log.manager.copier.thread.pool.size", Kind::Int, Some("10"), Rule::AtLeast(1), "Number of threads that copy segments to remote storage.").cluster_wide(),

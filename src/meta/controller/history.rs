@@ -34,8 +34,10 @@ impl Controller {
                     .chain(back.map(|key| (key, false)))
                     .map(TopicHistoryField::Moved)
                     .collect();
-                let has_crashed = self.log_ends.get(&after.leader).is_some_and(|ends| ends.contains_key(&(id, index)));
-                if change.leader >= 0 && after.replicas.len() > 1 && (after.recovering || has_crashed) {
+                // A new controller cannot rule out a crash before the broker's first heartbeat.
+                let may_have_crashed =
+                    self.log_ends.get(&after.leader).is_none_or(|ends| ends.contains_key(&(id, index)));
+                if change.leader >= 0 && after.replicas.len() > 1 && (after.recovering || may_have_crashed) {
                     fields.push(TopicHistoryField::UnverifiedEpoch((index, Some(after.leader_epoch))));
                 }
                 fields.into_iter().map(|field| TopicHistory::record(id, field)).collect()

@@ -109,6 +109,20 @@ impl Producers {
         Producers { by_id, ..Producers::default() }
     }
 
+    /// The state for a log that begins at `start`: the earlier batches that may be retried, and no transactions.
+    pub(crate) fn below(&self, start: Offset) -> Producers {
+        let mut earlier = self.without_transactions();
+        earlier.by_id.retain(|_, producer| {
+            let is_only_marked = producer.batches.is_empty()
+                && producer.has_marker()
+                && producer.last_marker.is_none_or(|(offset, _)| offset < start);
+            let is_sent = !producer.is_only_expected();
+            producer.batches.retain(|sent| sent.last_offset < start);
+            is_sent && (is_only_marked || !producer.batches.is_empty())
+        });
+        earlier
+    }
+
     /// Whether the state shows any trace of a transaction.
     pub(crate) fn has_seen_transactions(&self) -> bool {
         self.transactions.is_some() || self.by_id.values().any(Producer::has_marker)

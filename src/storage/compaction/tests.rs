@@ -308,11 +308,42 @@ fn a_swap_survives_a_lack_of_space_at_any_step() {
             let read = Read { log: A, offset, upto: CLOSED_END, max_bytes: 1, at_least_one: true, skip_empty: true };
             assert_eq!(offsets(&snapshot.content(&read).unwrap()), [offset], "step {step}");
         }
-        harness.retain(A);
-        harness.run_jobs();
+        // One check completes the swap, and the next one the parts that were left.
+        for _ in 0..2 {
+            harness.retain(A);
+            harness.run_jobs();
+        }
         assert!(harness.is_compacted(A) && !harness.has_temporary_files(), "step {step}");
         assert_eq!(harness.manager.log_mut(A).unwrap().cleaned_to(), CLOSED_END);
     }
+}
+
+#[test]
+fn a_round_needs_space_for_two_segments_however_large_the_log_is() {
+    let (mut harness, end) = (Harness::new(""), 20 * CLOSED_END);
+    // Every segment has one value that a later one replaces.
+    for base_offset in CLOSED_END + 1..end {
+        let key = if base_offset % 5 == 0 { 0 } else { base_offset };
+        let mut builder = Builder::new(Codec::None, None);
+        builder.push(harness.now, Some(key.to_be_bytes().as_slice()), Some(&[0; 10]), &[]);
+        harness.submit(Effect::Append {
+            log: A,
+            generation: 0,
+            base_offset,
+            epoch: 0,
+            batch: Cow::Owned(builder.finish()),
+        });
+        harness.run_jobs();
+    }
+    let used = |harness: &Harness| harness.disk.image().values().map(Vec::len).sum::<usize>() as u64;
+    harness.submit(Effect::Sync { log: A, generation: 0 });
+    harness.run_jobs();
+    harness.disk.set_capacity(Some(used(&harness) + 2 * u64::from(config().segment_bytes)));
+    harness.submit(Effect::Retain { log: A, generation: 0, upto: end, tombstones: Tombstones::Expire });
+    while harness.run_job() {}
+    let open = harness.manager.log_mut(A).unwrap();
+    assert_eq!(open.cleaned_to(), open.closed_end());
+    assert!(harness.rounds() == "a" && !harness.has_logged("space"), "{:?}", harness.manager.out.log_events);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::exemptions::Exemption;
 use super::oracle::PartitionId;
-use crate::scenario::Part;
+
 use crate::workloads::client::Topic;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
@@ -22,12 +22,6 @@ fn retention_bytes(topic: &Topic) -> Option<u64> {
 }
 
 impl Cluster {
-    /// Whether the bucket keeps all of the partition's records, so that even a new replica knows all its producers.
-    pub fn keeps_all_records(&self, (id, _): PartitionId) -> bool {
-        let keeps = |topic: &Topic| topic.id == Some(id) && topic.is_tiered() && retention_bytes(topic).is_none();
-        !self.scenario.has(Part::Trim) && self.topics.iter().any(keeps)
-    }
-
     fn partitions(&self) -> impl Iterator<Item = (&Topic, PartitionId)> {
         let known = self.topics.iter().filter_map(|topic| Some((topic, topic.id?)));
         known.flat_map(|(topic, id)| (0..topic.partitions).map(move |partition| (topic, (id, partition))))

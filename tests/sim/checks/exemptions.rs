@@ -17,7 +17,7 @@ macro_rules! exemptions {
 
 exemptions! {
     DeposedLeader,
-    LateReplica,
+
     ForgottenProducer,
     LateRequest,
     PageCacheLoss,

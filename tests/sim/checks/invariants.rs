@@ -10,7 +10,7 @@ use kq::meta::METADATA_TOPIC;
 use kq::record::{BatchHeader, Marker, batches, decode};
 use kq::txn::STATE_TOPIC;
 use kq::types::{Epoch, Millis, NodeId, Offset, TopicId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Length of the batch prefix that the leader sets: base offset, length and epoch.
 const STAMPED_BYTES: usize = 16;
@@ -29,8 +29,7 @@ pub struct InvariantChecker {
     led: BTreeMap<PartitionId, BTreeMap<usize, Epoch>>,
     /// The node that last deleted records as leader, if no later leader is known.
     deleters: BTreeMap<PartitionId, usize>,
-    /// Replicas that started after records that retention had removed.
-    late: BTreeSet<(PartitionId, usize)>,
+
     /// Id of the offsets topic.
     offsets: Option<TopicId>,
     last: Option<Observation>,
@@ -138,17 +137,6 @@ impl InvariantChecker {
     /// Records that a node deleted records. That proves it is the leader, even if no metadata or write shows it yet.
     pub fn deleted(&mut self, host: usize, partition_id: PartitionId) {
         self.deleters.insert(partition_id, host);
-    }
-
-    /// Records that a replica starts at the leader's log start offset, which is above 0.
-    pub fn begins_late(&mut self, host: usize, partition_id: PartitionId) {
-        self.late.insert((partition_id, host));
-    }
-
-    /// Whether the replica started above offset 0. As in Apache Kafka, it then lacks the earlier batches and treats a
-    /// retry of one as out of order.
-    pub fn began_late(&self, host: usize, partition_id: PartitionId) -> bool {
-        self.late.contains(&(partition_id, host))
     }
 
     /// The latest leader reported to clients.

@@ -17,15 +17,7 @@ impl Cluster {
 
     /// An intact replica truncates no record that was acknowledged to an `acks=all` producer.
     pub fn check_removal(&mut self, h: usize, effect: &Effect<'_>) {
-        let &Effect::Truncate { log, to, removal, .. } = effect else {
-            if let &Effect::Restart { log, start: 1.., seed: None, .. } = effect
-                && let Some(id) = self.hosts[h].process.as_ref().and_then(|process| process.store.partition_id(log))
-                && !self.keeps_all_records(id)
-            {
-                self.invariants.begins_late(h, id);
-            }
-            return;
-        };
+        let &Effect::Truncate { log, to, removal, .. } = effect else { return };
         let is_intact = self.is_intact(h);
         let process = self.hosts[h].process.as_mut().filter(|_| is_intact);
         let Some(content) = process.and_then(|process| process.store.content(log)) else { return };

@@ -82,8 +82,6 @@ pub struct Cx<'a> {
     pub wrong_node: bool,
     /// The last request went to a stale leader: another node was already leading and had written to the partition.
     pub stale_leader: bool,
-    /// The broker's replica started after the partition's first records, so it lacks their producer state.
-    pub began_late: bool,
 }
 
 impl Cx<'_> {

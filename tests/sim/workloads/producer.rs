@@ -1,7 +1,6 @@
 //! Simulated producer: either idempotent, with several batches in flight and ordered retries, or plain, with one batch
 //! at a time and no retries.
 
-use crate::checks::exemptions::Exemption;
 use crate::checks::oracle::PartitionId;
 use crate::workloads::client::{Client, Cx, read};
 use kq::api::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
@@ -172,18 +171,11 @@ impl Producer {
                     self.dead = Some(batch.partition_id);
                 }
             }
-            // Like Kafka's clients, drop the rejected batches and get a new producer id.
-            ErrorCode::OutOfOrderSequenceNumber
-                if batch.is_retry && self.in_flight.is_empty() && Exemption::LateReplica.when(cx.began_late) =>
-            {
-                self.forget();
-            }
+
             // This is a violation after a failed batch too: librdkafka would bump its epoch and resend that batch as
             // new.
             code @ (ErrorCode::OutOfOrderSequenceNumber | ErrorCode::InvalidProducerEpoch)
-                if self.dead.is_none()
-                    && !cx.is_from_deposed()
-                    && (self.failed.is_empty() || !Exemption::LateReplica.when(cx.began_late)) =>
+                if self.dead.is_none() && !cx.is_from_deposed() =>
             {
                 cx.oracle.violated(format!("{}: {} rejected with {code}", self.name(), batch.values[0]));
             }

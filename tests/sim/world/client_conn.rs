@@ -350,9 +350,7 @@ impl Cluster {
         let server = self.conns.get(&conn).map(|conn| conn.server).filter(|_| produces);
         let deposed = self.clients[client_index].asked_deposed
             || server.is_some_and(|host| self.is_stale_leader(client_index, host));
-        let partition_id = self.partition_id_of(client_index);
-        let began_late =
-            server.zip(partition_id).is_some_and(|(host, partition_id)| self.invariants.began_late(host, partition_id));
+
         let ClientConn { client, rng, .. } = &mut self.clients[client_index];
         // Producers without acks=all stop too: the final checks do not wait for them.
         let rests = client.is_operator() || matches!(client, AnyClient::Producer(producer) if producer.acks != -1);
@@ -373,7 +371,6 @@ impl Cluster {
             hang_up: None,
             wrong_node: false,
             stale_leader: deposed,
-            began_late,
         };
         act(client.client(), &mut cx);
         let (frames, wake_in, hang_up, elsewhere) = (cx.frames, cx.wake_in, cx.hang_up, cx.wrong_node);

@@ -3,6 +3,7 @@
 use super::{check_broker, registered};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
+use crate::stall;
 use kq::api::erase_records::{AT_CONTROLLER, BEGIN, EraseRecords, EraseRecordsRequest, FINISH, POLL};
 use kq::error::ErrorCode;
 use kq::types::{NodeId, TopicId};
@@ -50,7 +51,7 @@ impl<'a> Erasure<'a> {
                     let failure = Failure::timed_out(format!("not erased yet: {what}"));
                     return Err(failure.hint("repeat the command; `kq cluster health` shows what holds it up"));
                 }
-                Some(_) => {}
+                Some(what) => stall::retrying(started, format!("not erased yet: {what}")),
             }
         }
     }

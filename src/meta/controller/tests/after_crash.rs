@@ -1,6 +1,8 @@
 //! Elections among replicas that have all crashed compare their logs (rule 12).
 
+use super::check;
 use super::script_runner::ScriptRunner;
+use expect_test::expect;
 
 /// All three brokers lose power, and a new controller takes over.
 fn after_power_cut(min_isr: u32) -> String {
@@ -80,4 +82,52 @@ fn a_crashed_leader_keeps_the_records_that_the_elr_lacks() {
     let steps = [alone, &returns(1, "0:80"), "register 2 dir=2 clean; beat 2"];
     assert_eq!(leader(&steps), (None, false));
     assert_eq!(leader(&[&steps.join("; "), "beat 2 end=0:50"]), (Some(1), false));
+}
+
+#[test]
+fn the_first_replica_back_after_a_full_crash_may_lead() {
+    // Broker 1 never returns. The others have all records and must not wait for it.
+    check(
+        "register 1 dir=1; beat 1; register 2 dir=2; beat 2; register 3 dir=3; beat 3; \
+         create t 1,2,3 min.insync.replicas=1 flush.messages=1; new-controller; register 2 dir=2; beat 2; register 3 dir=3; \
+         beat 3; wait 8999; beat 2; beat 3; wait 1; show t-0",
+        expect![[r#"
+            > register 1 dir=1
+            broker 1 under epoch 1
+            > beat 1
+            broker 1 is unfenced
+            > register 2 dir=2
+            broker 2 under epoch 2
+            > beat 2
+            broker 2 is unfenced
+            > register 3 dir=3
+            broker 3 under epoch 3
+            > beat 3
+            broker 3 is unfenced
+            > create t 1,2,3 min.insync.replicas=1 flush.messages=1
+            topic t
+            config t flush.messages=1
+            config t min.insync.replicas=1
+            t-0: leader 1, replicas [1, 2, 3], isr [1, 2, 3]
+            > new-controller
+            > register 2 dir=2
+            broker 2 under epoch 4
+            > beat 2
+            broker 2 is unfenced
+            > register 3 dir=3
+            broker 3 under epoch 5
+            t-0: isr [1, 2]
+            > beat 3
+            broker 3 is unfenced
+            > wait 8999
+            > beat 2
+            > beat 3
+            > wait 1
+            broker 1 is fenced
+            t-0: leader 2, isr [2]
+            Warn: fencing an unresponsive broker broker=1 reason="no heartbeat for 9000 ms"
+            > show t-0
+              t-0 leader 2 in 1/2, replicas [1, 2, 3], isr [2]
+        "#]],
+    );
 }

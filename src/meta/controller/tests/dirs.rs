@@ -211,6 +211,7 @@ fn an_empty_replica_is_not_elected_before_one_with_data() {
             = LEADER_NOT_AVAILABLE
             > elect unclean t-0
             t-0: leader 2, isr [2], last known [], recovering
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, UnverifiedEpoch((0, Some(2)))))
             Error: unclean election: broker 2 is the new leader of t-0; any acknowledged records that it does not have are lost
             = t-0 ok
             > place t-0 on=1 dir=13
@@ -255,6 +256,7 @@ fn a_damaged_replica_leads_only_after_an_explicit_unclean_election() {
             = LEADER_NOT_AVAILABLE
             > elect unclean t-0
             t-0: leader 1, elr [], recovering
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, UnverifiedEpoch((0, Some(2)))))
             Error: unclean election: broker 1 is the new leader of t-0; any acknowledged records that it does not have are lost
             = t-0 ok
             > show t-0

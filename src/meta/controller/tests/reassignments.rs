@@ -21,6 +21,8 @@ fn rule_18_a_reassignment_adds_replicas_and_completes_when_they_are_in_sync() {
             = isr [1, 2, 3] in 0/2
             > propose t-0 1,2,3,4
             t-0: leader 3, isr [3, 4], replicas [3, 4], adding [], removing []
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 1), true))))
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 2), true))))
             = NEW_LEADER_ELECTED
             > show t-0
               t-0 leader 3 in 1/3, replicas [3, 4], isr [3, 4]
@@ -44,6 +46,7 @@ fn rule_18_a_reassignment_can_be_cancelled() {
             = t-0 ok
             > propose t-0 1,2,3
             t-0: leader 2, isr [2, 3], replicas [2, 3], adding [], removing []
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 1), true))))
             = NEW_LEADER_ELECTED
             > show t-0
               t-0 leader 2 in 1/2, replicas [2, 3], isr [2, 3]
@@ -58,6 +61,8 @@ fn rule_18_a_reassignment_can_be_cancelled() {
             = isr [1, 2, 3] in 0/2
             > move u-0 back
             u-0: leader 1, isr [1, 2], replicas [1, 2], adding [], removing []
+            Table(TopicHistory(s0ZvinuBSYmkdMZqS5iwMA, Moved(((0, 3), true))))
+            Table(TopicHistory(s0ZvinuBSYmkdMZqS5iwMA, Moved(((0, 4), true))))
             = u-0 ok
             > show u-0
               u-0 leader 1 in 1/3, replicas [1, 2], isr [1, 2]
@@ -87,6 +92,7 @@ fn a_reassignment_keeps_enough_replicas_in_sync() {
             = isr [1, 3] in 0/2
             > propose t-0 1,3,4
             t-0: leader 1, isr [1, 4], replicas [1, 2, 4], adding [], removing []
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 3), true))))
             = isr [1, 4] in 1/3
             > create u 1,2,3 min.insync.replicas=2
             topic u
@@ -102,6 +108,7 @@ fn a_reassignment_keeps_enough_replicas_in_sync() {
               u-0 leader 1 in 0/2, replicas [1, 2, 3], isr [1, 3]
             > propose u-0 1,2,3
             u-0: leader 1, isr [1, 2], replicas [1, 2], removing []
+            Table(TopicHistory(s0ZvinuBSYmkdMZqS5iwMA, Moved(((0, 3), true))))
             = isr [1, 2] in 1/3
             > create v 1,2,3 min.insync.replicas=2
             topic v
@@ -125,6 +132,8 @@ fn a_reassignment_keeps_enough_replicas_in_sync() {
             = isr [1, 2, 4] in 0/4
             > move v-0 back
             v-0: leader 1, isr [1, 2], replicas [1, 2, 3], adding [], removing []
+            Table(TopicHistory(nOvoptBQTQGb7xn8jnuEXw, Moved(((0, 4), true))))
+            Table(TopicHistory(nOvoptBQTQGb7xn8jnuEXw, Moved(((0, 5), true))))
             = v-0 ok
         "#]],
     );
@@ -155,6 +164,7 @@ fn a_reassignment_waits_for_another_complete_replica_if_the_removed_one_is_down(
               t-0 leader 1 in 0/3, replicas [1, 2, 3], isr [1], elr [3]
             > propose t-0 1,2
             t-0: leader 1, isr [1, 2], replicas [1, 2], removing [], elr []
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 3), true))))
             = isr [1, 2] in 1/4
             > show t-0
               t-0 leader 1 in 1/4, replicas [1, 2], isr [1, 2]
@@ -233,6 +243,7 @@ fn a_new_target_immediately_drops_replicas_that_only_the_old_target_added() {
             = isr [1, 2] in 0/1
             > move t-0 4,2
             t-0: leader 1, replicas [4, 2, 1], adding [4]
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 3), true))))
             = t-0 ok
             > show t-0
               t-0 leader 1 in 1/2, replicas [4, 2, 1], isr [1, 2]
@@ -240,6 +251,7 @@ fn a_new_target_immediately_drops_replicas_that_only_the_old_target_added() {
             = t-0 [4, 2, 1] adding [4] removing [1]
             > propose t-0 1,2,4
             t-0: leader 4, isr [2, 4], replicas [4, 2], adding [], removing []
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 1), true))))
             = NEW_LEADER_ELECTED
             > show t-0
               t-0 leader 4 in 2/3, replicas [4, 2], isr [2, 4]
@@ -329,6 +341,7 @@ fn an_unclean_election_prefers_an_original_replica() {
             Warn: fencing an unresponsive broker broker=1 reason="it disconnected and did not reconnect"
             > elect unclean t-0
             t-0: leader 2, isr [2], recovering
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, UnverifiedEpoch((0, Some(2)))))
             Error: unclean election: broker 2 is the new leader of t-0; any acknowledged records that it does not have are lost
             = t-0 ok
         "#]],
@@ -350,6 +363,7 @@ fn an_unclean_election_prefers_an_original_replica() {
             Warn: fencing an unresponsive broker broker=1 reason="it disconnected and did not reconnect"
             > elect unclean t-0
             t-0: leader 2, isr [2], replicas [2], adding [], removing [], recovering
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 1), true))))
             Error: unclean election: broker 2 is the new leader of t-0; any acknowledged records that it does not have are lost
             = t-0 ok
         "#]],

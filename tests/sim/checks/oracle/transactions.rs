@@ -49,8 +49,6 @@ struct Record {
     key: i64,
     /// The acknowledged offset.
     offset: Option<Offset>,
-    /// It was sent to a replica that may lack the producer state to recognize a retry.
-    may_repeat: bool,
 }
 
 /// Transactions and records are numbered from 0. A record's value and a transaction's group offset are their numbers.
@@ -105,12 +103,8 @@ impl Transactions {
 
     /// Registers a record and returns its number.
     pub fn add_record(&mut self, transaction: usize, partition: TopicPartition, key: i64) -> usize {
-        self.records.push(Record { transaction, partition, key, offset: None, may_repeat: false });
+        self.records.push(Record { transaction, partition, key, offset: None });
         self.records.len() - 1
-    }
-
-    pub fn allow_duplicates(&mut self, records: &[usize]) {
-        records.iter().for_each(|record| self.records[*record].may_repeat = true);
     }
 
     pub fn batch_acked(&mut self, records: &[usize], base_offset: Offset) -> Result<(), String> {
@@ -188,7 +182,7 @@ impl Transactions {
             let Some(record) = self.records.get(number).filter(|record| record.partition == partition) else {
                 return Err(format!("record {number} at {} was never sent there", position(offset)));
             };
-            let (transaction, is_duplicate) = (record.transaction, record.offset != Some(offset) && !record.may_repeat);
+            let (transaction, is_duplicate) = (record.transaction, record.offset != Some(offset));
             self.report(transaction, Outcome::Visible, || format!("a reader got {}", position(offset)))?;
             if is_duplicate {
                 let transaction = self.describe(transaction);

@@ -7,7 +7,7 @@
 
 use super::OFFSETS_OF_TOPIC;
 use super::plan::{self, Request, Session, Step};
-use crate::checks::exemptions::Exemption;
+
 use crate::checks::oracle::transactions::{Outcome, ProducerEpoch};
 use crate::workloads::client::{Client, Cx, read};
 use crate::world::client_conn::Target;
@@ -161,9 +161,6 @@ impl TxnWriter {
                 cx.send(version, &request);
             }
             Request::Produce(batch) => {
-                if Exemption::LateReplica.when(cx.began_late) {
-                    cx.oracle.transactions.allow_duplicates(&batch.records);
-                }
                 let (topic, index) = batch.partition;
                 let records = Some(Records::Bytes(batch.bytes.as_slice().into()));
                 let topic = TopicProduceData {
@@ -364,11 +361,7 @@ impl Client for TxnWriter {
             | ErrorCode::InvalidProducerIdMapping
             | ErrorCode::InvalidTxnState
             | ErrorCode::TransactionAbortable => self.refused(cx, &request, code),
-            ErrorCode::OutOfOrderSequenceNumber
-                if cx.is_from_deposed() || Exemption::LateReplica.when(cx.began_late) =>
-            {
-                self.refused(cx, &request, code)
-            }
+            ErrorCode::OutOfOrderSequenceNumber if cx.is_from_deposed() => self.refused(cx, &request, code),
             _ if code.is_retriable() => {
                 cx.wrong_node = verdict(code) == Verdict::Elsewhere || code == ErrorCode::NotCoordinator;
                 cx.wrong_node |= cx.rng.one_in(4);

@@ -1,0 +1,177 @@
+//! Truncates a follower's log, or starts it again at its leader's log start offset.
+
+use super::{Damage, ReplicaManager, State};
+use crate::broker::Cx;
+use crate::broker::context::Event;
+use crate::change_log::Change;
+use crate::error::ErrorCode;
+use crate::event::Level;
+use crate::log::{LogSeed, Truncation};
+use crate::record::producer::Producers;
+use crate::removal::{Deletion, IncompleteLeader, Removal, Tail};
+use crate::replica::FOLLOW_BACKOFF_MS;
+use crate::step::Effect;
+use crate::types::{Epoch, LogId, Millis, NodeId, Offset, ProducerId};
+
+/// A follower that starts again at `start`, once its leader has sent the producers of the earlier records. As a leader, it
+/// would otherwise append a retry of one of them as a new record.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PendingRestart {
+    pub log: LogId,
+    pub leader: NodeId,
+    pub start: Offset,
+    /// The log's generation, its leader epoch and its end.
+    state: (u32, Epoch, Offset),
+    removal: Removal,
+}
+
+impl ReplicaManager {
+    /// Truncates as the leader asks, unless it lacks committed records that this replica can bring back.
+    pub(super) fn follow_truncation(&mut self, cx: &mut Cx<'_, '_>, log: LogId, truncation: Truncation) {
+        let (Truncation::From(to) | Truncation::All(to)) = truncation;
+        let hosted = self.expect_hosted(log);
+        let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
+        let (name, first_offset) = (&hosted.name, to.max(follower.start()));
+
+        let known = cx.image.partition(name.topic_id, name.partition);
+        let is_member = known.is_some_and(|known| known.isr.contains(&cx.node) || known.elr.contains(&cx.node));
+        let tail = Tail {
+            first_offset,
+            first_epoch: follower.epochs().of(first_offset),
+            high_watermark: follower.high_watermark(),
+            unverified_epoch: cx.image.unverified_epoch(name.topic_id, name.partition),
+            is_eligible: is_member
+                && hosted.damage == Damage::None
+                && !self.resignations.is_report_refused(log, follower.epoch),
+            is_mirrored: hosted.mirror_state.is_some(),
+        };
+        let removal = if first_offset < follower.end() {
+            Removal::of_tail(tail)
+        } else {
+            Ok(Removal::deleting(Deletion::SourceStart))
+        };
+        // A tiered log gets the producers from the bucket, and those of a mirror's source send nothing here.
+        let lacks_producers = truncation == Truncation::All(to)
+            && to > 0
+            && hosted.stash.is_none()
+            && hosted.mirror_state.is_none()
+            && !hosted.remote.settings.is_tiered;
+        match removal {
+            Err(IncompleteLeader) => self.report_leader(cx, log, first_offset),
+            Ok(removal) if lacks_producers => {
+                let state = (hosted.generation, follower.epoch, follower.end());
+                cx.emit(Event::ProducersNeeded(PendingRestart {
+                    log,
+                    leader: follower.leader,
+                    start: to,
+                    state,
+                    removal,
+                }));
+                self.pause_follower(log, cx.now.saturating_add(FOLLOW_BACKOFF_MS));
+            }
+            Ok(removal) => self.truncate_follower_log(cx, log, truncation, removal),
+        }
+    }
+
+    pub(super) fn pause_follower(&mut self, log: LogId, until: Millis) {
+        if let State::Following(follower) = &mut self.expect_hosted_mut(log).state {
+            follower.pause_until(until);
+            self.replication.follow_at.insert((until, log));
+        }
+    }
+
+    /// `snapshot` is the leader's answer. After a failure, the next fetch asks again.
+    pub(crate) fn restart_follower(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        restart: PendingRestart,
+        snapshot: Result<Vec<u8>, ErrorCode>,
+    ) {
+        let PendingRestart { log, start, state, removal, .. } = restart;
+        let Some(State::Following(follower)) = self.hosted(log).map(|hosted| &hosted.state) else { return };
+        let producers = match snapshot {
+            _ if (follower.generation, follower.epoch, follower.end()) != state => return,
+            Ok(bytes) => Producers::decode(&bytes).unwrap_or_default(),
+            // The leader runs release 0.4.0 or earlier.
+            Err(ErrorCode::InvalidRequest) => Producers::new(),
+            Err(_) => return,
+        };
+        self.restart_follower_log(cx, log, start, &producers, removal);
+    }
+
+    fn restart_follower_log(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        log: LogId,
+        start: Offset,
+        producers: &Producers,
+        removal: Removal,
+    ) {
+        let generation = self.begin_truncation(cx, log, Truncation::All(start));
+        let seed = (!producers.is_empty())
+            .then(|| Box::new(LogSeed { start, epochs: Vec::new(), producers: producers.encode() }));
+        cx.out.push(Effect::Restart { log, generation, start, seed, removal });
+        self.update_role_index(cx, log);
+    }
+
+    pub(super) fn truncate_follower_log(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        log: LogId,
+        truncation: Truncation,
+        removal: Removal,
+    ) {
+        let to = match truncation {
+            Truncation::From(to) => to,
+            Truncation::All(start) => {
+                let hosted = self.expect_hosted(log);
+                // The log has not diverged in these two cases, so it keeps its own producers.
+                let is_same_log = (hosted.stash.is_some() || hosted.damage == Damage::Emptied)
+                    && hosted.mirror_state.is_none()
+                    && !hosted.remote.settings.is_tiered;
+                let own = hosted.open_replica().filter(|_| is_same_log).map(|(view, _)| view.producers().below(start));
+                return self.restart_follower_log(cx, log, start, &own.unwrap_or_default(), removal);
+            }
+        };
+        let generation = self.begin_truncation(cx, log, truncation);
+        cx.out.push(Effect::Truncate { log, generation, to, removal });
+        self.update_role_index(cx, log);
+    }
+
+    /// Closes a follower for a truncation, and returns the log's new generation.
+    pub(super) fn begin_truncation(&mut self, cx: &Cx<'_, '_>, log: LogId, truncation: Truncation) -> u32 {
+        self.generations += 1;
+        let (generation, expire_ms) = (self.generations, cx.settings.producer_id_expiration_ms);
+        let hosted = self.expect_hosted_mut(log);
+        let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
+        let name = hosted.name.dir_name();
+        let (start, end, leader) = (follower.start(), follower.end(), follower.leader);
+        let high_watermark = follower.high_watermark();
+        let (retained_end, to, reason) = match truncation {
+            Truncation::From(to) => (to, to, "it diverges from the leader's log"),
+            Truncation::All(at) if hosted.damage == Damage::Emptied => {
+                (start, at, "it is damaged, and is copied again")
+            }
+            Truncation::All(at) => (start, at, "it is outside the leader's log, so all of it is discarded"),
+        };
+        let is_reversed = hosted.mirror_state == Some(crate::meta::mirror::State::Truncating);
+        let reason = if is_reversed { "its mirror is reversed" } else { reason };
+        // The leader lacks committed records that it has not deleted only after an unclean election.
+        let level = if to < high_watermark && end > start && !is_reversed { Level::Warn } else { Level::Info };
+        cx.state.log_change(Change { level, text: "log truncated", subject: &name, reason }, |line| {
+            let line = line.field("topic", &hosted.name.topic).field("partition", hosted.name.partition);
+            line.field("from", end).field("to", to).field("high_watermark", high_watermark).field("leader", leader)
+        });
+        hosted.expire_rejected_producers(cx.now);
+        hosted.expire_producers(cx.now, expire_ms);
+        if matches!(truncation, Truncation::All(_)) || retained_end < high_watermark {
+            // Producer state becomes incomplete: this replica never saw the batches below the leader's start offset,
+            // and producers do not resend committed batches.
+            hosted.producers_complete_from = ProducerId::MAX;
+        }
+        hosted.generation = generation;
+        hosted.high_watermark = high_watermark.min(to);
+        hosted.state = State::Opening;
+        generation
+    }
+}
