@@ -5,6 +5,7 @@
 
 use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
+use crate::broker::ReplyTo;
 use crate::broker::backup::BackupRequest;
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
@@ -12,9 +13,9 @@ use crate::event::StorageError;
 use crate::message;
 use crate::meta::Refusal;
 use crate::meta::backup::TopicBackup;
-
+use crate::remote::{MANIFEST_NAME, Mode, Store, StoreResult, topic_prefix};
 use crate::removal::Deletion;
-use crate::step::Effect;
+use crate::step::{Effect, Pool};
 use crate::types::{LogId, Uuid};
 use crate::wire::Str;
 
@@ -24,6 +25,8 @@ pub const BEGIN: i8 = 1;
 pub const POLL: i8 = 2;
 /// Overwrites the write-ahead logs.
 pub const FINISH: i8 = 3;
+/// Changes nothing, and fails if an erasure could not complete. `deleted_id` is that of a topic that is yet to be deleted.
+pub const CHECK: i8 = 4;
 
 pub enum EraseRecords {}
 
@@ -76,6 +79,13 @@ pub(super) fn handle(
     let (to, topic) = (cx.to, &*request.topic);
     let dirs = broker.replicas.dirs();
     let result = match request.step {
+        _ if request.step != AT_CONTROLLER && (dirs.incomplete || !dirs.offline.is_empty()) => {
+            Err(Refusal::new(ErrorCode::KafkaStorageError, "A log directory is offline, and may hold such records."))
+        }
+        CHECK => match unmanaged_topic(broker, topic).filter(|id| *id != request.deleted_id) {
+            Some(id) => return check_store(broker, id, to, out),
+            None => Ok(None),
+        },
         _ if broker.state.image.topic_by_id(request.deleted_id).is_some() => Ok(Some("the topic's logs")),
         AT_CONTROLLER => {
             let rows: Vec<_> = TopicBackup::all(&broker.state.image).filter(|row| row.name == topic).collect();
@@ -88,9 +98,6 @@ pub(super) fn handle(
                 return broker.backups.serve(cx!(broker, out), BackupRequest::Commit(records, respond(reply)));
             }
             Ok(pending)
-        }
-        _ if dirs.incomplete || !dirs.offline.is_empty() => {
-            Err(Refusal::new(ErrorCode::KafkaStorageError, "A log directory is offline, and may hold such records."))
         }
         BEGIN | POLL => Ok(erase_copies(broker, topic, request.step == BEGIN, out)),
         FINISH => {
@@ -125,4 +132,30 @@ fn erase_copies(broker: &mut Broker, topic: &str, begins: bool, out: &mut Vec<Ef
         }
     }
     pending
+}
+
+/// The id of a hosted topic whose objects, if it has any, no leader maintains.
+fn unmanaged_topic(broker: &Broker, topic: &str) -> Option<Uuid> {
+    broker.remote.settings()?;
+    let (_, hosted) = broker.replicas.all_hosted().find(|(_, hosted)| hosted.name.topic == topic)?;
+    Mode::of(&hosted.remote.settings).is_none().then_some(hosted.name.topic_id)
+}
+
+fn check_store(broker: &mut Broker, id: Uuid, to: ReplyTo, out: &mut Vec<Effect<'_>>) {
+    let reply = move |_: &Broker, keys: StoreResult<Vec<String>>, out: &mut Vec<Effect<'_>>| {
+        let result = match keys {
+            Ok(keys) if keys.iter().all(|key| key.ends_with(MANIFEST_NAME)) => Ok(None),
+            Ok(_) => Err(Refusal::new(
+                ErrorCode::PolicyViolation,
+                "The remote store has records of the topic, whose backup is switched off. To delete that backup, set \
+remote.log.delete.on.disable=true on the topic first.",
+            )),
+            Err(error) => {
+                Err(Refusal::new(ErrorCode::KafkaStorageError, format!("The remote store cannot be checked: {error}")))
+            }
+        };
+        to.reply(&response(result), out);
+    };
+    let list = move |store: Store| async move { store.list(&topic_prefix(id)).await };
+    cx!(broker, out).run_remote(Pool::Metadata, "erasure check", list, respond(reply));
 }

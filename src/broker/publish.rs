@@ -41,6 +41,7 @@ impl Broker {
     pub(super) fn load_image(&mut self, image: Image, out: &mut Vec<Effect<'_>>) {
         *self.state.image_mut() = image;
         self.check_cluster_id(out);
+        self.metadata.check_stopped_epoch(cx!(self, out));
         self.cluster.lifecycle.begin_opening_logs();
         self.mirror_inbox.mark_changed();
         if self.state.settings.cluster.zookeeper.is_some() {
@@ -163,6 +164,7 @@ impl Broker {
     fn brokers_changed(&mut self, out: &mut Vec<Effect<'_>>) -> bool {
         self.cluster.peers.brokers_changed();
         self.cluster.lifecycle.check_stopping_brokers(cx!(self, out));
+        self.metadata.check_stopped_epoch(cx!(self, out));
         self.replicas.brokers_changed(cx!(self, out), !self.metadata.stopped_cleanly())
     }
 

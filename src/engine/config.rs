@@ -53,6 +53,8 @@ pub struct LogDirFacts {
     pub has_partitions: bool,
     /// Some are unusable, and their partitions stay offline.
     pub is_incomplete: bool,
+    /// The broker epoch in which they were last closed cleanly.
+    pub stopped_epoch: Option<i64>,
 }
 
 impl EngineConfig {
@@ -113,6 +115,7 @@ impl EngineConfig {
         if self.accepts_lost_logs {
             replicas.accept_lost_logs();
         }
+        broker.metadata.set_stopped_epoch(self.log_dirs.stopped_epoch);
         broker
     }
 }

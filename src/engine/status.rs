@@ -63,6 +63,12 @@ impl<'e> Status<'e> {
         self.broker.replicas.awaits_comparison(&self.broker.state.image, self.broker.state.node)
     }
 
+    /// This process's broker epoch, once it has registered.
+    #[doc(hidden)]
+    pub fn broker_epoch(&self) -> Option<i64> {
+        Some(self.broker.cluster.lifecycle.broker_epoch()).filter(|epoch| *epoch >= 0)
+    }
+
     /// Number of delayed requests, for metrics.
     pub fn parked(&self) -> usize {
         self.broker.purgatory.len()

@@ -146,7 +146,18 @@ pub fn remove_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<bool> {
 /// # Errors
 /// Any disk error.
 pub fn write_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<()> {
-    replace_file(disk, "", CLEAN_SHUTDOWN, b"{\"version\":0,\"brokerEpoch\":-1}")
+    write_clean_shutdown_of(disk, -1)
+}
+
+/// Like [`write_clean_shutdown`], with the broker epoch that ends.
+pub(crate) fn write_clean_shutdown_of<D: Disk>(disk: &D, broker_epoch: i64) -> DiskResult<()> {
+    replace_file(disk, "", CLEAN_SHUTDOWN, format!("{{\"version\":0,\"brokerEpoch\":{broker_epoch}}}").as_bytes())
+}
+
+/// The broker epoch in the clean shutdown marker. Release 0.4.0 records none.
+pub(crate) fn clean_shutdown_epoch<D: Disk>(disk: &D) -> Option<i64> {
+    let text = String::from_utf8(read_optional(disk, CLEAN_SHUTDOWN, META_BYTES_MAX).ok()??).ok()?;
+    text.split_once("\"brokerEpoch\":")?.1.trim_end().strip_suffix('}')?.parse().ok().filter(|epoch| *epoch >= 0)
 }
 
 /// The contents of `meta.properties`, which identifies a log directory and its owner.
@@ -232,7 +243,12 @@ pub(crate) fn add_write_ahead_mark<D: Disk>(disk: &D) -> DiskResult<()> {
 }
 
 pub(crate) fn remove_write_ahead_mark<D: Disk>(disk: &D) -> DiskResult<()> {
-    let Some(text) = meta_text(disk)?.filter(|text| text.contains(WRITE_AHEAD_LINE.trim())) else { return Ok(()) };
+    let Some(text) = meta_text(disk)? else { return Ok(()) };
+    if !text.contains(WRITE_AHEAD_LINE.trim()) {
+        // An earlier process may have removed it only in the page cache.
+        let file = disk.open(META_PROPERTIES)?;
+        return file.set_len(file.len()?).and_then(|()| file.sync()).and_then(|()| disk.sync_dir(""));
+    }
     let unmarked = text.replace(WRITE_AHEAD_LINE, "").replace(WRITE_AHEAD_LINE.trim(), "");
     match replace_file(disk, "", META_PROPERTIES, unmarked.as_bytes()) {
         Err(error) if error.kind == DiskErrorKind::Full && text.ends_with(WRITE_AHEAD_LINE) => {}

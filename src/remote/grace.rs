@@ -18,6 +18,8 @@ use std::sync::Arc;
 /// These are stored among the topic's configs, which earlier releases replace without reading them.
 const RETENTION_KEY: &str = "kq.retention";
 const COPY_PREFIX: &str = "kq.grace.copy.";
+/// A mirrored topic begins at most this many copies in a grace period, unless its retention is lowered.
+const MIRROR_COPIES: Millis = 24;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GraceCopies {
@@ -41,6 +43,8 @@ pub(crate) struct GraceRules {
     /// A shorter retention that the leader has had since the last update.
     pub shortest: Option<Retention>,
     pub grace_ms: Millis,
+    /// The log start offset follows a mirror's source, where a lowered retention acts before the setting arrives here.
+    pub follows_source: bool,
     /// A restore needs the copies, or a recovery has suspended deletions.
     pub is_held: bool,
 }
@@ -123,7 +127,13 @@ pub(super) async fn update(
 ) -> StoreResult<Option<String>> {
     let mut grace = std::mem::take(&mut next.grace);
     let is_lowered = |former: &Retention| rules.retention.shortest(rules.shortest).is_shorter_than(*former);
-    if let Some(former) = grace.retention.replace(rules.retention).filter(is_lowered) {
+    let removed: Vec<_> = dropped.removed.iter().filter(|segment| segment.base < next.start).cloned().collect();
+    let may_be_lowered = rules.follows_source
+        && rules.retention.expired_count(&removed, now) < removed.len()
+        && grace.copies.last().is_none_or(|last| now.saturating_sub(last.since) > rules.grace_ms / MIRROR_COPIES);
+    if let Some(former) =
+        grace.retention.replace(rules.retention).filter(is_lowered).or(may_be_lowered.then_some(rules.retention))
+    {
         // A retention that is lowered in steps must not cut the first copy short.
         let former = grace
             .copies
@@ -137,7 +147,6 @@ pub(super) async fn update(
         dropped.keys.extend(segments.iter().map(|segment| &segment.name).chain(&page).map(|name| next.key_of(name)));
     }
     let mut added = None;
-    let removed: Vec<_> = dropped.removed.iter().filter(|segment| segment.base < next.start).cloned().collect();
     if let Some(copy) = grace.copies.last_mut().filter(|_| !removed.is_empty() && stored.diverged_at == 0) {
         let mut segments = [segments_of(store, next, copy.page.as_ref()).await?, removed].concat();
         let replaced = copy.page.take().map(|name| next.key_of(&name));

@@ -47,5 +47,6 @@ pub(crate) use damage::{Gap, add_lost_end, lacks_manifest, load_or_rebuild};
 pub(crate) use follower::FollowerTask;
 pub(crate) use join::join_all;
 pub(crate) use leader::{Backlog, LeaderTask, Mode, Progress, Safeguards};
+pub(crate) use manifest::MANIFEST_NAME;
 pub(crate) use read::{RemoteLog, RemoteRead};
 pub(crate) use truncate::TruncationTask;

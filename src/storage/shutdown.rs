@@ -3,7 +3,7 @@
 use super::dir::sync_everything;
 use super::flush::Flusher;
 use super::{StorageManager, checkpoint_key};
-use crate::log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, write_clean_shutdown, write_offsets};
+use crate::log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, write_clean_shutdown_of, write_offsets};
 use crate::log::{Disk, DiskErrorKind, DiskResult};
 use crate::types::META_LOG;
 
@@ -16,6 +16,16 @@ impl<D: Disk> StorageManager<D> {
     pub fn may_close_cleanly(&self, logs_loaded: bool) -> bool {
         let is_intact = || self.entries.iter().flatten().all(|entry| entry.missing_range.is_none());
         self.metadata_is_current || (logs_loaded && self.dirs.iter().all(|dir| dir.was_clean) && is_intact())
+    }
+
+    /// The oldest broker epoch in the clean-shutdown files that were found.
+    pub(crate) fn stopped_broker_epoch(&self) -> Option<i64> {
+        self.dirs.iter().filter_map(|dir| dir.broker_epoch).min()
+    }
+
+    /// Sets the epoch for the clean-shutdown files. A broker that has not registered keeps the previous one.
+    pub fn set_broker_epoch(&mut self, epoch: Option<i64>) {
+        self.dirs.iter_mut().for_each(|dir| dir.broker_epoch = epoch.or(dir.broker_epoch));
     }
 
     /// Closes every log. Blocks. Every job whose worker [blocks shutdown](super::Worker::blocks_shutdown) must have
@@ -84,6 +94,6 @@ impl<D: Disk> StorageManager<D> {
         write_offsets(&disk, RECOVERY_POINTS, &points)?;
         write_offsets(&disk, LOG_STARTS, &starts)?;
         // A log that was not open was not closed either, so the next startup has to recover it.
-        if all_closed { write_clean_shutdown(&disk) } else { Ok(()) }
+        if all_closed { write_clean_shutdown_of(&disk, self.dirs[dir].broker_epoch.unwrap_or(-1)) } else { Ok(()) }
     }
 }

@@ -183,7 +183,7 @@ def rows(topic_id):
         ("DescribeHealth", None, {}, CLOSED, CLOSED),
         ("DescribeShareWaits", None, group, CLOSED, CLOSED),
         *[("ManageSetAside", None, {"Action": action, "Topic": TOPIC}, CLOSED, CLOSED) for action in range(3)],
-        *[("EraseRecords", None, {"Step": step, "Topic": TOPIC}, CLOSED, CLOSED) for step in range(4)],
+        *[("EraseRecords", None, {"Step": step, "Topic": TOPIC}, CLOSED, CLOSED) for step in range(5)],
     ]]
 
 

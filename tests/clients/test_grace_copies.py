@@ -19,13 +19,15 @@ from conftest import KIND
 
 # The local retention may not exceed the total one.
 TIERED = backups.TIERED | {"local.retention.ms": "1"}
-pytestmark = [
-    pytest.mark.skipif(KIND != "kqd", reason="Kafka has no backups"),
-    pytest.mark.parametrize("configs", [{}, TIERED], ids=["backed-up", "tiered"]),
-]
+pytestmark = pytest.mark.skipif(KIND != "kqd", reason="Kafka has no backups")
 bucket, start = backups.bucket, backups.start
 
 COUNT, MARKER = 300, "removed-value"
+
+
+@pytest.fixture(params=[{}, TIERED], ids=["backed-up", "tiered"])
+def configs(request):
+    return request.param
 
 
 @pytest.fixture
@@ -103,3 +105,32 @@ def test_ordinary_expiry_keeps_nothing(server, bucket, configs):
         "all records have expired",
     )
     assert "86400000" in kq(server, "config get broker 1 remote.log.delete.grace.ms")
+
+
+def test_a_mirror_keeps_what_its_source_removes(server, start, bucket):
+    source = start({"log.initial.task.delay.ms": "0"})
+    create(source, "orders", {})
+    produce(source, "orders", (f"k{n}:{MARKER}" for n in range(COUNT)))
+    kq(server, f"mirror create primary --from {source.bootstrap}")
+    await_backup(server, orders=COUNT)
+    records = consume(server, "orders")
+    # The mirror sees the same as after a lowered retention: a higher log start offset.
+    kq(source, "topic trim orders --to end -y")
+    await_backup(server, orders=0)
+    kq(server, "restore orders --as recovered -y")
+    assert consume(server, "recovered") == records
+    kq(server, "topic erase recovered --delete-topic -y")
+    kq(server, "topic erase orders -y")
+    assert files_with(MARKER, bucket) == []
+
+
+def test_an_erasure_refuses_a_backup_that_is_switched_off(server, bucket):
+    create(server, "orders", {})
+    produce(server, "orders", [f"k:{MARKER}"])
+    await_backup(server, orders=1)
+    kq(server, "config set topic orders remote.backup.enable=false")
+    kq(server, "topic trim orders --to end -y")
+    kq(server, "topic erase orders --dry-run", code=1)
+    kq(server, "config set topic orders remote.log.delete.on.disable=true")
+    kq(server, "topic erase orders -y")
+    assert files_with(MARKER, bucket, server.data) == []

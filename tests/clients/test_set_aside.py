@@ -493,3 +493,33 @@ def test_an_erasure_needs_every_broker_and_leaves_no_copy(bucket, tmp_path):
         )
         assert len(backups.consume(cluster, "kept")) == 100
         assert files_with("other-value", bucket)
+
+
+def test_a_clean_shutdown_file_from_a_disk_snapshot_proves_nothing(trio, tmp_path):
+    first = trio.seats[1]
+    create(trio, "orders", {"min.insync.replicas": 2}, "--replica-assignment 1:2:3")
+    first.stop()
+    snapshot = shutil.copytree(first.data, tmp_path / "snapshot")
+    first.start()
+    trio.wait_isr("orders", [1, 2, 3])
+    kq(trio, "topic elect-leaders orders -y")
+    send(producer(trio), "orders", values("later"))
+    for seat in trio.up():
+        seat.process.kill()
+    trio.close()
+    shutil.rmtree(first.data)
+    shutil.copytree(snapshot, first.data)
+    trio.start().wait_isr("orders", [1, 2, 3])
+    assert texts(trio, "orders") == ["later"] and listed(trio) == []
+
+
+def test_a_refused_erasure_keeps_what_is_set_aside(start):
+    server = start({"delete.topic.enable": "false"})
+    create(server, "orders", {})
+    produce(server, "orders", ["k:v"])
+    server.stop()
+    add_unknown_topic(server, "orders", "old").rename(server.data / "orders-1")
+    server.start()
+    until(lambda: listed(server), "the directory is listed")
+    kq(server, "topic erase orders --delete-topic -y", code=1)
+    assert [entry["topic"] for entry in listed(server)] == ["orders"]

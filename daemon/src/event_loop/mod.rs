@@ -200,7 +200,8 @@ impl EventLoop {
     }
 
     /// Returns the executor, so that the caller can close the logs.
-    pub fn into_executor(self) -> EffectExecutor {
+    pub fn into_executor(mut self) -> EffectExecutor {
+        self.executor.storage.set_broker_epoch(self.node.status().broker_epoch());
         self.executor
     }
 

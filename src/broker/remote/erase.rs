@@ -5,6 +5,7 @@ use crate::broker::context::Cx;
 use crate::broker::replica_manager::HostedPartition;
 use crate::config::remote::RemoteSettings;
 use crate::meta::backup::RestoredTopic;
+use crate::meta::mirror::State;
 use crate::remote::{GraceRules, Mode, Retention};
 use crate::types::{LogId, Millis};
 
@@ -19,6 +20,7 @@ pub(super) fn grace_rules(
         retention: Retention::of(&hosted.settings),
         shortest: hosted.remote.shortest_retention,
         grace_ms: if keeps_none { 0 } else { settings.delete_grace_ms },
+        follows_source: matches!(cx.image.mirror_state(&hosted.name.topic), Some(State::Mirroring | State::Promoting)),
         is_held: RestoredTopic::is_copying_from(cx.image, id) || (!keeps_none && cx.image.keeps_objects(id)),
     }
 }

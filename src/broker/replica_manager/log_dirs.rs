@@ -34,6 +34,8 @@ pub struct LogDirs {
     pub(crate) incomplete: bool,
     /// Directories that have failed since startup.
     pub(crate) offline: BTreeSet<usize>,
+    /// Whether the metadata at startup has a sole replica in a missing directory, once that is known.
+    has_stranded_replica: Option<bool>,
     /// Logs whose directory assignment the controller may not know.
     unreported: BTreeSet<LogId>,
     /// The id of the last log reported.
@@ -98,10 +100,17 @@ impl LogDirs {
         !self.accept_lost && !self.ids.is_empty() && directory::is_known(directory) && !self.ids.contains(&directory)
     }
 
-    /// Whether a configured directory is unusable, or one that the previous run had is missing.
-    pub fn is_any_missing(&self, previous: &[Uuid]) -> bool {
+    /// Whether a configured directory is unusable, or one that an earlier run had is missing.
+    pub(super) fn is_any_missing(&mut self, cx: &Cx<'_, '_>) -> bool {
+        let previous = cx.image.broker(cx.node).map_or(&[][..], |broker| &broker.log_dirs);
+        // A start without the directory has replaced the registration, but the replicas still name it.
+        let has_stranded_replica = self.has_stranded_replica.unwrap_or_else(|| {
+            let mut partitions = cx.image.topics().flat_map(|topic| topic.partitions.iter());
+            partitions.any(|known| known.replicas == [cx.node] && self.is_missing(known.directory(cx.node)))
+        });
+        self.has_stranded_replica = Some(has_stranded_replica);
         let is_any_unusable = self.incomplete || !self.offline.is_empty();
-        (is_any_unusable && !self.accept_lost) || previous.iter().any(|id| self.is_missing(*id))
+        (is_any_unusable && !self.accept_lost) || has_stranded_replica || previous.iter().any(|id| self.is_missing(*id))
     }
 
     pub fn deadline(&self) -> Option<Millis> {

@@ -80,9 +80,9 @@ impl ReplicaManager {
         let log = LogId(self.hosted.len() as u32);
         let location = self.dirs.locate(known.directory(cx.node));
         // A crash can leave the recorded directory out of date, so at startup any missing directory may hold the log.
-        let last_dirs = cx.image.broker(cx.node).map_or(&[][..], |broker| &broker.log_dirs);
+
         let may_be_missing = self.dirs.is_missing(known.directory(cx.node))
-            || (!cx.status.logs_loaded() && self.dirs.is_any_missing(last_dirs));
+            || (!cx.status.logs_loaded() && self.dirs.is_any_missing(cx));
         // The controller believes that the replica is intact in an online directory, and may elect it.
         let may_have_moved = may_be_missing && known.replication_factor() > 1 && matches!(location, LogLocation::In(_));
         // A sole replica has no other source for its data.

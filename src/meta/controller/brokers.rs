@@ -40,6 +40,8 @@ pub(super) struct Session {
     confirmed: bool,
     /// Reconnect deadline after a lost connection. A heartbeat clears it.
     reconnect_deadline: Option<Millis>,
+    /// Its port refuses connections.
+    is_refusing: bool,
     /// The metadata offset that the broker must reach to see that it is fenced (on registration or session expiry) and
     /// which brokers took over its leaderships. `None` until those records are committed.
     fenced_below: Option<Offset>,
@@ -71,6 +73,7 @@ impl Controller {
             last_contact: now,
             confirmed: false,
             reconnect_deadline: None,
+            is_refusing: false,
             fenced_below: Some(end),
             stopping_below: Some(end),
             caught_up: 0,
@@ -160,9 +163,18 @@ impl Controller {
     pub fn broker_gone(&mut self, now: Millis, id: NodeId, reason: DisconnectReason) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         // Repeated reports do not extend the deadline.
-        let fence_at = session.reconnect_deadline.get_or_insert(now.saturating_add(RECONNECT_GRACE_MS));
-        if reason == DisconnectReason::Refused {
-            *fence_at = now.min(*fence_at);
+        session.reconnect_deadline.get_or_insert(now.saturating_add(RECONNECT_GRACE_MS));
+        session.is_refusing |= reason == DisconnectReason::Refused;
+        self.expire_refusing_sessions(now);
+    }
+
+    /// Ends the grace of brokers that refuse connections. A new controller first waits for the others' heartbeats, which
+    /// say whether a successor has crashed.
+    fn expire_refusing_sessions(&mut self, now: Millis) {
+        if self.live_sessions().all(|(_, session)| session.confirmed || session.is_refusing) {
+            for session in self.sessions.values_mut().filter(|session| session.is_refusing) {
+                session.reconnect_deadline = session.reconnect_deadline.map(|at| at.min(now));
+            }
         }
     }
 
@@ -214,6 +226,7 @@ impl Controller {
             last_contact: now,
             confirmed: true,
             reconnect_deadline: None,
+            is_refusing: false,
             fenced_below: None,
             stopping_below: None,
             caught_up: 0,
@@ -238,6 +251,7 @@ impl Controller {
             last_contact: now,
             confirmed: true,
             reconnect_deadline: None,
+            is_refusing: false,
             fenced_below: Some(0),
             stopping_below: Some(0),
             caught_up,
@@ -246,9 +260,13 @@ impl Controller {
         if broker.fenced {
             session.serving_since = now;
         }
-        (session.last_contact, session.confirmed, session.reconnect_deadline) = (now, true, None);
+        let is_first = !std::mem::replace(&mut session.confirmed, true);
+        (session.last_contact, session.reconnect_deadline, session.is_refusing) = (now, None, false);
         session.caught_up = session.caught_up.max(caught_up);
         let session = *session;
+        if is_first {
+            self.expire_refusing_sessions(now);
+        }
         let has_seen_registration = session.fenced_below.is_some_and(|below| session.caught_up >= below);
         let moved = self.directories_failed(id, &offline_dirs);
         if !moved.is_empty() {

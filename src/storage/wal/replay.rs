@@ -70,6 +70,7 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage
         None if stored.is_some() || is_marked => (Control { files: names.len() as u32, ..Control::default() }, true),
         None => (Control::default(), false),
     };
+    let has_bad_control = is_damaged;
     let entries = Entries::find(disk, control)?;
     let (mut logs, mut next) = (BTreeMap::new(), control.first);
     entries.for_each(|number, payload| {
@@ -88,7 +89,12 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage
     }
     is_damaged |= lacks_end;
     if is_damaged && !accepts_damage {
-        let what = "the write-ahead log is damaged or incomplete, and holds acknowledged records".to_owned();
+        let cause = match (has_bad_control, entries.is_whole) {
+            (true, _) => "its control file is missing or unreadable",
+            (_, false) => "a file is missing, shortened or overwritten",
+            _ => "an entry is lost",
+        };
+        let what = format!("the write-ahead log is damaged or incomplete, and holds acknowledged records: {cause}");
         return Err(DiskError { kind: DiskErrorKind::Damaged, what });
     } else if is_damaged {
         disk.create(DAMAGED_FILE)?;
@@ -229,7 +235,9 @@ pub(super) fn remove_files<D: Disk>(disk: &D) -> DiskResult<()> {
     if names.iter().any(|name| name == CONTROL_FILE) {
         Control::default().write(&disk.open(CONTROL_FILE)?)?;
     }
-    remove_write_ahead_mark(disk)?;
+    if !names.is_empty() || has_write_ahead_mark(disk)? {
+        remove_write_ahead_mark(disk)?;
+    }
     names.iter().try_for_each(|name| remove_optional(disk, name))?;
     if names.is_empty() { Ok(()) } else { disk.sync_dir("") }
 }

@@ -234,7 +234,8 @@ impl Cluster {
         let loses_mount = std::mem::take(&mut host.loses_mount);
         if loses_mount {
             host.has_bad_disk = true;
-            if self.brokers == 1 && self.rng.one_in(2) {
+            let has_logs = disks[1].list("").is_ok_and(|names| names.iter().any(|name| disks[1].is_dir(name)));
+            if self.brokers == 1 && self.rng.one_in(2) && has_logs {
                 // The mount point is an empty directory, which looks like a new disk. It takes no data here, because
                 // the real disk would hide that data later.
                 (disks[1], config.log_dirs.ids[1]) = (MemoryDisk::new(), Uuid([0xee; 16]));
@@ -309,7 +310,7 @@ impl Cluster {
                 host.cluster_id = Some(id);
             }
             if ending == StopKind::Clean && !process.node.status().awaits_log_comparison() {
-                let closed = process.store.close(self.now + host.skew_ms, process.node.status().logs_loaded());
+                let closed = process.store.close(self.now + host.skew_ms, &process.node);
                 assert!(closed.is_ok() || had_bad_disk || host.has_lost_data, "{closed:?}");
             }
         }
@@ -320,7 +321,11 @@ impl Cluster {
             };
         }
         (host.incarnation, host.paused_until) = (host.incarnation + 1, 0);
-        let may_move = self.scenario.has(Part::MoveDirs) && host.disks.len() == 2 && host.last_error.is_empty();
+        // If the other disk is missing at the replay, the last records are set aside, and so leave the log.
+        let may_move = self.scenario.has(Part::MoveDirs)
+            && !self.scenario.has(Part::UnmountedDisk)
+            && host.disks.len() == 2
+            && host.last_error.is_empty();
         if may_move
             && ending == StopKind::PowerCut
             && !had_bad_disk

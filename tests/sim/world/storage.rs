@@ -6,6 +6,7 @@ use crate::checks::oracle::PartitionId;
 use crate::rng::Rng;
 use crate::workloads::client::frame;
 use kq::api::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest};
+use kq::engine::Engine;
 use kq::engine::{Effect, Input};
 use kq::event::LogName;
 use kq::log::DiskFile;
@@ -198,8 +199,9 @@ impl Storage {
     }
 
     /// A clean shutdown.
-    pub fn close(mut self, now: Millis, logs_loaded: bool) -> Result<(), String> {
-        if !self.manager.may_close_cleanly(logs_loaded) {
+    pub fn close(mut self, now: Millis, node: &Engine) -> Result<(), String> {
+        self.manager.set_broker_epoch(node.status().broker_epoch());
+        if !self.manager.may_close_cleanly(node.status().logs_loaded()) {
             return Ok(());
         }
         self.end_pass(now);

@@ -4,7 +4,7 @@ use super::{check_broker, registered};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::stall;
-use kq::api::erase_records::{AT_CONTROLLER, BEGIN, EraseRecords, EraseRecordsRequest, FINISH, POLL};
+use kq::api::erase_records::{AT_CONTROLLER, BEGIN, CHECK, EraseRecords, EraseRecordsRequest, FINISH, POLL};
 use kq::error::ErrorCode;
 use kq::types::{NodeId, TopicId};
 use std::time::{Duration, Instant};
@@ -18,24 +18,25 @@ pub struct Erasure<'a> {
 
 impl<'a> Erasure<'a> {
     /// Fails unless every broker can take part, so that nothing is deleted for an erasure that cannot complete.
-    pub fn plan(kafka: &mut Kafka, topic: &'a str) -> Result<Erasure<'a>, Failure> {
+    pub fn plan(kafka: &mut Kafka, topic: &'a str, deletes: bool) -> Result<Erasure<'a>, Failure> {
         let brokers = registered(kafka)?;
         brokers.iter().try_for_each(|id| check_broker(kafka, *id))?;
-        Ok(Erasure { topic, brokers })
+        kafka.refresh(&[topic])?;
+        let id = kafka.topic(topic).map_or(TopicId::ZERO, |known| known.id);
+        let erasure = Erasure { topic, brokers };
+        let deleted_id = if deletes { id } else { TopicId::ZERO };
+        erasure.brokers.iter().try_for_each(|id| erasure.call(kafka, *id, CHECK, deleted_id).map(drop))?;
+        Ok(erasure)
     }
 
     pub fn brokers(&self) -> usize {
         self.brokers.len()
     }
 
-    /// Asks each broker to begin. That needs the same rights as the rest.
-    pub fn begin(&self, kafka: &mut Kafka) -> Result<(), Failure> {
-        self.brokers.iter().try_for_each(|id| self.call(kafka, *id, BEGIN, TopicId::ZERO).map(drop))
-    }
-
     /// `deleted_id` is that of a topic that the caller has just deleted, or zero.
     pub fn complete(&self, kafka: &mut Kafka, deleted_id: TopicId, timeout: Duration) -> Result<(), Failure> {
         let started = Instant::now();
+        self.brokers.iter().try_for_each(|id| self.call(kafka, *id, BEGIN, deleted_id).map(drop))?;
         loop {
             std::thread::sleep(POLL_INTERVAL);
             let mut pending = None;

@@ -53,7 +53,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(&columns(), &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let (topic, erasure) = (args.name.as_str(), Erasure::plan(&mut kafka, &args.name)?);
+    let (topic, erasure) = (args.name.as_str(), Erasure::plan(&mut kafka, &args.name, args.delete_topic)?);
     let id = kafka.topic(topic).ok().map(|known| known.id);
     let deleted_id = id.filter(|_| args.delete_topic);
     let row = Row { topic, exists: id.is_some() && !args.delete_topic, brokers: erasure.brokers(), result: "planned" };
@@ -65,7 +65,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let what = if deleted_id.is_some() { "topic" } else { "the deleted records of topic" };
     args.change.confirm(ui, &format!("erase {what} {topic}, so that no restore can bring them back?"))?;
-    erasure.begin(&mut kafka)?;
+
     if deleted_id.is_some() {
         Failure::of_many(delete(&mut kafka, std::slice::from_ref(&args.name), true)?.1, 1)?;
     }
