@@ -7,18 +7,22 @@ use kq_connect::client::AsyncStream;
 use kq_connect::tasks;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
 
 /// A larger response is verified on a blocking thread, so that it does not delay other tasks.
 const INLINE_CHECK_BYTES_MAX: usize = 256 << 10;
 
+/// How often the node learns that a response is still arriving.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
 type Post = Arc<dyn Fn(SourceResult) + Send + Sync>;
 
-/// A response, or why the connection has ended.
+/// A response, or why the connection has ended. `None` while the response is arriving.
 pub struct SourceResult {
     pub id: SourceId,
-    pub response: Result<(SharedBytes, ResponseCheck), String>,
+    pub response: Result<Option<(SharedBytes, ResponseCheck)>, String>,
 }
 
 struct Link {
@@ -82,12 +86,19 @@ async fn serve(
 ) -> Result<(), String> {
     let mut stream = AsyncStream::open(host, port, security.client.clone(), security.token_options.clone()).await?;
     while let Some(request) = requests.recv().await {
-        let response = stream.exchange(&request).await?;
+        let mut reported_at = Instant::now();
+        let on_progress = || {
+            if reported_at.elapsed() >= PROGRESS_INTERVAL {
+                reported_at = Instant::now();
+                post(SourceResult { id, response: Ok(None) });
+            }
+        };
+        let response = stream.exchange_reporting(&request, on_progress).await?;
         let is_large = response.len() > INLINE_CHECK_BYTES_MAX;
         let verify = move || (check_response(&request, &response), response);
         let (check, response) = if is_large { tasks::blocking(verify).await } else { verify() };
         let bytes: SharedBytes = Arc::new(response);
-        post(SourceResult { id, response: Ok((bytes, check)) });
+        post(SourceResult { id, response: Ok(Some((bytes, check))) });
     }
     Ok(())
 }

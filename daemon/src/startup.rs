@@ -381,10 +381,12 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
     Ok((sockets, ports, endpoints, addresses))
 }
 
-/// Returns a socket buffer size only if the user set it. Kernel autotuning is better than Kafka's default of 100 KiB.
+/// Returns a socket buffer size only if the user chose it. Kernel autotuning is better than Kafka's default, which its
+/// sample files repeat.
 fn explicit_buffer_size(settings: &BrokerSettings, name: &str, bytes: i32) -> Option<usize> {
+    const KAFKA_DEFAULT_BYTES: usize = 102_400;
     settings.static_values.get(name)?;
-    usize::try_from(bytes).ok()
+    usize::try_from(bytes).ok().filter(|bytes| *bytes != KAFKA_DEFAULT_BYTES)
 }
 
 /// The host to advertise. A wildcard becomes this machine's hostname, or `localhost` if that does not resolve. A

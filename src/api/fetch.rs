@@ -11,6 +11,7 @@ mod aborted;
 mod follower;
 mod read_replica;
 mod remote;
+mod replica;
 mod session;
 
 pub use follower::completes_fetch;
@@ -24,9 +25,10 @@ use crate::message;
 use crate::replica::ReplicaView;
 use crate::security::acl::{Operation, ResourceKind};
 use crate::step::Effect;
-use crate::types::{Epoch, LogId, Millis, Offset, Uuid};
+use crate::types::{LogId, Millis, Uuid};
 use crate::wire::{Records, Str};
 use read_replica::preferred_read_replica;
+use replica::{diverging, replica_for};
 
 pub enum Fetch {}
 
@@ -346,6 +348,7 @@ fn check(
     data.log_start_offset = replica.log_start();
     if let ReplicaView::Leader(leader) = replica
         && let Some(read_replica) = preferred_read_replica(broker, fetch, leader, part)
+        && !broker.replicas.serves_committed_only(replica.log())
     {
         data.preferred_read_replica = read_replica;
         return PartitionPlan::without_read(data);
@@ -421,33 +424,6 @@ fn topic_of(broker: &Broker, fetch: &DelayedFetch, key: &SessionKey) -> Result<U
 /// Names are empty from v13 on, and checking for that saves a call to `memcmp` for each partition.
 fn is_of_topic(key: &SessionKey, id: Uuid, name: &str) -> bool {
     key.topic_id == id && ((key.topic.is_empty() && name.is_empty()) || key.topic == name)
-}
-
-/// The replica that serves the fetch: the leader or, for consumers that support it, a local follower.
-fn replica_for<'b>(
-    broker: &'b Broker,
-    fetch: &DelayedFetch,
-    log: LogId,
-    part: &SessionPart,
-) -> Result<ReplicaView<'b>, ErrorCode> {
-    broker.replicas.check_not_suspended(log)?;
-    let found = match fetch.to.version {
-        FOLLOWER_FETCH_MIN_VERSION.. => broker.replicas.replica_at(broker.state.node, log, part.current_epoch),
-        _ => broker.replicas.leader_at(log, part.current_epoch).map(ReplicaView::Leader),
-    };
-    if matches!(found, Ok(ReplicaView::Follower(_))) && !broker.cache().is_in_sync(log) {
-        // A lagging follower could report an end offset that goes backwards, or a false OFFSET_OUT_OF_RANGE.
-        return Err(ErrorCode::NotLeaderOrFollower);
-    }
-    found.map_err(|code| match code {
-        // The log is being opened. This error makes every client refresh its metadata.
-        ErrorCode::LeaderNotAvailable => ErrorCode::NotLeaderOrFollower,
-        code => code,
-    })
-}
-
-fn diverging(replica: ReplicaView<'_>, part: &SessionPart) -> Option<(Epoch, Offset)> {
-    if part.last_fetched_epoch < 0 { None } else { replica.diverging(part.last_fetched_epoch, part.fetch_offset) }
 }
 
 /// Responds if there is enough data, an error or a timeout. Otherwise delays the fetch.

@@ -171,7 +171,11 @@ fn list_partition_offset(
 ) -> (ListOffsetsPartitionResponse, Option<(LogId, StorageQuery)>) {
     let mut answer = refused(wanted, ErrorCode::None);
     let found = broker.cache().log_of_name(topic, wanted.partition_index);
-    let found = found.and_then(|log| broker.replicas.check_not_suspended(log).map(|()| log));
+    let found =
+        found.and_then(|log| match wanted.timestamp == EARLIEST && broker.replicas.serves_committed_only(log) {
+            true => Ok(log),
+            false => broker.replicas.check_not_suspended(log).map(|()| log),
+        });
     let found = found.and_then(|log| match reader {
         Reader::Replica(DEBUGGING_REPLICA) => {
             Ok((log, broker.replicas.replica_at(broker.state.node, log, wanted.current_leader_epoch)?))

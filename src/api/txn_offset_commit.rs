@@ -124,7 +124,9 @@ pub(super) fn handle(
     if request.group_id.is_empty() {
         return response.send(Err(ErrorCode::InvalidGroupId), out);
     }
-    let (partition, log) = match broker.groups.locate(cx!(broker, out), &broker.replicas, &request.group_id) {
+    let located = broker.groups.locate(cx!(broker, out), &broker.replicas, &request.group_id);
+    broker.cluster.lifecycle.set_committer(to.conn, located.is_ok());
+    let (partition, log) = match located {
         Ok(located) => located,
         Err(code) => return response.send(Err(code), out),
     };

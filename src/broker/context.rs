@@ -293,7 +293,7 @@ pub(crate) enum Event {
     ChannelClosed(NodeId, PeerChannel),
     /// The broker is unfenced for the first time.
     Ready,
-    /// Shutdown needs another node to lead the quorum.
+    /// A shutdown or a slow disk needs another node to lead the quorum.
     TransferQuorumLeadership,
     /// Controlled shutdown has ended.
     ShutDown,

@@ -179,6 +179,7 @@ impl Broker {
             Input::Stop => cluster.lifecycle.begin_shutdown(cx, NodeView { replicas, metadata }),
             Input::Disconnected { conn } => self.on_disconnect(conn, out),
             Input::PeerLost { node, channel, loss } => self.on_peer_lost(node, channel, loss, out),
+            Input::FetchProgress { node } => self.fetch.fetcher.on_progress(cx.now, node),
             Input::Remote(result) => self.remote.on_result(cx, result),
             Input::Scrub(event) => self.repairs.on_event(cx, replicas, metadata, *event),
             Input::SetAside(event) => self.set_aside.on_event(cx, replicas, *event),
@@ -219,6 +220,7 @@ impl Broker {
         self.share_partitions.disconnected(cx!(self, out), &mut self.replicas, conn);
         self.metadata.disconnected(conn);
         self.cluster.checks.disconnected(conn);
+        self.cluster.lifecycle.set_committer(conn, false);
         self.security.disconnected(conn);
         self.cluster.channel.cancel_forwarded_requests(cx!(self, out), conn);
         if let Some(id) = self.connections.disconnected(conn) {

@@ -142,6 +142,7 @@ impl Broker {
                 topic,
                 MirroredTopicField::State(_) | MirroredTopicField::Id(_),
             )) => self.replicas.update_mirror_state(cx!(self, out), topic),
+            MetadataRecord::Table(TableRecord::Demotion(..)) => self.replicas.check_all_isrs(),
             MetadataRecord::FeatureLevel(_) => self.check_cluster_id(out),
             _ => {}
         }

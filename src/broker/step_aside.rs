@@ -1,6 +1,7 @@
 //! Makes a broker step aside when a disk stalls or it loses the other nodes, and leads its clients to other brokers.
 
 use super::cluster::BrokerLifecycle;
+use super::context::Event;
 use super::fetch::{CONTACT_CHECKS, Fetch, contact_timeout_ms};
 use super::replica_manager::MetadataContact;
 use super::{Cx, MetadataLog, NodeState, ReplicaManager};
@@ -73,6 +74,10 @@ impl StepAside {
             MetadataContact::Current
         };
         replicas.update_isolation(cx, contact, fetch);
+        // Every metadata change waits for the disk of the quorum's leader.
+        if cx.status.is_controller && metadata.quorum().is_some() && cx.image.is_slow_broker(cx.node) {
+            cx.emit(Event::TransferQuorumLeadership);
+        }
         if !self.may_mislead_clients(cx.state, replicas) {
             self.stale_since.clear();
         }

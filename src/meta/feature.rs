@@ -36,6 +36,9 @@ const SHARE_FULL_LEVEL: &str = "kq.share.level";
 /// A broker that registers this serves the RepairReplica API.
 pub(crate) const REPAIR_FEATURE: &str = "kq.replica.repair";
 
+/// A broker that registers this adds a slow broker to an ISR only where it is needed.
+pub(crate) const SLOW_REPLICAS_FEATURE: &str = "kq.slow.replicas";
+
 /// Streams groups (KIP-1071). Level 0 disables them. The level is recorded when they are first used.
 pub const STREAMS: Feature = Feature { name: "streams.version", min: 0, max: 1 };
 

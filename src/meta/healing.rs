@@ -14,6 +14,19 @@ row! {
         is_manual: bool => Manual("manual"),
         /// Why the controller has demoted it.
         cause: Option<String> => Cause("cause"),
+/// Its disk is slow, so it is only in the ISRs that need it.
+is_slow: bool => Slow("slow"),
+}
+}
+
+/// The size of an ISR that does not need a slow replica.
+pub(crate) fn isr_size_without_slow(min_isr: usize) -> usize {
+    min_isr.max(2)
+}
+
+impl super::Image {
+    pub(crate) fn is_slow_broker(&self, id: NodeId) -> bool {
+        self.tables().demotions.get(&id).is_some_and(|mark| mark.is_slow && mark.cause.is_some())
     }
 }
 

@@ -168,6 +168,8 @@ impl Source {
         let (&(purpose, node), link) = self.links.iter_mut().find(|(_, link)| link.id == id)?;
         match (event, &link.phase) {
             (_, Phase::Failed(_)) => {}
+            (SourceEvent::Progress, Phase::Waiting { .. }) => link.until = cx.now + RESPONSE_MS_MAX,
+            (SourceEvent::Progress, _) => {}
             (SourceEvent::Lost { .. }, Phase::Idle) if purpose != Purpose::Fetch => self.disconnect(cx, purpose, node),
             (SourceEvent::Lost { reason }, _) => link.fail(cx, &reason),
             (SourceEvent::Response { bytes, .. }, Phase::Negotiating) => link.negotiate(cx, bytes),

@@ -96,6 +96,10 @@ pub enum Input<'a> {
         /// With this, the checksums of a fetch response are not computed again.
         verified: Option<VerifiedFetch>,
     },
+    /// A part of a large response from a leader has arrived.
+    FetchProgress {
+        node: NodeId,
+    },
     /// A peer channel closed or failed to connect. Unanswered requests may or may not have arrived. The next
     /// `Effect::Send` reconnects.
     PeerLost {

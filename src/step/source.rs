@@ -35,6 +35,8 @@ pub enum SourceEvent<'a> {
     Response { bytes: &'a [u8], check: ResponseCheck },
     /// The connection has failed or closed. The reason has no secret.
     Lost { reason: String },
+    /// A part of the response has arrived.
+    Progress,
 }
 
 /// Whether the checksums in a response are known to be right. By default they are not, and the node computes them.

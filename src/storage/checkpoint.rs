@@ -46,7 +46,12 @@ impl<D: Disk> StorageManager<D> {
     }
 
     fn queue_due_checkpoints(&mut self, dir: usize) {
-        let due = std::mem::take(&mut self.dirs[dir].due);
+        let state = &mut self.dirs[dir];
+        if state.is_writing_starts && state.due.has_only_advanced_starts() && state.opens_after_checkpoint.is_empty() {
+            return;
+        }
+        state.is_writing_starts |= !state.due.advanced_starts.is_empty();
+        let due = std::mem::take(&mut state.due);
         // A later topic of the same name must not inherit any checkpoint entry of a deleted one.
         let opens = std::mem::take(&mut self.dirs[dir].opens_after_checkpoint);
         let has_deletions = !due.deleted.is_empty() || !opens.is_empty();
@@ -75,6 +80,7 @@ impl<D: Disk> StorageManager<D> {
 
     pub(super) fn flushed(&mut self, now: Millis, mut result: FlushResult<D>) {
         let dir = result.dir;
+        self.dirs[dir].is_writing_starts &= result.advanced_starts.is_empty();
         self.watch_round(now, &mut result);
         if result.is_watch_only && !self.dirs[dir].online {
             return;

@@ -55,6 +55,8 @@ pub struct LogDir<D: Disk> {
     /// Tasks for the next flush job.
     pub(super) tasks: Vec<Task<D>>,
     pub(super) due: DueCheckpoints,
+    /// A flush job is writing advanced log start offsets. The next ones wait for it, and share one checkpoint.
+    pub(super) is_writing_starts: bool,
     /// Checkpoint updates that failed on a full disk.
     pub(super) failed: DueCheckpoints,
     pub(super) in_use: Arc<InUseMark>,
@@ -72,6 +74,12 @@ pub(super) struct DueCheckpoints {
     pub advanced_starts: Vec<LogOffset>,
     /// Deleted logs that the checkpoints still mention.
     pub deleted: Vec<String>,
+}
+
+impl DueCheckpoints {
+    pub fn has_only_advanced_starts(&self) -> bool {
+        !(self.recovery_points || self.log_starts || self.cleaner_offsets) && self.deleted.is_empty()
+    }
 }
 
 /// The first write to a directory: `meta.properties` if the directory is new, and a sync that makes the removal of the
@@ -150,6 +158,7 @@ impl<D: Disk> LogDir<D> {
             leftovers: deleted.into_iter().map(|name| remove(disk.clone(), name)).collect(),
             tasks: Vec::new(),
             due: DueCheckpoints::default(),
+            is_writing_starts: false,
             failed: DueCheckpoints::default(),
             in_use: Arc::new(InUseMark { meta: new_meta, result: OnceLock::new() }),
             flusher: Arc::new(Mutex::new(Flusher::new())),

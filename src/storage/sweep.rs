@@ -34,6 +34,8 @@ impl<D: Disk> StorageManager<D> {
             }
             if let Some(removal) = open.defer_sweep(due) {
                 state.tasks.push(Task::Deferred(removal));
+                // The files must not go a round before their checkpoint.
+                state.due.log_starts |= !is_checkpointed && !state.due.advanced_starts.is_empty();
                 // There may then be space for a log start checkpoint that failed.
                 state.due.log_starts |= std::mem::take(&mut state.failed.log_starts);
             }

@@ -1,4 +1,4 @@
-//! A leader that has lost the other nodes refuses its clients until they return.
+//! A leader that has lost the other nodes serves only its committed records until they return.
 
 use crate::broker::eventually;
 use crate::client::batch;
@@ -9,7 +9,7 @@ use kq::error::ErrorCode;
 use rustix::process::{Signal, kill_process};
 
 #[test]
-fn an_isolated_leader_refuses_clients_and_recovers() {
+fn an_isolated_leader_serves_only_committed_records_and_recovers() {
     let nodes = start_all(&scratch("isolated-leader"), ports::<3>());
     assert_eq!(nodes[0].client().create("t", 1, &[]), 0);
     let write = || nodes.iter().find(|node| node.client().produce_values("t", &["record"]).0 == 0);
@@ -28,9 +28,14 @@ fn an_isolated_leader_refuses_clients_and_recovers() {
     signal_others(Signal::STOP);
     let (mut client, refused) = (leader.client(), ErrorCode::NotLeaderOrFollower.code());
     eventually("acks=1 is refused", || client.produce("t", 0, 1, &batch(&["late"])).0 == refused);
-    assert_eq!(client.fetch("t", 0, 0, 1 << 20, 0).error, refused);
+    let committed = client.fetch("t", 0, 0, 1 << 20, 0);
+    assert!(committed.error == 0 && !committed.bytes.is_empty());
+    for offset in [committed.high_watermark, 1_000_000] {
+        assert_eq!(client.fetch("t", 0, offset, 1 << 20, 0).error, refused);
+    }
+    assert_eq!(client.offset("t", 0, -2), 0);
     let request = MetadataRequest { topics: None, ..Default::default() };
-    assert_eq!(client.call::<Metadata, _>(12, &request, |response| response.topics[0].partitions[0].leader_id), -1);
+    assert!(client.call::<Metadata, _>(12, &request, |response| response.topics[0].partitions[0].leader_id) > 0);
     eventually("a client that keeps asking is disconnected", || {
         client.try_call::<Metadata, _>(12, &request, |_| ()).is_err()
     });

@@ -16,20 +16,12 @@ pub struct Known {
     signs: &'static [&'static str],
 }
 
-const KNOWN: &[Known] = &[
-    Known {
-        name: "a slow disk delays writes without end",
-        run: "51",
-        after: &[Lasted(SlowDisk)],
-        signs: &["into a lasting", "the lag is not 0"],
-    },
-    Known {
-        name: "a broker with a narrow link delays writes without end",
-        run: "33",
-        after: &[Lasted(NarrowLinks)],
-        signs: &["into a lasting"],
-    },
-];
+const KNOWN: &[Known] = &[Known {
+    name: "a broker with a narrow link delays writes without end",
+    run: "33",
+    after: &[Lasted(NarrowLinks)],
+    signs: &["into a lasting"],
+}];
 
 pub fn find(failure: &Failure) -> Option<&'static Known> {
     KNOWN.iter().find(|known| {

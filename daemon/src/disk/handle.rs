@@ -93,7 +93,12 @@ impl Directory {
     /// Opens a descriptor that the cache does not count.
     pub fn open(&self, path: &str, flags: OFlags, operation: &str) -> DiskResult<OwnedFd> {
         self.progress.count();
-        let open = || openat(&self.fd, path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644));
+        let open_with = |flags| openat(&self.fd, path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o644));
+        // An update of the access time waits for the journal, even if the read does not. Only the owner may forgo it.
+        let open = || match open_with(flags | OFlags::NOATIME) {
+            Err(rustix::io::Errno::PERM) => open_with(flags),
+            opened => opened,
+        };
         self.cache.with_descriptor(open).map_err(|e| disk_error(e, operation, &self.path.join(path)))
     }
 

@@ -237,7 +237,8 @@ impl EffectExecutor {
         for SourceResult { id, response } in std::mem::take(&mut self.sources.results) {
             let (mut pass, mut effects) = (Pass::default(), self.effect_buffer());
             let event = match &response {
-                Ok((buffer, check)) => {
+                Ok(None) => SourceEvent::Progress,
+                Ok(Some((buffer, check))) => {
                     pass.share(buffer);
                     SourceEvent::Response { bytes: (**buffer).as_ref(), check: *check }
                 }

@@ -90,6 +90,8 @@ pub struct EventLoop {
     disconnected: Vec<ConnId>,
     stage: Vec<Staged>,
     staged_requests: usize,
+    /// Requests of clients that did not fit into their turn, oldest first.
+    backlog: Vec<Staged>,
     /// Requests that are kept to push back on their connections; see [`EventLoop::account_for_copies`].
     pinned: Vec<SharedBytes>,
     completions: Vec<Completion>,
@@ -142,6 +144,7 @@ impl EventLoop {
             disconnected: Vec::new(),
             stage: Vec::new(),
             staged_requests: 0,
+            backlog: Vec::new(),
             pinned: Vec::new(),
             completions: Vec::new(),
             spare_inputs: Vec::new(),
@@ -230,7 +233,7 @@ impl EventLoop {
         // Wait at least 1 ms, so that a deadline that the last tick did not advance cannot make the loop spin.
         let timeouts = next.into_iter().flatten().map(|at| at.saturating_sub(now).max(1));
         let timeout = timeouts.chain(self.executor.network.timeout_ms()).min();
-        let timeout = if self.executor.mailbox.may_sleep() { timeout } else { Some(0) };
+        let timeout = if self.backlog.is_empty() && self.executor.mailbox.may_sleep() { timeout } else { Some(0) };
         self.ready.extend(self.poller.wait(timeout).map_err(|e| format!("the event loop failed: {e}"))?);
         Ok(())
     }
@@ -322,7 +325,7 @@ impl EventLoop {
     fn flush(&mut self) {
         if !self.disconnected.is_empty() {
             let mut inputs = Vec::new();
-            for id in std::mem::take(&mut self.disconnected) {
+            for id in self.take_disconnected() {
                 self.end_admission(id);
                 if self.executor.connections.remove(id) {
                     self.executor.network.act(id, Action::Remove);

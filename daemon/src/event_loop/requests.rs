@@ -1,6 +1,7 @@
 //! Takes the processors' events and passes the requests to the core.
 //!
-//! The requests that have arrived together are stepped together, so their appends become one write per log.
+//! The requests that have arrived together are stepped together, so their appends become one write per log. If that takes long,
+//! the rest waits in a backlog, which only the connections of other nodes pass.
 
 use super::EventLoop;
 use super::slow_steps::StepTimer;
@@ -11,9 +12,10 @@ use crate::net::processor::{Action, Check, CloseReason, Event, Frames};
 use kq::api::Api;
 use kq::api::produce::Produce;
 use kq::engine::{ConnectionFact, Input};
-use kq::event::{Level, Peer};
+use kq::event::{Level, Peer, PeerChannel};
 use kq::storage::Pass;
 use kq::types::ConnId;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -30,12 +32,14 @@ static EXCEEDED_LIMITS: LogLimit = LogLimit::new();
 pub(super) struct Staged {
     frames: Frames,
     peer: Arc<Peer>,
+    is_from_node: bool,
 }
 
 impl EventLoop {
     /// Handles the events of the network threads, and reads the ready connections of the loop's own processor.
     pub(super) fn receive(&mut self) {
         let mut events = std::mem::take(&mut self.network_events);
+        let has_backlog = !self.backlog.is_empty();
         loop {
             let has_more = self.executor.network.receive(&mut events);
             events.drain(..).for_each(|event| self.handle_network_event(event));
@@ -47,6 +51,19 @@ impl EventLoop {
             self.executor.network.flush();
         }
         self.network_events = events;
+        if has_backlog {
+            let connections = &self.executor.connections;
+            let is_open =
+                |staged: &Staged| connections.peek(staged.frames.conn).is_some_and(|client| !client.is_closing);
+            self.stage.extend(self.backlog.drain(..).filter(is_open));
+            self.run_stage();
+        }
+    }
+
+    /// Takes the closed connections, except those whose last requests are in the backlog.
+    pub(super) fn take_disconnected(&mut self) -> Vec<ConnId> {
+        let waiting: BTreeSet<ConnId> = self.backlog.iter().map(|staged| staged.frames.conn).collect();
+        self.disconnected.extract_if(.., |id| !waiting.contains(id)).collect()
     }
 
     fn handle_network_event(&mut self, event: Event) {
@@ -55,6 +72,11 @@ impl EventLoop {
             Event::Frames(frames) if is_peer(frames.conn) => self.step_responses(&frames),
             Event::Frames(frames) => self.stage(frames),
             Event::LargeLogin(id) => self.admit_large_login(id),
+            Event::Progress(id) => {
+                if let Some((node, PeerChannel::Fetch)) = executor.peers.on_progress(executor.now, id) {
+                    self.step(Input::FetchProgress { node });
+                }
+            }
             Event::Handshaken(link) if is_peer(link.id) => executor.peers.on_handshaken(link, &mut executor.network),
             Event::Handshaken(link) => self.finish_handshake(link),
             Event::Cold { conn, file, position, length } => executor.warm(conn, file, position, length),
@@ -70,8 +92,13 @@ impl EventLoop {
         if frames.first_slot == 0 {
             client.identify(frames.bytes(&frames.frames[0]));
         }
-        self.staged_requests += frames.frames.len();
-        self.stage.push(Staged { frames, peer: Arc::clone(&client.peer) });
+        let is_from_node = self.executor.settings.is_for_nodes(client.peer.listener);
+        let staged = Staged { frames, peer: Arc::clone(&client.peer), is_from_node };
+        if !is_from_node && !self.backlog.is_empty() {
+            return self.backlog.push(staged);
+        }
+        self.staged_requests += staged.frames.frames.len();
+        self.stage.push(staged);
         if self.staged_requests >= usize::try_from(self.executor.settings.queued_max_requests).unwrap_or(1) {
             self.run_stage();
         }
@@ -110,7 +137,12 @@ impl EventLoop {
         let mut pass = Pass::default();
         let is_measured = node.status().measures_request_time();
         let mut timer = StepTimer::start();
-        for Staged { frames, peer } in &stage {
+        let mut in_turn = stage.len();
+        for (index, Staged { frames, peer, is_from_node }) in stage.iter().enumerate() {
+            if timer.is_turn_over() && !is_from_node {
+                in_turn = in_turn.min(index);
+                continue;
+            }
             pass.share(&frames.buffer);
             for (slot, frame) in (frames.first_slot..).zip(&frames.frames) {
                 let (conn, peer, bytes) = (frames.conn, &**peer, frames.bytes(frame));
@@ -127,7 +159,12 @@ impl EventLoop {
         self.executor.perform_in(pass, node, effects);
         timer.finish("requests");
         let is_pinning = self.account_for_copies();
-        for Staged { frames, .. } in stage.drain(..) {
+        for (index, staged) in stage.drain(..).enumerate() {
+            if index >= in_turn && !staged.is_from_node {
+                self.backlog.push(staged);
+                continue;
+            }
+            let frames = staged.frames;
             self.after_requests(frames.conn);
             let is_produce = |frame| frames.bytes(frame).starts_with(&Produce::KEY.to_be_bytes());
             if is_pinning && frames.frames.iter().any(is_produce) {

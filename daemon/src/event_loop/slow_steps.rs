@@ -10,6 +10,9 @@ use rustix::time::{ClockId, clock_gettime};
 
 const SLOW_MS: Millis = 100;
 
+/// The time after which the remaining requests of clients wait for the next turn.
+const TURN_MS: Millis = 10;
+
 static SLOW_STEPS: LogLimit = LogLimit::new();
 
 /// Times the steps that run together, and remembers the slowest request among them.
@@ -33,6 +36,10 @@ impl<'a> StepTimer<'a> {
         if self.slowest.is_none_or(|(longest, ..)| ms > longest) {
             self.slowest = Some((ms, peer, frame));
         }
+    }
+
+    pub fn is_turn_over(&self) -> bool {
+        self.lap_at - self.began_at >= TURN_MS
     }
 
     pub fn finish(self, input: &str) {

@@ -87,7 +87,7 @@ fn bind_once(host: &str, port: u16, sizes: SocketSizes) -> Result<Bound, Failure
     let mut sockets = Vec::new();
     let mut actual = port;
     let mut unusable = None;
-    let both_families = host.is_empty() || host == "::";
+    let both_families = is_wildcard(host) || host == "::";
     for address in &mut addresses {
         address.set_port(actual);
         match open(*address, both_families, sizes) {
@@ -110,8 +110,13 @@ fn bind_once(host: &str, port: u16, sizes: SocketSizes) -> Result<Bound, Failure
     }
 }
 
+/// As in Java, 0.0.0.0 includes IPv6.
+fn is_wildcard(host: &str) -> bool {
+    host.is_empty() || host == "0.0.0.0"
+}
+
 fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
-    if host.is_empty() {
+    if is_wildcard(host) {
         return Ok(vec![(Ipv6Addr::UNSPECIFIED, port).into(), (Ipv4Addr::UNSPECIFIED, port).into()]);
     }
     let mut found: Vec<SocketAddr> = (host, port).to_socket_addrs().map_err(|e| e.to_string())?.collect();
@@ -203,9 +208,13 @@ mod tests {
 
     #[test]
     fn every_interface_is_one_socket() {
-        let bound = bind_all("", 0, SIZES).unwrap();
-        assert_eq!(bound.sockets.len(), 1);
-        TcpStream::connect(("127.0.0.1", bound.port)).unwrap();
+        for host in ["", "0.0.0.0"] {
+            let bound = bind_all(host, 0, SIZES).unwrap();
+            assert_eq!(bound.sockets.len(), 1);
+            TcpStream::connect(("127.0.0.1", bound.port)).unwrap();
+            let has_ipv6 = std::net::TcpListener::bind("[::1]:0").is_ok();
+            assert_eq!(TcpStream::connect(("::1", bound.port)).is_ok(), has_ipv6);
+        }
     }
 
     #[test]

@@ -15,3 +15,4 @@ pub mod processor;
 #[cfg(test)]
 mod tls_tests;
 pub mod transport;
+mod unsent;

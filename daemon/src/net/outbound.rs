@@ -4,6 +4,7 @@
 use crate::disk::RealFile;
 use crate::logging::{self, LogLimit};
 use crate::net::transport::Transport;
+use crate::net::unsent::UnsentBytes;
 use crate::tls::Session;
 use kq::api::Api;
 use kq::api::produce::Produce;
@@ -105,6 +106,7 @@ pub struct Outbound {
     /// Bytes of the first queued part that are already sent.
     sent: usize,
     unsent_bytes: usize,
+    counted: UnsentBytes,
 }
 
 /// Why a write stopped.
@@ -131,6 +133,7 @@ impl Outbound {
             queue: VecDeque::new(),
             sent: 0,
             unsent_bytes: 0,
+            counted: UnsentBytes::default(),
         }
     }
 
@@ -153,11 +156,12 @@ impl Outbound {
             return None;
         }
         for part in &mut parts {
-            if self.unsent_bytes < COPIED_BYTES_MAX {
+            if matches!(part, Part::File(_)) && self.unsent_bytes < COPIED_BYTES_MAX && !UnsentBytes::are_too_many() {
                 part.load_if_short();
             }
             self.unsent_bytes += part.memory_bytes();
         }
+        self.counted.set(self.unsent_bytes);
         slot.reply = Some(Reply { parts, throttle_ms });
         Some(slot)
     }
@@ -262,6 +266,7 @@ impl Outbound {
     /// Sends queued data, up to the per-pass limit. Returns the number of bytes sent and why writing stopped.
     pub fn write(&mut self) -> (u64, WriteEnd) {
         let (total, end) = self.write_queue();
+        self.counted.set(self.unsent_bytes);
         let Transport::Tls(session) = &mut self.transport else { return (total, end) };
         match (end, session.flush().map_err(SendError::from)) {
             (_, Err(SendError::Broken(why))) => (total, WriteEnd::Broken(why)),

@@ -147,6 +147,8 @@ fn handle_partition<'a>(
     let error = ErrorCode::from_code(data.error_code);
     if error == ErrorCode::TopicAuthorizationFailed {
         broker.security.report_peer_denial(now, node, PeerChannel::Fetch, out);
+    } else if matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicId) {
+        broker.fetch.fetcher.on_refusal(node);
     }
     let diverging = &data.diverging_epoch;
     let partition = FetchPartitionResponse {

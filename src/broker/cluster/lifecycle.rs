@@ -15,13 +15,15 @@ use crate::meta::controller::security::security_features;
 use crate::meta::feature::SUPPORTED;
 use crate::meta::{BrokerImage, Command, Heartbeat, Registration, Reply, static_config_features};
 use crate::step::Effect;
-use crate::types::{Millis, NodeId};
+use crate::types::{ConnId, Millis, NodeId};
 use std::collections::BTreeSet;
 
 /// Maximum duration of a controlled shutdown, in milliseconds. After that the node stops anyway.
 const SHUTDOWN_TIMEOUT_MS: i64 = 5_000;
 /// Maximum wait for one response during shutdown, in milliseconds. None arrives if most of the cluster is down.
 const SHUTDOWN_RESPONSE_TIMEOUT_MS: i64 = 1_500;
+/// The longest wait for transactional producers to learn of their new group coordinator, in milliseconds.
+const REDIRECT_MS_MAX: i64 = 3_000;
 /// Time allowed for another node to take over quorum leadership at shutdown, in milliseconds.
 const QUORUM_TRANSFER_TIMEOUT_MS: i64 = 500;
 /// Heartbeat interval while waiting to be unfenced or to shut down, in milliseconds.
@@ -62,6 +64,11 @@ pub struct BrokerLifecycle {
     /// When the controller last accepted a heartbeat.
     contact_at: Option<Millis>,
     is_fenced: bool,
+    /// The connections that commit transactional offsets here, and have not been sent to another coordinator. librdkafka
+    /// hangs if this broker leaves the metadata before that.
+    committers: BTreeSet<ConnId>,
+    /// The end of the wait for them, once leadership is moving.
+    redirect_until: Option<Millis>,
 }
 
 /// The components that the lifecycle reports on.
@@ -115,6 +122,8 @@ impl BrokerLifecycle {
             contact_at: None,
             is_fenced: true,
             lost_voters: BTreeSet::new(),
+            committers: BTreeSet::new(),
+            redirect_until: None,
         }
     }
 }
@@ -173,6 +182,11 @@ impl BrokerLifecycle {
             (cx.now.saturating_add(SHUTDOWN_TIMEOUT_MS), cx.now.saturating_add(SHUTDOWN_RESPONSE_TIMEOUT_MS));
         self.shutdown = ShutdownState::MovingLeaders { until, response_deadline };
         self.due = cx.now;
+    }
+
+    /// Records whether a connection takes this broker for the coordinator of its transactional offsets.
+    pub(crate) fn set_committer(&mut self, conn: ConnId, is_committer: bool) {
+        _ = if is_committer { self.committers.insert(conn) } else { self.committers.remove(&conn) };
     }
 
     /// Records an unreachable voter during shutdown. When the whole cluster stops at once, the last nodes have no
@@ -268,6 +282,11 @@ impl BrokerLifecycle {
             return self.finish_shutdown(cx, node);
         }
         if !self.request_in_flight && self.due <= cx.now {
+            // The next heartbeat would get this broker fenced.
+            if self.redirect_until.is_some_and(|until| cx.now < until) && !self.committers.is_empty() {
+                self.due = cx.now.saturating_add(FAST_HEARTBEAT_MS);
+                return;
+            }
             match self.epoch {
                 // A registration names the cluster.
                 ..0 if node.metadata.awaits_cluster_id() => self.due = cx.now.saturating_add(FAST_HEARTBEAT_MS),
@@ -426,8 +445,14 @@ impl BrokerLifecycle {
                     return self.finish_shutdown(cx, node);
                 }
                 let mut stops = false;
-                if let ShutdownState::MovingLeaders { response_deadline, .. } = &mut self.shutdown {
+                if let ShutdownState::MovingLeaders { until, response_deadline } = &mut self.shutdown {
                     *response_deadline = cx.now.saturating_add(SHUTDOWN_RESPONSE_TIMEOUT_MS);
+                    if requested_shutdown && self.redirect_until.is_none() && !self.committers.is_empty() {
+                        let wait_ms = REDIRECT_MS_MAX.min(cx.settings.cluster.broker_session_timeout_ms / 3);
+                        self.redirect_until = Some(cx.now.saturating_add(wait_ms));
+                        (*until, *response_deadline) =
+                            (until.saturating_add(wait_ms), response_deadline.saturating_add(wait_ms));
+                    }
                     stops = true;
                 }
                 // A broker that was fenced for missing heartbeats is unfenced once it has caught up on metadata.

@@ -184,7 +184,7 @@ impl<'a> MetadataCache<'a> {
         let serves = self
             .log_of(topic.id, index)
             .map(|log| {
-                self.replicas.hosted(log).is_some_and(|hosted| hosted.leader().is_ok() && !hosted.is_suspended())
+                self.replicas.hosted(log).is_some_and(|hosted| hosted.leader().is_ok() && !hosted.suspension.is_stalled)
             })
             .unwrap_or(false);
         let lost = |id: NodeId| {

@@ -21,6 +21,10 @@ pub fn contact_timeout_ms(settings: &BrokerSettings) -> Millis {
 pub(super) struct LeaderContact {
     /// A response has arrived since the last check.
     pub has_response: bool,
+    /// A response since the last check said that the node does not lead a partition.
+    pub has_refusal: bool,
+    /// Consecutive checks that found such a refusal.
+    refused_checks: u32,
     /// The checks for which the last response still counts.
     reachable_checks: u32,
     /// Consecutive checks that expected a response and found none.
@@ -45,7 +49,8 @@ impl LeaderContact {
         self.is_suspect && self.epoch.is_some()
     }
 
-    /// Returns whether a probe needs a new connection, because TCP retransmits ever more rarely.
+    /// Returns whether a new connection is needed. TCP retransmits a probe ever more rarely, and a node that keeps refusing
+    /// may be another broker, which has taken over the leader's address.
     pub fn check(&mut self, epoch: Option<i64>, is_followed: bool) -> bool {
         let has_response = std::mem::take(&mut self.has_response);
         let is_running = std::mem::replace(&mut self.epoch, epoch) == epoch && epoch.is_some();
@@ -56,7 +61,10 @@ impl LeaderContact {
             self.is_suspect = false;
         }
         self.is_suspect |= self.is_unreachable();
-        is_silent && !is_followed && self.silent_checks.is_multiple_of(CONTACT_CHECKS)
+        self.refused_checks =
+            if std::mem::take(&mut self.has_refusal) { self.refused_checks % CONTACT_CHECKS + 1 } else { 0 };
+        self.refused_checks == CONTACT_CHECKS
+            || (is_silent && !is_followed && self.silent_checks.is_multiple_of(CONTACT_CHECKS))
     }
 }
 
@@ -92,6 +100,17 @@ impl FollowerContact {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_lasting_refusals_end_the_connection() {
+        let mut contact = LeaderContact::default();
+        let mut check = |has_refusal| {
+            (contact.has_response, contact.has_refusal) = (true, has_refusal);
+            contact.check(Some(1), true)
+        };
+        assert!((0..20).all(|n| !check(n % 5 > 0)) && !check(false));
+        assert_eq!((1..=13).filter(|_| check(true)).collect::<Vec<_>>(), [6, 12]);
+    }
 
     #[test]
     fn a_silent_leader_is_probed_until_it_answers_as_a_leader() {

@@ -212,6 +212,18 @@ impl ReplicaFetcher {
         Some(sent)
     }
 
+    /// A response that is still arriving shows that its leader works, and does not time out.
+    pub(crate) fn on_progress(&mut self, now: Millis, node: NodeId) {
+        if let Some(state) = self.leaders.get_mut(&node) {
+            state.contact.has_response = true;
+            state.sent.iter_mut().for_each(|sent| sent.at = now);
+        }
+    }
+
+    pub(crate) fn on_refusal(&mut self, node: NodeId) {
+        self.leaders.entry(node).or_default().contact.has_refusal = true;
+    }
+
     /// Records the id of a session that the leader has created.
     pub fn set_fetch_session_id(&mut self, node: NodeId, sent: &SentFetch, id: i32) {
         if let Some(state) = self.leaders.get_mut(&node).filter(|_| sent.session.0 == 0) {

@@ -17,7 +17,6 @@ use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, Token, Waiting};
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
-use crate::event::Level;
 use crate::event::{DisconnectReason, Opened, StorageError};
 use crate::meta::Controller;
 use crate::meta::quorum::{
@@ -156,29 +155,6 @@ impl MetadataLog {
         match &self.log {
             Some(MetaLog::Quorum(quorum)) => Some(quorum),
             _ => None,
-        }
-    }
-
-    pub fn stopped_cleanly(&self) -> bool {
-        self.stopped_cleanly
-    }
-
-    pub(crate) fn set_stopped_epoch(&mut self, epoch: Option<i64>) {
-        self.stopped_epoch = epoch;
-    }
-
-    /// Treats a clean shutdown as a crash if another process has registered since, as when a disk snapshot was restored.
-    pub(crate) fn check_stopped_epoch(&mut self, cx: &mut Cx<'_, '_>) {
-        let Some(earlier) = cx.image.broker(cx.node).filter(|known| known.incarnation != cx.state.incarnation) else {
-            return;
-        };
-        if let Some(epoch) = self.stopped_epoch.take_if(|epoch| *epoch < earlier.epoch) {
-            self.stopped_cleanly = false;
-            let message = format!(
-                "a log directory was closed in broker epoch {epoch}, but this broker has had epoch {} since; its logs are compared as after a crash",
-                earlier.epoch
-            );
-            cx.log(Level::Info, message);
         }
     }
 

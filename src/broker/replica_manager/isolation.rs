@@ -62,7 +62,7 @@ impl ReplicaManager {
         self.isolation = Isolation { is_isolated, has_cut_off_leaders: leaders > 0 };
         if self.is_cut_off() && !was_cut_off {
             let message = format!(
-                "this broker has neither current metadata nor contact with other replicas, and refuses the clients of \
+                "this broker has neither current metadata nor contact with other replicas, and serves only the committed records of \
                  {leaders} of the partitions that it leads (hint: run kq cluster health against another broker)"
             );
             cx.log(Level::Warn, message);

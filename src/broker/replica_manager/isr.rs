@@ -1,12 +1,14 @@
 //! ISR changes that local leaders propose to the controller, and the handling of its responses (AlterPartition,
 //! KIP-497). Expansion is triggered by a follower's fetch, and shrinking by a periodic check.
 
+use super::metadata_delta::effective_min_isr;
 use super::{HostedPartition, ReplicaManager};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::fetch::contact_timeout_ms;
 use crate::error::ErrorCode;
 use crate::event::Level;
+use crate::meta::healing::isr_size_without_slow;
 use crate::meta::{self, BrokerImage, Command, Reply, directory::is_online};
 use crate::replica::{IsrChange, Refused};
 use crate::types::{Epoch, LogId, Millis, NodeId};
@@ -79,9 +81,12 @@ impl ReplicaManager {
             let known = image.partition(hosted.name.topic_id, hosted.name.partition)?;
             // Registered, neither fenced nor shutting down (KIP-841), not restarted since its fetch (KIP-903), and its
             // log directory is online (KIP-858).
+            let is_large_enough =
+                known.isr.len() >= isr_size_without_slow(effective_min_isr(&hosted.settings, Some(known)));
             let may_join = |node: NodeId, epoch: i64| {
                 let in_service = |b: &BrokerImage| is_online(known.directory(node), &b.log_dirs);
                 image.broker(node).is_some_and(|b| b.is_active() && b.epoch == epoch && in_service(b))
+                    && !(is_large_enough && image.is_slow_broker(node))
             };
             let is_stalled = hosted.suspension.is_stalled;
             let leader = hosted.leader_mut().ok()?;

@@ -39,13 +39,17 @@ impl ReplicaManager {
     /// Handles a change in broker registrations. Until this process's own registration appears, leader epochs may
     /// belong to a previous incarnation. Returns whether it has just appeared.
     pub fn brokers_changed(&mut self, cx: &Cx<'_, '_>, has_crashed: bool) -> bool {
-        // A follower that was fenced may be eligible for the ISR again, but will not resend its position.
-        self.proposals.due.extend(&self.replication.led);
+        self.check_all_isrs();
         let has_appeared = cx.state.is_registered() && !std::mem::replace(&mut self.replication.registered, true);
         if has_appeared {
             self.judge_earlier_replicas(cx, has_crashed);
         }
         has_appeared
+    }
+
+    /// A follower that was fenced or slow may be eligible for the ISR again, but will not resend its position.
+    pub(crate) fn check_all_isrs(&mut self) {
+        self.proposals.due.extend(&self.replication.led);
     }
 
     /// The logs that this node replicates from `leader`.

@@ -20,6 +20,11 @@ impl HostedPartition {
     pub(crate) fn is_suspended(&self) -> bool {
         self.suspension.is_stalled || self.suspension.is_cut_off
     }
+
+    /// Whether it is a leader that is only cut off. It may be the last survivor, and its committed records never change.
+    pub(crate) fn serves_committed_only(&self) -> bool {
+        self.suspension.is_cut_off && !self.suspension.is_stalled && self.leader().is_ok()
+    }
 }
 
 impl ReplicaManager {
@@ -29,6 +34,10 @@ impl ReplicaManager {
             true => Err(ErrorCode::NotLeaderOrFollower),
             false => Ok(()),
         }
+    }
+
+    pub(crate) fn serves_committed_only(&self, log: LogId) -> bool {
+        self.hosted(log).is_some_and(HostedPartition::serves_committed_only)
     }
 
     pub(crate) fn is_stalled(&self, log: LogId) -> bool {

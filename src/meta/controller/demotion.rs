@@ -7,6 +7,8 @@ use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::health::Problem;
 use crate::log_message::LogMessage;
+use crate::meta::BrokerImage;
+use crate::meta::feature::SLOW_REPLICAS_FEATURE;
 use crate::meta::healing::{Demotion, DemotionField};
 use crate::meta::rows::TableRow;
 use crate::types::{Millis, NodeId};
@@ -28,6 +30,7 @@ impl Controller {
         if !is_demoted {
             records.push(Demotion::record(id, DemotionField::Cause(None)));
             self.observed.histories.remove(&id);
+            records.extend(self.state.is_slow_broker(id).then(|| Demotion::record(id, DemotionField::Slow(false))));
         }
         self.apply(records);
         let message = LogMessage::new(if is_demoted { "broker demoted" } else { "broker promoted" });
@@ -50,6 +53,17 @@ impl Controller {
             Problem { node, kind: "broker_demoted", is_warning: mark.cause.is_none() || !is_faulty, cause, hint }
         });
         problems.collect()
+    }
+
+    /// Adds to an automatic mark that the disk is slow. That ends with the mark.
+    pub(super) fn update_slow_mark(&mut self, id: NodeId, is_slow: bool) {
+        let Some(mark) = self.state.tables().demotions.get(&id) else { return };
+        let is_supported =
+            |broker: &BrokerImage| broker.features.iter().any(|(name, ..)| name == SLOW_REPLICAS_FEATURE);
+        let wanted = mark.cause.is_some() && (mark.is_slow || is_slow) && self.state.brokers().all(is_supported);
+        if wanted != mark.is_slow {
+            self.apply(vec![Demotion::record(id, DemotionField::Slow(wanted))]);
+        }
     }
 
     /// Marks a broker that has a fault, and removes the mark after a period without one.

@@ -8,6 +8,7 @@ use super::command::IsrChange;
 use super::elect::{ElectionMode, PartitionChangeBuilder};
 use crate::event::Level;
 use crate::log_message::LogMessage;
+use crate::meta::healing::isr_size_without_slow;
 use crate::meta::image::PartitionImage;
 use crate::meta::{MetadataRecord, NO_LEADER, directory};
 use crate::types::{Millis, NodeId, Partition, TopicId, Uuid};
@@ -42,6 +43,7 @@ pub(super) struct LeaderRanks(BTreeMap<NodeId, BrokerRanks>);
 struct BrokerRanks {
     /// No replica of the broker ranks better.
     best: Rank,
+    is_slow: bool,
     stalled_dirs: Vec<Uuid>,
     damaged: BTreeSet<(TopicId, Partition)>,
 }
@@ -69,7 +71,7 @@ impl Controller {
                 Some(_) => Rank::Demoted,
                 None => Rank::Healthy,
             };
-            let mut ranks = BrokerRanks { best, ..BrokerRanks::default() };
+            let mut ranks = BrokerRanks { best, is_slow: self.state.is_slow_broker(id), ..BrokerRanks::default() };
             // A fault counts until the broker retracts it.
             if let Some(report) = self.report_within(id, Millis::MAX) {
                 ranks.stalled_dirs = report.stalled_dirs().map(|dir| dir.id).collect();
@@ -90,7 +92,8 @@ impl Controller {
     pub(super) fn apply_leader_ranks(&mut self) {
         let ranks = Arc::new(self.current_ranks());
         let previous = std::mem::replace(&mut self.observed.ranks, ranks.clone());
-        let blocks_writes = |broker: &BrokerRanks| !broker.best.takes_writes() || !broker.stalled_dirs.is_empty();
+        let blocks_writes =
+            |broker: &BrokerRanks| !broker.best.takes_writes() || !broker.stalled_dirs.is_empty() || broker.is_slow;
         if ranks != previous {
             self.observed.ranked_at = self.now;
         } else if !ranks.0.iter().any(|(id, broker)| blocks_writes(broker) && self.is_active_broker(*id)) {
@@ -139,7 +142,10 @@ impl Controller {
                     Rank::Unreachable => is_cut_off(*id),
                     _ => self.is_kept_out(*id, partition.directory(*id)),
                 };
-                let is_affected = returns || rank(leader) != Rank::Healthy || partition.isr.iter().any(blocks_writes);
+                let is_slow = |id: &NodeId| self.observed.ranks.0.get(id).is_some_and(|broker| broker.is_slow);
+                let is_affected = returns
+                    || rank(leader) != Rank::Healthy
+                    || partition.isr.iter().any(|id| blocks_writes(id) || is_slow(id));
                 if !is_affected || !self.may_serve(leader, partition.directory(leader)) {
                     continue;
                 }
@@ -157,6 +163,10 @@ impl Controller {
                     && (remaining.len() > 1 || remaining.iter().all(suffices))
                 {
                     change.isr = remaining;
+                }
+                let sound = change.isr.iter().filter(|id| !is_slow(id) && rank(**id) < Rank::Damaged && can_lead(id));
+                if sound.count() >= isr_size_without_slow(partition.effective_min_isr(rules.min_isr_for(NO_LEADER))) {
+                    change.isr.retain(|id| !is_slow(id));
                 }
                 // An ISR member can lead, so the election is clean.
                 let built = change.build(&|id, directory| self.may_serve(id, directory));

@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A disk is not slow while its probe writes take less than the stall timeout divided by this.
-const SLOW_FLOOR_DIVISOR: Millis = 10;
+const SLOW_FLOOR_DIVISOR: Millis = 30;
 /// A slow disk takes this many times as long as the median of the other brokers.
 const SLOW_FACTOR: Millis = 5;
-/// How long a disk must stay slow, in stall timeouts.
-const SLOW_TIMEOUTS: Millis = 4;
+/// A disk must stay slow for the stall timeout divided by this. Its report is already the median of five probes.
+const SLOW_PERIOD_DIVISOR: Millis = 5;
 /// How long a broker must stay unreachable, in heartbeat intervals. After a pause, its followers retract sooner.
 const UNREACHABLE_HEARTBEATS: Millis = 2;
 
@@ -108,7 +108,9 @@ impl Controller {
             let slow = self.judge_disk_speed(id, &mut history, stall_timeout_ms);
             let stalled = self.report(id).and_then(|report| report.stalled_dirs().next());
             let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
+            let is_slow = slow.is_some();
             self.update_automatic_mark(id, &mut history, stalled.or(unreachable).or(slow), stall_timeout_ms);
+            self.update_slow_mark(id, is_slow);
             self.observed.histories.insert(id, history);
         }
         self.apply_leader_ranks();
@@ -156,8 +158,13 @@ impl Controller {
         }
         history.slow_since = Some(since);
         // The other brokers take over the load, which must not get them demoted in turn.
-        let is_first = self.state.tables().demotions.iter().all(|(_, mark)| mark.cause.is_none());
-        (is_first && self.now.saturating_sub(since) >= stall_timeout_ms.saturating_mul(SLOW_TIMEOUTS)).then(|| {
+        let is_first = self
+            .state
+            .tables()
+            .demotions
+            .iter()
+            .all(|(other, mark)| mark.cause.is_none() || *other == id || !self.is_active_broker(*other));
+        (is_first && self.now.saturating_sub(since) >= stall_timeout_ms / SLOW_PERIOD_DIVISOR).then(|| {
             let (path, probe_ms) = (excerpt(&dir.path), dir.probe_ms);
             format!("synced writes took {probe_ms} ms in log directory {path}, and {median_ms} ms on other brokers")
         })

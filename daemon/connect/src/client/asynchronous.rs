@@ -74,9 +74,15 @@ impl AsyncStream {
     /// # Errors
     /// Fails if the connection ends first.
     pub async fn exchange(&mut self, frame: &[u8]) -> Result<Vec<u8>, String> {
+        self.exchange_reporting(frame, || ()).await
+    }
+
+    /// Like [`AsyncStream::exchange`]. `on_progress` is called whenever a part of the response has arrived.
+    #[doc(hidden)]
+    pub async fn exchange_reporting(&mut self, frame: &[u8], on_progress: impl FnMut()) -> Result<Vec<u8>, String> {
         // A TLS alert explains more than a failed write.
         let written = self.send(frame).await;
-        let response = self.receive().await;
+        let response = self.receive(on_progress).await;
         response.and_then(|response| written.map(|()| response)).map_err(|error| describe(&error))
     }
 
@@ -91,7 +97,7 @@ impl AsyncStream {
         self.readiness.async_io(Interest::WRITABLE, || self.stream.flush()).await
     }
 
-    async fn receive(&mut self) -> io::Result<Vec<u8>> {
+    async fn receive(&mut self, mut on_progress: impl FnMut()) -> io::Result<Vec<u8>> {
         let mut incoming = IncomingFrame::default();
         loop {
             // The socket counts as readable until a read would block, so no input is left in the TLS buffers.
@@ -99,6 +105,7 @@ impl AsyncStream {
             if let Some(response) = read {
                 return Ok(response);
             }
+            on_progress();
         }
     }
 }

@@ -331,6 +331,10 @@ impl PeerConnection {
         }
     }
 
+    pub fn restart_timeouts(&mut self, now: Millis) {
+        self.unanswered.iter_mut().for_each(|since| *since = now);
+    }
+
     /// Completes the oldest request in flight. Returns false if there is none.
     pub fn complete_request(&mut self) -> bool {
         self.unanswered.len() > self.waiting.len() && self.unanswered.pop_front().is_some()

@@ -66,6 +66,8 @@ pub struct Peers {
     /// The earliest time of each channel's next warning about failed authentication. It outlives a reset channel.
     next_warning: BTreeMap<(NodeId, PeerChannel), Millis>,
     outages: Outages,
+    /// Each channel's host name and the addresses that it last had, for when DNS is down.
+    last_addresses: BTreeMap<(NodeId, PeerChannel), (String, Vec<SocketAddr>)>,
     /// There is new work since the last call to [`Peers::poll`].
     needs_poll: bool,
 }
@@ -154,7 +156,11 @@ impl Peers {
         self.needs_poll = true;
         // The node's address may have changed during the lookup.
         if let Some(at) = self.position(node, channel).filter(|at| self.connections[*at].has_host(host)) {
-            self.connections[at].resolved(found);
+            if let Ok(addresses) = &found {
+                self.last_addresses.insert((node, channel), (host.to_owned(), addresses.clone()));
+            }
+            let last = self.last_addresses.get(&(node, channel)).filter(|(name, _)| name == host);
+            self.connections[at].resolved(found.or_else(|why| last.map(|(_, addresses)| addresses.clone()).ok_or(why)));
         }
     }
 
@@ -234,6 +240,14 @@ impl Peers {
         None
     }
 
+    /// Restarts the timeouts of a connection whose response is still arriving.
+    pub fn on_progress(&mut self, now: Millis, conn: ConnId) -> Option<(NodeId, PeerChannel)> {
+        let at = self.established(conn)?;
+        let connection = Some(&mut self.connections[at]).filter(|connection| connection.is_open())?;
+        connection.restart_timeouts(now);
+        Some((connection.node, connection.channel))
+    }
+
     /// Handles the end of a connection that its processor has reported.
     pub fn on_closed(&mut self, now: Millis, conn: ConnId, reason: CloseReason) {
         let Some(at) = self.established(conn) else { return };
@@ -291,6 +305,10 @@ impl Peers {
             loss => loss,
         };
         self.disconnects.push((connection.node, connection.channel, loss));
+        if loss == DisconnectReason::Refused {
+            // The node may have moved, and further refusals would get it fenced.
+            self.last_addresses.remove(&key);
+        }
         // A stable connection resets the count of failures.
         if was_open && connection.failures() == 1 {
             self.outages.end(key);

@@ -102,6 +102,7 @@ impl Harness {
                 }
                 Event::Handshaken(link) => peers.on_handshaken(link, network),
                 Event::Closed(conn, reason) => peers.on_closed(*now, conn, reason),
+                Event::Progress(id) => _ = peers.on_progress(*now, id),
                 Event::LargeLogin(_) | Event::Cold { .. } => panic!("an event of an accepted connection"),
             }
         }
@@ -242,6 +243,40 @@ fn a_request_timeout_closes_the_connection() {
     // Quorum messages are one-way, so they do not time out.
     assert_eq!(world.lost, [(2, PeerChannel::Control)]);
     assert_eq!(world.peers.open_count(), 1);
+}
+
+#[test]
+fn a_response_that_keeps_arriving_does_not_time_out() {
+    let (mut world, listener) = (Harness::new(), listener());
+    world.set_address(PeerChannel::Fetch, &listener);
+    world.send(PeerChannel::Fetch, b"fetch");
+    world.until("connected", |world| world.peers.open_count() == 1);
+    let mut stream = listener.accept().unwrap().0;
+    stream.write_all(&[0, 0, 1, 0]).unwrap();
+    world.pass();
+    world.now += world.settings.cluster.replica.socket_timeout_ms - 1;
+    let deadline = world.next();
+    while world.next() == deadline {
+        stream.write_all(&[7]).unwrap();
+        std::thread::sleep(std::time::Duration::from_millis(100));
+        world.network.begin_pass();
+        world.pass();
+        assert!(world.replies.is_empty());
+    }
+    assert_eq!(world.next(), Some(world.now + world.settings.cluster.replica.socket_timeout_ms));
+}
+
+#[test]
+fn the_last_address_is_used_while_dns_is_down() {
+    let (mut world, listener) = (Harness::new(), listener());
+    let (address, channel) = (listener.local_addr().unwrap(), PeerChannel::Control);
+    for found in [Ok(vec![address]), Err("no answer".to_owned())] {
+        world.peers.set_address(world.now, 2, channel, None);
+        world.peers.set_address(world.now, 2, channel, Some(("node2".into(), address.port())));
+        world.peers.resolved(2, channel, "node2", found);
+        world.send(channel, b"request");
+        world.until("connected", |world| world.peers.open_count() == 1);
+    }
 }
 
 #[test]

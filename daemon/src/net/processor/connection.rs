@@ -19,6 +19,8 @@ use std::sync::Arc;
 
 /// Bytes of an incomplete frame that count as activity.
 const PROGRESS_BYTES: usize = 64 * 1024;
+/// The interval at which the event loop learns that a response is still arriving.
+const PROGRESS_REPORT_MS: Millis = 250;
 /// The unwritten requests of a client, and the unwritten responses of a leader, at which reading pauses.
 const CLIENT_HELD_BYTES_MAX: usize = 8 << 20;
 const PEER_HELD_BYTES_MAX: usize = 64 << 20;
@@ -54,6 +56,8 @@ pub struct Connection {
     /// Time of the last activity, for the idle timeout.
     last_active: Millis,
     progress_bytes: usize,
+    /// When the incomplete response began, or was last reported.
+    partial_since: Option<Millis>,
     /// The connection is throttled and not read until this time (KIP-219).
     muted_until: Millis,
     /// The buffer may hold frames that could not be taken yet.
@@ -116,6 +120,7 @@ impl Connection {
             interest: EventFlags::empty(),
             last_active: 0,
             progress_bytes: 0,
+            partial_since: None,
             muted_until: 0,
             has_backlog: false,
             awaits_login_step: false,
@@ -233,6 +238,9 @@ impl Connection {
             self.mark_active(cx.now);
         }
         self.take_frames(end == ReadEnd::Closed, cx);
+        if !self.is_client() && bytes > 0 {
+            self.report_progress(cx);
+        }
         match end {
             ReadEnd::Drained | ReadEnd::More => {}
             ReadEnd::MemoryThrottled => {
@@ -241,6 +249,15 @@ impl Connection {
                 cx.metrics().requests_crowded += 1;
             }
             ReadEnd::Closed => self.end(CloseReason::Ended, cx),
+        }
+    }
+
+    fn report_progress(&mut self, cx: &mut Context) {
+        if self.inbound.unread() == 0 {
+            self.partial_since = None;
+        } else if cx.now - *self.partial_since.get_or_insert(cx.now) >= PROGRESS_REPORT_MS && !self.has_ended {
+            self.partial_since = Some(cx.now);
+            cx.events.push(Event::Progress(self.id));
         }
     }
 

@@ -46,6 +46,8 @@ pub enum Event {
     Frames(Frames),
     /// A connection that has not logged in is sending a frame that needs more than one read buffer.
     LargeLogin(ConnId),
+    /// Another node's response has been arriving for a while.
+    Progress(ConnId),
     /// The TLS handshake has succeeded, and the processor gives the connection back.
     Handshaken(Box<Connection>),
     /// The next response waits until this range is in the page cache.

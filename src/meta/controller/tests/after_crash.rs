@@ -55,7 +55,7 @@ fn a_lone_replica_leads_only_if_it_could_commit_alone_or_an_operator_asks() {
 
 #[test]
 fn a_replica_that_has_not_crashed_leads_at_once() {
-    assert_eq!(leader(&[&after_power_cut(2), &returns(1, "0:9"), "refuses 2; wait 0; beat 3"]), (Some(3), false));
+    assert_eq!(leader(&[&after_power_cut(2), &returns(1, "0:9"), "refuses 2; beat 3; wait 0"]), (Some(3), false));
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn a_new_controller_waits_for_the_reports_too() {
 
 #[test]
 fn an_empty_member_yields_to_a_former_one_once_no_member_is_missing() {
-    let back = format!("{}; refuses 2; wait 0; beat 3 end=0:9; wait 4600; beat 3 end=0:9", returns(1, "-1:0"));
+    let back = format!("{}; refuses 2; beat 3 end=0:9; wait 0; wait 4600; beat 3 end=0:9", returns(1, "-1:0"));
     let cut = after_power_cut(2).replace("new-controller", "propose t-0 1,2; new-controller");
     assert_eq!(leader(&[&cut, &back, "beat 1 end=-1:0"]), (None, false));
     assert_eq!(leader(&[&cut, &back, &returns(2, "0:12")]), (Some(2), false));

@@ -1,6 +1,7 @@
 //! What the controller does about the health reports of three brokers, with default settings.
 
 use crate::config::BrokerSettings;
+use crate::meta::feature::SLOW_REPLICAS_FEATURE;
 use crate::meta::healing::{DirReport, HealthReport};
 use crate::meta::{Controller, Image, MetadataRecord, Registration};
 use crate::types::{Millis, NodeId, Uuid};
@@ -11,7 +12,10 @@ const TOPIC: Uuid = Uuid([7; 16]);
 fn trio() -> Controller {
     let mut image = Image::default();
     for id in 1..=3 {
-        image.apply(&MetadataRecord::register(&Registration { id, ..Registration::default() }, 1));
+        image.apply(&MetadataRecord::register(
+            &Registration { id, features: vec![(SLOW_REPLICAS_FEATURE.to_owned(), 1, 1)], ..Registration::default() },
+            1,
+        ));
         image.apply(&MetadataRecord::unfence(id, 1));
     }
     image.apply(&MetadataRecord::topic("t", TOPIC));
@@ -47,7 +51,7 @@ fn stalled(report: &mut HealthReport) {
 }
 
 fn slow(report: &mut HealthReport) {
-    report.dirs[0].probe_ms = 3_000;
+    report.dirs[0].probe_ms = 1_200;
 }
 
 fn damaged(report: &mut HealthReport) {
@@ -74,13 +78,28 @@ fn a_shared_fault_or_a_single_complaint_moves_nothing() {
 }
 
 #[test]
+fn a_slow_follower_leaves_the_isr() {
+    assert_eq!(run(&mut trio(), 4, &[3], slow).2, 3);
+    assert_eq!(run(&mut trio(), 8, &[3], slow).2, 2);
+}
+
+#[test]
+fn slowness_leaves_two_replicas_in_the_isr() {
+    let controller = &mut trio();
+    controller.apply(vec![MetadataRecord::partition(TOPIC, 0, vec![1, 2])]);
+    assert_eq!(run(controller, 20, &[1], slow), (2, 1, 2));
+}
+
+#[test]
 fn leadership_returns_after_a_good_period_that_doubles() {
     let controller = &mut trio();
+    controller.apply(vec![MetadataRecord::partition(TOPIC, 0, vec![1, 2])]);
     for period in [120, 240] {
-        assert_eq!(run(controller, 55, &[1], slow).0, 1);
+        assert_eq!(run(controller, 2, &[1], slow).0, 1);
         assert_eq!(run(controller, 10, &[1], slow).0, 2);
         assert!(controller.state().tables().is_empty(), "a mark keeps no older broker out");
         assert_eq!(run(controller, period - 5, &[], slow).0, 2);
         assert_eq!(run(controller, 10, &[], slow).0, 1);
+        assert!(controller.state().tables().demotions.get(&1).is_none());
     }
 }

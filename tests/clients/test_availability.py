@@ -1,0 +1,142 @@
+"""Clients are served through a planned stop, beside a slow broker, and in crowds."""
+
+import contextlib
+import re
+import signal
+import socket
+import subprocess
+from pathlib import Path
+
+import messages
+import pytest
+import raw
+from backups import create, kq, produce, until
+from cluster import Cluster
+from conftest import KIND
+
+pytestmark = pytest.mark.skipif(KIND != "kqd", reason="these are kqd's own mechanisms")
+
+NOT_COORDINATOR = 16
+PRODUCE, FETCH = 0, 1
+
+
+@contextlib.contextmanager
+def three_nodes(directory, settings):
+    with contextlib.closing(Cluster("kqd", directory, settings)) as cluster:
+        yield cluster.start()
+
+
+def coordinator(broker):
+    with raw.Conn(broker) as connection:
+        return messages.call(connection, "FindCoordinator", 3, Key="readers")["NodeId"]
+
+
+def commit(connection):
+    """The error code of a transactional offset commit."""
+    topics = [{"Name": "orders", "Partitions": [{"PartitionIndex": 0}]}]
+    fields = {"TransactionalId": "writer", "GroupId": "readers", "Topics": topics}
+    response = messages.call(connection, "TxnOffsetCommit", 3, **fields)
+    return response["Topics"][0]["Partitions"][0]["ErrorCode"]
+
+
+def test_a_stopping_coordinator_stays_until_it_has_redirected_its_producers(tmp_path):
+    with three_nodes(tmp_path, {"broker.session.timeout.ms": "9000"}) as trio:
+        create(trio, "orders", {})
+        until(lambda: coordinator(trio.seats[1]) > 0, "the group has a coordinator")
+        leaving = trio.seats[coordinator(trio.seats[1])]
+        other = trio.seats[leaving.number % 3 + 1]
+        trio.wait_isr("__consumer_offsets", [1, 2, 3])
+        with raw.Conn(leaving) as connection:
+            assert commit(connection) != NOT_COORDINATOR
+            leaving.process.send_signal(signal.SIGTERM)
+            until(lambda: coordinator(other) != leaving.number, "the group has moved")
+            assert connection.silent(1)
+            assert leaving.number in [broker[0] for broker in trio.brokers(other)]
+            assert commit(connection) == NOT_COORDINATOR
+            assert leaving.process.wait(30) == 0
+
+
+def test_a_slow_controller_leaves_every_role_that_another_node_can_take(tmp_path):
+    settings = {"log.dir.stall.timeout.ms": "6000", "min.insync.replicas": "1"}
+    with three_nodes(tmp_path, settings) as trio:
+
+        def controller(seat):
+            topics = [{"TopicName": "__cluster_metadata", "Partitions": [{}]}]
+            with raw.Conn(seat) as connection:
+                response = messages.call(connection, "DescribeQuorum", 1, Topics=topics)
+            return response["Topics"][0]["Partitions"][0]["LeaderId"]
+
+        slow = trio.seats[controller(trio.seats[1])]
+        others = sorted(set(trio.seats) - {slow.number})
+        other = trio.seats[others[0]]
+        create(trio, "three", {}, "--replica-assignment 1:2:3,2:3:1,3:1:2")
+        create(trio, "two", {}, f"--replica-assignment {slow.number}:{other.number}")
+        calls = "fsync,fdatasync,syncfs"
+        command = (
+            f"strace -f -qq -o /dev/null -e {calls} --inject={calls}:delay_enter=400ms"
+        )
+        strace = subprocess.Popen([*command.split(), "-p", str(slow.process.pid)])
+        try:
+            trio.wait_isr("three", others)
+            trio.wait_for(lambda: controller(other) in others, "the controller moves")
+            produce(trio, "three", [f"{n}:v" for n in range(30)])
+            leader, _, isr = trio.partitions("two", other)[0]
+            assert (leader, len(isr)) == (other.number, 2)
+            assert "synced writes took" in kq(trio, "cluster health", code=10)
+            assert all(
+                row[2] == others for row in trio.partitions("three", other).values()
+            )
+        finally:
+            strace.terminate()
+            strace.wait()
+        # The ISRs need it once another broker is gone.
+        trio.seats[others[1]].stop()
+        trio.wait_isr("three", [slow.number, other.number])
+
+
+def test_requests_that_wait_for_their_turn_keep_their_order(own_broker):
+    broker = own_broker()
+    create(broker, "wide", {}, "-p 1000")
+    create(broker, "orders", {})
+    everything = messages.encode_request("Metadata", 12, 0, {"Topics": None})
+    with contextlib.ExitStack() as stack:
+        crowd = [stack.enter_context(raw.Conn(broker)) for _ in range(200)]
+        with raw.Conn(broker) as writer:
+            for n, client in enumerate(crowd):
+                for _ in range(4):
+                    client.send_frame(everything)
+                batch = raw.batch([(None, b"%d" % n)])
+                writer.send(PRODUCE, 9, raw.produce_body(9, "orders", batch, acks=0))
+        for client in crowd:
+            for _ in range(4):
+                client.exactly(int.from_bytes(client.exactly(4), "big"))
+
+    def values():
+        return kq(broker, "consume orders --from-beginning -e").split()
+
+    until(lambda: values() == [str(n) for n in range(200)], "all records are stored")
+
+
+def test_consumers_that_do_not_read_share_a_limit_on_memory(own_broker):
+    broker = own_broker({"socket.send.buffer.bytes": "20000"})
+    create(broker, "wide", {}, "-p 32")
+    with raw.Conn(broker) as connection:
+        batch = raw.batch([(None, bytes(40_000))])
+        for index in range(32):
+            assert raw.produce(connection, "wide", batch, partition=index)["error"] == 0
+
+    def megabytes():
+        status = Path(f"/proc/{broker.process.pid}/status").read_text()
+        return int(re.search(r"VmRSS:\s+(\d+)", status)[1]) >> 10
+
+    before = megabytes()
+    request = raw.fetch_body(12, [("wide", index, 0, 1 << 20) for index in range(32)])
+    with contextlib.ExitStack() as stack:
+        crowd = [stack.enter_context(raw.Conn(broker)) for _ in range(400)]
+        for client in crowd:
+            client.send(FETCH, 12, request)
+        for client in crowd:
+            assert client.s.recv(1, socket.MSG_PEEK)
+        assert megabytes() - before < 200
+        fetched = raw.read_fetch(crowd[-1].recv(), 12)["partitions"]
+        assert [len(partition["records"]) for partition in fetched] == [len(batch)] * 32
