@@ -119,7 +119,7 @@ def test_a_single_broker_refuses_damaged_files_until_they_are_restored(own_broke
         path.write_bytes(bytes(len(saved)))
     b.launch()
     assert b.process.wait(30) == 1
-    assert "--accept-lost-logs" in b.tail()
+    assert "--accept-lost-logs" in b.output.read_text()
     path.write_bytes(saved)
     b.start()
     assert load.read() == load.acked
