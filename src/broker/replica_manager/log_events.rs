@@ -40,6 +40,10 @@ impl ReplicaManager {
         }
         let part = match result {
             Ok(mut opened) => {
+                if hosted.kept_producers.take().is_some_and(|kept| opened.producers.restore_newer(*kept)) {
+                    let (offset, bytes) = (opened.end, opened.producers.encode());
+                    cx.out.push(Effect::SaveProducers { log, generation, offset, bytes });
+                }
                 opened.producers.expect_first(&std::mem::take(&mut hosted.rejected_producers));
                 hosted.dir = Some(opened.dir);
                 if hosted.producers_complete_from == ProducerId::MAX {

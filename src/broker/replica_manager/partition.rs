@@ -91,6 +91,8 @@ pub struct HostedPartition {
     pub backoff_until: Millis,
     /// Fetched batches to append after a full truncation, and the leader epoch they arrived in.
     pub stash: Option<(Epoch, Vec<u8>)>,
+    /// During a truncation, the producers of the records that the log has deleted. Their snapshot may be truncated too.
+    pub(super) kept_producers: Option<Box<Producers>>,
     /// Producer state is complete for ids from this one up: such a producer has written nothing if it is unknown here.
     /// Ids are allocated in order, and no higher one had been allocated when the log was opened.
     pub producers_complete_from: ProducerId,
@@ -129,6 +131,7 @@ impl HostedPartition {
             proposed: None,
             backoff_until: Millis::MIN,
             stash: None,
+            kept_producers: None,
             producers_complete_from: ProducerId::MAX,
             mirror_state: None,
             remote: RemoteState::default(),

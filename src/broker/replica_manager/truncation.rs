@@ -164,6 +164,9 @@ impl ReplicaManager {
         });
         hosted.expire_rejected_producers(cx.now);
         hosted.expire_producers(cx.now, expire_ms);
+        let keeps_producers = matches!(truncation, Truncation::From(_)) && start > 0 && hosted.mirror_state.is_none();
+        let kept = hosted.open_replica().filter(|_| keeps_producers).map(|(view, _)| view.producers().below(start));
+        hosted.kept_producers = kept.map(Box::new);
         if matches!(truncation, Truncation::All(_)) || retained_end < high_watermark {
             // Producer state becomes incomplete: this replica never saw the batches below the leader's start offset,
             // and producers do not resend committed batches.

@@ -123,6 +123,19 @@ impl Producers {
         earlier
     }
 
+    /// Takes over the idempotent producers whose last batch is newer in `kept`. Returns whether there was one.
+    pub(crate) fn restore_newer(&mut self, mut kept: Producers) -> bool {
+        let end = |producer: &Producer| producer.batches.iter().map(|sent| sent.last_offset).max();
+        kept.by_id.retain(|id, producer| {
+            let is_older =
+                |own: &Producer| own.txn_first_offset.is_none() && !own.has_marker() && end(own) < end(producer);
+            !producer.has_marker() && self.by_id.get(id).is_none_or(is_older)
+        });
+        let has_any = !kept.by_id.is_empty();
+        self.by_id.extend(kept.by_id);
+        has_any
+    }
+
     /// Whether the state shows any trace of a transaction.
     pub(crate) fn has_seen_transactions(&self) -> bool {
         self.transactions.is_some() || self.by_id.values().any(Producer::has_marker)
