@@ -113,7 +113,7 @@ fn kafka_key_max() -> i16 {
 fn is_misrouted(broker: &Broker, listener: usize, cluster: &str, node: i32) -> bool {
     let state = &broker.state;
     !state.settings.is_controller_listener(listener)
-        && (cluster != state.shown_cluster_id() || node != state.settings.node_id)
+        && ((cluster != state.shown_cluster_id() && cluster != state.cluster_id) || node != state.settings.node_id)
 }
 
 fn send_response(

@@ -60,15 +60,39 @@ pub(super) fn empty_response(request: &[u8]) -> Option<Vec<u8>> {
     Some(writer.into_bytes())
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeHealthRequest, out: &mut Vec<Effect<'_>>) {
-    let shown = |text: &str| -> Str<'static> { text.chars().take(TEXT_CHARS_MAX).collect::<String>().into() };
+impl HealthProblem<'_> {
+    /// A copy that borrows nothing.
+    pub(super) fn detached(&self) -> HealthProblem<'static> {
+        let [kind, cause, hint] = [&self.kind, &self.cause, &self.hint].map(|text| shortened(text));
+        HealthProblem {
+            node_id: self.node_id,
+            is_broker: self.is_broker,
+            is_warning: self.is_warning,
+            kind,
+            cause,
+            hint,
+        }
+    }
+}
+
+fn shortened(text: &str) -> Str<'static> {
+    text.chars().take(TEXT_CHARS_MAX).collect::<String>().into()
+}
+
+pub(super) fn own_problems(broker: &Broker) -> Vec<HealthProblem<'static>> {
     let problems = broker.health_view().problems().into_iter().take(PROBLEMS_MAX).map(|problem| HealthProblem {
         node_id: problem.node,
         is_broker: broker.state.image.broker(problem.node).is_some(),
         kind: problem.kind.into(),
         is_warning: problem.is_warning,
-        cause: shown(&problem.cause),
-        hint: shown(&problem.hint),
+        cause: shortened(&problem.cause),
+        hint: shortened(&problem.hint),
     });
-    cx.to.reply(&DescribeHealthResponse { error_code: 0, problems: problems.collect() }, out);
+    problems.collect()
+}
+
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeHealthRequest, out: &mut Vec<Effect<'_>>) {
+    let mut problems = own_problems(broker);
+    problems.extend(broker.health.standby_problems(&broker.state).cloned());
+    cx.to.reply(&DescribeHealthResponse { error_code: 0, problems }, out);
 }

@@ -3,6 +3,7 @@
 
 pub use crate::compat::api::pump_quorum as pump;
 
+use super::describe_health::{HealthProblem, own_problems};
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo, cx};
 use crate::event::PeerChannel;
@@ -18,6 +19,20 @@ message! {
     }
 }
 
+/// The request as this release sends it. Older ones skip the tagged field.
+mod reporting {
+    use super::{Bytes, HealthProblem, message};
+
+    message! {
+        QuorumMessageRequest<'a>: key 16000, versions 0..=0, flexible 0;
+        struct QuorumMessageRequest<'a> {
+            message: Bytes<'a> [0..],
+            // The problems of a dedicated controller, which no client can ask.
+            problems: Vec<HealthProblem<'a>> [0.., tag 0],
+        }
+    }
+}
+
 /// Decodes a request and passes its message to the quorum. An invalid message closes the connection.
 ///
 /// # Errors
@@ -30,7 +45,11 @@ pub(super) fn handle_frame(
 ) -> Result<(), WireError> {
     let mut reader = Reader::new(frame);
     RequestHeader::decode(&mut reader, true)?;
-    let request = QuorumMessageRequest::read(&frame[reader.position()..], 0)?;
+    let request = reporting::QuorumMessageRequest::read(&frame[reader.position()..], 0)?;
+    if let Some(first) = request.problems.first() {
+        let problems = request.problems.iter().map(HealthProblem::detached).collect();
+        broker.health.set_standby_problems(broker.state.now, first.node_id, problems);
+    }
     let ReplyTo { conn, slot, .. } = to;
     match broker.metadata.on_quorum_message(cx!(broker, out), &request.message) {
         Ok(()) => out.push(Effect::Reply { conn, slot, chunks: Vec::new(), throttle_ms: 0 }),
@@ -42,7 +61,9 @@ pub(super) fn handle_frame(
 /// Sends the quorum's outgoing messages. Called after every step.
 pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     for (node, message) in broker.metadata.take_quorum_messages() {
-        let request = QuorumMessageRequest { message: message.into() };
+        let is_for_controller = !broker.state.settings.cluster.roles.broker && broker.status().controller == Some(node);
+        let problems = if is_for_controller { own_problems(broker) } else { Vec::new() };
+        let request = reporting::QuorumMessageRequest { message: message.into(), problems };
         out.push(Effect::Send { node, channel: PeerChannel::Quorum, frame: frame(0, 0, &request) });
     }
 }

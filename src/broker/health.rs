@@ -9,6 +9,7 @@ use super::repair::Repairs;
 use super::set_aside::SetAside;
 use super::share::SharePartitionManager;
 use super::{MetadataLog, NodeState, ReplicaManager};
+use crate::api::describe_health::HealthProblem;
 use crate::config::excerpt;
 use crate::health::{DirHealth, Problem};
 use crate::log::DiskSpace;
@@ -31,6 +32,19 @@ pub(crate) struct Evidence {
     pub watched_since: Option<Millis>,
     /// Why the schema registry has been unable to read its topic for longer than an election takes.
     pub registry_error: Option<String>,
+    /// What each dedicated standby controller has last reported, and when. They repeat it with every quorum message.
+    standbys: BTreeMap<NodeId, (Millis, Vec<HealthProblem<'static>>)>,
+}
+
+impl Evidence {
+    pub fn set_standby_problems(&mut self, now: Millis, node: NodeId, problems: Vec<HealthProblem<'static>>) {
+        self.standbys.insert(node, (now, problems));
+    }
+
+    pub fn standby_problems(&self, state: &NodeState) -> impl Iterator<Item = &HealthProblem<'static>> {
+        let since = state.now.saturating_sub(state.settings.cluster.quorum_fetch_timeout_ms.saturating_mul(2));
+        self.standbys.values().filter(move |(at, _)| *at >= since).flat_map(|(_, problems)| problems)
+    }
 }
 
 /// The most basic problem of a directory that is online.
@@ -263,12 +277,9 @@ impl HealthView<'_> {
         }
         let (unreachable, _) = self.fetch.fetcher.leader_contact(state);
         for id in unreachable.into_iter().filter(|id| state.image.broker(*id).is_some_and(|it| it.is_active())) {
-            let hint = format!("`kq cluster check` tests the network, and `kq broker demote {id}` moves the leaders");
-            problems.push(self.problem(
-                "leader_unreachable",
-                format!("broker {id} answers none of its fetches"),
-                &hint,
-            ));
+            let cause = format!("broker {id} cannot be reached from it");
+            let hint = "`kq cluster check` tests the network; the controller demotes a leader that most followers miss";
+            problems.push(self.problem("leader_unreachable", cause, hint));
         }
         problems
     }

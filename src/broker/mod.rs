@@ -190,6 +190,7 @@ impl Broker {
                 sessions: Sessions::new(slots, seed[0] ^ seed[1].rotate_left(17)),
                 followers: fetch::FollowerFetchSessions::default(),
                 fetcher: fetch::ReplicaFetcher::default(),
+                round_trips: Default::default(),
             },
             groups: GroupCoordinator::new([seed[0].rotate_left(23), seed[1].rotate_left(41)]),
             txns: TxnCoordinator::default(),

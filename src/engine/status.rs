@@ -42,6 +42,12 @@ impl<'e> Status<'e> {
         self.broker.status().is_ready()
     }
 
+    /// The id by which this node asks another broker whether it is the expected one, once all brokers can answer.
+    pub fn peer_cluster_id(&self) -> Option<&'e str> {
+        self.cluster_id()
+            .filter(|_| self.broker.state.image.all_brokers_support(crate::meta::feature::IDENTITY_FEATURE))
+    }
+
     /// The problems that this node knows, with the warnings last.
     pub fn problems(&self) -> Vec<Problem> {
         self.broker.health_view().problems()

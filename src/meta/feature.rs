@@ -39,6 +39,15 @@ pub(crate) const REPAIR_FEATURE: &str = "kq.replica.repair";
 /// A broker that registers this adds a slow broker to an ISR only where it is needed.
 pub(crate) const SLOW_REPLICAS_FEATURE: &str = "kq.slow.replicas";
 
+/// A broker that registers this accepts the cluster's id in ApiVersions, also if the cluster has a name.
+pub(crate) const IDENTITY_FEATURE: &str = "kq.peer.identity";
+
+impl super::Image {
+    pub(crate) fn all_brokers_support(&self, feature: &str) -> bool {
+        self.brokers().all(|broker| broker.features.iter().any(|(name, ..)| name == feature))
+    }
+}
+
 /// Streams groups (KIP-1071). Level 0 disables them. The level is recorded when they are first used.
 pub const STREAMS: Feature = Feature { name: "streams.version", min: 0, max: 1 };
 

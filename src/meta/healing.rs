@@ -14,9 +14,9 @@ row! {
         is_manual: bool => Manual("manual"),
         /// Why the controller has demoted it.
         cause: Option<String> => Cause("cause"),
-/// Its disk is slow, so it is only in the ISRs that need it.
-is_slow: bool => Slow("slow"),
-}
+/// Its disk or its network is slow, so it is only in the ISRs that need it.
+        is_slow: bool => Slow("slow"),
+    }
 }
 
 /// The size of an ISR that does not need a slow replica.
@@ -42,6 +42,8 @@ row! {
     /// The reassignments of one topic that self-healing has started.
     struct HealingMoves, enum HealingMoveField {
         moves: BTreeMap<Partition, super::healing_move::HealingMove> => Move("move:"),
+        /// The number of racks that a partition spanned before a move narrowed it.
+        racks: BTreeMap<Partition, i32> => Racks("racks:"),
     }
 }
 
@@ -52,6 +54,8 @@ pub(crate) struct HealthReport {
     /// The leaders that have answered no fetch for a long time, and those that answer.
     pub unreachable: Vec<NodeId>,
     pub reachable: Vec<NodeId>,
+    /// The time that each follower takes to acknowledge records.
+    pub round_trips_ms: BTreeMap<NodeId, Millis>,
     /// The replicas with known damage.
     pub damaged: BTreeSet<(TopicId, Partition)>,
     /// The local bytes of the largest replicas.

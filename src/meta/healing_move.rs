@@ -10,10 +10,12 @@ pub(crate) enum Cause {
     DirOffline,
     DirStalled,
     DiskUsage,
+    /// It is stored as `DiskUsage`, which release 0.4.0 can read and lets finish.
+    RackSpread,
 }
 
 impl Cause {
-    const ALL: [Cause; 4] = [Cause::BrokerDown, Cause::DirOffline, Cause::DirStalled, Cause::DiskUsage];
+    const STORED: [Cause; 4] = [Cause::BrokerDown, Cause::DirOffline, Cause::DirStalled, Cause::DiskUsage];
 
     pub fn name(self) -> &'static str {
         match self {
@@ -21,7 +23,13 @@ impl Cause {
             Cause::DirOffline => "dir_offline",
             Cause::DirStalled => "dir_stalled",
             Cause::DiskUsage => "disk_usage",
+            Cause::RackSpread => "rack_spread",
         }
+    }
+
+    /// Whether the old replica does not work.
+    pub fn is_fault(self) -> bool {
+        !matches!(self, Cause::DiskUsage | Cause::RackSpread)
     }
 }
 
@@ -36,6 +44,11 @@ pub(crate) struct HealingMove {
 }
 
 impl HealingMove {
+    /// The move as it is stored.
+    pub fn stored(self) -> HealingMove {
+        HealingMove { cause: if self.cause == Cause::RackSpread { Cause::DiskUsage } else { self.cause }, ..self }
+    }
+
     /// False once the move has ended, or an operator has changed the reassignment.
     pub fn is_running(&self, partition: &PartitionImage) -> bool {
         partition.adding == [self.to] && partition.removing == [self.from]
@@ -52,7 +65,7 @@ impl Text for HealingMove {
     fn from_stored(text: &str) -> Option<HealingMove> {
         let words: Vec<&str> = text.split(' ').collect();
         let [from, to, bytes, cause] = words[..] else { return None };
-        let cause = Cause::ALL.into_iter().find(|known| known.name() == cause)?;
+        let cause = Cause::STORED.into_iter().find(|known| known.name() == cause)?;
         Some(HealingMove { from: from.parse().ok()?, to: to.parse().ok()?, bytes: bytes.parse().ok()?, cause })
     }
 }
@@ -60,7 +73,11 @@ impl Text for HealingMove {
 impl Image {
     /// The partition's running move.
     pub(crate) fn healing_move(&self, topic: TopicId, index: Partition) -> Option<HealingMove> {
-        let recorded = *self.tables().healing_moves.get(&topic)?.moves.get(&index)?;
+        let row = self.tables().healing_moves.get(&topic)?;
+        let mut recorded = *row.moves.get(&index)?;
+        if recorded.cause == Cause::DiskUsage && row.racks.contains_key(&index) {
+            recorded.cause = Cause::RackSpread;
+        }
         recorded.is_running(self.partition(topic, index)?).then_some(recorded)
     }
 

@@ -69,14 +69,16 @@ impl<D: Disk> DiscardJob<D> {
 impl<D: Disk> StorageManager<D> {
     pub(super) fn delete(&mut self, log: LogId) {
         self.abandon_future_log(log);
-        // The log may still be waiting for its name.
-        self.deleting.values_mut().for_each(|waiting| waiting.retain(|request| request.log != log));
-        let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::take) else { return };
+        let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::take) else {
+            // The log may still be waiting for its name.
+            return self.deleting.values_mut().for_each(|waiting| waiting.retain(|request| request.log != log));
+        };
         // In every directory, because the log may have moved.
         let key = checkpoint_key(&entry.name);
         self.dirs.iter_mut().for_each(|dir| dir.forget(&key));
         self.awaiting_sync -= usize::from(entry.unsynced_recovery.is_some());
         let (dir, name) = (&mut self.dirs[entry.dir], entry.name.dir_name());
+        self.deleting.get_mut(&name).into_iter().for_each(|waiting| waiting.retain(|request| request.log != log));
         dir.log_count = dir.log_count.saturating_sub(1);
         if entry.log.is_none() {
             // There may be no directory to rename, and then nothing rewrites the checkpoints.

@@ -7,10 +7,12 @@ import socket
 import subprocess
 from pathlib import Path
 
+import clients
 import messages
 import pytest
 import raw
 from backups import create, kq, produce, until
+from broker import BIN
 from cluster import Cluster
 from conftest import KIND
 
@@ -140,3 +142,46 @@ def test_consumers_that_do_not_read_share_a_limit_on_memory(own_broker):
         assert megabytes() - before < 200
         fetched = raw.read_fetch(crowd[-1].recv(), 12)["partitions"]
         assert [len(partition["records"]) for partition in fetched] == [len(batch)] * 32
+
+
+def test_kq_consume_goes_on_beside_a_silent_leader(tmp_path):
+    with three_nodes(tmp_path, {"broker.session.timeout.ms": "2000"}) as trio:
+        create(trio, "orders", {}, "--replica-assignment 1:2:3,3:2:1")
+        produce(trio, "orders", ["k:before"], "-p 1")
+        line = f"consume orders --from-beginning -n 3 -b {trio.seats[3].bootstrap}"
+        command = [BIN / "kq", *line.split(), "-X", "request.timeout.ms=600000"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as consumer:
+            try:
+                assert consumer.stdout.readline() == b"before\n"
+                trio.seats[3].process.send_signal(signal.SIGSTOP)
+                first = trio.seats[1]
+                until(lambda: trio.partitions("orders", first)[1][0] == 2, "a leader")
+                for index in range(2):
+                    produce(first, "orders", ["k:after"], f"-p {index}")
+                assert consumer.communicate(timeout=25)[0] == b"after\nafter\n"
+            finally:
+                consumer.kill()
+
+
+def test_health_has_the_problems_of_a_standby_controller(tmp_path):
+    with contextlib.closing(Cluster("kqd", tmp_path)) as trio:
+        trio.start()
+        kq(trio, "quorum transfer 1")
+        standby = trio.seats[3]
+        standby.stop()
+        kq(trio.seats[1], "broker decommission 3 --yes")
+        lines = [
+            "process.roles=controller",
+            f"listeners=CONTROLLER://127.0.0.1:{trio.ports[3][1]}",
+            "advertised.listeners=",
+            f"log.dir.reserve.bytes={10**15}",
+        ]
+        standby.config.write_text(standby.config.read_text() + "\n".join(lines))
+        standby.launch()
+
+        def reasons():
+            return clients.kq(trio.seats[2], "cluster", "health").stdout.decode()
+
+        until(
+            lambda: re.search("node 3: log directory .* is full", reasons()), "health"
+        )

@@ -246,6 +246,17 @@ def test_metrics_over_tls_need_the_right_to_describe_the_cluster(with_sasl):
     assert Registry(port).send("GET", "/metrics")[0] == 200, "kq cluster asks on the broker's own host"
 
 
+def test_health_checks_without_a_login_name_no_path(tmp_path):
+    server, _, port = secured_broker(tmp_path, "SSL", {}, {"log.dir.reserve.bytes": str(10**15)})
+    with contextlib.closing(server.start()):
+        def page(path, *tls):
+            return str(Registry(port, *tls).send("GET", path))
+        server.eventually("the disk is full", lambda: "disk_full" in page("/healthz"))
+        for path in ["/healthz", "/readyz"]:
+            assert str(tmp_path) in page(path)
+            assert "disk_full" in page(path, tls_context("ca")) and str(tmp_path) not in page(path, tls_context("ca"))
+
+
 def test_a_client_certificate_is_a_login(tmp_path):
     listener = {"ssl.truststore.type": "PEM", "ssl.truststore.location": stores.path("ca.crt"),
                 "ssl.client.auth": "requested"}

@@ -1,10 +1,9 @@
 //! The faults of the product that the simulation finds and that are not fixed yet. A run that fails in one of these ways
 //! is counted, and fails no test. The fix of a fault removes its entry.
 
-use crate::coverage::Counter::{self, Lasted};
+use crate::coverage::Counter;
 use crate::flaws::find_run;
 use crate::run::Failure;
-use crate::scenario::Part::*;
 
 pub struct Known {
     pub name: &'static str,
@@ -16,12 +15,7 @@ pub struct Known {
     signs: &'static [&'static str],
 }
 
-const KNOWN: &[Known] = &[Known {
-    name: "a broker with a narrow link delays writes without end",
-    run: "33",
-    after: &[Lasted(NarrowLinks)],
-    signs: &["into a lasting"],
-}];
+const KNOWN: &[Known] = &[];
 
 pub fn find(failure: &Failure) -> Option<&'static Known> {
     KNOWN.iter().find(|known| {

@@ -53,9 +53,8 @@ fn chosen_run() -> Option<Run> {
 fn seeds() {
     let (first, seconds, start) = (number("KQ_FIRST_SEED").unwrap_or(0), number("KQ_SIM_SECONDS"), Instant::now());
     let count = number("KQ_SIM_SEEDS").unwrap_or(if seconds.is_some() { u64::MAX } else { SEEDS });
-    let only = std::env::var("KQ_SIM_PRESET").ok();
+    let only = std::env::var("KQ_SIM_PRESET").ok().map(|name| Run::parse(&format!("{name}:0")).preset.name);
     let runs = (0..count).flat_map(|index| {
-        let only = only.as_deref();
         let presets = PRESETS.iter().filter(move |it| only.map_or(index % it.one_in == 0, |name| name == it.name));
         presets.map(move |preset| Run::new(preset, first + index))
     });

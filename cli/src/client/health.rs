@@ -124,12 +124,14 @@ pub fn fetch_health(kafka: &mut Kafka) -> Result<Health, Failure> {
 /// # Errors
 /// If the cluster is unreachable.
 pub fn fetch_health_and_brokers(kafka: &mut Kafka) -> Result<(Health, Vec<Row>), Failure> {
+    // This comes first, because it may lead to a broker with newer metadata.
+    let leader = match quorum::leader(kafka) {
+        Err(failure) if failure.code != "PROTOCOL" => return Err(failure),
+        leader => leader,
+    };
     let brokers = rows(kafka)?;
     // ZooKeeper-mode Kafka brokers have no quorum, so take the controller from the metadata.
-    let (controller, members) = match quorum::leader(kafka) {
-        Err(failure) if failure.code == "PROTOCOL" => (kafka.cluster.controller, Vec::new()),
-        leader => leader?,
-    };
+    let (controller, members) = leader.unwrap_or((kafka.cluster.controller, Vec::new()));
     // Only the controller can list reassignments.
     let moves = if controller.is_some() { kafka.moves_if_supported()? } else { Reassignments::new() };
     let topics: Vec<String> = kafka.cluster.topics.keys().cloned().collect();

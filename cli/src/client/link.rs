@@ -12,7 +12,7 @@ use kq::api::Api;
 use kq::api::transfer_quorum_leader::TransferQuorumLeader;
 use kq::client::{ClientError, Connection, Login, Response, frame_length};
 use kq::wire::STRING_BYTES_MAX;
-use kq_connect::client::{ConnectError, connect, is_timeout, log_in, negotiate};
+use kq_connect::client::{ConnectError, allow_full_window, connect, is_timeout, log_in, negotiate};
 use rustls::ClientConnection;
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -30,6 +30,8 @@ const SIGNAL_INTERVAL: Duration = Duration::from_millis(100);
 const STOPPING_THROTTLE_MAX: Duration = Duration::from_secs(2);
 /// Maximum size of one write. TLS accepts any amount at once, which would hide the progress of a large request.
 const WRITE_BYTES_MAX: usize = 256 << 10;
+/// A single request of this size fits into any broker's socket buffer.
+const SMALL_REQUEST_BYTES: usize = 16 << 10;
 
 /// A connection with negotiated API versions. Requests may be pipelined, and responses arrive in order.
 pub struct Link {
@@ -46,6 +48,8 @@ pub struct Link {
     throttled_until: Instant,
     /// How long the requests ask the broker to wait for records.
     allowed_wait: Duration,
+    is_established: bool,
+    may_fill_window: bool,
 }
 
 impl Link {
@@ -82,6 +86,8 @@ impl Link {
             request_timeout: settings.request_timeout,
             throttled_until: Instant::now(),
             allowed_wait: Duration::ZERO,
+            is_established: false,
+            may_fill_window: false,
             address,
         };
         if let Err(failure) = link.shake_hands(deadline) {
@@ -93,6 +99,7 @@ impl Link {
         if let Some(login) = login {
             link.log_in(login, deadline)?;
         }
+        link.is_established = true;
         Ok(link)
     }
 
@@ -190,12 +197,13 @@ impl Link {
     /// Returns the stream and its `host:port`, for callers that do their own I/O after version negotiation
     /// (benchmarks). No request may be in flight.
     pub fn into_stream(self) -> (Stream, String) {
+        allow_full_window(self.reader.get_ref().socket());
         let _ = self.reader.get_ref().socket().set_write_timeout(Some(self.request_timeout));
         (self.reader.into_inner(), self.address)
     }
 
     /// Receives the response to the oldest request in flight, which must be an `A`. Waits until `deadline`, but no
-    /// longer than `request.timeout.ms`. The [throttle time](Link::throttle_time) is added to both.
+    /// longer than `request.timeout.ms` without progress. The [throttle time](Link::throttle_time) is added to both.
     ///
     /// # Errors
     /// On a timeout, a lost connection or a malformed response, or if a signal ends the wait for a quota.
@@ -312,6 +320,9 @@ impl Link {
     }
 
     fn write(&mut self, mut bytes: &[u8]) -> Result<(), Failure> {
+        if bytes.len() > SMALL_REQUEST_BYTES || self.connection.in_flight() != 1 {
+            self.expect_full_window();
+        }
         let mut progressed_at = Instant::now();
         loop {
             let stream = self.reader.get_mut();
@@ -337,6 +348,14 @@ impl Link {
                 }
                 Err(error) => return Err(self.io_failure("send to", error)),
             }
+        }
+    }
+
+    /// Requests that are large, pipelined or without a response can fill the window of a broker that throttles.
+    fn expect_full_window(&mut self) {
+        // A login has no request in flight either.
+        if self.is_established && !std::mem::replace(&mut self.may_fill_window, true) {
+            allow_full_window(self.reader.get_ref().socket());
         }
     }
 
@@ -388,15 +407,16 @@ impl Link {
     }
 
     fn fill(&mut self, mut bytes: &mut [u8], deadline: Instant, what: &str) -> Result<(), Failure> {
-        let end = deadline.min(self.request_deadline(Instant::now()));
+        let mut progressed_at = Instant::now();
         while !bytes.is_empty() {
+            let end = deadline.min(self.request_deadline(progressed_at));
             if self.reader.buffer().is_empty() {
                 let is_throttled = !self.throttle_time().is_zero();
                 self.set_read_deadline(if is_throttled { end.min(Instant::now() + SIGNAL_INTERVAL) } else { end });
             }
             match self.reader.read(bytes) {
                 Ok(0) => return Err(self.closed_failure(what)),
-                Ok(n) => bytes = &mut bytes[n..],
+                Ok(n) => (bytes, progressed_at) = (&mut bytes[n..], Instant::now()),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if is_timeout(&error) => {
                     self.check_signal()?;
@@ -411,7 +431,7 @@ impl Link {
     }
 
     /// Explains that the broker has not done `what`.
-    fn silence(&self, what: &str) -> String {
+    pub(super) fn silence(&self, what: &str) -> String {
         match self.throttle_time().is_zero() {
             true => format!("{} has not {what} (hint: see `kq cluster health`)", self.address),
             false => format!("{} is throttling this client (hint: see `kq quota list`)", self.address),

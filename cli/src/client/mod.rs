@@ -12,6 +12,7 @@ pub mod consumer;
 pub mod decommission;
 pub mod demotion;
 pub mod doctor;
+mod each_broker;
 pub mod eligible;
 pub mod features;
 pub mod groups;

@@ -44,25 +44,9 @@ impl Kafka {
         }
         // Leave time for the caller's other requests.
         let timeout = TIMEOUT.min(self.deadline.saturating_duration_since(Instant::now()) / 2);
-        let mut clients = Vec::new();
-        for (id, broker) in &self.cluster.brokers {
-            let mut client = Kafka { deadline: self.deadline, ..Kafka::new(self.settings.clone()) };
-            client.cluster.brokers.insert(*id, broker.clone());
-            client.links.extend(self.links.remove_entry(id));
-            clients.push((*id, client));
-        }
+        let mut answers = self.ask_each_broker(timeout, Kafka::problems_at);
         let dedicated = controller.filter(|id| !self.cluster.brokers.contains_key(id));
-        let ask = |kafka: &mut Kafka, to: To| kafka.with_timeout(timeout, |kafka| kafka.problems_at(to));
-        let mut answers = Vec::new();
-        std::thread::scope(|scope| {
-            let mut threads = Vec::new();
-            for (id, client) in &mut clients {
-                threads.push(scope.spawn(move || (*id, ask(client, To::Broker(*id)))));
-            }
-            answers.extend(dedicated.map(|id| (id, ask(self, To::Any))));
-            answers.extend(threads.into_iter().map(|thread| thread.join().expect("a request does not panic")));
-        });
-        self.links.extend(clients.into_iter().flat_map(|(_, client)| client.links));
+        answers.extend(dedicated.map(|id| (id, self.with_timeout(timeout, |kafka| kafka.problems_at(To::Any)))));
         let (mut problems, denied) = (BTreeSet::new(), ErrorCode::ClusterAuthorizationFailed.name());
         for (node, answer) in answers {
             match answer {
@@ -75,7 +59,12 @@ impl Kafka {
                         is_broker: dedicated != Some(node),
                         kind: NO_RESPONSE.to_owned(),
                         is_warning: false,
-                        cause: "it is not responding".to_owned(),
+                        cause: if dedicated == Some(node) {
+                            "it cannot be reached through the brokers"
+                        } else {
+                            "it cannot be reached from this machine"
+                        }
+                        .to_owned(),
                         hint: "`kq doctor` tests the connection, and `kq cluster status` the process".to_owned(),
                     });
                 }

@@ -14,6 +14,9 @@ use std::time::{Duration, Instant};
 /// A live leader responds immediately, and electing a new one takes less than this.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Time for the other brokers, once an election would have ended.
+const SECOND_OPINION_TIMEOUT: Duration = Duration::from_millis(1500);
+
 /// Time for one broker to report its configuration.
 const CONFIG_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum number of brokers that are asked for their configuration.
@@ -83,9 +86,13 @@ impl Member {
 /// # Errors
 /// If no leader responds in time, or the cluster has no metadata quorum.
 pub fn describe(kafka: &mut Kafka) -> Result<(Vec<Summary>, Vec<Member>), Failure> {
+    describe_at(kafka, To::Any)
+}
+
+fn describe_at(kafka: &mut Kafka, to: To) -> Result<Description, Failure> {
     let partitions = vec![PartitionData { partition_index: 0 }];
     let request = DescribeQuorumRequest { topics: vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions }] };
-    let answer = kafka.call::<DescribeQuorum>(To::Any, &request)?;
+    let answer = kafka.call::<DescribeQuorum>(to, &request)?;
     let response = answer.read()?;
     let failed = |code: i16, words: Option<&str>| {
         let code = ErrorCode::from_code(code);
@@ -139,9 +146,21 @@ fn describe_if_led(kafka: &mut Kafka) -> Result<Option<Description>, Failure> {
     // Leave time for the caller's other requests.
     let left = kafka.deadline().saturating_duration_since(Instant::now());
     match kafka.with_timeout(ELECTION_TIMEOUT.min(left / 2), describe) {
-        Err(failure) if is_no_response(&failure) => Ok(None),
+        Err(failure) if is_no_response(&failure) => Ok(ask_other_brokers(kafka)),
         result => result.map(Some),
     }
+}
+
+/// One broker may be cut off from a quorum that works. The one that reaches it gets the caller's further requests.
+fn ask_other_brokers(kafka: &mut Kafka) -> Option<Description> {
+    let timeout = SECOND_OPINION_TIMEOUT.min(kafka.deadline().saturating_duration_since(Instant::now()) / 4);
+    if kafka.cluster.brokers.is_empty() {
+        kafka.with_timeout(timeout, |kafka| kafka.refresh::<&str>(&[])).ok()?;
+    }
+    let answers = kafka.ask_each_broker(timeout, describe_at);
+    let (id, description) = answers.into_iter().find_map(|(id, answer)| Some((id, answer.ok()?)))?;
+    kafka.prefer_broker(id);
+    Some(description)
 }
 
 /// Whether the brokers have `zookeeper.connect` set. Unlike [`describe`], this works without a controller. Returns

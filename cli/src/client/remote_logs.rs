@@ -96,8 +96,8 @@ impl Kafka {
             return Ok(problems);
         }
         let (mut is_used, mut without) = (false, Vec::new());
-        for id in self.cluster.brokers.keys().copied().collect::<Vec<_>>() {
-            match self.with_timeout(BROKER_TIMEOUT, |kafka| kafka.remote_status(To::Broker(id), None)) {
+        for (id, status) in self.ask_each_broker(BROKER_TIMEOUT, |kafka, to| kafka.remote_status(to, None)) {
+            match status {
                 Ok(status) if !status.has_store => without.push(format!("broker {id} has no remote store")),
                 Ok(status) => {
                     is_used = true;

@@ -2,7 +2,7 @@
 //! `/config/reload`. The event loop builds every answer, so none succeeds while it is stuck.
 
 use crate::admin::reload;
-use crate::http::calls::{HttpRoute, LocalNode, LoopHandle, Unresponsive};
+use crate::http::calls::{Detail, HttpRoute, LocalNode, LoopHandle, Unresponsive};
 use crate::http::{Authenticator, Client, Limits, Page};
 use axum::extract::State;
 use axum::http::{HeaderMap, Method};
@@ -37,8 +37,8 @@ struct Admin {
 pub fn router(event_loop: LoopHandle, logins: Option<Authenticator>) -> Router {
     let mut router = Router::new();
     for (path, route) in [
-        ("/healthz", HttpRoute::Health),
-        ("/readyz", HttpRoute::Ready),
+        ("/healthz", HttpRoute::Health(Detail::Causes)),
+        ("/readyz", HttpRoute::Ready(Detail::Causes)),
         ("/metrics", HttpRoute::Metrics),
         ("/probe/pre-restart", HttpRoute::PreRestart),
         ("/probe/post-restart", HttpRoute::PostRestart),
@@ -46,9 +46,9 @@ pub fn router(event_loop: LoopHandle, logins: Option<Authenticator>) -> Router {
         let handler = move |State(admin): State<Arc<Admin>>,
                             Extension(client): Extension<Client>,
                             headers: HeaderMap| async move {
-            match admin.refusal(&client, &headers, route).await {
-                Some(refusal) => refusal,
-                None => answer(admin.event_loop.begin(move |node, reply| node.serve(route, reply)).await),
+            match admin.admit(&client, &headers, route).await {
+                Ok(route) => answer(admin.event_loop.begin(move |node, reply| node.serve(route, reply)).await),
+                Err(refusal) => *refusal,
             }
         };
         router = router.route(path, get(handler).fallback(unknown));
@@ -77,11 +77,20 @@ async fn reload_config(State(admin): State<Arc<Admin>>, Extension(client): Exten
 }
 
 impl Admin {
-    /// Health checks need no login. Nor does plain HTTP from this host, which `kq cluster` uses.
-    async fn refusal(&self, client: &Client, headers: &HeaderMap, route: HttpRoute) -> Option<Response> {
-        let is_open =
-            matches!(route, HttpRoute::Health | HttpRoute::Ready) || (client.is_on_this_host && !client.uses_tls);
-        let principal = match self.logins.as_ref().filter(|_| !is_open)?.authenticate(client, headers).await {
+    /// Plain HTTP from this host, which `kq cluster` uses, needs no login. Nor do health checks, which then reveal less.
+    async fn admit(&self, client: &Client, headers: &HeaderMap, route: HttpRoute) -> Result<HttpRoute, Box<Response>> {
+        let Some(logins) = self.logins.as_ref().filter(|_| !client.is_on_this_host || client.uses_tls) else {
+            return Ok(route);
+        };
+        match route {
+            HttpRoute::Health(_) => Ok(HttpRoute::Health(Detail::Kinds)),
+            HttpRoute::Ready(_) => Ok(HttpRoute::Ready(Detail::Kinds)),
+            _ => self.refusal(logins, client, headers).await.map_or(Ok(route), |refusal| Err(Box::new(refusal))),
+        }
+    }
+
+    async fn refusal(&self, logins: &Authenticator, client: &Client, headers: &HeaderMap) -> Option<Response> {
+        let principal = match logins.authenticate(client, headers).await {
             Ok(principal) => principal,
             Err(refusal) => return Some(refusal.respond(format!("{}\n", refusal.message()))),
         };

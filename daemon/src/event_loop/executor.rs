@@ -327,9 +327,11 @@ impl EffectExecutor {
     /// Builds the response for an HTTP endpoint, or returns `None` for `/metrics`, which takes several passes.
     pub fn http_response(&self, page: HttpRoute, node: &Engine) -> Option<HttpResponse> {
         Some(match page {
-            HttpRoute::Health => health::liveness(node.status(), self.ready),
-            HttpRoute::Ready if self.ready && !self.stopped => health::readiness(node.status(), self.is_container),
-            HttpRoute::Ready => ("503 Service Unavailable", "text/plain", "opening the logs, or stopping\n".into()),
+            HttpRoute::Health(detail) => health::liveness(node.status(), self.ready, detail),
+            HttpRoute::Ready(detail) if self.ready && !self.stopped => {
+                health::readiness(node.status(), self.is_container, detail)
+            }
+            HttpRoute::Ready(_) => ("503 Service Unavailable", "text/plain", "opening the logs, or stopping\n".into()),
             HttpRoute::PreRestart => probes::pre_restart(&node.status().before_restart()),
             HttpRoute::PostRestart => probes::post_restart(&node.status().after_restart()),
             HttpRoute::Metrics => return None,

@@ -5,6 +5,7 @@ use super::{Completion, EffectExecutor, EventLoop, PEER};
 use crate::net::network::Network;
 use crate::net::peers::{PeerContext, Peers};
 use crate::net::processor::{Check, Frames};
+use kq::engine::Engine;
 use kq::engine::Input;
 use kq::event::PeerChannel;
 use kq::storage::Pass;
@@ -19,8 +20,8 @@ impl EventLoop {
     /// Connects, sends queued frames and reports disconnects to the core.
     pub(super) fn poll_peers(&mut self) {
         for _ in 0..POLL_ROUNDS_MAX {
-            let EventLoop { executor, epoll, congestion, .. } = self;
-            with_peer_context(executor, epoll, congestion.as_deref(), |peers, network, now, context| {
+            let EventLoop { executor, epoll, congestion, node, .. } = self;
+            with_peer_context(executor, node, epoll, congestion.as_deref(), |peers, network, now, context| {
                 peers.poll(now, network, context)
             });
             for job in executor.peers.take_login_jobs() {
@@ -40,8 +41,8 @@ impl EventLoop {
 
     /// The earliest deadline of any connection to another node.
     pub(super) fn peer_deadline(&mut self) -> Option<Millis> {
-        let EventLoop { executor, epoll, congestion, .. } = self;
-        with_peer_context(executor, epoll, congestion.as_deref(), |peers, _, _, context| peers.deadline(context))
+        let EventLoop { executor, epoll, congestion, node, .. } = self;
+        with_peer_context(executor, node, epoll, congestion.as_deref(), |peers, _, _, context| peers.deadline(context))
     }
 
     /// Passes responses to the core from their read buffer, so fetched batches are appended without a copy.
@@ -66,6 +67,7 @@ impl EventLoop {
 
 fn with_peer_context<T>(
     executor: &mut EffectExecutor,
+    engine: &Engine,
     epoll: &OwnedFd,
     congestion: Option<&str>,
     then: impl FnOnce(&mut Peers, &mut Network, Millis, &PeerContext<'_>) -> T,
@@ -79,5 +81,11 @@ fn with_peer_context<T>(
             mailbox.post(Completion::Resolved { node, channel, host, found });
         });
     };
-    then(peers, network, *now, &PeerContext { epoll, token: PEER, settings, tls, congestion, resolve: &resolve })
+    let cluster_id = &|| engine.status().peer_cluster_id();
+    then(
+        peers,
+        network,
+        *now,
+        &PeerContext { cluster_id, epoll, token: PEER, settings, tls, congestion, resolve: &resolve },
+    )
 }

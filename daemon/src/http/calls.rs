@@ -22,15 +22,23 @@ const CALLS_MAX: usize = 4096;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HttpRoute {
     /// Whether the process is alive.
-    Health,
+    Health(Detail),
     /// Whether the broker is serving clients.
-    Ready,
+    Ready(Detail),
     /// Metrics in the Prometheus text format.
     Metrics,
     /// Whether the broker can be stopped safely.
     PreRestart,
     /// Whether the broker has caught up since it started.
     PostRestart,
+}
+
+/// How much a health check reveals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Detail {
+    Causes,
+    /// For a caller that has not logged in: no topic, path or store is named.
+    Kinds,
 }
 
 /// The operations that the HTTP services need from the node's owner.

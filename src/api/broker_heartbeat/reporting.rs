@@ -28,6 +28,11 @@ message! {
         sizes: Vec<ReplicaSize> [0..],
         // -1 if this report has no sizes.
         other_bytes_max: i64 [0.., default -1],
+        round_trips: Vec<RoundTrip> [0.., tag 0],
+    }
+    struct RoundTrip {
+        follower_id: i32 [0..],
+        ms: i64 [0..],
     }
     struct Dir<'a> {
         id: Uuid [0..],
@@ -81,6 +86,11 @@ impl<'a> Health<'a> {
             reachable_leaders: report.reachable.clone(),
             damaged: damaged.collect(),
             sizes: sizes.collect(),
+            round_trips: report
+                .round_trips_ms
+                .iter()
+                .map(|(&follower_id, &ms)| RoundTrip { follower_id, ms })
+                .collect(),
             other_bytes_max: report.other_bytes_max.map_or(-1, signed),
         }
     }
@@ -107,6 +117,7 @@ impl<'a> Health<'a> {
             dirs: dirs.collect(),
             unreachable: self.unreachable_leaders,
             reachable: self.reachable_leaders,
+            round_trips_ms: self.round_trips.iter().map(|trip| (trip.follower_id, trip.ms)).collect(),
             damaged: damaged.take(REPORTED_REPLICAS_MAX).collect(),
             sizes: sizes.take(REPORTED_REPLICAS_MAX).collect(),
             other_bytes_max: known(self.other_bytes_max),

@@ -87,6 +87,7 @@ fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect
             Ok(leader) => {
                 let (log, is_prefix) = (leader.log, is_prefix_of_leader(leader, &position));
                 broker.fetch.followers.set_position(fetch.request.node, log, position);
+                broker.fetch.round_trips.on_position(broker.state.now, fetch.request.node, log);
                 if is_prefix {
                     // Only a previous incarnation of the node is rejected here, and sending it data is harmless.
                     let has = (position.start, position.offset);
@@ -320,6 +321,9 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
         if completes_fetch(&data) {
             broker.replicas.record_bytes_sent(cx!(broker, out), log, node, super::bytes_of(&data));
             broker.fetch.followers.complete(node, log);
+            if super::bytes_of(&data) > 0 {
+                time_round_trip(broker, node, log);
+            }
             add(&mut response, &open.position, data);
             continue;
         }
@@ -332,6 +336,14 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
         }
     }
     fetch.request.to.reply(&response, out);
+}
+
+/// Other replicas than those that writes wait for may be throttled. A slow broker is timed until it keeps up.
+fn time_round_trip(broker: &mut Broker, node: NodeId, log: LogId) {
+    let Broker { state, replicas, fetch, .. } = broker;
+    if replicas.leader_at(log, -1).is_ok_and(|leader| leader.waits_for(node)) || state.image.is_slow_broker(node) {
+        fetch.round_trips.on_sent(state.now, node, log, state.internal.healing.stall_timeout_ms);
+    }
 }
 
 fn add(response: &mut FetchResponse<'static>, position: &FetchPosition, data: PartitionData<'static>) {

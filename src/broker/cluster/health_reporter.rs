@@ -48,6 +48,8 @@ impl HealthReporter {
         let damaged = damaged.take(REPORTED_REPLICAS_MAX).collect();
         let mut report =
             HealthReport { dirs: dir_reports(state, replicas), unreachable, reachable, damaged, ..Default::default() };
+        report.round_trips_ms =
+            fetch.round_trips.medians_ms(state.now.saturating_sub(state.internal.healing.stall_timeout_ms));
         let recipient = (cx.status.controller, cx.status.broker_epoch);
         let knows_sizes = !state.log_sizes.is_empty() || replicas.all_hosted().next().is_none();
         let has_sizes = knows_sizes && cx.status.is_ready();

@@ -3,6 +3,7 @@
 mod contact;
 mod follower_sessions;
 mod replica_fetcher;
+mod round_trips;
 mod session_cache;
 
 pub use contact::{CONTACT_CHECKS, contact_timeout_ms};
@@ -17,6 +18,7 @@ pub struct Fetch {
     pub sessions: Sessions,
     pub followers: FollowerFetchSessions,
     pub fetcher: ReplicaFetcher,
+    pub(crate) round_trips: round_trips::RoundTrips,
 }
 
 impl Fetch {

@@ -7,7 +7,7 @@ use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::health::Problem;
 use crate::log_message::LogMessage;
-use crate::meta::BrokerImage;
+
 use crate::meta::feature::SLOW_REPLICAS_FEATURE;
 use crate::meta::healing::{Demotion, DemotionField};
 use crate::meta::rows::TableRow;
@@ -55,12 +55,12 @@ impl Controller {
         problems.collect()
     }
 
-    /// Adds to an automatic mark that the disk is slow. That ends with the mark.
+    /// Adds to an automatic mark that the broker is a slow follower. That ends with the mark.
     pub(super) fn update_slow_mark(&mut self, id: NodeId, is_slow: bool) {
         let Some(mark) = self.state.tables().demotions.get(&id) else { return };
-        let is_supported =
-            |broker: &BrokerImage| broker.features.iter().any(|(name, ..)| name == SLOW_REPLICAS_FEATURE);
-        let wanted = mark.cause.is_some() && (mark.is_slow || is_slow) && self.state.brokers().all(is_supported);
+
+        let wanted =
+            mark.cause.is_some() && (mark.is_slow || is_slow) && self.state.all_brokers_support(SLOW_REPLICAS_FEATURE);
         if wanted != mark.is_slow {
             self.apply(vec![Demotion::record(id, DemotionField::Slow(wanted))]);
         }

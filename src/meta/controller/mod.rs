@@ -34,6 +34,7 @@ mod reports;
 pub(crate) mod restore;
 pub(crate) mod security;
 mod share_waits;
+mod slowness;
 mod tables;
 mod token_expiry;
 mod topics;

@@ -9,12 +9,6 @@ use crate::types::{Millis, NodeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A disk is not slow while its probe writes take less than the stall timeout divided by this.
-const SLOW_FLOOR_DIVISOR: Millis = 30;
-/// A slow disk takes this many times as long as the median of the other brokers.
-const SLOW_FACTOR: Millis = 5;
-/// A disk must stay slow for the stall timeout divided by this. Its report is already the median of five probes.
-const SLOW_PERIOD_DIVISOR: Millis = 5;
 /// How long a broker must stay unreachable, in heartbeat intervals. After a pause, its followers retract sooner.
 const UNREACHABLE_HEARTBEATS: Millis = 2;
 
@@ -105,10 +99,10 @@ impl Controller {
         for id in ids {
             let mut history = self.observed.histories.get(&id).copied().unwrap_or_default();
             let unreachable = self.judge_reachability(id, &mut history);
-            let slow = self.judge_disk_speed(id, &mut history, stall_timeout_ms);
+            let slow = self.judge_speed(id, &mut history, stall_timeout_ms);
             let stalled = self.report(id).and_then(|report| report.stalled_dirs().next());
             let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
-            let is_slow = slow.is_some();
+            let (is_slow, slow) = (slow.as_ref().is_some_and(|slow| slow.delays_writes), slow.map(|slow| slow.cause));
             self.update_automatic_mark(id, &mut history, stalled.or(unreachable).or(slow), stall_timeout_ms);
             self.update_slow_mark(id, is_slow);
             self.observed.histories.insert(id, history);
@@ -142,31 +136,5 @@ impl Controller {
         history.is_unreachable = true;
         let followers: Vec<String> = failing.iter().map(|(follower, _)| follower.to_string()).collect();
         Some(format!("its followers ({}) could not reach it while its heartbeats arrived", followers.join(", ")))
-    }
-
-    /// Returns the cause if a broker's slowest disk has long been much slower than those of its peers.
-    fn judge_disk_speed(&self, id: NodeId, history: &mut FaultHistory, stall_timeout_ms: Millis) -> Option<String> {
-        let since = history.slow_since.take().unwrap_or(self.now);
-        let floor_ms = stall_timeout_ms / SLOW_FLOOR_DIVISOR;
-        let dir = self.report(id)?.slowest_dir().filter(|dir| dir.probe_ms > floor_ms)?;
-        let mut peers: Vec<Millis> =
-            self.peer_reports(id).filter_map(|(_, report)| Some(report.slowest_dir()?.probe_ms)).collect();
-        peers.sort_unstable();
-        let median_ms = *peers.get(peers.len() / 2)?;
-        if median_ms > floor_ms || dir.probe_ms < median_ms.saturating_mul(SLOW_FACTOR) {
-            return None;
-        }
-        history.slow_since = Some(since);
-        // The other brokers take over the load, which must not get them demoted in turn.
-        let is_first = self
-            .state
-            .tables()
-            .demotions
-            .iter()
-            .all(|(other, mark)| mark.cause.is_none() || *other == id || !self.is_active_broker(*other));
-        (is_first && self.now.saturating_sub(since) >= stall_timeout_ms / SLOW_PERIOD_DIVISOR).then(|| {
-            let (path, probe_ms) = (excerpt(&dir.path), dir.probe_ms);
-            format!("synced writes took {probe_ms} ms in log directory {path}, and {median_ms} ms on other brokers")
-        })
     }
 }

@@ -14,7 +14,7 @@ use crate::config::security::{InitialUser, Mechanism};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
-use crate::meta::feature::{REPAIR_FEATURE, SLOW_REPLICAS_FEATURE};
+use crate::meta::feature::{IDENTITY_FEATURE, REPAIR_FEATURE, SLOW_REPLICAS_FEATURE};
 use crate::meta::image::BrokerImage;
 use crate::meta::security::{InitialCredential, SCRAM_USER_BYTES_MAX, SecurityChange};
 use crate::security::sasl::scram::{self, ScramCredential, salted_password};
@@ -47,7 +47,15 @@ pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (
         };
         Some((format!("{PROTOCOL_FEATURE_PREFIX}{}", listener.name), id, id))
     });
-    let own = [RECORDS_FEATURE, TABLES_FEATURE, REVERSAL_FEATURE, REPAIR_FEATURE, WAITS_FEATURE, SLOW_REPLICAS_FEATURE];
+    let own = [
+        RECORDS_FEATURE,
+        TABLES_FEATURE,
+        REVERSAL_FEATURE,
+        REPAIR_FEATURE,
+        WAITS_FEATURE,
+        SLOW_REPLICAS_FEATURE,
+        IDENTITY_FEATURE,
+    ];
     protocols.chain(own.map(|name| (name.to_owned(), 1, 1)))
 }
 

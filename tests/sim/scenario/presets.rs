@@ -76,6 +76,12 @@ pub const PRESETS: &[Preset] = &[
     preset("tiered", &[Bucket, TieredTopics, BucketErrors], &[NODE, CRASHES, CLUSTER, &[Restore, Transactions]], 20),
     preset("mirror", &[Standby, Transactions, Commits], &[NODE, CRASHES, CLUSTER, &[Compaction, Failover]], 50),
     preset("lost-quorum", &[RecoverQuorum, Commits], &[NODE, CRASHES, &[DedicatedControllers]], 50),
+    preset(
+        "lasting",
+        &[Producers, LastingFault],
+        &[NODE, &[ZooKeeper, SpareBrokers, DedicatedControllers, Commits]],
+        10,
+    ),
     preset("configs", &[ChangeConfigs], &[NODE, &[ZooKeeper]], 50),
     script(preset("failback", &[], &[NODE, &[ZooKeeper, Racks]], 40), failback::run),
     script(preset("earlier-fetch", &[], &[NODE], 25), scripts::earlier_fetch),

@@ -1,5 +1,6 @@
 //! Fetches from all partition leaders, prefetches while records are printed, and follows leader changes.
 
+use super::delivery::{deliver_records, skip_markers};
 use super::limits::{Limits, OutOfRange};
 use super::offset_resolver::{OffsetResolver, TopicPartition};
 use super::range::{Point, Range};
@@ -7,24 +8,28 @@ use crate::client::Retry;
 use crate::client::{FETCH_VERSION_MAX, Kafka, Link};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use crate::stall;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::client::{Response, Verdict, verdict};
 use kq::error::ErrorCode;
-use kq::record::aborted::AbortedBatches;
-use kq::record::{Record, TimestampType, batches, decode};
+use kq::record::{Record, TimestampType, batches};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// Metadata refresh interval while a partition has no leader.
-const LEADERLESS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// Metadata refresh interval while a partition has no leader that responds.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a failure when retries have no time limit.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Minimum interval between warnings about those retries.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
-/// How long a poll waits while every leader throttles this client.
-const THROTTLED_POLL_WAIT: Duration = Duration::from_millis(100);
-/// Maximum decompressed size of a batch.
-const BATCH_BYTES_MAX: usize = 1 << 30;
+/// How long a poll waits while every leader is overdue or throttles this client.
+const IDLE_POLL_WAIT: Duration = Duration::from_millis(20);
+/// A leader that takes this much longer than `max_wait_ms` no longer holds up the others.
+const OVERDUE: Duration = Duration::from_secs(1);
+/// Time for a metadata refresh beside fetches. After it, the next refresh asks another broker.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
+/// A response may take this long while its bytes keep arriving.
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// The fetch state of one partition.
 #[derive(Clone, Debug)]
@@ -63,12 +68,12 @@ pub enum Next {
 }
 
 /// The data fetched for one partition in one poll.
-struct FetchedPartition {
-    partition: TopicPartition,
+pub(super) struct FetchedPartition {
+    pub partition: TopicPartition,
     /// Records before this offset have already been read.
-    from: i64,
+    pub from: i64,
     /// The location of the data: response index, topic index and partition index.
-    at: (usize, usize, usize),
+    pub at: (usize, usize, usize),
 }
 
 /// Reads records from a set of partitions.
@@ -78,9 +83,10 @@ pub struct Fetcher {
     /// The offset after the last delivered record of each partition.
     delivered: BTreeMap<TopicPartition, i64>,
     links: BTreeMap<i32, Link>,
-    in_flight: BTreeSet<i32>,
+    /// When each leader was sent the fetch that it has not answered.
+    in_flight: BTreeMap<i32, Instant>,
     retry: Option<Retry>,
-    /// When metadata was last refreshed for a leaderless partition.
+    /// When metadata was last refreshed to look for new leaders.
     refreshed_at: Instant,
     warned_at: Option<Instant>,
     /// The partitions without a successful fetch since a storage error.
@@ -124,7 +130,7 @@ impl Fetcher {
             states: from.iter().map(reading).collect(),
             delivered: from,
             links: BTreeMap::new(),
-            in_flight: BTreeSet::new(),
+            in_flight: BTreeMap::new(),
             retry: None,
             refreshed_at: Instant::now(),
             warned_at: None,
@@ -135,7 +141,7 @@ impl Fetcher {
     /// Like [`Fetcher::at`], but keeps this fetcher's limits and its idle connections.
     pub fn seek(&mut self, from: BTreeMap<TopicPartition, i64>, to: BTreeMap<TopicPartition, i64>) {
         let mut links = std::mem::take(&mut self.links);
-        links.retain(|leader, _| !self.in_flight.contains(leader));
+        links.retain(|leader, _| !self.in_flight.contains_key(leader));
         *self = Fetcher { links, ..Fetcher::at(from, Some(to), self.limits) };
     }
 
@@ -190,25 +196,7 @@ impl Fetcher {
     ) -> Result<Next, Failure> {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         self.send(kafka, reporter)?;
-        let mut answers: Vec<Response<Fetch>> = Vec::new();
-        let is_throttled = |link: &Link| !link.throttle_time().is_zero();
-        let are_all_throttled = self.in_flight.iter().filter_map(|leader| self.links.get(leader)).all(is_throttled);
-        let mut wait = if are_all_throttled { THROTTLED_POLL_WAIT } else { Duration::ZERO };
-        for leader in std::mem::take(&mut self.in_flight) {
-            let Some(link) = self.links.get_mut(&leader) else { continue };
-            // A throttled fetch stays in flight, so that the caller can read other leaders, send heartbeats and stop.
-            if is_throttled(link) && matches!(link.poll_response(std::mem::take(&mut wait)), Ok(false)) {
-                self.in_flight.insert(leader);
-                continue;
-            }
-            match link.receive::<Fetch>(kafka.deadline()) {
-                Ok(answer) => answers.push(answer),
-                Err(failure) => {
-                    self.links.remove(&leader);
-                    self.recover(kafka, reporter, failure)?;
-                }
-            }
-        }
+        let answers = self.receive(kafka, reporter)?;
         let responses = answers.iter().map(Response::read).collect::<Result<Vec<_>, _>>()?;
         let mut found: Vec<FetchedPartition> = Vec::new();
         for (a, response) in responses.iter().enumerate() {
@@ -286,13 +274,79 @@ impl Fetcher {
         Ok(if self.states.values().all(FetchState::is_done) { Next::Done } else { Next::More })
     }
 
+    /// Takes the leaders' responses. A fetch that is throttled or overdue stays in flight, so that the caller can read
+    /// other leaders, send heartbeats and stop.
+    fn receive(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<Vec<Response<Fetch>>, Failure> {
+        let usual = Duration::from_millis(self.limits.max_wait_ms.unsigned_abs().into()) + OVERDUE;
+        let (mut answers, mut has_overdue, mut failures) = (Vec::new(), false, Vec::new());
+        let next_poll = Instant::now() + IDLE_POLL_WAIT;
+        for (leader, mut sent_at) in std::mem::take(&mut self.in_flight) {
+            let Some(link) = self.links.get_mut(&leader) else { continue };
+            let is_throttled = !link.throttle_time().is_zero();
+            if is_throttled {
+                sent_at = Instant::now();
+            }
+            let wait = if is_throttled { Duration::ZERO } else { usual.saturating_sub(sent_at.elapsed()) };
+            let received = match link.poll_response(wait) {
+                Ok(true) => link.receive::<Fetch>(Instant::now() + RESPONSE_TIME_MAX),
+                Ok(false)
+                    if sent_at.elapsed() < usual + kafka.settings().request_timeout.min(kafka.settings().timeout) =>
+                {
+                    if !is_throttled {
+                        has_overdue = true;
+                        stall::retrying(sent_at + usual - OVERDUE, link.silence("responded to Fetch"));
+                    }
+                    self.in_flight.insert(leader, sent_at);
+                    continue;
+                }
+                Ok(false) => Err(Failure::timed_out(format!("{} did not respond to Fetch in time", link.address()))),
+                Err(failure) => Err(failure),
+            };
+            match received {
+                Ok(answer) => answers.push(answer),
+                Err(failure) => {
+                    self.links.remove(&leader);
+                    failures.push(failure);
+                }
+            }
+        }
+        kafka.reset_deadline();
+        failures.into_iter().try_for_each(|failure| self.recover(kafka, reporter, failure))?;
+        if has_overdue {
+            self.refresh_if_due(kafka);
+            // A former leader's response is not needed.
+            let leads = |id: &i32| {
+                self.states
+                    .keys()
+                    .any(|(topic, index)| kafka.cluster.leader(topic, *index).is_ok_and(|it| it.id == *id))
+            };
+            self.in_flight.extract_if(.., |id, _| !leads(id)).for_each(|(id, _)| drop(self.links.remove(&id)));
+        }
+        if answers.is_empty() && !self.in_flight.is_empty() {
+            std::thread::sleep(next_poll.saturating_duration_since(Instant::now()));
+        }
+        Ok(answers)
+    }
+
+    fn topics(&self) -> Vec<&str> {
+        self.states.keys().map(|partition| partition.0.as_str()).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// Looks for new leaders while other partitions are being read.
+    fn refresh_if_due(&mut self, kafka: &mut Kafka) {
+        if self.refreshed_at.elapsed() >= REFRESH_INTERVAL {
+            let _ = kafka.with_timeout(REFRESH_TIMEOUT, |kafka| kafka.refresh(&self.topics()));
+            self.refreshed_at = Instant::now();
+        }
+    }
+
     /// Sends a Fetch request to each leader that has none in flight.
     fn send(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
         let mut by_leader: BTreeMap<i32, Vec<(&TopicPartition, &FetchState)>> = BTreeMap::new();
         let mut leaderless = None;
         for (topic_partition, reading) in self.states.iter().filter(|(_, reading)| !reading.is_done()) {
             match kafka.cluster.leader(&topic_partition.0, topic_partition.1) {
-                Ok(leader) if self.in_flight.contains(&leader.id) => {}
+                Ok(leader) if self.in_flight.contains_key(&leader.id) => {}
                 Ok(leader) => by_leader.entry(leader.id).or_default().push((topic_partition, reading)),
                 Err(code) => leaderless = Some((topic_partition.clone(), code)),
             }
@@ -330,7 +384,7 @@ impl Fetcher {
                 }),
             };
             match sent {
-                Ok(()) => drop(self.in_flight.insert(leader)),
+                Ok(()) => drop(self.in_flight.insert(leader, Instant::now())),
                 Err(failure) => broken.push((leader, failure)),
             }
         }
@@ -340,11 +394,8 @@ impl Fetcher {
         }
         match leaderless {
             // Keep reading the other partitions in the meantime.
-            Some(((topic, _), _)) if !self.in_flight.is_empty() => {
-                if self.refreshed_at.elapsed() >= LEADERLESS_REFRESH_INTERVAL {
-                    self.refreshed_at = Instant::now();
-                    let _ = kafka.refresh(&[topic]);
-                }
+            Some(_) if !self.in_flight.is_empty() => {
+                self.refresh_if_due(kafka);
                 Ok(())
             }
             Some((topic_partition, code)) => self.partition_failed(kafka, reporter, &topic_partition, code),
@@ -409,8 +460,6 @@ impl Fetcher {
         if self.retry.is_none() {
             tracing::debug!("{}; retrying", failure.message);
         }
-        let topics: Vec<String> =
-            self.states.keys().map(|partition| partition.0.clone()).collect::<BTreeSet<_>>().into_iter().collect();
         if self.limits.retry_forever {
             if self.warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
                 self.warned_at = Some(Instant::now());
@@ -419,7 +468,7 @@ impl Fetcher {
             // One attempt per poll, so that the caller can stop while the cluster is down.
             std::thread::sleep(RETRY_BACKOFF);
             kafka.reset_deadline();
-            return match kafka.refresh(&topics) {
+            return match kafka.refresh(&self.topics()) {
                 Err(failure) if failure.is_authentication() => Err(failure),
                 _ => Ok(()),
             };
@@ -429,7 +478,7 @@ impl Fetcher {
             if !retry.after(&failure) {
                 return Err(failure);
             }
-            match kafka.refresh(&topics) {
+            match kafka.refresh(&self.topics()) {
                 Ok(()) => break,
                 Err(failure) if failure.is_authentication() => return Err(failure),
                 Err(_) => kafka.set_deadline(Instant::now() + Duration::from_secs(5)),
@@ -455,135 +504,4 @@ fn send_fetch(link: &mut Link, request: &FetchRequest<'_>) -> Result<(), Failure
     link.allow_wait(request.max_wait_ms);
     link.send_up_to::<Fetch>(request, FETCH_VERSION_MAX)?;
     link.flush()
-}
-
-/// Advances `offset` past the transaction markers that start there, so that they do not count as a group's lag.
-fn skip_markers(bytes: &[u8], offset: i64) -> i64 {
-    batches(bytes).map_while(Result::ok).fold(offset, |offset, (header, _)| {
-        if header.is_control() && header.base_offset == offset { header.next_offset() } else { offset }
-    })
-}
-
-/// Validates one partition's batches and delivers their records, except control records and unwanted aborted ones.
-fn deliver_records(
-    batch: &FetchedPartition,
-    end: Option<i64>,
-    bytes: &[u8],
-    aborted: &[(i64, i64)],
-    keep_aborted: bool,
-    show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
-    unreadable: &mut dyn FnMut(Failure) -> Result<(), Failure>,
-) -> Result<Next, Failure> {
-    let (topic, partition) = (batch.partition.0.as_str(), batch.partition.1);
-    let mut aborted = AbortedBatches::new(aborted);
-    for found in batches(bytes) {
-        let damaged = |offset: i64, error: &dyn std::fmt::Display| {
-            Failure::new("CORRUPT_MESSAGE", format!("{topic}-{partition} at offset {offset}")).because(error)
-        };
-        let (header, bytes) = found.map_err(|error| damaged(batch.from, &error))?;
-        let is_aborted = aborted.is_aborted(&header);
-        if header.is_control() {
-            continue;
-        }
-        let transactional_producer = header.is_transactional().then_some(header.producer_id);
-        if is_aborted && !keep_aborted {
-            continue;
-        }
-        let decoded = match decode(bytes, BATCH_BYTES_MAX) {
-            Ok(decoded) => decoded,
-            Err(error) => {
-                unreadable(damaged(header.base_offset, &error))?;
-                continue;
-            }
-        };
-        let (leader_epoch, timestamp_type) = (header.leader_epoch, header.timestamp_type());
-        for record in &decoded {
-            let record = match record {
-                Ok(record) => record,
-                Err(error) => {
-                    unreadable(damaged(header.base_offset, &error))?;
-                    break;
-                }
-            };
-            if record.offset < batch.from {
-                continue;
-            }
-            if end.is_some_and(|end| record.offset >= end) {
-                break;
-            }
-            let record = &record;
-            let fetched =
-                Fetched { topic, partition, leader_epoch, timestamp_type, record, transactional_producer, is_aborted };
-            if show(fetched)? == Next::Done {
-                return Ok(Next::Done);
-            }
-        }
-    }
-    Ok(Next::More)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use kq::record::{Builder, Codec};
-
-    /// A transactional batch at offset `base`, containing either records or the transaction marker.
-    fn batch(base: i64, producer: i64, values: &[&str], marker: bool) -> Vec<u8> {
-        let mut builder = Builder::new(Codec::Lz4, None);
-        builder.set_position(base, 0);
-        builder.set_producer(producer, 0, 0);
-        builder.set_transactional();
-        if marker {
-            builder.set_control();
-        }
-        values.iter().for_each(|value| builder.push(0, None, Some(value.as_bytes()), &[]));
-        builder.finish()
-    }
-
-    fn read(bytes: &[u8], from: i64, end: Option<i64>, aborted: &[(i64, i64)]) -> Result<String, Failure> {
-        let mut seen = String::new();
-        let mut show = |fetched: Fetched<'_>| {
-            seen += &String::from_utf8_lossy(fetched.record.value.unwrap_or_default());
-            Ok(Next::More)
-        };
-        deliver_records(
-            &FetchedPartition { partition: ("t".into(), 0), from, at: (0, 0, 0) },
-            end,
-            bytes,
-            aborted,
-            false,
-            &mut show,
-            &mut Err,
-        )?;
-        Ok(seen)
-    }
-
-    #[test]
-    fn aborted_transactions_and_markers_are_left_out() {
-        // Producers 1 and 2 interleave. Producer 1 aborts one transaction and commits another; producer 2 commits.
-        let log = [
-            batch(0, 1, &["a", "b"], false),
-            batch(2, 2, &["c"], false),
-            batch(3, 1, &["d"], false),
-            batch(4, 1, &["M"], true),
-            batch(5, 1, &["e"], false),
-            batch(6, 2, &["M"], true),
-            batch(7, 1, &["M"], true),
-        ]
-        .concat();
-        assert_eq!(read(&log, 0, None, &[]).unwrap(), "abcde");
-        assert_eq!(read(&log, 0, None, &[(0, 1)]).unwrap(), "ce");
-        assert_eq!(read(&log, 1, Some(4), &[]).unwrap(), "bcd");
-        assert_eq!(read(&log[..log.len() - 3], 0, None, &[]).unwrap(), "abcde");
-        assert_eq!([1, 3, 4, 6].map(|offset| skip_markers(&log, offset)), [1, 3, 5, 8]);
-    }
-
-    #[test]
-    fn corruption_error_names_partition_and_offset() {
-        let mut log = [batch(0, 1, &["a"], false), batch(1, 1, &["b"], false)].concat();
-        let at = log.len() - 1;
-        log[at] ^= 1;
-        let failure = read(&log, 0, None, &[]).unwrap_err();
-        assert_eq!((failure.code.as_str(), failure.message.as_str()), ("CORRUPT_MESSAGE", "t-0 at offset 1"));
-    }
 }

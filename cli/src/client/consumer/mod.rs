@@ -1,6 +1,7 @@
 //! The consumer behind `kq console-consumer` and `kafka-console-consumer.sh`.
 
 pub mod assignor;
+mod delivery;
 pub mod fetcher;
 pub mod field_test;
 pub mod filter;

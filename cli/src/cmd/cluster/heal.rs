@@ -50,7 +50,9 @@ const MOVES: &[Column<Move>] = &[
     Column::new("from", "integer: broker that loses the replica", |m| json!(m.from)),
     Column::new("to", "integer: broker that gets the replica", |m| json!(m.to)),
     Column::new("bytes", "integer: estimated size when the move began", |m| json!(m.bytes)),
-    Column::new("cause", "string: broker_down, dir_offline, dir_stalled or disk_usage", |m| json!(m.cause)),
+    Column::new("cause", "string: broker_down, dir_offline, dir_stalled, disk_usage or rack_spread", |m| {
+        json!(m.cause)
+    }),
 ];
 
 const WAITING: &[Column<Wait>] = &[

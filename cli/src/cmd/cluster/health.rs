@@ -170,8 +170,9 @@ fn verdict(health: &Health) -> Result<(), Failure> {
         },
         None if health.awaits_zookeeper => ZOOKEEPER_HINT,
         None => {
-            "if a controller is running, check its disk first (/healthz, its log); otherwise start the quorum voters, \
-             or run `kq cluster recover` if a majority is lost; the rest of this report may be stale"
+            "if a controller is running, check its disk first (/healthz, its log); otherwise start the quorum voters; \
+             run `kq cluster recover` only if `kq cluster status` shows a majority lost for good; the rest of this \
+             report may be stale"
         }
     };
     Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", message) }.hint(hint))

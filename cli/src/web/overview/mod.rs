@@ -31,7 +31,13 @@ fn overview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut reasons = health.map(Health::reasons).unwrap_or_default();
     let problems = health.map(|health| health.problems.as_slice()).unwrap_or_default();
     let is_unlisted = |id: &&i32| !problems.iter().any(|problem| problem.node == **id && problem.kind == NO_RESPONSE);
-    reasons.extend(snapshot.unresponsive.iter().filter(is_unlisted).map(|id| format!("broker {id} is not responding")));
+    reasons.extend(
+        snapshot
+            .unresponsive
+            .iter()
+            .filter(is_unlisted)
+            .map(|id| format!("broker {id} cannot be reached from the console")),
+    );
     let context = context! {
         health,
         reasons,

@@ -18,5 +18,5 @@ pub use asynchronous::AsyncStream;
 pub use blocking::{CallError, Client};
 pub use connector::{Connector, NODE_CLIENT_ID};
 pub use setup::{log_in, negotiate, new_login};
-pub use socket::{ConnectError, connect, is_timeout};
+pub use socket::{ConnectError, allow_full_window, connect, detect_dead_host, is_timeout};
 pub use stream::{Stream, tls_session};

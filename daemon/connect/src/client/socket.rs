@@ -1,9 +1,13 @@
 //! Opens a TCP connection to the first of a host's addresses that accepts one.
 
+use rustix::fd::AsFd;
+use rustix::net::sockopt;
 use std::fmt;
 use std::io::{self, ErrorKind};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
+
+const DEAD_HOST_TIMEOUT: Duration = Duration::from_secs(8);
 
 #[derive(Debug)]
 pub enum ConnectError {
@@ -33,7 +37,8 @@ impl fmt::Display for ConnectError {
     }
 }
 
-/// Tries the addresses in order, each for `timeout`, and returns a blocking socket with `TCP_NODELAY`.
+/// Tries the addresses in order, each for `timeout`, and returns a blocking socket with `TCP_NODELAY` that
+/// [notices a dead host](detect_dead_host).
 ///
 /// # Errors
 /// Fails if no address accepts a connection before `deadline`.
@@ -51,6 +56,7 @@ pub fn connect(
         match TcpStream::connect_timeout(&address, timeout) {
             Ok(socket) => {
                 let _ = socket.set_nodelay(true);
+                let _ = detect_dead_host(&socket, DEAD_HOST_TIMEOUT);
                 return Ok(socket);
             }
             Err(error) => {
@@ -67,4 +73,22 @@ pub fn connect(
 /// Whether a read or a write on a blocking socket has timed out.
 pub fn is_timeout(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
+}
+
+/// Makes the kernel end a connection whose host has acknowledged nothing for `timeout`. Probes cover idle connections.
+///
+/// # Errors
+/// The socket is not a TCP socket.
+pub fn detect_dead_host(socket: impl AsFd, timeout: Duration) -> rustix::io::Result<()> {
+    let (socket, interval) = (socket.as_fd(), timeout / 4);
+    sockopt::set_socket_keepalive(socket, true)?;
+    sockopt::set_tcp_keepidle(socket, interval)?;
+    sockopt::set_tcp_keepintvl(socket, interval)?;
+    sockopt::set_tcp_keepcnt(socket, 3)?;
+    sockopt::set_tcp_user_timeout(socket, u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX))
+}
+
+/// For a connection whose peer may stop reading, as a quota makes it do. Linux would take that for a dead host.
+pub fn allow_full_window(socket: impl AsFd) {
+    let _ = sockopt::set_tcp_user_timeout(socket, 0);
 }

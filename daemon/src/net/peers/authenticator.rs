@@ -22,6 +22,8 @@ pub struct Authenticator {
     started: Millis,
     timeout_ms: Millis,
     has_succeeded: bool,
+    /// The question for the peer's identity, which precedes the first login.
+    identity_request: Option<Vec<u8>>,
 }
 
 #[derive(Debug)]
@@ -33,6 +35,9 @@ enum Phase {
     /// TLS without SASL. Only a response shows that the handshake has succeeded and that the other node accepts this
     /// node's certificate, so ApiVersions takes the place of a login.
     AwaitingApiVersions,
+    AwaitingIdentity {
+        logs_in: bool,
+    },
     AwaitingResponse(Exchange),
     /// A [`LoginJob`] has the exchange.
     DerivingKey,
@@ -77,12 +82,21 @@ impl LoginJob {
 }
 
 impl Authenticator {
-    pub fn new(now: Millis, security: &ClientSecurity, timeout_ms: Millis) -> Authenticator {
-        let phase = match (&security.tls, &security.sasl) {
-            (None, None) => Phase::Succeeded { session_lifetime_ms: None },
+    pub fn new(
+        now: Millis,
+        security: &ClientSecurity,
+        timeout_ms: Millis,
+        identity_request: Option<Vec<u8>>,
+    ) -> Authenticator {
+        let phase = match (&security.tls, &security.sasl, &identity_request) {
+            (None, None, None) => Phase::Succeeded { session_lifetime_ms: None },
             _ => Phase::Due { at: now },
         };
-        Authenticator { phase, started: now, timeout_ms, has_succeeded: false }
+        Authenticator { phase, started: now, timeout_ms, has_succeeded: false, identity_request }
+    }
+
+    fn is_identifying(&self) -> bool {
+        matches!(self.phase, Phase::AwaitingIdentity { .. })
     }
 
     /// Whether the connection has been authenticated at least once.
@@ -97,7 +111,7 @@ impl Authenticator {
 
     /// Whether the next response belongs to a login.
     pub fn expects_response(&self) -> bool {
-        matches!(self.phase, Phase::AwaitingApiVersions | Phase::AwaitingResponse(_))
+        matches!(self.phase, Phase::AwaitingApiVersions | Phase::AwaitingIdentity { .. } | Phase::AwaitingResponse(_))
     }
 
     /// When the login must continue, or times out.
@@ -143,10 +157,17 @@ impl Authenticator {
                 Ok(true)
             }
             _ if now >= self.started.saturating_add(self.timeout_ms) => {
-                Err(format!("authentication timed out after {} ms", self.timeout_ms))
+                let step = if self.is_identifying() { "the first request" } else { "authentication" };
+                Err(format!("{step} timed out after {} ms", self.timeout_ms))
             }
             Phase::Due { at } if now >= at => {
-                self.phase = start(now, credentials, host, tokens, out)?;
+                self.phase = match self.identity_request.take() {
+                    Some(request) => {
+                        out.push(request);
+                        Phase::AwaitingIdentity { logs_in: credentials.is_some() }
+                    }
+                    None => start(now, credentials, host, tokens, out)?,
+                };
                 Ok(false)
             }
             _ => Ok(false),
@@ -164,6 +185,13 @@ impl Authenticator {
         connection: Option<u64>,
         out: &mut Vec<Vec<u8>>,
     ) -> Result<Option<LoginJob>, String> {
+        if let Phase::AwaitingIdentity { logs_in } = self.phase {
+            super::identity::check(response)?;
+            if logs_in {
+                self.phase = Phase::Due { at: self.started };
+                return Ok(None);
+            }
+        }
         let Phase::AwaitingResponse(mut exchange) = std::mem::replace(&mut self.phase, Phase::DerivingKey) else {
             self.phase = Phase::Succeeded { session_lifetime_ms: None };
             return Ok(None);

@@ -4,22 +4,20 @@
 //! Frames are held during the TLS handshake and during each login.
 
 use super::authenticator::{Authenticator, LoginJob, LoginResult};
-use super::{PeerContext, conn_id, request_timeout_ms, target};
+use super::{PeerContext, conn_id, identity, request_timeout_ms, target};
 use crate::net::network::Network;
 use crate::net::outbound::Outbound;
 use crate::net::processor::{Action, Connection};
 use crate::net::transport::Transport;
 use crate::oauth::Tokens;
-use crate::tls::Session;
+use crate::tls::{Session, Target};
 use kq::event::{DisconnectReason, PeerChannel};
 use kq::types::{Millis, NodeId};
+use kq_connect::client::detect_dead_host;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsFd, OwnedFd};
 use rustix::io::Errno;
-use rustix::net::sockopt::{
-    set_socket_keepalive, set_tcp_congestion, set_tcp_keepcnt, set_tcp_keepidle, set_tcp_keepintvl, set_tcp_nodelay,
-    set_tcp_user_timeout, socket_error,
-};
+use rustix::net::sockopt::{set_tcp_congestion, set_tcp_nodelay, socket_error};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, connect, getpeername, getsockname, socket_with};
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -35,10 +33,7 @@ const BACKOFF_MS: i64 = 20;
 const BACKOFF_MS_MAX: i64 = 1000;
 /// A connection that stayed open this long resets the backoff.
 const STABLE_MS: i64 = 1000;
-/// `TCP_USER_TIMEOUT`: how long a host may leave data unacknowledged. Keepalive probes cover idle connections.
-const TCP_USER_TIMEOUT_MS: u32 = 4000;
-const KEEPALIVE_SECONDS: u64 = 1;
-const KEEPALIVES_MAX: u32 = 3;
+const DEAD_HOST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The connection to one node on one channel, with its send queue and reconnect state.
 #[derive(Debug)]
@@ -78,6 +73,8 @@ enum State {
 #[derive(Debug)]
 struct Open {
     authenticator: Authenticator,
+    /// It uses TLS or SASL.
+    is_secured: bool,
     since: Millis,
     /// The frames for the processor. They stay here during the TLS handshake, which ends with a change of processor.
     out: Vec<Vec<u8>>,
@@ -321,6 +318,11 @@ impl PeerConnection {
         matches!(self.state, State::Open(_))
     }
 
+    /// Whether it is established, and has yet to pass its TLS handshake or its login.
+    pub fn is_authenticating(&self) -> bool {
+        matches!(&self.state, State::Open(open) if open.is_secured && !open.authenticator.has_succeeded())
+    }
+
     pub fn is_handshaking(&self) -> bool {
         matches!(&self.state, State::Open(open) if open.is_handshaking)
     }
@@ -396,16 +398,17 @@ impl PeerConnection {
             let session = Session::connect(context.tls, target, Arc::clone(&out.socket), &self.host);
             out.transport = Transport::Tls(Box::new(session.map_err(|e| format!("cannot start TLS: {e}"))?));
         }
-        let authenticator = Authenticator::new(now, security, context.settings.security.authentication_timeout_ms);
+        // A quorum message names its cluster and its recipient.
+        let cluster_id = (context.cluster_id)().filter(|_| target == Target::InterBroker);
+        let identity_request = cluster_id.map(|cluster_id| identity::request(cluster_id, self.node));
+        let is_secured = security.tls.is_some() || security.sasl.is_some();
+        let begins_with_login = is_secured || identity_request.is_some();
+        let timeout_ms = context.settings.security.authentication_timeout_ms;
+        let authenticator = Authenticator::new(now, security, timeout_ms, identity_request);
         epoll::delete(context.epoll, &out.socket).map_err(|e| format!("cannot update the epoll registration: {e}"))?;
         let is_handshaking = security.tls.is_some();
-        network.add(Connection::to_peer(
-            conn_id(self.id),
-            out,
-            self.channel,
-            is_handshaking || security.sasl.is_some(),
-        ));
-        Ok(State::Open(Box::new(Open { authenticator, since: now, out: Vec::new(), is_handshaking })))
+        network.add(Connection::to_peer(conn_id(self.id), out, self.channel, begins_with_login));
+        Ok(State::Open(Box::new(Open { authenticator, is_secured, since: now, out: Vec::new(), is_handshaking })))
     }
 }
 
@@ -431,11 +434,7 @@ fn start_connect(address: SocketAddr, id: u64, context: &PeerContext<'_>) -> Res
 pub fn configure_peer_socket(socket: impl AsFd) -> Result<(), Errno> {
     let socket = socket.as_fd();
     set_tcp_nodelay(socket, true)?;
-    set_socket_keepalive(socket, true)?;
-    set_tcp_keepidle(socket, Duration::from_secs(KEEPALIVE_SECONDS))?;
-    set_tcp_keepintvl(socket, Duration::from_secs(KEEPALIVE_SECONDS))?;
-    set_tcp_keepcnt(socket, KEEPALIVES_MAX)?;
-    set_tcp_user_timeout(socket, TCP_USER_TIMEOUT_MS)
+    detect_dead_host(socket, DEAD_HOST_TIMEOUT)
 }
 
 /// A refused connection shows that the host is up but the node is not listening.

@@ -6,6 +6,7 @@
 
 mod authenticator;
 mod connection;
+mod identity;
 mod outage;
 #[cfg(test)]
 mod tests;
@@ -48,6 +49,8 @@ pub struct PeerContext<'a> {
     pub tls: &'a Contexts,
     /// TCP congestion control algorithm, if not the system default.
     pub congestion: Option<&'a str>,
+    /// The id with which another broker is asked whether it is the expected one.
+    pub cluster_id: &'a dyn Fn() -> Option<&'a str>,
     /// Starts a hostname lookup. The result is passed to [`Peers::resolved`].
     pub resolve: &'a dyn Fn(NodeId, PeerChannel, String, u16),
 }
@@ -297,7 +300,7 @@ impl Peers {
         self.remove_socket(at);
         let connection = &mut self.connections[at];
         let (name, was_open) = (connection.name(), connection.is_open());
-        let was_authenticating = !was_open && connection.is_established();
+        let was_authenticating = connection.is_authenticating();
         let (key, is_unused, may_be_restarting) =
             ((connection.node, connection.channel), connection.is_unused(), connection.may_be_restarting());
         let loss = match connection.disconnect(now) {

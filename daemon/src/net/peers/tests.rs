@@ -25,6 +25,7 @@ struct Harness {
     mailbox: Mailbox<Report>,
     settings: BrokerSettings,
     tls: Contexts,
+    cluster_id: Option<&'static str>,
     now: Millis,
     replies: Vec<(NodeId, PeerChannel, Vec<u8>)>,
     lost: Vec<(NodeId, PeerChannel)>,
@@ -43,6 +44,7 @@ impl Harness {
             mailbox,
             settings: BrokerSettings::default(),
             tls: Contexts::default(),
+            cluster_id: None,
             now: 1_000_000,
             replies: Vec::new(),
             lost: Vec::new(),
@@ -63,13 +65,29 @@ impl Harness {
     fn next(&self) -> Option<Millis> {
         let resolve = |_, _, _, _| {};
         let Harness { epoll, settings, tls, .. } = self;
-        self.peers.deadline(&PeerContext { epoll, token: 0, settings, tls, congestion: None, resolve: &resolve })
+        self.peers.deadline(&PeerContext {
+            cluster_id: &|| None,
+            epoll,
+            token: 0,
+            settings,
+            tls,
+            congestion: None,
+            resolve: &resolve,
+        })
     }
 
     fn poll(&mut self) {
-        let Harness { peers, epoll, settings, tls, now, network, .. } = self;
+        let Harness { peers, epoll, settings, tls, now, network, cluster_id, .. } = self;
         let resolve = |_, _, host: String, _| panic!("unexpected hostname lookup for {host}");
-        let context = PeerContext { epoll, token: CONNECTING, settings, tls, congestion: None, resolve: &resolve };
+        let context = PeerContext {
+            cluster_id: &|| *cluster_id,
+            epoll,
+            token: CONNECTING,
+            settings,
+            tls,
+            congestion: None,
+            resolve: &resolve,
+        };
         peers.poll(*now, network, &context);
         network.flush();
     }
@@ -470,4 +488,24 @@ fn a_connection_without_its_tls_stores_sends_nothing() {
     world.send(PeerChannel::Fetch, &[1]);
     world.until("the disconnect", |world| world.reasons == [DisconnectReason::Unreached]);
     assert_eq!(server.accept().unwrap().0.read(&mut [0; 1]).unwrap(), 0);
+}
+
+#[test]
+fn a_broker_gets_no_request_before_it_has_confirmed_its_identity() {
+    let (mut world, server) = (Harness { cluster_id: Some("cluster"), ..Harness::new() }, listener());
+    world.set_address(PeerChannel::Markers, &server);
+    let broker = std::thread::spawn(move || {
+        [129, 0].map(|code| {
+            let (mut stream, _) = server.accept().unwrap();
+            assert_eq!(frame(&mut stream), identity::request("cluster", 2));
+            reply(&mut stream, &[0, 0, 0, 0, 0, code]);
+            stream.read(&mut [0; 4]).unwrap() > 0
+        })
+    });
+    world.send(PeerChannel::Markers, b"marker");
+    world.until("the refusal", |world| !world.lost.is_empty());
+    world.now += 1_000;
+    world.send(PeerChannel::Markers, b"marker");
+    world.until("the second connection", |_| broker.is_finished());
+    assert_eq!(broker.join().unwrap(), [false, true]);
 }

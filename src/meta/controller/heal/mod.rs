@@ -1,4 +1,5 @@
-//! Self-healing: replaces the replicas of lost brokers and log directories, and relieves nearly full file systems.
+//! Self-healing: replaces the replicas of lost brokers and log directories, relieves nearly full file systems, and restores
+//! the spread over racks.
 //!
 //! Each pass derives its work from the image and the brokers' reports. Waiting times are kept in memory, so a new
 //! controller counts them afresh.
@@ -6,6 +7,7 @@
 mod marks;
 mod moves;
 mod pass;
+mod racks;
 mod status;
 mod survey;
 #[cfg(test)]
@@ -112,6 +114,7 @@ impl Controller {
             self.healer.is_outdated = false;
             self.expire_marks();
             self.review_moves(settings);
+            self.review_spreads(!settings.is_enabled);
         }
         if !settings.is_enabled {
             self.healer.due_at = self.has_rows_to_remove().then(|| now.saturating_add(interval_ms));

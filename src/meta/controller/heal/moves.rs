@@ -14,7 +14,8 @@ impl Controller {
     pub(super) fn start_move(&mut self, topic: TopicId, index: Partition, planned: HealingMove) -> bool {
         let Some(change) = self.swap_replica(topic, index, planned.from, planned.to) else { return false };
         // The row comes first, so that the new replica is throttled from its first fetch.
-        self.apply(vec![row(topic, index, Some(planned)), change]);
+        let spread = self.record_spread(topic, index, planned);
+        self.apply(spread.into_iter().chain([row(topic, index, Some(planned.stored())), change]).collect());
         self.log_move("self-healing is moving a replica", topic, index, planned);
         true
     }
@@ -54,11 +55,7 @@ impl Controller {
             return None;
         }
         let is_known = cause != Cause::DirStalled || self.report(from).is_some();
-        if cause != Cause::DiskUsage
-            && is_known
-            && partition.isr.contains(&from)
-            && self.fault_of(partition, from).is_none()
-        {
+        if cause.is_fault() && is_known && partition.isr.contains(&from) && self.fault_of(partition, from).is_none() {
             return Some("the old replica is in sync");
         }
         // A restart of the target should not discard its copy.

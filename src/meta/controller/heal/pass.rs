@@ -38,6 +38,7 @@ enum Urgency {
     Lost(usize),
     /// The difference between the replica's size and the bytes that must go.
     Relief(u64),
+    Spread,
 }
 
 /// A replica that should leave its broker.
@@ -88,7 +89,7 @@ impl Controller {
             let with_start = |fault: &Fault| (*fault, self.healer.faults.get(fault).copied().unwrap_or(self.now));
             self.healer.faults = pass.faults.iter().map(with_start).collect();
             self.find_overused(settings);
-            if self.healer.faults.is_empty() && self.healer.overused.is_empty() {
+            if self.healer.faults.is_empty() && self.healer.overused.is_empty() && !self.has_narrowed_partitions() {
                 self.healer.waits.clear();
                 return work;
             }
@@ -159,6 +160,12 @@ impl Controller {
         if needs.is_empty() && !self.healer.overused.is_empty() {
             needs.extend(replicas().filter_map(|id| self.relief(survey, key, partition, id)));
         }
+        if needs.is_empty()
+            && let Some(from) = self.crowded_replica(key.0, key.1, partition)
+        {
+            let bytes = self.estimated_bytes(key, partition).unwrap_or_default();
+            needs.push(Need { from, cause: Cause::RackSpread, bytes, urgency: Urgency::Spread, obstacle: None });
+        }
         if partition.is_moving() {
             let obstacle = if own.is_some() { Obstacle::Queued } else { Obstacle::Reassignment };
             needs.iter_mut().for_each(|need| need.obstacle = Some(obstacle));
@@ -169,17 +176,21 @@ impl Controller {
     fn replacement(&self, survey: &Survey, key: Key, partition: &PartitionImage, fault: Fault) -> Need {
         let due_at =
             self.healer.faults.get(&fault).copied().unwrap_or(self.now).saturating_add(survey.settings.delay_ms);
-        let reports = || partition.isr.iter().filter_map(|id| self.report(*id));
-        let listed = reports().filter_map(|report| report.sizes.get(&key).copied()).max();
-        let bytes = listed.or_else(|| reports().filter_map(|report| report.other_bytes_max).min());
+
         Need {
             from: fault.node,
             cause: fault.cause,
             // An unknown size does not hold up a replacement, which is cancelled if it fills its target.
-            bytes: bytes.unwrap_or_default(),
+            bytes: self.estimated_bytes(key, partition).unwrap_or_default(),
             urgency: Urgency::Lost(partition.isr.len()),
             obstacle: self.maintenance(fault.node).or((self.now < due_at).then_some(Obstacle::Delay(due_at))),
         }
+    }
+
+    fn estimated_bytes(&self, key: Key, partition: &PartitionImage) -> Option<u64> {
+        let reports = || partition.isr.iter().filter_map(|id| self.report(*id));
+        let listed = reports().filter_map(|report| report.sizes.get(&key).copied()).max();
+        listed.or_else(|| reports().filter_map(|report| report.other_bytes_max).min())
     }
 
     fn relief(&self, survey: &Survey, key: Key, partition: &PartitionImage, from: NodeId) -> Option<Need> {

@@ -23,6 +23,7 @@ pub(super) enum Obstacle {
     Delay(Millis),
     NoLeader,
     NoBroker,
+    NoRack,
     /// Below this percentage.
     NoSpace(u64),
     OwnDisks,
@@ -76,6 +77,9 @@ impl Obstacle {
             Obstacle::NoLeader => text("no_leader", "there is no working leader to copy from", start),
             Obstacle::NoBroker => {
                 text("no_broker", "every other broker has a replica of the partition, or cannot take one", add)
+            }
+            Obstacle::NoRack => {
+                text("no_rack", "no broker in another rack can take one", &format!("{start}, or {add}"))
             }
             Obstacle::NoSpace(percent) => {
                 text("no_space", &format!("no other broker is known to stay within {percent}% of its disk"), add)

@@ -69,7 +69,7 @@ impl Survey {
         cause: Cause,
         bytes: u64,
     ) -> Result<NodeId, Obstacle> {
-        let is_relief = cause == Cause::DiskUsage;
+        let is_optional = !cause.is_fault();
         let in_rack = |broker: &BrokerLoad| {
             let kept = partition.replicas.iter().filter(|id| **id != from).filter_map(|id| self.brokers.get(id));
             kept.filter(|other| other.rack == broker.rack).count()
@@ -78,20 +78,20 @@ impl Survey {
         targets.retain(|(id, broker)| {
             broker.takes_replicas && broker.replicas < broker.replicas_max && !partition.replicas.contains(id)
         });
-        if is_relief {
+        if is_optional {
             // Free space is not worth a partition's spread over the racks.
-            let in_rack_max = self.brokers.get(&from).map_or(0, in_rack);
+            let in_rack_max = self.brokers.get(&from).filter(|_| cause != Cause::RackSpread).map_or(0, in_rack);
             targets.retain(|(_, broker)| !broker.is_demoted && in_rack(broker) <= in_rack_max);
         }
         if targets.is_empty() {
-            return Err(Obstacle::NoBroker);
+            return Err(if cause == Cause::RackSpread { Obstacle::NoRack } else { Obstacle::NoBroker });
         }
         // A missing replica is worse than a well-filled disk, so it may use half of the space above the upper limit.
         let limit =
-            if is_relief { relieved_percent(self.settings) } else { 50 + self.settings.disk_percent.min(100) / 2 };
+            if is_optional { relieved_percent(self.settings) } else { 50 + self.settings.disk_percent.min(100) / 2 };
         let after = |broker: &BrokerLoad| broker.emptiest.map(|usage| usage.with(broker.incoming_bytes).with(bytes));
         targets.retain(|(_, broker)| {
-            !broker.is_full && after(broker).map_or(!is_relief, |usage| usage.bytes_above(limit) == 0)
+            !broker.is_full && after(broker).map_or(!is_optional, |usage| usage.bytes_above(limit) == 0)
         });
         // A better target is waited for if it is busy.
         let class = |broker: &BrokerLoad| (in_rack(broker), broker.is_demoted, broker.emptiest.is_none());

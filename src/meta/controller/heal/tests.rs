@@ -18,9 +18,16 @@ struct Cluster(Controller);
 impl Cluster {
     /// Every partition is on brokers 1, 2 and 3.
     fn new(brokers: NodeId, partitions: Partition) -> Cluster {
+        Cluster::with_racks(&vec![None; brokers as usize], partitions)
+    }
+
+    fn with_racks(racks: &[Option<&str>], partitions: Partition) -> Cluster {
         let mut image = Image::default();
-        for id in 1..=brokers {
-            image.apply(&MetadataRecord::register(&Registration { id, ..Registration::default() }, 1));
+        for (id, rack) in (1..).zip(racks) {
+            image.apply(&MetadataRecord::register(
+                &Registration { id, rack: rack.map(str::to_owned), ..Registration::default() },
+                1,
+            ));
             image.apply(&MetadataRecord::unfence(id, 1));
         }
         image.apply(&MetadataRecord::topic("t", TOPIC));
@@ -149,4 +156,24 @@ fn relief_counts_planned_moves_and_distrusts_old_reports() {
     cluster.check_waits(600, &[]);
     cluster.report_usage(&[50, 50, 70, 25]);
     cluster.check_waits(3_000, &[]);
+}
+
+#[test]
+fn a_partition_that_was_narrowed_spans_its_racks_again() {
+    let mut cluster = Cluster::with_racks(&["a", "b", "c", "a"].map(Some), 1);
+    cluster.report_usage(&[10; 4]);
+    cluster.fence(3);
+    cluster.run(1_300);
+    cluster.set_isr(0, &[1, 2, 4]);
+    cluster.check_waits(300, &["no_rack"]);
+    cluster.0.apply(vec![MetadataRecord::unfence(3, 1)]);
+    cluster.run(300);
+    assert_eq!(cluster.moves(), [(0, 3)]);
+    assert_eq!(cluster.0.healing_status().moves[0].2.cause.name(), "rack_spread");
+    cluster.set_isr(0, &[1, 2, 3, 4]);
+    cluster.check_waits(300, &[]);
+    assert_eq!(cluster.0.state.partition(TOPIC, 0).unwrap().replicas, [1, 2, 3]);
+    assert_eq!(cluster.0.state.tables().healing_moves.count(), 0);
+
+    Cluster::with_racks(&["a", "a", "b", "c"].map(Some), 1).check_waits(2_000, &[]);
 }

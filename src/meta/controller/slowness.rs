@@ -1,0 +1,80 @@
+//! Finds a broker whose disk or network is persistently much slower than those of the others.
+
+use super::Controller;
+use super::reports::FaultHistory;
+use crate::config::excerpt;
+use crate::types::{Millis, NodeId};
+
+/// Nothing is slow that takes less than the stall timeout divided by this.
+const FLOOR_DIVISOR: Millis = 30;
+/// A slow broker takes this many times as long as the median of the others.
+const FACTOR: Millis = 5;
+/// It must stay slow for the stall timeout divided by this. Each report is already the median of five measurements.
+const PERIOD_DIVISOR: Millis = 5;
+
+pub(super) struct Slowness {
+    pub cause: String,
+    /// It is also slow as a follower.
+    pub delays_writes: bool,
+}
+
+fn median(mut values: Vec<Millis>) -> Option<Millis> {
+    values.sort_unstable();
+    values.get(values.len() / 2).copied()
+}
+
+impl Controller {
+    pub(super) fn judge_speed(
+        &self,
+        id: NodeId,
+        history: &mut FaultHistory,
+        stall_timeout_ms: Millis,
+    ) -> Option<Slowness> {
+        let since = history.slow_since.take().unwrap_or(self.now);
+        let floor_ms = stall_timeout_ms / FLOOR_DIVISOR;
+        let slowness = self.slow_disk(id, floor_ms).or_else(|| self.slow_replication(id, floor_ms))?;
+        history.slow_since = Some(since);
+        // The other brokers take over the load, which must not get them demoted in turn.
+        let mut marks = self.state.tables().demotions.iter();
+        let is_first =
+            marks.all(|(other, mark)| mark.cause.is_none() || *other == id || !self.is_active_broker(*other));
+        (is_first && self.now.saturating_sub(since) >= stall_timeout_ms / PERIOD_DIVISOR).then_some(slowness)
+    }
+
+    fn slow_disk(&self, id: NodeId, floor_ms: Millis) -> Option<Slowness> {
+        let dir = self.report(id)?.slowest_dir().filter(|dir| dir.probe_ms > floor_ms)?;
+        let others_ms =
+            median(self.peer_reports(id).filter_map(|(_, report)| Some(report.slowest_dir()?.probe_ms)).collect())?;
+        (others_ms <= floor_ms && dir.probe_ms >= others_ms.saturating_mul(FACTOR)).then(|| {
+            let (path, probe_ms) = (excerpt(&dir.path), dir.probe_ms);
+            let cause = format!(
+                "synced writes took {probe_ms} ms in log directory {path}, and {others_ms} ms on other brokers"
+            );
+            Slowness { cause, delays_writes: true }
+        })
+    }
+
+    /// Compares the replication to and from a broker with that between the others.
+    fn slow_replication(&self, id: NodeId, floor_ms: Millis) -> Option<Slowness> {
+        let (mut as_follower, mut between_others) = (Vec::new(), Vec::new());
+        for (follower, ms) in self.peer_reports(id).flat_map(|(_, report)| &report.round_trips_ms) {
+            if *follower == id { &mut as_follower } else { &mut between_others }.push(*ms);
+        }
+        let others_ms = median(between_others);
+        let limit_ms = floor_ms.max(others_ms.unwrap_or(0).saturating_mul(FACTOR));
+        let are_most_slow = as_follower.iter().filter(|ms| **ms > limit_ms).count() * 2 > as_follower.len();
+        if let (true, Some(others_ms), Some(ms)) = (are_most_slow, others_ms, median(as_follower)) {
+            let cause = format!("it took {ms} ms to acknowledge records, and other followers {others_ms} ms");
+            return Some(Slowness { cause, delays_writes: true });
+        }
+        // With one follower, either may be at fault. Once it follows, it can be compared with the others.
+        let followers = &self.report(id)?.round_trips_ms;
+        let has_fast_disk =
+            |id: &NodeId| self.report(*id).and_then(|it| it.slowest_dir()).is_some_and(|dir| dir.probe_ms <= floor_ms);
+        let ms = *followers.values().min().filter(|ms| **ms > limit_ms)?;
+        (followers.len() > 1 && followers.keys().all(has_fast_disk)).then(|| Slowness {
+            cause: format!("its records took at least {ms} ms to reach each of its followers"),
+            delays_writes: false,
+        })
+    }
+}
