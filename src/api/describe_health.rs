@@ -2,6 +2,7 @@
 
 use super::{Api, Context, ServedBy};
 use crate::broker::Broker;
+use crate::broker::health::StandbyProblem;
 use crate::message;
 use crate::step::Effect;
 use crate::wire::header::{RequestHeader, encode_response};
@@ -61,17 +62,14 @@ pub(super) fn empty_response(request: &[u8]) -> Option<Vec<u8>> {
 }
 
 impl HealthProblem<'_> {
-    /// A copy that borrows nothing.
-    pub(super) fn detached(&self) -> HealthProblem<'static> {
-        let [kind, cause, hint] = [&self.kind, &self.cause, &self.hint].map(|text| shortened(text));
-        HealthProblem {
-            node_id: self.node_id,
-            is_broker: self.is_broker,
-            is_warning: self.is_warning,
-            kind,
-            cause,
-            hint,
-        }
+    pub(super) fn detached(&self) -> StandbyProblem {
+        let [kind, cause, hint] = [&self.kind, &self.cause, &self.hint].map(|text| shortened(text).into_owned());
+        StandbyProblem { node: self.node_id, is_warning: self.is_warning, kind, cause, hint }
+    }
+
+    fn of_standby(problem: &StandbyProblem) -> HealthProblem<'static> {
+        let [kind, cause, hint] = [&problem.kind, &problem.cause, &problem.hint].map(|text| text.clone().into());
+        HealthProblem { node_id: problem.node, is_broker: false, is_warning: problem.is_warning, kind, cause, hint }
     }
 }
 
@@ -93,6 +91,6 @@ pub(super) fn own_problems(broker: &Broker) -> Vec<HealthProblem<'static>> {
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeHealthRequest, out: &mut Vec<Effect<'_>>) {
     let mut problems = own_problems(broker);
-    problems.extend(broker.health.standby_problems(&broker.state).cloned());
+    problems.extend(broker.health.standby_problems(&broker.state).map(HealthProblem::of_standby));
     cx.to.reply(&DescribeHealthResponse { error_code: 0, problems }, out);
 }

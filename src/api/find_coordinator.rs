@@ -100,8 +100,9 @@ pub(super) fn handle(
         };
         send_response(to, keys.into_iter().map(one).collect(), out);
     };
-    // The first request creates the coordinator's topic.
+    // The first request creates the coordinator's topic. Without a controller, it would block the fetches behind it.
     match key_type {
+        _ if broker.replicas.is_isolated() => then(broker, (), out),
         GROUP => GroupCoordinator::ensure_topic(cx!(broker, out), respond(then)),
         _ => TxnCoordinator::enable(cx!(broker, out), respond(then)),
     }

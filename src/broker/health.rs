@@ -9,7 +9,6 @@ use super::repair::Repairs;
 use super::set_aside::SetAside;
 use super::share::SharePartitionManager;
 use super::{MetadataLog, NodeState, ReplicaManager};
-use crate::api::describe_health::HealthProblem;
 use crate::config::excerpt;
 use crate::health::{DirHealth, Problem};
 use crate::log::DiskSpace;
@@ -33,15 +32,25 @@ pub(crate) struct Evidence {
     /// Why the schema registry has been unable to read its topic for longer than an election takes.
     pub registry_error: Option<String>,
     /// What each dedicated standby controller has last reported, and when. They repeat it with every quorum message.
-    standbys: BTreeMap<NodeId, (Millis, Vec<HealthProblem<'static>>)>,
+    standbys: BTreeMap<NodeId, (Millis, Vec<StandbyProblem>)>,
+}
+
+/// A [`Problem`] that another node has reported. Its kind may be one of a later release.
+#[derive(Debug)]
+pub(crate) struct StandbyProblem {
+    pub node: NodeId,
+    pub kind: String,
+    pub is_warning: bool,
+    pub cause: String,
+    pub hint: String,
 }
 
 impl Evidence {
-    pub fn set_standby_problems(&mut self, now: Millis, node: NodeId, problems: Vec<HealthProblem<'static>>) {
+    pub fn set_standby_problems(&mut self, now: Millis, node: NodeId, problems: Vec<StandbyProblem>) {
         self.standbys.insert(node, (now, problems));
     }
 
-    pub fn standby_problems(&self, state: &NodeState) -> impl Iterator<Item = &HealthProblem<'static>> {
+    pub fn standby_problems(&self, state: &NodeState) -> impl Iterator<Item = &StandbyProblem> {
         let since = state.now.saturating_sub(state.settings.cluster.quorum_fetch_timeout_ms.saturating_mul(2));
         self.standbys.values().filter(move |(at, _)| *at >= since).flat_map(|(_, problems)| problems)
     }

@@ -12,7 +12,7 @@ mod continuation;
 mod coordinator;
 mod events;
 mod fetch;
-mod health;
+pub(crate) mod health;
 mod inputs;
 mod metadata_changes;
 mod metadata_log;

@@ -244,8 +244,7 @@ resource.setrlimit(
     resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2
 )
 for row in ARGS.rows or ROWS:
-    with tempfile.TemporaryDirectory() as directory:
-        with contextlib.closing(
-            brokers.Broker("kqd", directory, SETTINGS, port=PORT)
-        ) as started:
-            ROWS[row](Node(started.start()))
+    with tempfile.TemporaryDirectory() as directory, contextlib.closing(
+        brokers.Broker("kqd", directory, SETTINGS, port=PORT)
+    ) as started:
+        ROWS[row](Node(started.start()))

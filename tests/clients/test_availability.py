@@ -12,9 +12,10 @@ import messages
 import pytest
 import raw
 from backups import create, kq, produce, until
-from broker import BIN
 from cluster import Cluster
 from conftest import KIND
+
+from broker import BIN
 
 pytestmark = pytest.mark.skipif(KIND != "kqd", reason="these are kqd's own mechanisms")
 
@@ -161,6 +162,29 @@ def test_kq_consume_goes_on_beside_a_silent_leader(tmp_path):
                 assert consumer.communicate(timeout=25)[0] == b"after\nafter\n"
             finally:
                 consumer.kill()
+
+
+def test_kq_produce_leaves_a_silent_leader_once_it_is_fenced(tmp_path):
+    with three_nodes(tmp_path, {"broker.session.timeout.ms": "2000"}) as trio:
+        create(trio, "orders", {}, "--replica-assignment 3:2:1")
+        first = trio.seats[1]
+        line = f"produce orders -b {trio.seats[3].bootstrap}"
+        command = [BIN / "kq", *line.split(), "-X", "request.timeout.ms=100000"]
+        reading = f"consume orders --from-beginning -b {first.bootstrap} -n".split()
+
+        def read(count):
+            command = [BIN / "kq", *reading, str(count)]
+            return subprocess.check_output(command, timeout=25)
+
+        with subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0) as producer:
+            try:
+                producer.stdin.write(b"before\n")
+                assert read(1) == b"before\n"
+                trio.seats[3].process.send_signal(signal.SIGSTOP)
+                producer.communicate(b"after\n", timeout=25)
+                assert (producer.returncode, read(2)) == (0, b"before\nafter\n")
+            finally:
+                producer.kill()
 
 
 def test_health_has_the_problems_of_a_standby_controller(tmp_path):

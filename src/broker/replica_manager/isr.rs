@@ -86,7 +86,7 @@ impl ReplicaManager {
             let may_join = |node: NodeId, epoch: i64| {
                 let in_service = |b: &BrokerImage| is_online(known.directory(node), &b.log_dirs);
                 image.broker(node).is_some_and(|b| b.is_active() && b.epoch == epoch && in_service(b))
-                    && !(is_large_enough && image.is_slow_broker(node))
+                    && !(is_large_enough && image.is_slow_broker(node) && !known.adding.contains(&node))
             };
             let is_stalled = hosted.suspension.is_stalled;
             let leader = hosted.leader_mut().ok()?;

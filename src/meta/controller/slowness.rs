@@ -9,6 +9,8 @@ use crate::types::{Millis, NodeId};
 const FLOOR_DIVISOR: Millis = 30;
 /// A slow broker takes this many times as long as the median of the others.
 const FACTOR: Millis = 5;
+/// A bulk load delays all followers of a sound leader, so that is slow only beyond this many times the floor.
+const LEADER_FLOORS: Millis = 4;
 /// It must stay slow for the stall timeout divided by this. Each report is already the median of five measurements.
 const PERIOD_DIVISOR: Millis = 5;
 
@@ -36,8 +38,10 @@ impl Controller {
         history.slow_since = Some(since);
         // The other brokers take over the load, which must not get them demoted in turn.
         let mut marks = self.state.tables().demotions.iter();
-        let is_first =
-            marks.all(|(other, mark)| mark.cause.is_none() || *other == id || !self.is_active_broker(*other));
+        let is_first = marks.all(|(other, mark)| {
+            let is_in_the_way = mark.cause.is_some() && (mark.is_slow || !slowness.delays_writes);
+            !is_in_the_way || *other == id || !self.is_active_broker(*other)
+        });
         (is_first && self.now.saturating_sub(since) >= stall_timeout_ms / PERIOD_DIVISOR).then_some(slowness)
     }
 
@@ -71,6 +75,7 @@ impl Controller {
         let followers = &self.report(id)?.round_trips_ms;
         let has_fast_disk =
             |id: &NodeId| self.report(*id).and_then(|it| it.slowest_dir()).is_some_and(|dir| dir.probe_ms <= floor_ms);
+        let limit_ms = limit_ms.max(floor_ms.saturating_mul(LEADER_FLOORS));
         let ms = *followers.values().min().filter(|ms| **ms > limit_ms)?;
         (followers.len() > 1 && followers.keys().all(has_fast_disk)).then(|| Slowness {
             cause: format!("its records took at least {ms} ms to reach each of its followers"),

@@ -37,6 +37,8 @@ impl<'k> OffsetResolver<'k> {
     ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         let start = self.list_offsets(partitions, EARLIEST)?;
         let end = match point {
+            // A broker without a quorum serves records, but not its latest offset.
+            Point::Start => start.clone(),
             // Clamping to the last stable offset would deliver records that precede the requested offset.
             Point::At(_) if self.isolation_level != 0 => {
                 OffsetResolver::new(self.kafka, 0).list_offsets(partitions, LATEST)?

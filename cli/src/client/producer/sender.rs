@@ -404,7 +404,8 @@ impl Sender {
         if wire.in_flight.is_empty() {
             return Ok(());
         }
-        let answer = match wire.link.receive::<Produce>(deadline) {
+        let awaited = kafka.await_broker(leader, &mut wire.link, deadline);
+        let answer = match awaited.and_then(|()| wire.link.receive::<Produce>(deadline)) {
             Ok(answer) => answer,
             Err(failure) => {
                 self.handle_disconnect(reporter, leader, failure);

@@ -15,9 +15,11 @@ use kq::api::Api;
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
 use kq::api::join_group::{JoinGroup, JoinGroupRequest, JoinGroupRequestProtocol};
 use kq::api::leave_group::{LeaveGroup, LeaveGroupRequest, MemberIdentity};
+use kq::api::offset_commit::OffsetCommit;
 use kq::api::sync_group::{SyncGroup, SyncGroupRequest};
 use kq::client::Response;
 use kq::error::ErrorCode;
+use kq::types::NodeId;
 use kq::wire::consumer_protocol::{
     AssignedPartitions, ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE,
 };
@@ -67,7 +69,8 @@ pub struct Member {
     interrupted: Arc<AtomicBool>,
     id: String,
     generation: i32,
-    link: Option<Link>,
+    /// The coordinator, and the connection to it.
+    link: Option<(NodeId, Link)>,
     last_heartbeat: Instant,
 }
 
@@ -317,12 +320,12 @@ impl Member {
                 ..kafka.settings().clone()
             };
             match kafka.open_with(id, &settings) {
-                Ok(link) => self.link = Some(link),
+                Ok(link) => self.link = Some((id, link)),
                 Err(failure) if failure.is_authentication() => return Err(failure),
                 Err(failure) => return Ok(CoordinatorReply::Failed(failure)),
             }
         }
-        let Some(link) = self.link.as_mut() else { return Ok(CoordinatorReply::Interrupted) };
+        let Some((id, link)) = self.link.as_mut() else { return Ok(CoordinatorReply::Interrupted) };
         // Only JoinGroup and SyncGroup wait for other members.
         let time_limit = match A::KEY {
             JoinGroup::KEY | SyncGroup::KEY => self.timeouts.rebalance + JOIN_SLACK,
@@ -335,6 +338,10 @@ impl Member {
         });
         let mut send = || {
             link.send_up_to::<A>(request, version_max)?;
+            // These are answered at once, and the partitions are not read meanwhile.
+            if A::KEY == Heartbeat::KEY || A::KEY == OffsetCommit::KEY {
+                kafka.await_broker(*id, link, time_limit)?;
+            }
             while !link.poll_response(POLL_INTERVAL)? {
                 if self.interrupted.load(Ordering::Relaxed) {
                     return Ok(None);
