@@ -414,11 +414,13 @@ fn log_container_start(settings: &BrokerSettings, cores: usize) {
 }
 
 fn log_startup(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDirs) {
+    // The voters of a new quorum share a placeholder until their controller has chosen the id, which is logged then.
+    let is_known = dirs.has_partitions || settings.cluster.new_cluster_id() != Some(dirs.cluster_id);
     tracing::info!(
         "kqd {} is starting: node {}, cluster {}, pid {}",
         env!("CARGO_PKG_VERSION"),
         settings.node_id,
-        dirs.cluster_id,
+        if is_known { dirs.cluster_id.to_string() } else { "not formed yet".to_owned() },
         std::process::id()
     );
     if let Some(warning) = crate::internal::unoptimized_warning() {

@@ -69,7 +69,7 @@ pub(super) fn handle(
             let result = check(broker, &topic.name, wanted);
             let (low_watermark, code) = match result {
                 Ok((log, start)) => {
-                    let start = broker.replicas.limit_deletion(cx.now, log, start);
+                    let start = broker.replicas.limit_deletion(&broker.state, log, start);
                     waits.push((log, start, (t, p)));
                     (start, ErrorCode::None)
                 }

@@ -1,10 +1,13 @@
 //! DescribeBackup (16014, kq only), v0. Reports this cluster's last restore point and its unfinished restores.
 
 use super::{Api, Context};
-use crate::broker::{Broker, cx};
+use crate::broker::backup::{BackupList, BackupRequest};
+use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::message;
+use crate::meta::Refusal;
 use crate::step::Effect;
+use crate::types::Uuid;
 use crate::wire::Str;
 
 pub enum DescribeBackup {}
@@ -20,6 +23,9 @@ impl Api for DescribeBackup {
 message! {
     DescribeBackupRequest: key 16014, versions 0..=0, flexible 0;
     struct DescribeBackupRequest {
+        // Asks only for the heartbeat of this backup, which may be another cluster's.
+        heartbeat_of: Uuid [0.., tag 0],
+
     }
 }
 
@@ -37,10 +43,21 @@ message! {
         problem: Option<Str<'a>> [0.., null 0..],
         // The command that continues each.
         unfinished_restores: Vec<Str<'a>> [0..],
+        // A running cluster changes its heartbeat within this time. 0 if that is not known.
+        heartbeat_ms: i64 [0.., tag 0],
     }
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeBackupRequest, out: &mut Vec<Effect<'_>>) {
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeBackupRequest, out: &mut Vec<Effect<'_>>) {
+    if request.heartbeat_of != Uuid::ZERO {
+        let to = cx.to;
+        let reply = move |_: &Broker, result: Result<BackupList, Refusal>, out: &mut Vec<Effect<'_>>| {
+            let backup = result.unwrap_or_default().pop_first().and_then(|(_, backup)| backup.ok());
+            let heartbeat_ms = backup.and_then(|backup| backup.image.backup_state().heartbeat_ms).unwrap_or(0);
+            to.reply(&DescribeBackupResponse { heartbeat_ms, ..Default::default() }, out);
+        };
+        return broker.backups.serve(cx!(broker, out), BackupRequest::List(Some(request.heartbeat_of), respond(reply)));
+    }
     let Some(max_age_ms) = broker.remote.settings().map(|settings| settings.backup_max_age_ms) else {
         return cx
             .to
@@ -57,6 +74,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, _: DescribeBackupRequ
         max_age_ms,
         problem: if is_active { order.problem.map(Into::into) } else { Some(inactive.into()) },
         unfinished_restores: image.unfinished_restores().map(Into::into).collect(),
+        heartbeat_ms: 0,
     };
     cx.to.reply(&response, out);
 }

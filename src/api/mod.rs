@@ -78,6 +78,8 @@ pub mod erase_records;
 pub mod expire_delegation_token;
 #[doc(hidden)]
 pub mod export_scram_credentials;
+#[doc(hidden)]
+pub mod export_share_state;
 pub mod fetch;
 pub mod fetch_backup_offsets;
 pub mod find_coordinator;
@@ -85,6 +87,8 @@ pub mod get_telemetry_subscriptions;
 #[doc(hidden)]
 pub mod heal_cluster;
 pub mod heartbeat;
+#[doc(hidden)]
+pub mod import_share_state;
 pub mod incremental_alter_configs;
 pub mod init_producer_id;
 pub mod initialize_share_group_state;
@@ -99,6 +103,8 @@ pub mod list_transactions;
 mod loggers;
 #[doc(hidden)]
 pub mod manage_set_aside;
+#[doc(hidden)]
+pub mod manage_switch;
 pub mod metadata;
 pub mod observe_quorum;
 pub mod offset_commit;
@@ -459,6 +465,9 @@ table! {
     describe_share_waits::DescribeShareWaits,
     manage_set_aside::ManageSetAside,
     erase_records::EraseRecords,
+    manage_switch::ManageSwitch,
+    export_share_state::ExportShareState,
+    import_share_state::ImportShareState,
 }
 
 /// The row of `key`, if the API is supported.

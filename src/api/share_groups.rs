@@ -8,7 +8,7 @@ use crate::event::Level;
 use crate::group::consumer::Partitions;
 use crate::group::share::{Command, CommandResult, Initialization, Reply, TopicPartition};
 use crate::group::{GroupId, Refusal};
-use crate::share::{ShareError, SharePartitionKey, StateCommand, StateResult};
+use crate::share::{ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand, StateResult};
 use crate::step::Effect;
 use crate::types::TopicId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,6 +88,41 @@ pub(super) fn initialize(
         broker.groups.submit(cx!(broker, out), &mut broker.replicas, &id, command, operation);
     });
     call_share_coordinator(broker, &group, commands, record, out);
+}
+
+/// Like [`initialize`], and then stores the states of records. If that fails, those records are delivered again.
+pub(super) fn initialize_with_batches(
+    broker: &mut Broker,
+    group: GroupId,
+    (initialization, mut batches): (Initialization, BTreeMap<TopicPartition, Vec<StateBatch>>),
+    operation: Callback<Result<StateResults, Refusal>>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    batches.retain(|_, batches| !batches.is_empty());
+    let (id, state_epoch) = (Arc::clone(&group), initialization.state_epoch);
+    let next = then(move |broker, result: Result<StateResults, Refusal>, out| {
+        if batches.is_empty() || !result.as_ref().is_ok_and(|results| first_error(results).is_ok()) {
+            return operation.complete(broker, result, out);
+        }
+        // A write needs the stored leader epoch.
+        let summaries = batches.keys().map(|key| (*key, StateCommand::Summary)).collect();
+        let group = Arc::clone(&id);
+        let write = then(move |broker, stored: StateResults, out| {
+            let writes = batches.into_iter().map(|(key, batches)| {
+                let leader_epoch = stored[&key].as_ref().map_or(-1, |state| state.leader_epoch);
+                let change =
+                    ShareState { state_epoch, leader_epoch, start_offset: -1, delivery_complete_count: -1, batches };
+                (key, StateCommand::Write(change))
+            });
+            call_share_coordinator(broker, &group, writes.collect(), map(operation, Ok), out);
+        });
+        call_share_coordinator(broker, &id, summaries, write, out);
+    });
+    initialize(broker, group, initialization, next, out);
+}
+
+pub(super) fn first_error(results: &StateResults) -> Result<(), ErrorCode> {
+    results.values().find_map(|result| result.as_ref().err()).map_or(Ok(()), |error| Err(error.code))
 }
 
 /// Deletes the state that an empty group has for some topics, or for all.

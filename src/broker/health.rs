@@ -12,6 +12,7 @@ use super::{MetadataLog, NodeState, ReplicaManager};
 use crate::config::excerpt;
 use crate::health::{DirHealth, Problem};
 use crate::log::DiskSpace;
+use crate::meta::mirror::State as MirrorState;
 use crate::metrics::{self, Sink};
 use crate::share::SharePartitionKey;
 use crate::types::{Millis, NodeId, Partition, TopicId};
@@ -23,6 +24,8 @@ const FREE_PERCENT_MIN: u64 = 15;
 const SLOW_DIVISOR: Millis = 5;
 /// Maximum number of warnings of each kind about share groups, whose number clients choose.
 const SHARE_WARNINGS_MAX: usize = 20;
+/// A switch that runs fences a cluster for a few seconds.
+const FENCED_MS_MAX: u64 = 20_000;
 
 /// The evidence that no other component keeps.
 #[derive(Debug, Default)]
@@ -91,6 +94,7 @@ impl DirProblem {
 pub(crate) struct HealthView<'a> {
     pub state: &'a NodeState,
     pub status: Status,
+    pub has_store: bool,
     pub evidence: &'a Evidence,
     pub lifecycle: &'a BrokerLifecycle,
     pub replicas: &'a ReplicaManager,
@@ -115,6 +119,8 @@ impl HealthView<'_> {
             self.problem("registry_unavailable", cause, &hint)
         }));
         problems.extend(self.metadata.controller_problems());
+        problems.extend(self.fenced_mirrors());
+        problems.extend(self.missing_store());
         problems.extend(self.set_aside.problem(self.state));
         problems.extend(self.share_warnings());
         problems.extend(self.share_pauses());
@@ -204,6 +210,36 @@ impl HealthView<'_> {
             problems.push(Problem { is_warning: found == Some(DirProblem::NearlyFull), ..problem });
         }
         problems
+    }
+
+    /// A switch whose command has ended leaves a cluster fenced, because the other one may have been promoted.
+    fn fenced_mirrors(&self) -> impl Iterator<Item = Problem> {
+        let mirrors = self.state.image.tables().mirrors.iter().filter(|(_, mirror)| {
+            let is_overdue = self.state.wall_time().abs_diff(mirror.created_at) > FENCED_MS_MAX;
+            self.status.is_controller && mirror.state == MirrorState::Fenced && is_overdue
+        });
+        mirrors.map(|(name, mirror)| {
+            let cause =
+                format!("the topics of mirror {name} refuse writes, because a failback or switch is unfinished");
+            let hint = match &mirror.switch_command {
+                Some(command) => format!("unless it is still running, continue it with `{command}`"),
+                None => format!("repeat `kq mirror failback {name}` or `kq mirror switch {name}` against the standby"),
+            };
+            self.problem("switch_unfinished", cause, &hint)
+        })
+    }
+
+    fn missing_store(&self) -> Option<Problem> {
+        if self.has_store {
+            return None;
+        }
+        let (_, hosted) = self.replicas.all_hosted().find(|(_, hosted)| hosted.remote.settings.is_tiered)?;
+        let cause = format!("it has a replica of the tiered topic {}, but no remote store", hosted.name.topic);
+        Some(self.problem(
+            "remote_store_missing",
+            cause,
+            "set remote.log.storage.url as on the other brokers, and restart kqd",
+        ))
     }
 
     /// The conflicts between share groups' waits and the topics that they read from this broker.

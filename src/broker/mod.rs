@@ -276,6 +276,8 @@ impl Broker {
 
     pub(crate) fn health_view(&self) -> health::HealthView<'_> {
         health::HealthView {
+            has_store: self.remote.settings().is_some(),
+
             state: &self.state,
             status: self.status(),
             evidence: &self.health,

@@ -42,7 +42,7 @@ impl SetAside {
     }
 
     pub fn expires_at(state: &NodeState, stray: &Stray) -> Option<Millis> {
-        let at = stray.set_aside_at.filter(|_| stray.cause.has_grace_period())?;
+        let at = stray.set_aside_at.filter(|_| stray.cause.has_grace_period() && !awaits_replacement(state, stray))?;
         Some(at.saturating_add(state.internal.healing.set_aside_grace_ms))
     }
 
@@ -111,7 +111,7 @@ impl SetAside {
         for stray in &strays {
             match release_of(cx, replicas, stray) {
                 Some(reason) => self.discard(cx, (dir, stray.folder.clone()), reason),
-                None if stray.cause.has_grace_period() => expiring.push(stray),
+                None if stray.cause.has_grace_period() && !awaits_replacement(cx.state, stray) => expiring.push(stray),
                 None if stray.cause == Cause::UnknownReplica && !is_in(&former, &stray.folder) => {
                     let path = cx.state.dir_health.get(&dir).map_or("", |health| &health.path);
                     let message = format!(
@@ -141,6 +141,11 @@ impl SetAside {
             self.discard(cx, (dir, stray.folder.clone()), Deletion::SpaceNeeded);
         }
     }
+}
+
+/// Whether a failback is copying the topic afresh, so that the stray may be its only complete log.
+fn awaits_replacement(state: &NodeState, stray: &Stray) -> bool {
+    state.image.mirrored_row_of(stray.name.topic_id).is_some_and(|row| row.is_replacing)
 }
 
 /// The evidence that a stray may be deleted.

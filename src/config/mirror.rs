@@ -21,10 +21,11 @@ const ACLS: &str = "acls.enable";
 const QUOTAS: &str = "quotas.enable";
 const USERS: &str = "users.enable";
 const FOLLOW_LOG_START: &str = "follow.log.start";
+pub(crate) const ROUTINE_TRIMS: &str = "routine.trim.topics";
 const RATE: &str = "max.bytes.per.second";
 const INTERVAL: &str = "sync.interval.ms";
 const FACTOR: &str = "replication.factor";
-const NAMES: [&str; 12] = [
+const NAMES: [&str; 13] = [
     BOOTSTRAP,
     TOPICS_INCLUDE,
     TOPICS_EXCLUDE,
@@ -34,10 +35,15 @@ const NAMES: [&str; 12] = [
     QUOTAS,
     USERS,
     FOLLOW_LOG_START,
+    ROUTINE_TRIMS,
     RATE,
     INTERVAL,
     FACTOR,
 ];
+
+/// The settings that decide what is copied. The mirrors of both directions must agree in them.
+pub(crate) const SELECTION: [&str; 8] =
+    [TOPICS_INCLUDE, TOPICS_EXCLUDE, GROUPS_INCLUDE, GROUPS_EXCLUDE, ACLS, QUOTAS, USERS, ROUTINE_TRIMS];
 
 /// Selects names by regular expressions, which must match a whole name.
 #[derive(Clone, Debug)]
@@ -66,6 +72,8 @@ pub(crate) struct MirrorSettings {
     pub copies_quotas: bool,
     pub copies_users: bool,
     pub follows_log_start: bool,
+    /// The topics whose readers delete what they have processed.
+    pub routine_trims: NameFilter,
     /// For the whole cluster. 0 is unlimited.
     pub bytes_per_second: i64,
     pub sync_interval_ms: Millis,
@@ -108,6 +116,7 @@ impl MirrorSettings {
             copies_quotas: flag(QUOTAS, "true")?,
             copies_users: flag(USERS, "false")?,
             follows_log_start: flag(FOLLOW_LOG_START, "true")?,
+            routine_trims: NameFilter { include: regex(ROUTINE_TRIMS, ".*-repartition")?, exclude: None },
             bytes_per_second: number(RATE, "0", 0, i64::MAX)?,
             sync_interval_ms: number(INTERVAL, "2000", 100, 3_600_000)?,
             replication_factor: factor.map(|factor| factor as i16),

@@ -118,6 +118,7 @@ row! {
         offsets: BTreeMap<Partition, Range<Offset>> => Offsets(""),
         point: Option<i64> => Point("point"),
         cuts: BTreeMap<Partition, Cut> => Cut("cut:"),
+        versions: BTreeMap<Partition, i64> => Version("version:"),
         /// Retention deletes no objects until the grace period has passed.
         is_held: bool => Held("held"),
         /// The part of the grace period that has passed.
@@ -160,9 +161,15 @@ pub(crate) struct RestoredTopic {
     pub offsets: Vec<Range<Offset>>,
     /// The restore point that has its group offsets. 0 if the backup has restore points, but none that fits.
     pub point: Option<i64>,
+    /// The versions of a compacted topic's manifests when its copy was planned. A running source may replace the objects.
+    pub versions: BTreeMap<Partition, i64>,
 }
 
 impl RestoredTopic {
+    pub fn planned_version(image: &Image, id: TopicId, partition: Partition) -> Option<i64> {
+        image.tables().restored_topics.get(&id)?.versions.get(&partition).copied()
+    }
+
     pub fn find(image: &Image, id: TopicId) -> Option<RestoredTopic> {
         image.tables().restored_topics.get(&id).map(|row| RestoredTopic::from_row(id, row))
     }
@@ -191,6 +198,7 @@ impl RestoredTopic {
             is_copying: row.is_copying,
             until: row.until,
             point: row.point,
+            versions: row.versions.clone(),
             restored_at: row.restored_at,
             offsets: (0..).map_while(|partition: Partition| row.offsets.get(&partition).cloned()).collect(),
         }
@@ -211,6 +219,7 @@ impl RestoredTopic {
             restored_at: self.restored_at,
             offsets: (0..).zip(self.offsets.iter().cloned()).collect(),
             point: self.point,
+            versions: self.versions.clone(),
             cuts: cuts.map(|(index, (cut, _))| (index as Partition, cut.clone())).collect(),
             is_held: true,
             waited_ms: None,

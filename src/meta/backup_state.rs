@@ -30,7 +30,9 @@ row! {
         defaults: Overrides => RetentionDefault("default:"),
         /// All brokers have the same retention defaults.
         defaults_agree: bool => DefaultsAgree("defaults.agree"),
-        /// Retention deletes no objects until the grace period has passed.
+                /// A running cluster changes its heartbeat within this time.
+        heartbeat_ms: Option<Millis> => Heartbeat("heartbeat.ms"),
+/// Retention deletes no objects until the grace period has passed.
         is_held: bool => Held("held"),
         /// The part of the grace period that has passed.
         waited_ms: Option<Millis> => Waited("waited.ms"),

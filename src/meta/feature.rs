@@ -42,6 +42,9 @@ pub(crate) const SLOW_REPLICAS_FEATURE: &str = "kq.slow.replicas";
 /// A broker that registers this accepts the cluster's id in ApiVersions, also if the cluster has a name.
 pub(crate) const IDENTITY_FEATURE: &str = "kq.peer.identity";
 
+/// A broker that registers this knows the stored plan of a switch, routine trims, and topics that are being replaced.
+pub(crate) const SWITCH_FEATURE: &str = "kq.mirror.switch";
+
 impl super::Image {
     pub(crate) fn all_brokers_support(&self, feature: &str) -> bool {
         self.brokers().all(|broker| broker.features.iter().any(|(name, ..)| name == feature))

@@ -1,6 +1,7 @@
 //! Mirrors and their topics as rows of the metadata tables, and the changes that an operator asks for.
 
 pub(crate) mod entries;
+mod standby;
 
 use super::MetadataRecord;
 use super::codec::fields::{Member, Parsed, Text, parse_flag, row};
@@ -10,6 +11,7 @@ use crate::security::acl::Acl;
 use crate::types::{Millis, Offset, PROMOTED_EPOCH, Partition, TopicId, changes_producers};
 use entries::EntryKey;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// What an AlterMirror request does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -199,6 +201,11 @@ row! {
         copied: BTreeMap<EntryKey, String> => Copied("copied."),
         /// The source's fingerprints of the entries that this cluster had already.
         seen: BTreeMap<EntryKey, String> => Seen("seen."),
+        /// What the standby had for itself when its mirror stopped. The primary has the names too, and copies none of it.
+        standby_topics: BTreeMap<String, TopicId> => StandbyTopic("standby.topic."),
+        standby_entries: BTreeSet<EntryKey> => StandbyEntry("standby.entry."),
+        /// The standby had more entries of its own than are listed.
+        has_unlisted_entries: bool => UnlistedEntries("standby.unlisted"),
     }
 }
 
@@ -217,6 +224,18 @@ row! {
         /// [`MirrorAction::Merge`] was requested, and has been done.
         wants_merge: bool => WantsMerge("merge.wanted"),
         is_merged: bool => Merged("merge.done"),
+        /// Identifies the last command that has moved the writes. The requests of earlier ones are refused.
+        switch_epoch: Option<i64> => SwitchEpoch("switch.epoch"),
+        /// The command that continues it, while it is unfinished.
+        switch_command: Option<String> => SwitchCommand("switch.command"),
+        /// It moves the writes to this cluster.
+        is_switch_goal: bool => SwitchGoal("switch.goal"),
+        /// This cluster is not promoted in this epoch, so the other one may accept writes again.
+        is_switch_aborted: bool => SwitchAborted("switch.aborted"),
+        /// This is the primary's mirror, which copies the standby.
+        is_primary: bool => Primary("primary"),
+        /// The source was restored from its bucket after this mirror had stopped.
+        is_source_rebuilt: bool => SourceRebuilt("source.rebuilt"),
     }
 }
 
@@ -262,6 +281,14 @@ row! {
         is_adopted: bool => Adopted("adopted"),
         /// The logs are emptied, instead of being truncated at their `ends`.
         is_copied_afresh: bool => CopiedAfresh("afresh"),
+        /// The new logs have yet to catch up. The old ones stay set aside and in the bucket, and `ends` limits the groups.
+        is_replacing: bool => Replacing("replacing"),
+        /// The wall-clock time since which the logs have superseded their backups from before the reversal.
+        replaced_at: Option<Millis> => ReplacedAt("replaced.at"),
+        /// The source's log start offsets that its groups have passed, if the topic's trims are routine.
+        trims: BTreeMap<Partition, Offset> => Trim("trim."),
+        /// The last offsets that such a trim has removed before they were copied.
+        gaps: BTreeMap<Partition, Range<Offset>> => Gap("gap."),
     }
 }
 
@@ -279,6 +306,14 @@ impl MirroredTopic {
             .get(&index)
             .filter(|_| self.state == State::Truncating && !self.source_id.is_zero() && !self.is_adopted)?;
         Some(if self.is_copied_afresh { 0 } else { *end })
+    }
+
+    /// Notes that the logs have everything that their source had a moment ago.
+    pub fn finish_replacing(&mut self, wall_clock: Millis) {
+        if std::mem::take(&mut self.is_replacing) {
+            self.replaced_at = Some(wall_clock);
+            self.ends.retain(|_, _| self.state != State::Mirroring);
+        }
     }
 
     /// The failure of the topic, or of its first failed partition.
@@ -310,6 +345,11 @@ impl Image {
     /// The row with this topic name. Its topic may have been deleted since.
     pub(crate) fn mirrored_row(&self, topic: &str) -> Option<MirroredTopic> {
         self.tables().mirrored_topics.get(topic).cloned()
+    }
+
+    /// The row of an existing topic.
+    pub(crate) fn mirrored_row_of(&self, id: TopicId) -> Option<&MirroredTopic> {
+        self.tables().mirrored_topics.get(&self.topic_by_id(id)?.name).filter(|row| row.id == id)
     }
 
     /// The rows of a mirror, also those of deleted topics.

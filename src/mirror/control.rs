@@ -7,6 +7,7 @@ mod promotion;
 mod reports;
 mod stop;
 mod topics;
+mod trims;
 
 use super::Cx;
 use super::source::Source;
@@ -20,12 +21,14 @@ use crate::types::{Millis, NodeId};
 use promotion::Promoter;
 use reports::Reports;
 use topics::TopicSync;
+use trims::Trims;
 
 #[derive(Debug, Default)]
 pub(super) struct Control {
     reports: Reports,
     topics: TopicSync,
     promoter: Promoter,
+    trims: Trims,
     /// A report has arrived since the last poll.
     has_news: bool,
 }
@@ -35,15 +38,18 @@ impl Control {
     pub fn restart(&mut self) {
         self.topics.restart();
         self.promoter.restart();
+        self.trims = Trims::default();
     }
 
     pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
         if std::mem::take(&mut self.has_news) {
             stop::record_failures(cx, plan, &self.reports);
             stop::advance(cx, plan, &self.reports);
+            stop::finish_replacing(cx, plan, &self.reports);
         }
         self.promoter.poll(cx, source, plan, &self.reports, &mut self.topics);
         self.topics.poll(cx, source, plan);
+        self.trims.poll(cx, source, plan, &self.reports);
     }
 
     pub fn on_report(
@@ -60,7 +66,12 @@ impl Control {
 
     /// What keeps the mirror from copying something, other than failed topics and partitions.
     pub fn problems(&self, now: Millis, plan: &Plan) -> Vec<String> {
-        let mut problems: Vec<String> = self.topics.problems(plan).chain(self.reports.group_problems(now)).collect();
+        let mut problems: Vec<String> = self
+            .topics
+            .problems(plan)
+            .chain(self.reports.group_problems(now))
+            .chain(self.trims.problem.clone())
+            .collect();
         problems.dedup();
         problems
     }

@@ -84,6 +84,7 @@ impl Copier {
                 let term = (leader.epoch, leader.generation, topic.attempt);
                 let running = earlier.get(&log).is_some_and(|copy| copy.term == term).then(|| earlier.remove(&log));
                 let mut copy = running.flatten().unwrap_or_else(|| Copy::new(cx.now, Arc::clone(&name), index, term));
+                copy.has_routine_trims = plan.routine.contains(&*name);
                 self.refresh_copy(cx, log, &mut copy, (topic, plan.copies(topic)), follows_log_start);
                 self.copies.insert(log, copy);
             }
@@ -131,9 +132,16 @@ impl Copier {
         if copy.is_active() && matches!(copy.last_batch, LastBatch::Unknown) {
             self.unread.insert(log);
         }
-        let follows_log_start = follows_log_start && !topic.keeps_own_retention();
-        let wanted_start = if follows_log_start { copy.source_start } else { copy.first_offset };
-        if copy.failure.is_none() && wanted_start.min(high_watermark) > start {
+        let wanted_start = match topic.trims.get(&copy.index) {
+            _ if topic.keeps_own_retention() => copy.first_offset,
+            _ if follows_log_start => copy.source_start,
+            Some(trim) if copy.has_routine_trims => {
+                cx.replicas.limit_deletion(cx.base.state, log, *trim).max(copy.first_offset)
+            }
+            _ => copy.first_offset,
+        };
+        // A source that starts beyond the copy may have been trimmed by mistake.
+        if copy.failure.is_none() && copy.source_start <= end && wanted_start.min(high_watermark) > start {
             let start = wanted_start.min(high_watermark);
             match is_tiered {
                 true => cx.remote.delete_records(cx.now, log, start),

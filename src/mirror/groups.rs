@@ -1,7 +1,8 @@
 //! The offsets of the groups that this broker coordinates: copied from the source in rounds, and clamped at a cutover.
 
-mod read;
+pub(super) mod read;
 mod shares;
+mod states;
 
 use super::Cx;
 use super::source::{Purpose, Source};
@@ -14,6 +15,7 @@ use crate::group::offsets::LOCAL_COMMIT_EPOCH;
 use crate::group::share::MirrorWrite;
 use crate::group::{CoordinatorResult, GroupReply, OFFSETS_TOPIC, Shard, partition_of};
 use crate::meta::mirror::{MirroredTopic, State};
+use crate::share::SharePartitionKey;
 use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
 use read::{GroupOffsets, Reader};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +27,9 @@ const CREATE_TOPIC_MS: Millis = 10_000;
 
 /// Partitions of the offsets topic, with their leader epochs.
 type Shards = BTreeSet<(Partition, Epoch)>;
+
+/// Of the state batches of share-partitions.
+type Checksums = BTreeMap<SharePartitionKey, u32>;
 
 /// What a clamp is for: a topic, its state and the time of its attempt. A topic is clamped at every stop and reversal.
 type Occasion = (TopicId, State, Millis);
@@ -63,6 +68,7 @@ struct Round {
     /// `None` once the source has been read.
     reader: Option<Reader>,
     groups: BTreeSet<String>,
+    checksums: Checksums,
     writes: Writes,
 }
 
@@ -84,6 +90,8 @@ pub(super) struct GroupSync {
     promoted: (i32, Shards),
     /// The groups that the last round has copied.
     seen: BTreeSet<String>,
+    /// The state batches that are known to be copied.
+    checksums: Checksums,
     /// How far each topic is copied, from the controller.
     high_watermarks: BTreeMap<TopicId, Vec<Offset>>,
     clamp: Option<Clamp>,
@@ -131,8 +139,9 @@ impl GroupSync {
         let Some(mut round) = self.round.take() else { return };
         if let Some(mut reader) = round.reader.take() {
             let count = offsets_partitions(cx);
+            let selection = source.settings.groups.clone();
             let is_own = |group: &str| round.shards.iter().any(|(index, _)| *index == partition_of(group, count));
-            let (found, is_done) = reader.poll(cx, source, is_own);
+            let (found, is_done) = reader.poll(cx, source, |group| selection.matches(group) && is_own(group));
             for group in found {
                 if group.is_share {
                     self.copy_share_group(cx, plan, &mut round, group);
@@ -172,8 +181,16 @@ impl GroupSync {
             self.ended_at = cx.now;
             return cx.wake_at(cx.now + pause_ms);
         }
-        let (reader, writes) = (Some(Reader::default()), Writes::new(cx));
-        self.round = Some(Round { started_at: cx.now, shards, promotion, reader, groups: BTreeSet::new(), writes });
+        let (reader, writes) = (Some(Reader::new(Purpose::Groups)), Writes::new(cx));
+        self.round = Some(Round {
+            started_at: cx.now,
+            shards,
+            promotion,
+            reader,
+            groups: BTreeSet::new(),
+            checksums: Checksums::new(),
+            writes,
+        });
     }
 
     fn end_round(&mut self, cx: &mut Cx<'_, '_>, round: Round) {
@@ -183,7 +200,7 @@ impl GroupSync {
         if self.problem.is_some() {
             return;
         }
-        self.synced_at = Some(round.started_at);
+        (self.synced_at, self.checksums) = (Some(round.started_at), round.checksums);
         let known = self.seen.len();
         self.seen.retain(|group| round.groups.contains(group));
         // A group that has vanished may only be between two of the source's coordinators, so another round must agree.
@@ -195,7 +212,14 @@ impl GroupSync {
     /// How far a partition is copied, if that is known.
     fn copied_end(&self, topic: &MirroredTopic, index: Partition) -> Option<Offset> {
         let reported = || self.high_watermarks.get(&topic.id)?.get(usize::try_from(index).ok()?).copied();
-        topic.ends.get(&index).copied().or_else(reported).filter(|end| *end >= 0)
+        // While a topic is copied afresh, its backup has the old log, which a group must not skip beyond the divergence.
+        let recorded = topic.ends.get(&index).copied();
+        let end = if topic.is_replacing {
+            reported().map(|end| end.min(recorded.unwrap_or(end)))
+        } else {
+            recorded.or_else(reported)
+        };
+        end.filter(|end| *end >= 0)
     }
 
     fn copy_group(&mut self, cx: &mut Cx<'_, '_>, plan: &Plan, round: &mut Round, found: GroupOffsets) {

@@ -6,11 +6,13 @@
 use super::Cx;
 use super::response::records_of;
 use crate::api::fetch::PartitionData;
+use crate::broker::backup::COPIED_PRODUCER;
 use crate::error::ErrorCode;
 use crate::planted::Flaw;
 use crate::record::{BatchHeader, RecordError, batch};
 use crate::replica::Leader;
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Partition};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The delay after an error that a new leader at the source resolves, and after any other.
@@ -40,6 +42,8 @@ pub(super) struct Copy {
     pub term: (Epoch, u32, i32),
     /// The topic is neither paused nor stopped, and no failure of this partition is recorded.
     pub is_enabled: bool,
+    /// The controller decides whether records that the source has deleted may be skipped.
+    pub has_routine_trims: bool,
     pub source_leader: Option<(NodeId, Epoch)>,
     pub last_batch: LastBatch,
     /// The source's leader epoch in the last batch, or -1 if that was copied by another leader.
@@ -76,6 +80,7 @@ impl Copy {
             index,
             term,
             is_enabled: false,
+            has_routine_trims: false,
             source_leader: None,
             last_batch: LastBatch::Unknown,
             source_epoch: -1,
@@ -180,13 +185,15 @@ impl Copy {
             self.first_offset = if end == 0 { start } else { self.first_offset };
         } else if start > wanted {
             self.source_start = start;
-            self.failure = Some(format!(
-                "offsets {end} to {} were deleted at the source before they were copied \
-                 (hint: `kq mirror resume NAME --skip {}:{}:{start}`, or delete the copy to start afresh)",
-                start - 1,
-                self.topic,
-                self.index
-            ));
+            if self.has_routine_trims {
+                self.contact_at = now;
+                self.interrupt(
+                    now + BACKOFF_MS,
+                    Some("checking that the source's groups have passed a trim".to_owned()),
+                );
+            } else {
+                self.failure = Some(deleted_before_copy(&self.topic, self.index, end..start));
+            }
         } else if start == wanted {
             // The source has deleted everything that could be compared.
             self.last_batch = LastBatch::Known(None);
@@ -355,6 +362,14 @@ fn log_end(cx: &Cx<'_, '_>, log: LogId) -> Offset {
     cx.replicas.leader_at(log, -1).expect("the partition is led here").end()
 }
 
+pub(super) fn deleted_before_copy(topic: &str, index: Partition, Range { start, end }: Range<Offset>) -> String {
+    format!(
+        "offsets {start} to {} were deleted at the source before they were copied \
+         (hint: `kq mirror resume NAME --skip {topic}:{index}:{end}`, or delete the copy to start afresh)",
+        end - 1
+    )
+}
+
 fn diverged(offset: Offset) -> String {
     format!(
         "the source has another record at offset {offset} than the copy, so it was truncated or recreated \
@@ -380,12 +395,16 @@ pub(super) fn is_same_batch(own: &BatchHeader, theirs: &BatchHeader, is_compacte
     if is_filler(own) || is_filler(theirs) {
         return true;
     }
-    let identity =
-        |h: &BatchHeader| (h.base_offset, h.last_offset_delta, h.producer_id, h.producer_epoch, h.base_sequence);
+    let identity = |h: &BatchHeader| {
+        (h.base_offset, h.last_offset_delta, h.producer_id | COPIED_PRODUCER, h.producer_epoch, h.base_sequence)
+    };
     let is_rewritten = |header: &BatchHeader| header.count <= header.last_offset_delta || header.has_delete_horizon();
     let may_come_from = |part: &BatchHeader, whole: &BatchHeader| {
         is_compacted && is_rewritten(part) && part.count <= whole.count && part.max_timestamp <= whole.max_timestamp
     };
+    // A restore marks the producer id, which changes the checksum.
+    let is_restored =
+        own.producer_id != theirs.producer_id && (own.count, own.max_timestamp) == (theirs.count, theirs.max_timestamp);
     identity(own) == identity(theirs)
-        && (own.crc == theirs.crc || may_come_from(own, theirs) || may_come_from(theirs, own))
+        && (own.crc == theirs.crc || is_restored || may_come_from(own, theirs) || may_come_from(theirs, own))
 }

@@ -35,6 +35,8 @@ pub(super) enum Purpose {
     Topics,
     /// The controller's reads of end offsets.
     Ends,
+    /// The controller's reads of group offsets, which show whether a trim is routine.
+    Trims,
 }
 
 /// The result of a call, or `None` while it is in progress. An error says which broker has failed, and how.

@@ -10,6 +10,7 @@ use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
 use crate::broker::{NodeState, ReplicaManager};
 use crate::config::mirror::{MirrorSettings, source_security};
 use crate::meta::Overrides;
+use crate::meta::feature::SWITCH_FEATURE;
 use crate::meta::mirror::{Mirror, MirroredTopic, State};
 use crate::metrics::{self, Sink};
 use crate::types::{Millis, NodeId};
@@ -22,8 +23,10 @@ pub(super) struct Plan {
     pub mirror: Mirror,
     /// The topics that exist, by name.
     pub topics: BTreeMap<String, MirroredTopic>,
-    /// The topics that were deleted here after they had stopped. They are not copied again.
-    pub deleted: BTreeSet<String>,
+    /// The topics that are not copied: those that were deleted here after they had stopped, and the standby's own.
+    pub left_out: BTreeSet<String>,
+    /// The topics whose trims are routine.
+    pub routine: BTreeSet<String>,
     pub is_in_cutover: bool,
 }
 
@@ -77,14 +80,21 @@ impl Task {
         let (topics, deleted): (_, BTreeMap<_, _>) =
             rows.partition(|(_, row)| cx.image().topic_by_id(row.id).is_some());
         self.plan.topics = topics;
-        self.plan.deleted =
+        self.plan.left_out =
             deleted.into_iter().filter(|(_, row)| row.state >= State::Stopping).map(|(name, _)| name).collect();
+        if mirror.is_primary {
+            let own = cx.image().tables().mirrored_acls.get_or_default(&self.plan.name).standby_topics.keys();
+            self.plan.left_out.extend(own.filter(|name| !self.plan.topics.contains_key(*name)).cloned());
+        }
         self.plan.is_in_cutover =
             mirror.promotion.is_some() || self.plan.topics.values().any(|topic| topic.state.is_in_cutover());
         self.plan.mirror = mirror;
         self.configure(cx);
         if let Ok(source) = &mut self.source {
             source.cluster_id.clone_from(&self.plan.mirror.source_cluster);
+            let is_supported = cx.image().all_brokers_support(SWITCH_FEATURE);
+            let is_routine = |name: &&String| is_supported && source.settings.routine_trims.matches(name);
+            self.plan.routine = self.plan.topics.keys().filter(is_routine).cloned().collect();
         }
         self.refresh_partitions(cx);
     }
@@ -142,7 +152,7 @@ impl Task {
         if status.is_controller && status.logs_loaded() {
             self.control.get_or_insert_default().poll(cx, source, &self.plan);
         } else if self.control.take().is_some() {
-            source.close(cx, |purpose| matches!(purpose, Purpose::Topics | Purpose::Ends));
+            source.close(cx, |purpose| matches!(purpose, Purpose::Topics | Purpose::Ends | Purpose::Trims));
         }
         if status.is_ready() && cx.base.state.settings.cluster.roles.broker {
             self.copier.poll(cx, source, &self.plan);
@@ -187,7 +197,7 @@ impl Task {
                 !topic.state.clamps_groups() || !topic.ends.is_empty(),
                 "{name} is sealed or truncated at recorded ends"
             );
-            assert!(!self.plan.deleted.contains(name), "{name} exists or was deleted");
+            assert!(!self.plan.left_out.contains(name), "{name} exists or was deleted");
         }
         self.source.iter().for_each(Source::check_invariants);
         self.copier.check_invariants(replicas);

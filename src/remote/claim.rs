@@ -10,7 +10,7 @@ use crate::log::LogSeed;
 use crate::planted::Flaw;
 use crate::record::producer::Producers;
 use crate::record::transactions::{AbortedTxn, Cut};
-use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
+use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId, changes_producers};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -36,6 +36,8 @@ pub(crate) struct ClaimRequest {
     pub now: Millis,
     pub is_tiered: bool,
     pub is_compacted: bool,
+    /// A failback has truncated the log, perhaps without its backup.
+    pub is_reversed: bool,
     /// This leader has had a manifest, so a missing one has been deleted.
     pub must_exist: bool,
     /// The leader does not serve yet, so its log can be restarted.
@@ -175,7 +177,11 @@ impl ClaimRequest {
         let last = manifest.end - 1;
         let is_other_history = match (epoch_at(&self.local_epochs, last), epoch_at(&manifest.epochs, last)) {
             // A replica that has copied a compacted log lets an epoch begin as early as the gap before it.
-            (Some(local), Some(remote)) => local < remote || (local > remote && !self.is_compacted),
+            (Some(local), Some(remote)) => {
+                local < remote
+                    || (local > remote && !self.is_compacted)
+                    || (self.is_reversed && changes_producers(remote, local))
+            }
             _ => false,
         };
         self.local_end < manifest.end || is_other_history
@@ -266,7 +272,7 @@ pub(super) fn object_name(manifest: &Manifest, offset: Offset, extension: &str) 
 }
 
 /// The version in the key of a segment or a page. `None` for any other object.
-pub(super) fn version_in(name: &str) -> Option<i64> {
+pub(crate) fn version_in(name: &str) -> Option<i64> {
     let stem = name.strip_suffix(".segment").or_else(|| name.strip_suffix(".page"))?;
     match stem.split('-').collect::<Vec<_>>()[..] {
         [offset, version, writer] if offset.len() == 20 && writer.len() == 16 => version.parse().ok(),

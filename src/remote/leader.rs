@@ -26,6 +26,9 @@ const UPLOAD_BYTES_MAX: u64 = 256 << 20;
 /// The backup of a compacted log is replaced once it is this many times as large as the log.
 const REWRITE_RATIO: u64 = 2;
 
+/// A leader's claim finds a failback's truncation within this time, unless the store is down.
+const CLAIM_DELAY_MS_MAX: Millis = 60_000;
+
 /// What the bucket is to a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
@@ -83,6 +86,12 @@ pub(crate) struct Safeguards {
     pub grace: Option<GraceRules>,
     /// An operator erases records, so a backup that the log does not continue is replaced at once.
     pub erases: bool,
+    /// A failback is copying the log afresh, so the old backup is the only complete one.
+    pub is_replacing: bool,
+    /// A backup that had diverged by this time is the one from before a failback, and is replaced at once.
+    pub replaced_at: Option<Millis>,
+    /// The log end offset at the election. Another replica may have compacted the records below it.
+    pub inherited_end: Offset,
 }
 
 /// The size of a local log, and of its closed segments that are not uploaded.
@@ -244,9 +253,10 @@ impl LeaderTask {
             Mode::Purge => stored.is_tiered || !stored.segments.is_empty(),
             Mode::Tiered if stored.is_tiered => false,
             _ if stored.diverged_at > 0 => {
-                self.may_upload
-                    && (self.safeguards.erases
-                        || self.now.saturating_sub(stored.diverged_at) >= self.settings.delete_grace_ms)
+                let Safeguards { erases, is_replacing, replaced_at, .. } = self.safeguards;
+                let is_due = self.now.saturating_sub(stored.diverged_at) >= self.settings.delete_grace_ms
+                    || replaced_at.is_some_and(|at| stored.diverged_at <= at.saturating_add(CLAIM_DELAY_MS_MAX));
+                self.may_upload && (erases || (is_due && !is_replacing))
             }
             Mode::Backup if self.topic.compact && is_complete && !stored.segments.is_empty() => {
                 let later = local.bytes_from(stored.end).map_err(local_error)?;
@@ -254,7 +264,7 @@ impl LeaderTask {
                 // After this long, compaction may have removed tombstones that the bucket has never seen.
                 let is_stale = self.stable > stored.end
                     && self.now.saturating_sub(stored.complete_at) > self.topic.delete_retention_ms
-                    && local.cleaned_to() > stored.end;
+                    && local.cleaned_to().max(self.safeguards.inherited_end) > stored.end;
                 let Safeguards { is_rewrite_due, rewrite_limit, .. } = self.safeguards;
                 let is_wasteful = stored.bytes() > covered * if is_rewrite_due { 1 } else { REWRITE_RATIO };
                 is_stale || (is_wasteful && rewrite_limit.is_none_or(|limit| local.cleaned_to() <= limit))
@@ -264,6 +274,10 @@ impl LeaderTask {
     }
 
     fn divergence(&self, stored: &Manifest) -> StoreError {
+        if self.safeguards.is_replacing {
+            let message = "a failback is copying the log afresh; the backup keeps the old one until that has caught up";
+            return StoreError::new(StoreErrorKind::Local, message);
+        }
         let outcome = match self.mode == Mode::Tiered && stored.is_tiered {
             true => "nothing is uploaded or deleted until tiering is turned off for the topic",
             false => "the backup is kept for remote.log.delete.grace.ms, and then replaced",

@@ -42,7 +42,7 @@ pub use store::{
 };
 
 pub(crate) use cache::Cache;
-pub(crate) use claim::{Claim, ClaimRequest, Claimed, OpenTransaction, adopt, load_manifest, mark_deleted};
+pub(crate) use claim::{Claim, ClaimRequest, Claimed, OpenTransaction, adopt, load_manifest, mark_deleted, version_in};
 pub(crate) use damage::{Gap, add_lost_end, lacks_manifest, load_or_rebuild};
 pub(crate) use follower::FollowerTask;
 pub(crate) use join::join_all;

@@ -149,7 +149,7 @@ impl RemoteLog {
     }
 
     /// The first segment that ends above `offset` and the log start offset.
-    pub(super) async fn segment_at(&self, offset: Offset) -> StoreResult<Option<RemoteSegment>> {
+    pub async fn segment_at(&self, offset: Offset) -> StoreResult<Option<RemoteSegment>> {
         let (manifest, offset) = (&self.manifest, offset.max(self.manifest.start));
         let find = |all: &[RemoteSegment]| all.get(all.partition_point(|segment| segment.end <= offset)).cloned();
         Ok(match manifest.pages.get(manifest.pages.partition_point(|page| page.end <= offset)) {

@@ -9,6 +9,11 @@ use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::Arc;
 
+/// A failback saves records of `TOPIC` in `TOPIC.unreplicated`, so reading that needs the right to read both.
+pub(crate) const SAVED_TOPIC_SUFFIX: &str = ".unreplicated";
+/// No topic has a longer name.
+const SAVED_NAME_BYTES_MAX: usize = 249;
+
 /// The result of a check, with its reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision<'a> {
@@ -96,6 +101,13 @@ impl Acls {
     ) -> Decision<'_> {
         if settings.super_users.contains(principal) {
             return Decision::SuperUser;
+        }
+        if (kind, operation) == (ResourceKind::Topic, Operation::Read)
+            && let Some(origin) = name.strip_suffix(SAVED_TOPIC_SUFFIX).filter(|_| name.len() <= SAVED_NAME_BYTES_MAX)
+            && let refusal @ (Decision::Denied(_) | Decision::NoMatch) =
+                self.decide(settings, principal, host, operation, kind, origin)
+        {
+            return refusal;
         }
         let literal = self.by_name(kind, PatternType::Literal);
         let lists = [name, WILDCARD].into_iter().filter_map(|name| literal.get(name).map(Vec::as_slice));

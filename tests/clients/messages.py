@@ -69,7 +69,13 @@ OWN_APIS = {
     "ManageSetAside": (16027, _fields(Action="int8", Topic="string", Path="string", Segment="int64", Position="int64"),
                        ERROR + _fields(IsComplete="bool", Entries="[]Entry", Batches="bytes", DamagedBytes="int64",
                                        NextSegment="int64", NextPosition="int64")),
-    "EraseRecords": (16028, _fields(Step="int8", Topic="string", DeletedId="uuid"), ERROR + _fields(Pending="string")),
+        "ManageSwitch": (16029, _fields(Name="string", Action="int8", Epoch="int64", Command="string", IsGoal="bool",
+                                    IsPrimary="bool", RebuiltSource="string", Topics="[]string", Entries="[]string"),
+                     ERROR + _fields(Epoch="int64", Command="string", IsPrimary="bool", IsSourceRebuilt="bool",
+                                     Topics="[]string", Entries="[]string", HasUnlistedEntries="bool")),
+    "ExportShareState": (16030, _fields(GroupId="string"), [ERROR_CODE, *_fields(Partitions="[]Partition")]),
+    "ImportShareState": (16031, _fields(GroupId="string", Partitions="[]Partition"), [ERROR_CODE]),
+"EraseRecords": (16028, _fields(Step="int8", Topic="string", DeletedId="uuid"), ERROR + _fields(Pending="string")),
 }
 
 

@@ -86,7 +86,7 @@ impl Kafka {
         if self.link(To::Any)?.connection().version_of::<DescribeBackup>().is_err() || !self.has_remote_store()? {
             return Ok(None);
         }
-        let answer = self.call::<DescribeBackup>(To::Any, &DescribeBackupRequest {})?;
+        let answer = self.call::<DescribeBackup>(To::Any, &DescribeBackupRequest::default())?;
         let response = answer.read()?;
         check(response.error_code, "cannot describe the backup", None)?;
         Ok(Some(Status {

@@ -1,11 +1,12 @@
-//! A mirror's changes to a share group's start offsets: reads the stored ones, and alters those that must change.
+//! A mirror's changes to a share group's state: reads the stored one, and alters the partitions that must change.
 
-use crate::api::share_groups::{StateResults, call_share_coordinator, initialize, then};
+use crate::api::share_groups::{StateResults, call_share_coordinator, first_error, initialize_with_batches, then};
 use crate::broker::{Broker, Callback, Cx, ShareCoordinator, cx, map};
 use crate::error::ErrorCode;
 use crate::group::share::{Command, CommandResult, MirrorWrite, Reply, TopicPartition};
 use crate::group::{GroupId, Refusal};
-use crate::share::{ShareError, StateCommand};
+use crate::share::state::clip;
+use crate::share::{ShareError, ShareState, StateBatch, StateCommand};
 use crate::step::Effect;
 use crate::types::Offset;
 use std::collections::BTreeMap;
@@ -14,30 +15,38 @@ use std::sync::Arc;
 type Done = Callback<Result<(), ErrorCode>>;
 
 /// What a mirror wants for one share-partition, and what the group knows of it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Position {
     /// The source's start offset, or the limit of a clamp.
     pub wanted: Offset,
+    /// The source's states of the records after it.
+    pub batches: Vec<StateBatch>,
+    /// A clamp writes even a state that is within its limit, which hands the share-partition to the mirror.
+    pub is_forced: bool,
     pub is_initialized: bool,
     /// The start offset that the mirror has last set.
     pub mirrored: Option<Offset>,
 }
 
 impl Position {
-    /// The start offset to write, if any. `stored` is -1 if there is none.
-    fn next(self, write: MirrorWrite, stored: Offset) -> Option<Offset> {
+    /// The start offset and the batches to write, if any.
+    fn next(&self, write: MirrorWrite, stored: &ShareState) -> Option<(Offset, Vec<StateBatch>)> {
+        let start = stored.start_offset;
         match write {
-            // An unchanged start offset is written too, which drops the states of the records after it.
-            MirrorWrite::Clamp => Some(stored.min(self.wanted)),
+            MirrorWrite::Clamp => {
+                let last = stored.batches.last().map_or(-1, |batch| batch.last_offset);
+                let is_beyond = last >= self.wanted || self.mirrored.max(Some(start)) > Some(self.wanted);
+                (self.is_forced || is_beyond).then(|| (start.min(self.wanted), clip(&stored.batches, self.wanted)))
+            }
             MirrorWrite::Copy { .. } => {
-                let follows_rewinds = self.mirrored.is_some_and(|mirrored| stored <= mirrored);
-                (stored < self.wanted || follows_rewinds).then_some(self.wanted)
+                let follows_rewinds = self.mirrored.is_some_and(|mirrored| start <= mirrored);
+                (start < self.wanted || follows_rewinds).then(|| (self.wanted, self.batches.clone()))
             }
         }
     }
 }
 
-/// `done` continues once the start offsets are committed. A cluster that cannot have share groups writes nothing.
+/// `done` continues once the states are committed. A cluster that cannot have share groups writes nothing.
 pub(crate) fn write_positions(
     cx: &mut Cx<'_, '_>,
     group: GroupId,
@@ -57,6 +66,7 @@ pub(crate) fn write_positions(
                 }
                 Err(code) => done.complete(broker, Err(code), out),
             });
+            let next = if matches!(write, MirrorWrite::Clamp) { with_batches(Arc::clone(&group), next) } else { next };
             call_share_coordinator(broker, &group, commands, next, out);
         }
         Err(error) if error.code == ErrorCode::UnsupportedVersion => done.complete(broker, Ok(()), out),
@@ -65,18 +75,32 @@ pub(crate) fn write_positions(
     ShareCoordinator::ensure_topic(cx, read);
 }
 
+/// Reads the batches of the share-partitions whose summaries it gets.
+fn with_batches(group: GroupId, operation: Callback<StateResults>) -> Callback<StateResults> {
+    then(move |broker, summaries: StateResults, out| {
+        if first_error(&summaries).is_err() {
+            return operation.complete(broker, summaries, out);
+        }
+        let stored =
+            summaries.into_iter().filter_map(|(key, state)| Some((key, state.ok().filter(|it| it.start_offset >= 0)?)));
+        let reads = stored.map(|(key, state)| (key, StateCommand::Read { leader_epoch: state.leader_epoch }));
+        call_share_coordinator(broker, &group, reads.collect(), operation, out);
+    })
+}
+
 fn changes(
     broker: &Broker,
     write: MirrorWrite,
     positions: &BTreeMap<TopicPartition, Position>,
     stored: &StateResults,
-) -> BTreeMap<TopicPartition, Offset> {
+) -> BTreeMap<TopicPartition, (Offset, Vec<StateBatch>)> {
+    let none = ShareState { start_offset: -1, ..ShareState::default() };
     let (image, mut changes) = (&broker.state.image, BTreeMap::new());
     for (key, position) in positions {
         // The topic may have stopped during the read.
         if image.topic_by_id(key.0).is_some_and(|topic| image.is_mirrored(&topic.name)) {
-            let start = stored.get(key).and_then(|result| result.as_ref().ok()).map_or(-1, |state| state.start_offset);
-            changes.extend(position.next(write, start).map(|offset| (*key, offset)));
+            let state = stored.get(key).and_then(|result| result.as_ref().ok()).unwrap_or(&none);
+            changes.extend(position.next(write, state).map(|change| (*key, change)));
         }
     }
     changes
@@ -86,7 +110,7 @@ fn alter(
     broker: &mut Broker,
     group: GroupId,
     write: MirrorWrite,
-    changes: BTreeMap<TopicPartition, Offset>,
+    changes: BTreeMap<TopicPartition, (Offset, Vec<StateBatch>)>,
     done: Done,
     out: &mut Vec<Effect<'_>>,
 ) {
@@ -98,16 +122,16 @@ fn alter(
         Err(refusal) => Err(refusal.code),
     });
     let id = Arc::clone(&group);
+    let (changes, batches) =
+        changes.into_iter().map(|(key, (offset, batches))| ((key, offset), (key, batches))).unzip();
     let next = then(move |broker, result: CommandResult, out| match result {
-        Ok(Reply::Initialize(initialization)) => initialize(broker, id, initialization, done, out),
+        Ok(Reply::Initialize(initialization)) => {
+            initialize_with_batches(broker, id, (initialization, batches), done, out)
+        }
         Ok(other) => unreachable!("the reply to AlterMirrored is {other:?}"),
         Err(refusal) => done.complete(broker, Err(refusal), out),
     });
     broker.groups.submit(cx!(broker, out), &mut broker.replicas, &group, Command::AlterMirrored(write, changes), next);
-}
-
-fn first_error(results: &StateResults) -> Result<(), ErrorCode> {
-    results.values().find_map(|result| result.as_ref().err()).map_or(Ok(()), |error| Err(error.code))
 }
 
 #[cfg(test)]
@@ -116,9 +140,20 @@ mod tests {
 
     #[test]
     fn only_a_clamp_lowers_a_start_offset_that_has_advanced_here() {
-        let position = Position { wanted: 5, is_initialized: true, mirrored: Some(7) };
-        let next = |write| [-1, 3, 7, 8].map(|stored| position.next(write, stored));
+        let position = Position { wanted: 5, is_initialized: true, mirrored: Some(7), ..Position::default() };
+        let stored = [-1, 3, 7, 8].map(|start_offset| ShareState { start_offset, ..ShareState::default() });
+        let next = |write| stored.each_ref().map(|stored| Some(position.next(write, stored)?.0));
         assert_eq!(next(MirrorWrite::Copy { epoch: None }), [Some(5), Some(5), Some(5), None]);
         assert_eq!(next(MirrorWrite::Clamp), [Some(-1), Some(3), Some(5), Some(5)]);
+    }
+
+    #[test]
+    fn a_clamp_drops_only_the_states_beyond_the_end() {
+        let batches = crate::share::state::from_text("1,9,2,1;").unwrap();
+        let stored = ShareState { batches, ..ShareState::default() };
+        let next =
+            |wanted| Position { wanted, mirrored: Some(0), ..Position::default() }.next(MirrorWrite::Clamp, &stored);
+        assert_eq!(next(10), None);
+        assert_eq!(next(9), Some((0, vec![StateBatch { last_offset: 8, ..stored.batches[0] }])));
     }
 }

@@ -23,8 +23,10 @@ use crate::api::delete_topics::DeleteTopics;
 use crate::api::elect_leaders::ElectLeaders;
 use crate::api::erase_records::{self, EraseRecords};
 use crate::api::heal_cluster::{self, HealCluster};
+use crate::api::import_share_state::ImportShareState;
 use crate::api::incremental_alter_configs::IncrementalAlterConfigs;
 use crate::api::manage_set_aside::{self, ManageSetAside};
+use crate::api::manage_switch::{self, ManageSwitch};
 use crate::api::offset_delete::OffsetDelete;
 use crate::api::remove_raft_voter::RemoveRaftVoter;
 use crate::api::restore_backup::RestoreBackup;
@@ -171,7 +173,16 @@ changes! {
         let topics = topics.map(|topics| format!(" {topics}")).unwrap_or_default();
         action.map(|action| format!("mirror={} action={action:?}{topics}", Quoted(&request.name)))
     },
-    AlterDemotion: request => Some(format!("broker={} demoted={}", request.broker_id, request.is_demoted)),
+        ManageSwitch: request => {
+        let actions = ["Begin", "Promote", "Abort", "LiftFence", "End"];
+        let action = actions.get(usize::try_from(request.action).ok()?.checked_sub(manage_switch::BEGIN as usize)?)?;
+        Some(format!("mirror={} action={action} epoch={}", Quoted(&request.name), request.epoch))
+    },
+    ImportShareState: request => {
+        let topics = names("topics", request.partitions.iter().map(|part| &*part.topic))?;
+        Some(format!("group={} {topics}", Quoted(&request.group_id)))
+    },
+AlterDemotion: request => Some(format!("broker={} demoted={}", request.broker_id, request.is_demoted)),
     AlterBackup: request => {
         let ended = names("ended_restores", request.ended_restores.iter().map(|command| &**command));
         join([ended, request.reset_store.then(|| "reset_store=true".to_owned())])

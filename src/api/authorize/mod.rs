@@ -3,6 +3,7 @@
 //! A partly denied request loses the denied items before its handler runs, and an amendment adds their errors to the
 //! response. Handlers therefore need not know about ACLs.
 
+mod actions;
 mod changes;
 mod cluster;
 mod configs;
@@ -10,7 +11,6 @@ mod delegation_tokens;
 mod denied;
 mod group_describe;
 mod groups;
-mod heal_cluster;
 mod records;
 mod set_aside;
 mod share;

@@ -16,6 +16,8 @@ use crate::api::describe_share_group_offsets::{
     DescribeShareGroupOffsetsResponseTopic,
 };
 use crate::api::describe_share_waits::{DescribeShareWaits, DescribeShareWaitsResponse};
+use crate::api::export_share_state::{ExportShareState, ExportShareStateResponse};
+use crate::api::import_share_state::{ImportShareState, ImportShareStateResponse};
 use crate::api::share_acknowledge::{ShareAcknowledge, ShareAcknowledgeResponse};
 use crate::api::share_fetch::{ShareFetch, ShareFetchResponse};
 use crate::api::share_group_heartbeat::{ShareGroupHeartbeat, ShareGroupHeartbeatResponse};
@@ -151,6 +153,29 @@ impl Authorize for DescribeShareWaits {
             return Verdict::Allow;
         }
         Verdict::Refuse(DescribeShareWaitsResponse { error_code: GROUP_DENIED.code(), ..Default::default() })
+    }
+}
+
+/// The handler checks DESCRIBE on the topics, because it chooses them.
+impl Authorize for ExportShareState {
+    fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
+        if access.allows(Describe, Group, &request.group_id) {
+            return Verdict::Allow;
+        }
+        Verdict::Refuse(ExportShareStateResponse { error_code: GROUP_DENIED.code(), ..Default::default() })
+    }
+}
+
+impl Authorize for ImportShareState {
+    fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
+        let denial = if !access.allows(Read, Group, &request.group_id) {
+            GROUP_DENIED
+        } else if !request.partitions.iter().all(|part| access.allows(Read, Topic, &part.topic)) {
+            TOPIC_DENIED
+        } else {
+            return Verdict::Allow;
+        };
+        Verdict::Refuse(ImportShareStateResponse { error_code: denial.code() })
     }
 }
 

@@ -17,6 +17,7 @@ use crate::record::compact::filler;
 use crate::record::transactions::Cut;
 use crate::record::{BatchHeader, Builder, Marker, RecordError, TimestampType, decode};
 use crate::remote::format::damaged;
+use crate::remote::version_in;
 use crate::remote::with_grace_copies;
 use crate::remote::{
     Cache, Manifest, RemoteLog, Store, StoreError, StoreErrorKind, StoreResult, add_lost_end, load_or_rebuild,
@@ -37,7 +38,7 @@ const TRIM_WAIT_MS: Millis = 50;
 const RETRY_MS: Millis = 1_000;
 /// Set in the producer id of every copied batch. A producer that still runs is new to the copy, and its sequence
 /// numbers must not be taken for those that it has sent to the source.
-pub(super) const COPIED_PRODUCER: ProducerId = 1 << 62;
+pub(crate) const COPIED_PRODUCER: ProducerId = 1 << 62;
 
 /// The records that a partition is restored from.
 #[derive(Clone, Debug)]
@@ -50,6 +51,9 @@ pub(super) struct Source {
     /// The ids of the restored topic and of this cluster's backup.
     target: (TopicId, Uuid),
     cut: Option<Cut>,
+    /// The objects of this version of the manifest, or a later one, have replaced the planned ones.
+    planned_version: Option<i64>,
+
     /// An abort marker for each transaction that is open in the restored log.
     open: Vec<Marker>,
 }
@@ -66,6 +70,7 @@ pub(super) fn source_of(image: &Image, replicas: &ReplicaManager, log: LogId) ->
         name: name.dir_name(),
         target,
         cut,
+        planned_version: RestoredTopic::planned_version(image, name.topic_id, name.partition),
         open: open_transactions(replicas, log),
     })
 }
@@ -312,6 +317,19 @@ async fn read(
     let mut bytes = Vec::new();
     if !wanted.is_empty() {
         let log = RemoteLog::new(store.clone(), manifest.clone(), cache);
+        // Compaction may have removed the tombstones of copied values, or values in favour of records after the end.
+        if let Some(planned) = source.planned_version
+            && log
+                .segment_at(wanted.start)
+                .await
+                .ok()
+                .flatten()
+                .is_some_and(|segment| version_in(&segment.name) >= Some(planned))
+        {
+            let message = "the source has replaced the backup of this compacted topic during the copy \
+                (hint: delete the restored topic, and restore it again)";
+            return Err(StoreError::new(StoreErrorKind::NotFound, message));
+        }
         // The batch that contains the last wanted record may reach beyond it.
         bytes = match log.read_or_gap(wanted.start, READ_BYTES).await? {
             Ok(read) => read.batches,

@@ -3,6 +3,8 @@
 use super::{BackupResult, Parts, Task, backup_prefix};
 use crate::broker::continuation::to_backups;
 use crate::broker::{Cx, Pool};
+use crate::meta::MetadataRecord;
+use crate::meta::backup_state::{BackupField, set};
 use crate::remote::format::{seal, unseal};
 use crate::remote::{PutMode, Store, StoreErrorKind, StoreResult};
 use crate::types::{Millis, Uuid};
@@ -41,7 +43,7 @@ impl Heartbeat {
     }
 
     pub fn pause(&mut self, now: Millis, parts: &Parts<'_>) {
-        let interval_ms = (parts.settings().backup_max_age_ms / 4).clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX);
+        let interval_ms = interval_ms(parts);
         self.phase = Phase::Paused { until: now.saturating_add(interval_ms), interval_ms };
     }
 
@@ -65,6 +67,17 @@ impl Heartbeat {
         cx.run_remote(Pool::Metadata, "write the heartbeat", write, to_backups(|()| BackupResult(Task::Heartbeat)));
         self.phase = Phase::Writing;
     }
+}
+
+fn interval_ms(parts: &Parts<'_>) -> Millis {
+    (parts.settings().backup_max_age_ms / 4).clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX)
+}
+
+/// The record that stores for how long a restore must watch the heartbeat. Without one, it takes the longest time.
+pub(super) fn changed_validity(cx: &Cx<'_, '_>, parts: &Parts<'_>) -> Option<MetadataRecord> {
+    let valid_ms = Some(interval_ms(parts)).filter(|ms| *ms < INTERVAL_MS_MAX).map(|ms| ms * VALID_INTERVALS);
+    let state = cx.image.backup_state();
+    (state.id.is_some() && state.heartbeat_ms != valid_ms).then(|| set(BackupField::Heartbeat(valid_ms)))
 }
 
 fn key_of(id: Uuid) -> String {

@@ -48,6 +48,7 @@ use crate::meta::{Controller, MetadataRecord, Refusal, Reply};
 use crate::metrics::{self, Sink};
 use crate::remote::{StoreError, StoreErrorKind, StoreResult};
 use crate::types::{LogId, Millis, Uuid};
+pub(crate) use copy::COPIED_PRODUCER;
 use std::collections::{BTreeMap, VecDeque};
 
 const BACKUPS_PREFIX: &str = "backups/";

@@ -11,6 +11,7 @@ use crate::record::crc::crc32c;
 use crate::remote::format::{read_list, read_text, read_uuid, seal, unseal, write_bytes, write_list};
 use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult, join_all};
 use crate::share::SHARE_STATE_TOPIC;
+use crate::share::state::to_text;
 use crate::types::{Epoch, Millis, Offset, Partition, TopicId, Uuid};
 use crate::wire::{Reader, WireError, Writer};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,7 +23,10 @@ const INTERVAL_MS_MAX: Millis = 60_000;
 /// The number of objects that a broker uploads at a time.
 const UPLOADS_MAX: usize = 4;
 
-/// A committed offset, or the start offset of a share-partition.
+/// Maximum size of a share-partition's state batches, which are a string in a response. The later ones are left out.
+const STATES_BYTES_MAX: usize = 32_000;
+
+/// A committed offset, or the start offset of a share-partition with its state batches as the metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct GroupOffset {
     pub group: String,
@@ -254,8 +258,9 @@ fn read_shard(cx: &Cx<'_, '_>, parts: &Parts<'_>, (kind, index): Shard) -> Optio
     let mut offsets = Vec::new();
     if kind == Kind::Share {
         let (_, shard) = parts.share_coordinator.loaded_shards(index).next().filter(|(found, _)| *found == index)?;
-        for (key, offset) in shard.start_offsets().filter(|(_, offset)| *offset >= 0) {
-            let (group, metadata) = (key.group.to_string(), String::new());
+        for (key, state) in shard.states_from("").filter(|(_, state)| state.start_offset >= 0) {
+            let (group, offset) = (key.group.to_string(), state.start_offset);
+            let metadata = to_text(&state.batches, STATES_BYTES_MAX);
             offsets.push(GroupOffset { group, topic_id: key.topic_id, partition: key.partition, offset, metadata });
         }
         return Some((epoch, offsets));

@@ -97,7 +97,7 @@ async fn read_partition(
     Ok((Some((manifest, mode)), plan))
 }
 
-fn config<'a>(topic: &'a TopicBackup, name: &str) -> &'a str {
+pub(super) fn config<'a>(topic: &'a TopicBackup, name: &str) -> &'a str {
     topic.configs.get(name).or(topic.defaults.get(name)).map_or("", |value| value.trim())
 }
 

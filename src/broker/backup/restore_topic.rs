@@ -6,6 +6,7 @@
 
 use super::copy::COPIED_PRODUCER;
 use super::metadata::Backup;
+use super::plan::config;
 use super::plan::{Found, PartitionPlan, deleted_since, read_topic, warnings};
 use super::points::stored;
 use super::restore::{self, RestoreRequest, TopicPlan};
@@ -234,7 +235,12 @@ impl TopicRestorer {
             (false, false) => RestoreMethod::Replace,
         };
         let point = uses_point.then(|| point.point.as_ref().map_or(0, |point| point.number));
-        let origin = RestoredTopic { source: id, until, point, ..RestoredTopic::default() };
+        let is_replaceable = is_copy && config(&source, "cleanup.policy").contains("compact");
+        let manifests = (0..).zip(&found).filter_map(|(index, found)| Some((index, &found.as_ref()?.0)));
+        // A rebuilt manifest has no owner, and no version of its own.
+        let manifests = manifests.filter(|(_, manifest)| is_replaceable && !manifest.cluster_id.is_empty());
+        let versions = manifests.map(|(index, manifest)| (index, manifest.version)).collect();
+        let origin = RestoredTopic { source: id, until, point, versions, ..RestoredTopic::default() };
         let restore = Restore { source, name, origin, method, cuts, next_producer_id: backup.image.next_producer_id() };
         let (checked, validate_only) = (restore.clone(), request.validate_only);
         parts.metadata.submit_decision(

@@ -236,6 +236,7 @@ impl RemoteLogManager {
             ReplicaView::Leader(leader) => leader.epochs(),
             ReplicaView::Follower(follower) => follower.epochs(),
         };
+        let reversal = cx.image.mirrored_row_of(hosted.name.topic_id);
         let request = ClaimRequest {
             topic_id: hosted.name.topic_id,
             partition: hosted.name.partition,
@@ -246,6 +247,7 @@ impl RemoteLogManager {
             now: cx.state.clocks().0,
             is_tiered: hosted.remote.settings.is_tiered,
             is_compacted: hosted.settings.compact,
+            is_reversed: reversal.is_some_and(|row| row.is_replacing || row.replaced_at.is_some()),
             must_exist: known.is_some(),
             may_restart: hosted.remote.is_held,
             has_open_transactions: replica.producers().first_open_txn().is_some(),
@@ -332,6 +334,7 @@ impl RemoteLogManager {
             state.goal.get_or_insert((last_stable, now));
         }
         let stable = last_stable.min(leader.synced());
+        let reversal = cx.image.mirrored_row_of(hosted.name.topic_id);
         let safeguards = Safeguards {
             keeps_objects: cx.image.keeps_objects(hosted.name.topic_id),
             audits: (is_upload || remote.is_copy_disabled) && cx.now >= state.audit_at,
@@ -341,6 +344,9 @@ impl RemoteLogManager {
             is_rewrite_due: state.erases
                 || cx.now - state.replaced_at >= settings.delete_grace_ms.max(settings.backup_max_age_ms),
             rewrite_limit: hosted.rewrite_limit(),
+            is_replacing: hosted.is_read_only() && reversal.is_some_and(|row| row.is_replacing),
+            replaced_at: reversal.and_then(|row| row.replaced_at),
+            inherited_end: state.first_end,
         };
         if safeguards.keeps_objects {
             state.orphan_check_at = state.orphan_check_at.max(early_check(cx, settings).saturating_add(1));

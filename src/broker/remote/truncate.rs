@@ -33,6 +33,11 @@ impl RemoteLogManager {
         to: Offset,
     ) -> bool {
         let Some(hosted) = replicas.hosted(log).filter(|hosted| hosted.leader().is_ok()) else { return false };
+        // The next claim finds that the log does not continue its backup, which stays until the log replaces it.
+        let is_replacing = cx.image.mirrored_row_of(hosted.name.topic_id).is_some_and(|row| row.is_replacing);
+        if !hosted.remote.settings.is_tiered && (is_replacing || !self.health.is_reachable()) {
+            return true;
+        }
         // A broker without a store cannot truncate a tiered partition.
         let (Some(role), Some(_)) = (Role::of(hosted), &self.settings) else {
             return !hosted.remote.settings.is_tiered;

@@ -68,7 +68,7 @@ impl ReplicaManager {
                 removed.push(log);
                 continue;
             };
-            let upto = Some(hosted.cleanable_end(cx.now));
+            let upto = Some(hosted.cleanable_end(cx.state));
             // With a compaction lag, work also arises as time passes.
             let has_lag = hosted.settings.min_compaction_lag_ms > 0 || hosted.settings.max_compaction_lag_ms < i64::MAX;
             if (has_lag || *requested != upto) && !matches!(hosted.state, State::Opening | State::Offline(_)) {
@@ -103,7 +103,12 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedPa
     let awaits_backup = hosted.remote.settings.is_backed_up
         && RestoredTopic::copying(cx.image, hosted.name.topic_id, hosted.name.partition).is_some();
     let tombstones = if all_in_sync && !awaits_backup { Tombstones::Expire } else { Tombstones::Stay };
-    cx.out.push(Effect::Retain { log, generation: hosted.generation, upto: hosted.cleanable_end(cx.now), tombstones });
+    cx.out.push(Effect::Retain {
+        log,
+        generation: hosted.generation,
+        upto: hosted.cleanable_end(cx.state),
+        tombstones,
+    });
 }
 
 fn next_check(cx: &Cx<'_, '_>) -> Millis {

@@ -2,10 +2,16 @@
 //! not have dropped values in their favour, and Kafka Streams reads its repartition topics again.
 
 use super::{HostedPartition, ReplicaManager};
-use crate::types::{Epoch, LogId, Millis, Offset};
+use crate::broker::context::NodeState;
+use crate::types::{LogId, Millis, Offset};
+use std::cell::Cell;
 
-/// The holds end if no restore point completes for this long, so that an outage of the store does not fill the disk.
-const HOLD_MS_MAX: Millis = 3_600_000;
+/// Deletions wait for a complete restore point for at most this long, and not at all on a disk that is short of space.
+const DELETION_HOLD_MS_MAX: Millis = 3_600_000;
+/// Compaction waits for twice the backup's maximum age after a point has begun, and at least this long. On a disk that
+/// is short of space, it waits only this long.
+const COMPACTION_HOLD_MS_MIN: Millis = 10_000;
+const FREE_PERCENT_MIN: u64 = 15;
 const REPARTITION_SUFFIX: &str = "-repartition";
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -18,9 +24,11 @@ struct Limits {
 
 #[derive(Debug, Default)]
 pub(crate) struct PointHolds {
-    /// The leader epoch of the latest restore point.
-    epoch: Option<Epoch>,
-    expires_at: Option<Millis>,
+    /// When the latest restore point began, and for how long it holds compaction.
+    began: Option<(Millis, Millis)>,
+    /// Compaction has been allowed beyond the latest point. That is noticed when a cleanup is requested.
+    is_released: Cell<bool>,
+    deletion_until: Option<Millis>,
     requested_start: Offset,
     /// At the latest restore point, and at the latest complete one.
     latest: Limits,
@@ -38,10 +46,24 @@ impl HostedPartition {
     }
 
     /// The offset below which retention and compaction may work.
-    pub(super) fn cleanable_end(&self, now: Millis) -> Offset {
-        let holds = &self.remote.holds;
-        let is_held = holds.expires_at.is_some_and(|at| now < at) && self.may_roll_back();
-        self.known_high_watermark().min(if is_held { holds.latest.compaction } else { Offset::MAX })
+    pub(super) fn cleanable_end(&self, state: &NodeState) -> Offset {
+        let (holds, end) = (&self.remote.holds, self.known_high_watermark());
+        let Some((at, hold_ms)) = holds.began.filter(|_| !holds.is_released.get() && self.may_roll_back()) else {
+            return end;
+        };
+        let hold_ms = if self.is_short_of_space(state) { COMPACTION_HOLD_MS_MIN } else { hold_ms };
+        holds.is_released.set(state.now - at >= hold_ms);
+        if holds.is_released.get() { end } else { end.min(holds.latest.compaction) }
+    }
+
+    /// Whether compaction may have removed values that the latest restore point needs.
+    pub(crate) fn has_lost_hold(&self) -> bool {
+        self.remote.holds.is_released.get()
+    }
+
+    fn is_short_of_space(&self, state: &NodeState) -> bool {
+        let space = self.dir.and_then(|dir| state.dir_health.get(&dir)?.space);
+        space.is_some_and(|space| space.usable_bytes < space.total_bytes / 100 * FREE_PERCENT_MIN)
     }
 
     /// How far the log may be compacted when it replaces its backup. Followers compact freely, so a new leader must
@@ -52,34 +74,32 @@ impl HostedPartition {
 }
 
 impl ReplicaManager {
-    pub(crate) fn hold_for_point(&mut self, now: Millis, log: LogId) {
+    pub(crate) fn hold_for_point(&mut self, now: Millis, log: LogId, max_age_ms: Millis) {
         let Some(hosted) = self.hosted_mut(log) else { return };
-        let Ok((epoch, compaction)) = hosted.leader().map(|leader| (leader.epoch, leader.last_stable_offset())) else {
-            return;
-        };
+        let Ok(compaction) = hosted.leader().map(|leader| leader.last_stable_offset()) else { return };
         let holds = &mut hosted.remote.holds;
         holds.latest = Limits { compaction, deletion: holds.requested_start };
-        if holds.epoch.replace(epoch) != Some(epoch) {
-            holds.expires_at = Some(now + HOLD_MS_MAX);
-        }
+        holds.began = Some((now, max_age_ms.saturating_mul(2).max(COMPACTION_HOLD_MS_MIN)));
+        holds.is_released.set(false);
     }
 
     pub(crate) fn on_point_complete(&mut self, now: Millis, log: LogId) {
         if let Some(holds) = self.hosted_mut(log).map(|hosted| &mut hosted.remote.holds) {
-            (holds.complete, holds.expires_at) = (holds.latest, Some(now + HOLD_MS_MAX));
+            (holds.complete, holds.deletion_until) = (holds.latest, Some(now + DELETION_HOLD_MS_MAX));
         }
     }
 
     /// The log start offset that DeleteRecords may set in place of `start`. Kafka Streams repeats its request.
-    pub(crate) fn limit_deletion(&mut self, now: Millis, log: LogId, start: Offset) -> Offset {
+    pub(crate) fn limit_deletion(&mut self, state: &NodeState, log: LogId, start: Offset) -> Offset {
         let hosted = self.hosted_mut(log).filter(|hosted| hosted.remote.settings.is_backed_up);
         let Some(hosted) = hosted.filter(|hosted| hosted.name.topic.ends_with(REPARTITION_SUFFIX)) else {
             return start;
         };
         let log_start = hosted.leader().map_or(0, |leader| leader.log_start());
+        let has_space = !hosted.is_short_of_space(state);
         let holds = &mut hosted.remote.holds;
         holds.requested_start = start;
-        let is_held = now < *holds.expires_at.get_or_insert(now + HOLD_MS_MAX);
+        let is_held = has_space && state.now < *holds.deletion_until.get_or_insert(state.now + DELETION_HOLD_MS_MAX);
         if is_held { start.min(holds.complete.deletion.max(log_start)) } else { start }
     }
 }

@@ -2,10 +2,11 @@
 
 use super::mirror_reversal::check_not_reversing;
 use super::{Controller, Refusal, check_topic_name};
-use crate::config::mirror::{MirrorSettings, check_kept_credentials, check_token_url, source_security};
+use crate::config::mirror::{MirrorSettings, ROUTINE_TRIMS, check_kept_credentials, check_token_url, source_security};
 use crate::config::{ConfigError, excerpt};
 use crate::error::ErrorCode;
 use crate::meta::MetadataRecord;
+use crate::meta::feature::SWITCH_FEATURE;
 use crate::meta::image::{Image, Overrides};
 use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirrorSource, MirroredTopic, Promotion, State};
 use crate::types::Millis;
@@ -55,6 +56,7 @@ impl Controller {
             MirrorAction::Failover => fail_over(&mut mirror, &mut topics, &chosen, is_whole),
             MirrorAction::Delete => return delete(image, name, &topics),
         }
+        records.extend(image.standby_records(name, &mirror));
         records.extend(mirror.records(image, name));
         records.extend(topics.iter().flat_map(|(topic, row)| row.records(image, topic)));
         Ok(records)
@@ -102,6 +104,11 @@ impl Controller {
         let old = mirror.settings.clone();
         set_all(&mut mirror.settings, &change.settings)?;
         let settings = MirrorSettings::read(&mirror.settings).map_err(invalid)?;
+        if mirror.settings.contains_key(ROUTINE_TRIMS) && !self.state.all_brokers_support(SWITCH_FEATURE) {
+            let message =
+                format!("A broker runs a release that lacks {ROUTINE_TRIMS}. Upgrade or unregister it first.");
+            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
+        }
         if settings.copies_acls && self.settings.security.authorizer.is_none() {
             let message = "ACLs cannot be copied, because this cluster has no authorizer. Set authorizer.class.name.";
             return Err(Refusal::new(ErrorCode::InvalidConfig, message));
@@ -237,6 +244,7 @@ fn promote(mirror: &mut Mirror, topics: &mut Topics, chosen: &[usize], is_whole:
             return Err(refuse(format!("Topic '{name}' is paused. Resume it first.")));
         }
         row.state = State::Promoting;
+        row.ends.clear();
     }
     mirror.promotions = mirror.promotions.wrapping_add(1);
     mirror.promotion = Some(Promotion { is_whole, syncs_groups: false });

@@ -14,8 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Maximum number of entries that one decision changes, and their size.
 const UPDATES_MAX: usize = 2_000;
 const UPDATE_BYTES_MAX: usize = 512 << 10;
-/// A longer key does not fit into the name of a row's field.
-const KEY_BYTES_MAX: usize = 32_000;
 
 /// A change to an entry, to its base, or to both.
 struct Update {
@@ -87,8 +85,10 @@ impl Controller {
     }
 
     fn entry_updates(&self, name: &str, kind: EntryKind, is_merge: bool, listing: &Listing) -> Vec<Update> {
-        let bases = self.state.tables().mirrored_acls.get_or_default(name).bases(kind);
-        let here = self.state.entries_of_kind(kind);
+        let row = self.state.tables().mirrored_acls.get_or_default(name);
+        let (bases, here) = (row.bases(kind), self.state.entries_of_kind(kind));
+        let is_primary = self.state.tables().mirrors.get_or_default(name).is_primary;
+        let is_left = |key: &EntryKey| is_primary && row.standby_entries.contains(key) && !here.contains_key(key);
         let keys: BTreeSet<&EntryKey> = bases.keys().chain(here.keys()).chain(listing.entries.keys()).collect();
         let versions_of = |key: &EntryKey| Versions {
             base: bases.get(key),
@@ -99,7 +99,7 @@ impl Controller {
         let own_users: BTreeSet<String> = own.map(|key| key.resource.clone()).collect();
         let local_users: BTreeSet<&str> = self.state.scram_users().collect();
         let mut updates = Vec::new();
-        for key in keys.into_iter().filter(|key| !listing.unread.contains(&key.resource)) {
+        for key in keys.into_iter().filter(|key| !listing.unread.contains(&key.resource) && !is_left(key)) {
             let versions = versions_of(key);
             // Another mechanism would give one of this cluster's users a second password.
             let is_barred = versions.here.is_none() && own_users.contains(&key.resource);
@@ -144,7 +144,7 @@ impl Controller {
     fn is_mirrored_entry(&self, settings: &MirrorSettings, key: &EntryKey) -> bool {
         match key.kind {
             EntryKind::Acl => true,
-            _ if key.bytes() > KEY_BYTES_MAX => false,
+            _ if !key.is_storable() => false,
             EntryKind::Quota => true,
             EntryKind::Group => settings.groups.matches(&key.resource),
             EntryKind::User => {
@@ -157,12 +157,16 @@ impl Controller {
     }
 
     /// Makes this cluster's ACLs and users the mirror's copies, so that its next rounds make them equal to the source's.
+    /// A standby keeps its own.
     pub(super) fn adopt_local_entries(&self, name: &str, mirror: &Mirror) -> Vec<MetadataRecord> {
         let Ok(settings) = MirrorSettings::read(&mirror.settings) else { return Vec::new() };
-        let mut row = MirroredAcls::default();
+        let stored = self.state.tables().mirrored_acls.get_or_default(name).clone();
+        let (acls, copied, seen) = Default::default();
+        let mut row = MirroredAcls { acls, copied, seen, ..stored };
+        let own = if mirror.is_primary { BTreeSet::new() } else { self.state.standby_entries(name) };
         for kind in [EntryKind::Acl, EntryKind::User].into_iter().filter(|kind| kind.is_copied(&settings)) {
             for (key, value) in self.state.entries_of_kind(kind) {
-                if self.is_mirrored_entry(&settings, &key) {
+                if self.is_mirrored_entry(&settings, &key) && !own.contains(&key) {
                     row.set_base(&key, Some(Base { fingerprint: kind.fingerprint(&value), is_copy: true }));
                 }
             }

@@ -5,6 +5,7 @@ use super::mirror_settings::is_local_setting;
 use super::{Controller, Refusal};
 use crate::config::{self, TopicSettings, excerpt};
 use crate::error::ErrorCode;
+use crate::meta::feature::SWITCH_FEATURE;
 use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirroredTopic, State};
 use crate::meta::{MetadataRecord, ResourceType};
 use crate::types::{Millis, Offset, Partition, has_epoch_ranges_left};
@@ -27,9 +28,16 @@ impl Controller {
         let is_new = stored.as_ref().is_none_or(|stored| stored.state == State::Stopped);
         let mut mirror = match stored {
             Some(stored) if !is_new => stored,
-            Some(stored) => {
-                Mirror { created_at: at.max(stored.created_at + 1), settings: stored.settings, ..Mirror::default() }
-            }
+            Some(stored) => Mirror {
+                created_at: at.max(stored.created_at + 1),
+                source_cluster: None,
+                is_source_rebuilt: false,
+                promotions: 0,
+                refusal: None,
+                wants_merge: false,
+                is_merged: false,
+                ..stored
+            },
             None => self.create_mirror(at, None, change).map(|_| Mirror { created_at: at, ..Mirror::default() })?,
         };
         let is_stopping =
@@ -128,6 +136,10 @@ impl Controller {
             let is_compacted =
                 TopicSettings::in_force(&self.settings, self.state.overrides(ResourceType::Topic, name)).compact;
             row.is_copied_afresh = change.topics.contains(name) || (is_compacted && offsets != row.ends);
+            if self.state.all_brokers_support(SWITCH_FEATURE) {
+                row.is_replacing = row.is_copied_afresh;
+                row.replaced_at = (!row.is_copied_afresh && offsets != row.ends).then_some(at);
+            }
             (row.state, row.ends) = (State::Truncating, offsets);
             // A log that is kept has been behind since its last record, and may have missed tombstones.
             row.attempt_at = if row.is_copied_afresh { at } else { 0 };

@@ -33,7 +33,7 @@ impl Controller {
         let Some(mut mirror) = image.mirror(name) else { return Vec::new() };
         let mut topics = image.mirrored_topics(name).map(|(topic, row)| (topic.name.clone(), row)).collect();
         change(&mut mirror, &mut topics);
-        let mut records = mirror.records(image, name);
+        let mut records = [image.standby_records(name, &mirror), mirror.records(image, name)].concat();
         for (topic, row) in &topics {
             // The records that follow have another cluster's producers.
             let before = image.mirror_state(topic);

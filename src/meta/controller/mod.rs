@@ -25,6 +25,7 @@ mod mirror;
 mod mirror_entries;
 mod mirror_reversal;
 pub(crate) mod mirror_settings;
+pub(crate) mod mirror_switch;
 pub(crate) mod mirror_sync;
 mod place;
 mod place_by_disk;

@@ -14,7 +14,7 @@ use crate::config::security::{InitialUser, Mechanism};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
-use crate::meta::feature::{IDENTITY_FEATURE, REPAIR_FEATURE, SLOW_REPLICAS_FEATURE};
+use crate::meta::feature::{IDENTITY_FEATURE, REPAIR_FEATURE, SLOW_REPLICAS_FEATURE, SWITCH_FEATURE};
 use crate::meta::image::BrokerImage;
 use crate::meta::security::{InitialCredential, SCRAM_USER_BYTES_MAX, SecurityChange};
 use crate::security::sasl::scram::{self, ScramCredential, salted_password};
@@ -55,6 +55,7 @@ pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (
         WAITS_FEATURE,
         SLOW_REPLICAS_FEATURE,
         IDENTITY_FEATURE,
+        SWITCH_FEATURE,
     ];
     protocols.chain(own.map(|name| (name.to_owned(), 1, 1)))
 }

@@ -9,6 +9,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A longer key does not fit into the name of a row's field.
+const KEY_BYTES_MAX: usize = 32_000;
+
 /// The discriminant is the resource type of the kind's stored records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(i8)]
@@ -65,6 +68,18 @@ impl EntryKey {
 
     pub fn bytes(&self) -> usize {
         self.resource.len() + self.name.len()
+    }
+
+    pub fn to_text(&self) -> String {
+        self.to_stored()
+    }
+
+    pub fn parse(text: &str) -> Option<EntryKey> {
+        EntryKey::from_stored(text).filter(EntryKey::is_storable)
+    }
+
+    pub fn is_storable(&self) -> bool {
+        self.bytes() <= KEY_BYTES_MAX
     }
 
     /// The change that sets or deletes the entry. `None` for a group setting.

@@ -11,6 +11,9 @@ use crate::mirror::task::Plan;
 use crate::types::Partition;
 use crate::wire::Str;
 
+/// The number of a topic's skipped ranges that a warning names.
+const GAPS_MAX: usize = 20;
+
 impl Control {
     pub fn describe(&self, state: &NodeState, plan: &Plan) -> DescribedMirror<'static> {
         let (now, mirror) = (state.now, &plan.mirror);
@@ -40,6 +43,7 @@ impl Control {
                 .map(|(_, warning)| warning)
                 .chain(&self.topics.warnings)
                 .map(|warning| text(warning))
+                .chain(stored_warnings(plan).map(Into::into))
                 .collect(),
             topics: plan.topics.iter().map(|(name, topic)| self.describe_topic(state, plan, name, topic)).collect(),
         }
@@ -100,6 +104,30 @@ impl Control {
         }
         described
     }
+}
+
+fn stored_warnings(plan: &Plan) -> impl Iterator<Item = String> {
+    let mirror = &plan.mirror;
+    let goal = if mirror.is_switch_goal { "this cluster" } else { "the other cluster" };
+    let switch = mirror
+        .switch_command
+        .iter()
+        .map(move |command| format!("the move of the writes to {goal} is unfinished (hint: `{command}` continues it)"));
+    let replacing = plan.topics.iter().filter(|(_, topic)| topic.is_replacing).map(|(name, topic)| {
+        let what = match topic.state >= State::Stopping {
+            true => "was failed over while it was being copied afresh, so it may lack records",
+            false => "is being copied afresh, and a failover now would leave it incomplete",
+        };
+        format!("{name} {what} (hint: `kq set-aside list` and the backup have its old log)")
+    });
+    let gaps = plan.topics.iter().filter(|(_, topic)| !topic.gaps.is_empty()).map(|(name, topic)| {
+        let mut ranges =
+            topic.gaps.iter().map(|(index, gap)| format!("{} to {} of partition {index}", gap.start, gap.end - 1));
+        let listed = ranges.by_ref().take(GAPS_MAX).collect::<Vec<_>>().join(", ");
+        let more = if ranges.next().is_some() { ", and others in the controller's log" } else { "" };
+        format!("{name}: the source had processed and deleted offsets before they were copied: {listed}{more}")
+    });
+    switch.chain(replacing).chain(gaps)
 }
 
 fn text(text: &str) -> Str<'static> {

@@ -175,7 +175,7 @@ fn check_source(
     }
     let is_left_out = |name: &str| plan.topics.get(name).is_none_or(|topic| topic.state < State::Promoting);
     let mut wanted = ends.cluster.topics.values().filter(|topic| promotion.is_whole && is_wanted(source, topic));
-    match wanted.find(|topic| is_left_out(&topic.name) && !plan.deleted.contains(&topic.name)) {
+    match wanted.find(|topic| is_left_out(&topic.name) && !plan.left_out.contains(&topic.name)) {
         None => Ok(()),
         Some(topic) => Err(format!(
             "the source has the topic {}, which was not mirrored when the promotion began \
@@ -241,6 +241,7 @@ fn check_copy(
 
 /// Records the ends, which starts the last sync of the groups, or after that stops the topics.
 fn proceed(cx: &mut Cx<'_, '_>, plan: &Plan, ends: &Ends, is_last: bool) {
+    let wall_clock = cx.wall_clock();
     decide(cx, |controller| {
         controller.decide_mirror_rows(&plan.name, |mirror, topics| {
             let Some(promotion) = mirror.promotion.filter(|_| mirror.promotions == plan.mirror.promotions) else {
@@ -251,6 +252,7 @@ fn proceed(cx: &mut Cx<'_, '_>, plan: &Plan, ends: &Ends, is_last: bool) {
                 mirror.state = State::Stopped;
             }
             for (name, topic) in topics.iter_mut().filter(|(_, topic)| topic.state == State::Promoting) {
+                topic.finish_replacing(wall_clock);
                 let own = ends.high_watermarks.range((name.clone(), 0)..=(name.clone(), i32::MAX));
                 topic.ends = own.map(|((_, index), end)| (*index, *end)).collect();
                 if is_last {

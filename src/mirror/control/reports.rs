@@ -6,7 +6,7 @@ use crate::group::OFFSETS_TOPIC;
 use crate::meta::Image;
 use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::task::Plan;
-use crate::types::{Epoch, Millis, NodeId, Partition, TopicId};
+use crate::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId};
 use crate::wire::Str;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +20,8 @@ pub(super) struct PartitionEntry {
     pub state: i8,
     pub attempt: i32,
     pub report: PartitionReport<'static>,
+    /// The source's end in the same leader's previous report.
+    earlier_source_end: Option<Offset>,
 }
 
 #[derive(Debug)]
@@ -60,8 +62,20 @@ impl Reports {
                     report.source_start_offset = earlier.report.source_start_offset;
                     report.source_end_offset = earlier.report.source_end_offset;
                 }
-                self.partitions
-                    .insert(key, PartitionEntry { at: state.now, state: topic.state, attempt: topic.attempt, report });
+                let earlier = self.partitions.get(&key).map(|earlier| &earlier.report);
+                let earlier =
+                    earlier.filter(|earlier| earlier.is_verified && earlier.leader_epoch == report.leader_epoch);
+                let earlier_source_end = earlier.map(|earlier| earlier.source_end_offset);
+                self.partitions.insert(
+                    key,
+                    PartitionEntry {
+                        at: state.now,
+                        state: topic.state,
+                        attempt: topic.attempt,
+                        report,
+                        earlier_source_end,
+                    },
+                );
             }
         }
         self.partitions.retain(|(topic, _), _| state.image.topic_by_id(*topic).is_some());
@@ -118,6 +132,14 @@ impl Reports {
         let is_current = (entry.report.leader_epoch, entry.state, entry.attempt)
             == (known.leader_epoch, topic.state as i8, topic.attempt);
         is_current.then_some(&entry.report)
+    }
+
+    /// Whether a partition has what its source had at the previous report. A busy one never has everything.
+    pub fn has_caught_up(&self, image: &Image, topic: &MirroredTopic, index: Partition) -> bool {
+        let earlier_end = self.last(topic.id, index).and_then(|entry| entry.earlier_source_end);
+        self.current(image, topic, index).is_some_and(|report| {
+            report.is_verified && report.high_watermark >= earlier_end.unwrap_or(report.source_end_offset)
+        })
     }
 
     /// Whether every group coordinator has completed the last sync for a promotion.

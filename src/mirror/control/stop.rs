@@ -59,7 +59,7 @@ pub(super) fn advance(cx: &mut Cx<'_, '_>, plan: &Plan, reports: &Reports) {
                 }
                 if topic.state == State::Truncating {
                     (topic.state, topic.is_copied_afresh) = (State::Mirroring, false);
-                    topic.ends.clear();
+                    topic.ends.retain(|_, _| topic.is_replacing);
                     topic.source_ends.clear();
                     continue;
                 }
@@ -77,6 +77,24 @@ pub(super) fn advance(cx: &mut Cx<'_, '_>, plan: &Plan, reports: &Reports) {
             line.field("topic", topic)
         });
     }
+}
+
+/// Releases the old logs of the topics that are copied afresh, once all their partitions have caught up.
+pub(super) fn finish_replacing(cx: &mut Cx<'_, '_>, plan: &Plan, reports: &Reports) {
+    let is_replaced = |image: &Image, topic: &MirroredTopic| {
+        let has_caught_up = |index| reports.has_caught_up(image, topic, index);
+        topic.is_replacing && topic.state.is_copied() && indexes(image, topic).all(has_caught_up)
+    };
+    if !plan.topics.values().any(|topic| is_replaced(cx.image(), topic)) {
+        return;
+    }
+    let wall_clock = cx.wall_clock();
+    decide(cx, |controller| {
+        controller.decide_mirror_rows(&plan.name, |_, topics| {
+            let replaced = topics.iter_mut().filter(|(_, topic)| is_replaced(controller.state(), topic));
+            replaced.for_each(|(_, topic)| topic.finish_replacing(wall_clock));
+        })
+    });
 }
 
 fn is_step_done(image: &Image, reports: &Reports, topic: &MirroredTopic) -> bool {

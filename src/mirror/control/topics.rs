@@ -207,7 +207,7 @@ impl TopicSync {
         };
         let is_followed = |topic: &Topic| match plan.topics.get(&topic.name) {
             Some(known) => (plan.copies(known) || is_adopted(topic)) && !failed.contains_key(&topic.name),
-            None => is_wanted(source, topic) && !plan.deleted.contains(&topic.name),
+            None => is_wanted(source, topic) && !plan.left_out.contains(&topic.name),
         };
         let followed: Vec<Topic> = cluster.topics.into_values().filter(is_followed).collect();
         let names: BTreeSet<&str> = followed.iter().map(|topic| topic.name.as_str()).collect();

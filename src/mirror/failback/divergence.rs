@@ -1,11 +1,11 @@
 //! Finds the offset up to which two clusters have the same records in a partition.
 
-use super::requests::{Log, is_compacted};
+use super::requests::{FETCH_BYTES, Log, is_compacted};
 use super::survey::{MirroredTopic, Site};
 use super::{Clusters, Error};
 use crate::client::Topic;
 use crate::mirror::partition::is_same_batch;
-use crate::record::BatchHeader;
+use crate::record::{BatchHeader, batch};
 use crate::types::{Offset, Partition};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,10 +19,22 @@ pub struct Divergence {
     pub end: Offset,
     /// The offsets of the other log, unless that cluster lacks the partition.
     pub active: Option<(Offset, Offset)>,
-    /// Compaction makes the common part unreliable, so the whole topic is copied again.
+    /// Compaction or a restore makes the common part unreliable, so the whole topic is copied again.
     pub is_copied_afresh: bool,
     /// A cutover has ended the copy exactly here, and has aborted the transactions that were open.
     pub(super) is_at_cutover: bool,
+}
+
+impl Divergence {
+    /// The end of the history that only the truncated log has. It is saved if the log is copied afresh.
+    pub(super) fn history_end(&self) -> Offset {
+        self.active.filter(|_| self.is_copied_afresh).map_or(0, |(start, _)| start.min(self.offset))
+    }
+
+    /// The number of offsets that are saved.
+    pub fn saved(&self) -> Offset {
+        self.end - self.offset.max(self.start).min(self.end) + (self.history_end() - self.start).max(0)
+    }
 }
 
 /// A topic in both clusters.
@@ -32,13 +44,15 @@ pub(super) struct Logs<'s> {
     active_topic: &'s Topic,
     passive_topic: &'s Topic,
     pub is_compacted: bool,
+    /// A restore may have aborted transactions in the truncated log.
+    pub is_rolled_back: bool,
 }
 
 impl<'s> Logs<'s> {
     pub fn read(clusters: &mut impl Clusters, active: &'s Site, passive: &'s Site, topic: &str) -> Result<Self, Error> {
         let (active_topic, passive_topic) = (active.topic(topic)?, passive.topic(topic)?);
         let is_compacted = is_compacted(clusters, passive.side, topic)? || is_compacted(clusters, active.side, topic)?;
-        Ok(Logs { active, passive, active_topic, passive_topic, is_compacted })
+        Ok(Logs { active, passive, active_topic, passive_topic, is_compacted, is_rolled_back: false })
     }
 
     pub fn partitions(&self) -> std::ops::Range<Partition> {
@@ -51,6 +65,24 @@ impl<'s> Logs<'s> {
             Log { side: self.active.side, topic: self.active_topic, index },
             Log { side: self.passive.side, topic: self.passive_topic, index },
         )
+    }
+
+    /// Whether the log that is truncated has a transactional batch. One without is read whole.
+    pub fn has_transactions(&self, clusters: &mut impl Clusters) -> Result<bool, Error> {
+        for (_, log) in self.partitions().map(|index| self.pair(index)) {
+            let mut offsets = log.offsets(clusters)?;
+            while !offsets.is_empty() {
+                let from = offsets.start;
+                for found in batch::batches(&log.fetch(clusters, from, FETCH_BYTES, false)?.batches) {
+                    let (header, _) = found.map_err(|error| log.damaged(from, &error))?;
+                    if header.is_transactional() {
+                        return Ok(true);
+                    }
+                    offsets.start = header.next_offset().max(from + 1);
+                }
+            }
+        }
+        Ok(false)
     }
 
     pub fn divergence(&self, clusters: &mut impl Clusters, partition: Partition) -> Result<Divergence, Error> {
@@ -82,7 +114,7 @@ impl<'s> Logs<'s> {
             found.is_at_cutover = cutover == Some(found.offset);
             found.active = Some((theirs.start, theirs.end));
         }
-        found.is_copied_afresh = self.is_compacted && found.offset < end;
+        found.is_copied_afresh = self.is_rolled_back || (self.is_compacted && found.offset < end);
         Ok(found)
     }
 

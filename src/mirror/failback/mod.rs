@@ -1,8 +1,8 @@
 //! Moves the writes from one of two kq clusters to the other, and reverses the mirror between them. This is a client of
 //! both, which the CLI and the simulator run.
 //!
-//! Each cluster has a mirror of the same name, and at most one of the two copies. Their states determine the next step,
-//! so the procedure stores nothing, and continues after an interruption at any point:
+//! Each cluster has a mirror of the same name, and at most one of the two copies. Both store the
+//! [plan](stored), and each topic's step is its state, so the procedure continues after an interruption at any point:
 //!
 //! | Mirror on the goal | On the other cluster | Next step |
 //! |---|---|---|
@@ -15,18 +15,24 @@
 
 mod divergence;
 mod requests;
+mod rights;
 mod save;
+mod stored;
 mod survey;
 
 pub use divergence::Divergence;
+pub use rights::{lacks_right, retain_copied_groups};
 pub use save::{ORIGIN_OFFSET_HEADER, saved_topic};
 
 use crate::api::Api;
 use crate::api::alter_mirror::{AlterMirrorRequest, MirrorAction, MirrorSetting, MirrorSkip};
+use crate::api::manage_switch::{ABORT, END, LIFT_FENCE, PROMOTE};
 use crate::api::produce::{Produce, ProduceRequest};
 use crate::client::Response;
+use crate::config::mirror::{MirrorSettings, SELECTION};
 use crate::error::ErrorCode;
 use crate::types::{Millis, NodeId, Offset, Partition};
+use divergence::Logs;
 use std::collections::{BTreeMap, BTreeSet};
 use survey::{Phase, Site, Survey};
 
@@ -71,6 +77,8 @@ pub trait Clusters {
         request: &A::Request<'_>,
     ) -> Result<Response<A>, Error>;
 
+    fn serves<A: Api>(&mut self, side: Side) -> Result<bool, Error>;
+
     /// Like [`Clusters::call`], with the client id that makes an append conditional.
     fn call_as_registry(
         &mut self,
@@ -95,6 +103,10 @@ pub struct Options {
     pub standby_servers: Option<String>,
     pub standby_security: Option<Vec<(String, String)>>,
     pub schemas_topic: String,
+    /// The command that continues the move.
+    pub command: String,
+    /// The primary is a new cluster that was restored from the old one's bucket.
+    pub is_rebuilt: bool,
 }
 
 /// What is left to do.
@@ -108,6 +120,14 @@ pub struct Plan {
     pub divergences: Vec<Divergence>,
     /// Its topics that the other cluster lacks. They stay as they are.
     pub kept_topics: Vec<String>,
+    /// The standby's own topics, and the number of its own ACLs, users, quotas and group settings. They stay there.
+    pub standby_topics: Vec<String>,
+    pub standby_entries: usize,
+    /// The topics whose trims are followed without an operator.
+    pub routine_topics: BTreeSet<String>,
+    /// The stored command of an unfinished move.
+    pub unfinished: Option<String>,
+    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,6 +147,10 @@ pub struct Failback {
     may_switch: bool,
     /// The primary's mirror has the address and the login of the options.
     is_configured: bool,
+    /// The epoch of this command's plan, once it has been chosen.
+    epoch: Option<i64>,
+    /// For a primary that was rebuilt: whether each topic has transactions.
+    transactional: BTreeMap<String, bool>,
     promotions: u32,
     /// The transactions that were open when the switch was allowed, and still are.
     awaited: Option<BTreeSet<(String, Millis)>>,
@@ -141,6 +165,8 @@ impl Failback {
             planned: BTreeSet::new(),
             may_switch: false,
             is_configured: false,
+            epoch: None,
+            transactional: BTreeMap::new(),
             promotions: 0,
             awaited: None,
             saved: BTreeMap::new(),
@@ -153,30 +179,45 @@ impl Failback {
 
     /// Compares the clusters, and changes nothing. Call it first.
     pub fn plan(&mut self, clusters: &mut impl Clusters) -> Result<Plan, Error> {
-        let survey = Survey::take(clusters, &self.options.name)?;
+        let survey = Survey::take(clusters, &self.options)?;
         let (active, passive) = survey.roles(self.options.goal)?;
         let moves_writes = active.side != self.options.goal;
         let is_done = !moves_writes && passive.phase == Phase::Copying;
-        let mut plan = Plan { is_done, moves_writes, ..Plan::default() };
-        if is_done || active.phase == Phase::Reversing {
+        let mut plan = Plan { is_done, moves_writes, ..stored::summary(&survey) };
+        if is_done {
             return Ok(plan);
+        }
+        rights::check_topics(clusters, &survey)?;
+        if active.phase == Phase::Reversing {
+            return Ok(plan);
+        }
+        if passive.phase == Phase::Copying {
+            check_stopped_topics(clusters, active, passive, &self.options.name)?;
         }
         let (shared, kept) = survey.own_topics(passive, active);
         self.planned = shared.into_iter().chain(passive.topics_in(&["fencing", "fenced"]).map(str::to_owned)).collect();
-        for topic in &self.planned {
-            let logs = divergence::Logs::read(clusters, active, passive, topic)?;
+        for topic in self.planned.clone() {
+            let logs = self.read_logs(clusters, active, passive, &topic)?;
             for index in logs.partitions() {
                 plan.divergences.push(logs.divergence(clusters, index)?);
             }
         }
+        rights::check_saving(clusters, active, &plan.divergences)?;
+        let settings = MirrorSettings::read(&survey.standby.settings).ok().filter(|_| survey.has_plans());
+        let is_routine =
+            |topic: &&String| settings.as_ref().is_some_and(|settings| settings.routine_trims.matches(topic));
+        plan.routine_topics = self.planned.iter().filter(is_routine).cloned().collect();
         (plan.truncated, plan.kept_topics) = (Some(passive.side).filter(|_| !self.planned.is_empty()), kept);
         Ok(plan)
     }
 
     /// Takes the next step. The caller pauses between calls.
     pub fn advance(&mut self, clusters: &mut impl Clusters) -> Result<Step, Error> {
-        let survey = Survey::take(clusters, &self.options.name)?;
+        let survey = Survey::take(clusters, &self.options)?;
         let (active, passive) = survey.roles(self.options.goal)?;
+        if let Some(side) = self.store_plan(clusters, &survey)? {
+            return Ok(Step::Working(format!("storing the plan on the {}", side.name())));
+        }
         if !self.is_configured && survey.primary.phase != Phase::Absent {
             self.alter(clusters, &survey.primary, MirrorAction::Update, self.primary_settings(&survey))?;
         }
@@ -190,11 +231,13 @@ impl Failback {
             return self.promote(clusters, &survey, active, passive).map(Step::Working);
         }
         if passive.phase == Phase::Copying && active.side == self.options.goal {
-            return Ok(if passive.is_connected() {
-                Step::Done
-            } else {
-                Step::Working(format!("connecting the {}{}", passive.side.name(), passive.delay()))
-            });
+            if !passive.is_connected() {
+                return working(format!("connecting the {}{}", passive.side.name(), passive.delay()));
+            }
+            for site in [active, passive].into_iter().filter(|site| site.unfinished().is_some()) {
+                self.take_step(clusters, site, END, Vec::new())?;
+            }
+            return Ok(Step::Done);
         }
         let (shared, _) = survey.own_topics(passive, active);
         if !shared.is_empty() || !matches!(passive.phase, Phase::Copying | Phase::Reversing) {
@@ -220,7 +263,10 @@ impl Failback {
                 awaited.retain(|transaction| open.contains(transaction));
                 match awaited.first() {
                     Some((id, _)) => working(awaiting(id, active)),
-                    None => self.fence(clusters, &survey, active, topics).map(Step::Working),
+                    None => {
+                        rights::check_topics(clusters, &survey)?;
+                        self.fence(clusters, &survey, active, topics).map(Step::Working)
+                    }
                 }
             }
             None => Ok(Step::ReadyToSwitch),
@@ -243,7 +289,7 @@ impl Failback {
         Ok(format!("stopping writes on the {}", site.side.name()))
     }
 
-    /// The settings of the primary's mirror. A new one selects what the standby's does.
+    /// The settings of the primary's mirror, which selects what the standby's does now.
     fn primary_settings(&self, survey: &Survey) -> AlterMirrorRequest<'static> {
         let setting = |(name, value): (String, String)| MirrorSetting { name: name.into(), value: Some(value.into()) };
         let mut settings = BTreeMap::new();
@@ -255,11 +301,11 @@ impl Failback {
         }
         settings.extend(self.options.standby_servers.clone().map(|servers| ("bootstrap.servers".to_owned(), servers)));
         let source_settings = self.options.standby_security.clone().map(|all| all.into_iter().map(setting).collect());
-        AlterMirrorRequest {
-            settings: settings.into_iter().map(setting).collect(),
-            source_settings,
-            ..Default::default()
-        }
+        let mut settings: BTreeMap<_, _> = settings.into_iter().map(|(name, value)| (name, Some(value))).collect();
+        settings.extend(SELECTION.map(|name| (name.to_owned(), survey.standby.settings.get(name).cloned())));
+        let settings =
+            settings.into_iter().map(|(name, value)| MirrorSetting { name: name.into(), value: value.map(Into::into) });
+        AlterMirrorRequest { settings: settings.collect(), source_settings, ..Default::default() }
     }
 
     /// Promotes `passive`, whose source is being fenced.
@@ -287,10 +333,20 @@ impl Failback {
         }
         let promoted = match passive.promotion_refusal.clone().filter(|_| self.promotions >= PROMOTIONS_MAX) {
             Some(why) => Err(Error::Refused(why)),
+            None if survey.has_plans() => {
+                let topics =
+                    fenced.topics_in(&["fenced"]).map(str::to_owned).chain(survey.standby_topics().iter().cloned());
+                self.take_step(clusters, passive, PROMOTE, topics.collect())
+            }
             None => self.alter(clusters, passive, MirrorAction::Promote, AlterMirrorRequest::default()),
         };
         if let Err(Error::Refused(why)) = promoted {
-            self.alter(clusters, fenced, MirrorAction::Failover, AlterMirrorRequest::default())?;
+            if survey.has_plans() {
+                self.take_step(clusters, passive, ABORT, Vec::new())?;
+                self.take_step(clusters, fenced, LIFT_FENCE, Vec::new())?;
+            } else {
+                self.alter(clusters, fenced, MirrorAction::Failover, AlterMirrorRequest::default())?;
+            }
             return Err(Error::Refused(format!(
                 "the promotion was refused, so the {} accepts writes again: {why}",
                 fenced.side.name()
@@ -345,11 +401,11 @@ impl Failback {
         }
         // A mirror's source cannot have fewer partitions than its copy.
         requests::grow(clusters, active, topic, ends.len())?;
-        let logs = divergence::Logs::read(clusters, active, passive, topic)?;
+        let logs = self.read_logs(clusters, active, passive, topic)?;
         let mut all = Vec::new();
         for index in ends.keys().copied() {
             let found = logs.divergence(clusters, index)?;
-            if found.offset < found.end && !self.saved.contains_key(&key(index)) {
+            if found.saved() > 0 && !self.saved.contains_key(&key(index)) {
                 save::save(clusters, &logs, &found)?;
                 if topic == self.options.schemas_topic && index == 0 {
                     save::merge_schemas(clusters, &logs)?;
@@ -358,6 +414,32 @@ impl Failback {
             all.push(self.saved.entry(key(index)).or_insert(found).clone());
         }
         Ok(all)
+    }
+
+    /// A restore aborts the transactions after its restore point, whose records the standby may have as committed. A
+    /// rebuilt primary therefore copies each topic with transactions afresh.
+    fn read_logs<'s>(
+        &mut self,
+        clusters: &mut impl Clusters,
+        active: &'s Site,
+        passive: &'s Site,
+        topic: &str,
+    ) -> Result<Logs<'s>, Error> {
+        let mut logs = Logs::read(clusters, active, passive, topic)?;
+        let is_rebuilt = (self.options.is_rebuilt && passive.phase == Phase::Absent) || active.is_source_rebuilt();
+        if is_rebuilt && passive.side == Side::Primary {
+            if !self.transactional.contains_key(topic) {
+                self.transactional.insert(topic.to_owned(), logs.has_transactions(clusters)?);
+            }
+            logs.is_rolled_back = self.transactional[topic];
+        }
+        if logs.is_rolled_back && requests::is_tiered(clusters, passive.side, topic)? {
+            return Err(Error::Refused(format!(
+                "the restore may have aborted transactions in the tiered topic {topic} that the standby has committed \
+                 (hint: keep its history with `kq restore {topic} --as NAME` and delete it on the primary, which then copies it whole)"
+            )));
+        }
+        Ok(logs)
     }
 
     fn alter(
@@ -370,6 +452,28 @@ impl Failback {
         let request = AlterMirrorRequest { name: self.options.name.clone().into(), action: action as i8, ..request };
         requests::alter_mirror(clusters, site.side, &request)
     }
+}
+
+/// Refuses to move the writes to a copy that has stopped on its own while its source went on.
+fn check_stopped_topics(
+    clusters: &mut impl Clusters,
+    active: &Site,
+    passive: &Site,
+    mirror: &str,
+) -> Result<(), Error> {
+    for topic in passive.topics_in(&["stopped"]).filter(|topic| active.cluster.topics.contains_key(*topic)) {
+        let logs = Logs::read(clusters, passive, active, topic)?;
+        for index in logs.partitions() {
+            if logs.divergence(clusters, index)?.saved() > 0 {
+                let (old, new) = (active.side.name(), passive.side.name());
+                return Err(Error::Refused(format!(
+                    "{topic} has stopped on the {new}, and lacks records that it has on the {old} (hint: leave both as \
+                     they are with `kq mirror update {mirror} --exclude-topics` on the standby, or delete it on the {old})"
+                )));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// What a cluster that is being fenced waits for.

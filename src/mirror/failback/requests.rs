@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 const TIMEOUT_MS: i32 = 20_000;
-const FETCH_BYTES: i32 = 4 << 20;
+pub(super) const FETCH_BYTES: i32 = 4 << 20;
 /// A read from the remote store takes a while.
 const FETCH_WAIT_MS: i32 = 500;
 
@@ -192,10 +192,18 @@ pub(super) fn alter_mirror(
 }
 
 pub(super) fn is_compacted(clusters: &mut impl Clusters, side: Side, topic: &str) -> Result<bool, Error> {
+    Ok(setting(clusters, side, topic, "cleanup.policy")?.contains("compact"))
+}
+
+pub(super) fn is_tiered(clusters: &mut impl Clusters, side: Side, topic: &str) -> Result<bool, Error> {
+    Ok(setting(clusters, side, topic, "remote.storage.enable")?.trim().eq_ignore_ascii_case("true"))
+}
+
+fn setting(clusters: &mut impl Clusters, side: Side, topic: &str, name: &str) -> Result<String, Error> {
     let resource = DescribeConfigsResource {
         resource_type: ResourceType::Topic.code(),
         resource_name: topic.into(),
-        configuration_keys: Some(vec!["cleanup.policy".into()]),
+        configuration_keys: Some(vec![name.into()]),
     };
     let answer = clusters.call::<DescribeConfigs>(
         side,
@@ -204,7 +212,7 @@ pub(super) fn is_compacted(clusters: &mut impl Clusters, side: Side, topic: &str
     )?;
     let result = answer.read()?.results.pop().unwrap_or_default();
     check(result.error_code, side, &format!("describe the settings of {topic}"), result.error_message.as_deref())?;
-    Ok(result.configs.iter().any(|config| config.value.as_deref().is_some_and(|policy| policy.contains("compact"))))
+    Ok(result.configs.into_iter().find_map(|config| config.value).unwrap_or_default().into_owned())
 }
 
 /// The transactional ids and start times of the open transactions in some topics, as far as the caller may see them.

@@ -8,10 +8,10 @@ use crate::api::create_topics::{CreatableTopic, CreatableTopicConfig};
 use crate::client::{FRAME_BYTES_MAX, Topic};
 use crate::meta::TOPIC_NAME_BYTES_MAX;
 use crate::record::{BatchHeader, Builder, Codec, Record, decode};
+use crate::security::authorizer::SAVED_TOPIC_SUFFIX as SUFFIX;
 use crate::types::{Offset, ProducerId, next_epoch_range};
 use std::collections::BTreeMap;
 
-const SUFFIX: &str = ".unreplicated";
 /// The offset that a saved record had.
 pub const ORIGIN_OFFSET_HEADER: &[u8] = b"kq.origin.offset";
 /// Identifies the truncation that a record was saved from, because offsets are used again afterwards.
@@ -42,15 +42,20 @@ pub(super) fn is_saved_topic(topic: &str) -> bool {
     topic.ends_with(SUFFIX)
 }
 
-/// Saves a partition's records from where it diverges, and the earlier ones of transactions that commit there. A second
-/// call continues after the last saved record.
+/// Saves a partition's records from where it diverges, and the earlier ones of transactions that commit there. If it is
+/// copied afresh, that includes the history that the other cluster has deleted. A second call continues after the last saved record.
 pub(super) fn save<C: Clusters>(clusters: &mut C, logs: &Logs<'_>, found: &Divergence) -> Result<(), Error> {
     let (_, passive) = logs.pair(found.partition);
     let open = open_transactions(clusters, logs, found)?;
     let topic = prepare_topic(clusters, logs, &found.topic)?;
     let saved = Log { side: logs.active.side, topic: &topic, index: found.partition };
     let origin = format!("{}/{}/{}", passive.topic.id, next_epoch_range(passive.leader()?.1), found.offset);
-    let first = open.values().copied().fold(found.offset, Offset::min).max(found.start);
+    let history_end = found.history_end();
+    let first = if history_end > found.start {
+        found.start
+    } else {
+        open.values().copied().fold(found.offset, Offset::min).max(found.start)
+    };
     let first = last_saved(clusters, saved, &origin)?.map_or(first, |last| first.max(last + 1));
     let new_batch = || Builder::new(Codec::Lz4, None);
     let send = |clusters: &mut C, batch: Builder| {
@@ -61,7 +66,7 @@ pub(super) fn save<C: Clusters>(clusters: &mut C, logs: &Logs<'_>, found: &Diver
     passive.scan(clusters, first..found.end, |clusters, header, bytes| {
         let is_open =
             header.is_transactional() && open.get(&header.producer_id).is_some_and(|at| *at <= header.last_offset());
-        if header.last_offset() < found.offset && !is_open {
+        if header.base_offset >= history_end && header.last_offset() < found.offset && !is_open {
             return Ok(());
         }
         each_record(passive, header, bytes, |record| {

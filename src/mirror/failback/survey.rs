@@ -1,6 +1,7 @@
 //! The topics and the mirror of each cluster, and which of the two has the latest records.
 
-use super::{Clusters, Error, Side, check};
+use super::stored::StoredPlan;
+use super::{Clusters, Error, Options, Side, check};
 use crate::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsRequest, DescribedMirror};
 use crate::api::metadata::{Metadata, MetadataRequest};
 use crate::client::{Cluster, Topic};
@@ -8,7 +9,7 @@ use crate::config::excerpt;
 use crate::config::mirror::{MirrorSettings, NameFilter};
 use crate::mirror::is_internal_topic;
 use crate::types::{Millis, Offset, Partition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Writes are stopped only when every partition is at most this far behind, and has had a response this recently.
 const SWITCH_LAG_MS_MAX: Millis = 5_000;
@@ -49,6 +50,7 @@ pub(super) struct Site {
     pub promotion_step: Option<String>,
     pub promotion_refusal: Option<String>,
     pub problems: Vec<String>,
+    pub plan: Option<StoredPlan>,
     source_cluster: Option<String>,
 }
 
@@ -76,6 +78,8 @@ impl Site {
             promotion_step: text(&mirror.promotion_step),
             promotion_refusal: text(&mirror.promotion_refusal),
             problems: mirror.problems.iter().map(ToString::to_string).collect(),
+            // The plan comes last, so that a mirror that has stopped has its own topics listed.
+            plan: StoredPlan::read(clusters, side, name)?,
             source_cluster: text(&mirror.source_cluster_id),
         })
     }
@@ -97,6 +101,15 @@ impl Site {
             .get(name)
             .filter(|topic| !topic.partitions.is_empty())
             .ok_or_else(|| Error::Retry(missing()))
+    }
+
+    /// The command that continues a move that has not ended.
+    pub fn unfinished(&self) -> Option<&str> {
+        self.plan.as_ref()?.command.as_deref()
+    }
+
+    pub fn is_source_rebuilt(&self) -> bool {
+        self.plan.as_ref().is_some_and(|plan| plan.is_source_rebuilt)
     }
 
     /// Whether the mirror has reached its source.
@@ -135,17 +148,27 @@ pub(super) struct Survey {
     pub primary: Site,
     pub standby: Site,
     selection: NameFilter,
+    own: BTreeSet<String>,
 }
 
 impl Survey {
-    pub fn take(clusters: &mut impl Clusters, name: &str) -> Result<Survey, Error> {
-        let (standby, primary) =
+    pub fn take(clusters: &mut impl Clusters, options: &Options) -> Result<Survey, Error> {
+        let name = &options.name;
+        let (mut standby, mut primary) =
             (Site::read(clusters, Side::Standby, name)?, Site::read(clusters, Side::Primary, name)?);
         if standby.phase == Phase::Absent {
             return Err(Error::Refused(format!("the standby has no mirror {}", excerpt(name))));
         }
         if standby.cluster.id == primary.cluster.id {
             return Err(Error::Refused("both addresses lead to the same cluster".to_owned()));
+        }
+        let has_plans = standby.plan.is_some() && primary.plan.is_some();
+        if options.is_rebuilt && primary.phase == Phase::Absent {
+            if !has_plans || !matches!(standby.phase, Phase::Stopped | Phase::Reversed) {
+                let why = "a rebuilt primary needs a standby that has failed over, and release 0.5.0 on all nodes";
+                return Err(Error::Refused(why.to_owned()));
+            }
+            standby.source_cluster = None;
         }
         for (site, other) in [(&standby, &primary), (&primary, &standby)] {
             if let Some(source) = site.source_cluster.as_ref().filter(|id| Some(*id) != other.cluster.id.as_ref()) {
@@ -157,7 +180,20 @@ impl Survey {
         }
         let selection =
             MirrorSettings::read(&standby.settings).map_err(|error| Error::Refused(error.to_string()))?.topics;
-        Ok(Survey { primary, standby, selection })
+        let own = standby.plan.as_ref().filter(|_| has_plans).map(|plan| plan.topics.clone()).unwrap_or_default();
+        for site in [&mut standby, &mut primary] {
+            site.topics.retain(|topic, _| !own.contains(topic));
+        }
+        Ok(Survey { primary, standby, selection, own })
+    }
+
+    pub fn has_plans(&self) -> bool {
+        self.primary.plan.is_some() && self.standby.plan.is_some()
+    }
+
+    /// The standby's own topics, which no step changes in either cluster.
+    pub fn standby_topics(&self) -> &BTreeSet<String> {
+        &self.own
     }
 
     /// The cluster that has the latest records, and the one that follows it or is about to.
@@ -189,7 +225,8 @@ impl Survey {
         };
         if active.side == goal && active.phase == Reversing {
             let side = goal.name();
-            return refuse(&format!("a switch away from the {side} is unfinished (hint: repeat that command first)"));
+            let command = active.unfinished().map_or("that command".to_owned(), |command| format!("`{command}`"));
+            return refuse(&format!("a switch away from the {side} is unfinished (hint: repeat {command} first)"));
         }
         match passive.topics_in(&["stopped"]).next().filter(|_| passive.phase == Copying && active.side == goal) {
             Some(topic) => refuse(&format!(
@@ -205,7 +242,7 @@ impl Survey {
         let is_running = !matches!(site.phase, Phase::Stopped | Phase::Reversed);
         let is_own = |name: &&String| {
             let is_selected = self.is_selected(name) || other.topics.contains_key(*name);
-            is_selected && !(is_running && site.topics.contains_key(*name))
+            is_selected && !self.own.contains(*name) && !(is_running && site.topics.contains_key(*name))
         };
         site.cluster.topics.keys().filter(is_own).cloned().partition(|name| other.cluster.topics.contains_key(name))
     }
@@ -213,12 +250,16 @@ impl Survey {
     /// A topic of `source` that `site` has yet to create.
     pub fn lacking_topic<'s>(&self, site: &Site, source: &'s Site) -> Option<&'s str> {
         let selection = MirrorSettings::read(&site.settings).ok()?.topics;
-        let is_lacking =
-            |name: &&str| self.is_selected(name) && selection.matches(name) && !site.topics.contains_key(*name);
+        let is_lacking = |name: &&str| {
+            self.is_selected(name)
+                && selection.matches(name)
+                && !self.own.contains(*name)
+                && !site.topics.contains_key(*name)
+        };
         source.cluster.topics.keys().map(String::as_str).find(is_lacking)
     }
 
-    fn is_selected(&self, topic: &str) -> bool {
+    pub fn is_selected(&self, topic: &str) -> bool {
         !is_internal_topic(topic) && self.selection.matches(topic)
     }
 }

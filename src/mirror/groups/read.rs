@@ -1,6 +1,7 @@
 //! Reads the committed offsets of a source's groups. Each broker lists the groups that it coordinates, and is asked for
 //! their offsets.
 
+use super::states::{StateReader, States};
 use crate::api::Api;
 use crate::api::describe_share_group_offsets::{
     DescribeShareGroupOffsets, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
@@ -21,7 +22,7 @@ const BATCH_VERSION: i16 = 8;
 const GROUPS_PER_REQUEST: usize = 50;
 
 #[derive(Debug, Default)]
-pub(super) struct GroupOffsets {
+pub(in crate::mirror) struct GroupOffsets {
     pub group: String,
     /// The offsets are a share group's start offsets, with -1 where it has none.
     pub is_share: bool,
@@ -29,6 +30,8 @@ pub(super) struct GroupOffsets {
     pub offsets: Vec<(String, Partition, Offset, String)>,
     /// The topics with an offset in an open transaction, which is left out.
     pub unstable_topics: Vec<String>,
+    /// A share group's start offsets and state batches, if the source is a kq cluster that exports them.
+    pub states: Option<States>,
 }
 
 /// The groups of one broker that have yet to be read.
@@ -38,8 +41,11 @@ struct Remaining {
     shares: Vec<String>,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Reader {
+#[derive(Debug)]
+pub(in crate::mirror) struct Reader {
+    purpose: Purpose,
+    /// Holds the share groups back until their states are read.
+    states: StateReader,
     /// `None` until the brokers are known. Each has its remaining groups, once it has listed them.
     brokers: Option<BTreeMap<NodeId, Option<Remaining>>>,
     /// The first error. The other groups are still read.
@@ -47,32 +53,43 @@ pub(super) struct Reader {
 }
 
 impl Reader {
+    pub fn new(purpose: Purpose) -> Reader {
+        Reader { purpose, states: StateReader::default(), brokers: None, error: None }
+    }
+
     /// Returns the groups that have arrived, and whether that was all.
     pub fn poll(
         &mut self,
         cx: &mut Cx<'_, '_>,
         source: &mut Source,
-        is_own: impl Fn(&str) -> bool,
+        is_wanted: impl Fn(&str) -> bool,
     ) -> (Vec<GroupOffsets>, bool) {
         let mut found = Vec::new();
         if self.brokers.is_none() {
-            match source.metadata(cx, Purpose::Groups, || Some(Vec::new())) {
+            match source.metadata(cx, self.purpose, || Some(Vec::new())) {
                 None => return (found, false),
-                Some(Ok(cluster)) => self.brokers = Some(cluster.brokers.into_keys().map(|id| (id, None)).collect()),
+                Some(Ok(cluster)) => {
+                    self.states = StateReader::new(cluster.brokers.keys().copied());
+                    self.brokers = Some(cluster.brokers.into_keys().map(|id| (id, None)).collect());
+                }
                 Some(Err(why)) => self.error = Some(why),
             }
         }
         let mut brokers = self.brokers.take().unwrap_or_default();
-        brokers.retain(|node, groups| match self.poll_broker(cx, source, (*node, groups), &is_own, &mut found) {
+        brokers.retain(|node, groups| match self.poll_broker(cx, source, (*node, groups), &is_wanted, &mut found) {
             None => true,
             Some(result) => {
                 self.error = self.error.take().or(result.err());
                 false
             }
         });
-        let is_done = brokers.is_empty();
-        self.brokers = Some(brokers);
-        (found, is_done)
+        let is_listed = self.brokers.insert(brokers).is_empty();
+        let Some((queues, error)) = is_listed.then(|| self.states.poll(cx, source)).flatten() else {
+            return (found, false);
+        };
+        self.error = self.error.take().or(error);
+        found.extend(queues);
+        (found, true)
     }
 
     fn poll_broker(
@@ -80,15 +97,16 @@ impl Reader {
         cx: &mut Cx<'_, '_>,
         source: &mut Source,
         (node, groups): (NodeId, &mut Option<Remaining>),
-        is_own: &dyn Fn(&str) -> bool,
+        is_wanted: &dyn Fn(&str) -> bool,
         found: &mut Vec<GroupOffsets>,
     ) -> Option<Result<(), String>> {
-        let to = (Purpose::Groups, node);
+        // Only a copy needs the offsets of open transactions to be final, and a share group's whole state.
+        let (to, is_copy) = ((self.purpose, node), self.purpose == Purpose::Groups);
         let Remaining { groups, shares } = match groups {
             Some(groups) => groups,
             None => {
                 let reply = source.call::<ListGroups>(cx, to, i16::MAX, |_, _| Some(ListGroupsRequest::default()))?;
-                let is_wanted = |group: &str| source.settings.groups.matches(group) && is_own(group);
+
                 match reply.and_then(|reply| listed(&reply, is_wanted)) {
                     Ok(listed) => groups.insert(listed),
                     Err(why) => return Some(Err(why)),
@@ -97,7 +115,7 @@ impl Reader {
         };
         while !groups.is_empty() {
             let reply = source.call::<OffsetFetch>(cx, to, BATCH_VERSION, |_, version| {
-                Some(request(&groups[batch_start(groups, version)..]))
+                Some(request(&groups[batch_start(groups, version)..], is_copy))
             })?;
             let read =
                 reply.and_then(|reply| self.read(&reply, groups.split_off(batch_start(groups, reply.version)), found));
@@ -112,8 +130,7 @@ impl Reader {
             shares.truncate(start);
             if let Err(why) = reply.and_then(|reply| self.read_shares(&reply, found)) {
                 // A source may list share groups without serving their offsets.
-                let unserved = ClientError::NotServed { api: DescribeShareGroupOffsets::NAME }.to_string();
-                return Some(if why.ends_with(&unserved) { Ok(()) } else { Err(why) });
+                return Some(if is_unserved::<DescribeShareGroupOffsets>(&why) { Ok(()) } else { Err(why) });
             }
         }
         Some(Ok(()))
@@ -149,7 +166,11 @@ impl Reader {
                 let why = format!("the source refuses the offsets of share group {} with {error}", excerpt(&group));
                 self.error.get_or_insert(why);
             }
-            found.push(GroupOffsets { group, is_share: true, offsets, unstable_topics: Vec::new() });
+            let queue = GroupOffsets { group, is_share: true, offsets, ..GroupOffsets::default() };
+            match self.purpose == Purpose::Groups && !queue.offsets.is_empty() {
+                true => self.states.add(queue),
+                false => found.push(queue),
+            }
         }
         Ok(())
     }
@@ -216,16 +237,20 @@ impl Reader {
     }
 }
 
+pub(super) fn is_unserved<A: Api>(error: &str) -> bool {
+    error.ends_with(&ClientError::NotServed { api: A::NAME }.to_string())
+}
+
 /// Where the groups of the next request begin. They are taken from the end.
 fn batch_start(groups: &[String], version: i16) -> usize {
     groups.len().saturating_sub(if version < BATCH_VERSION { 1 } else { GROUPS_PER_REQUEST })
 }
 
-fn request(groups: &[String]) -> OffsetFetchRequest<'static> {
+fn request(groups: &[String], require_stable: bool) -> OffsetFetchRequest<'static> {
     let all_of =
         |group: &String| OffsetFetchRequestGroup { group_id: group.clone().into(), topics: None, ..Default::default() };
     let (group_id, groups) = (groups[0].clone().into(), groups.iter().map(all_of).collect());
-    OffsetFetchRequest { group_id, topics: None, groups, require_stable: true }
+    OffsetFetchRequest { group_id, topics: None, groups, require_stable }
 }
 
 fn share_request(groups: &[String]) -> DescribeShareGroupOffsetsRequest<'static> {

@@ -11,8 +11,11 @@ use crate::group::share::{MirrorWrite, ShareGroup, TopicPartition};
 use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::Cx;
 use crate::mirror::task::Plan;
-use crate::types::Offset;
-use std::collections::BTreeMap;
+use crate::record::crc::crc32c;
+use crate::share::SharePartitionKey;
+use crate::share::state::{clip, to_text};
+use crate::types::{Offset, Partition};
+use std::collections::{BTreeMap, BTreeSet};
 
 type Positions = BTreeMap<TopicPartition, Position>;
 
@@ -39,24 +42,47 @@ impl GroupSync {
         round: &mut Round,
         found: GroupOffsets,
     ) {
-        let GroupOffsets { group, offsets, .. } = found;
+        let GroupOffsets { group, offsets, states, .. } = found;
         let Some(shard) = shard(cx, partition_of(&group, offsets_partitions(cx).max(1))) else { return };
         let local = shard.share_group(&group);
         // The id belongs to a group of another type, or to members of this cluster.
         if local.map_or(shard.has_group(&group), |local| local.size() > 0) {
             return;
         }
-        let mut positions = Positions::new();
-        for (name, index, offset, _) in offsets {
-            let Some(topic) = plan.topics.get(&name).filter(|topic| plan.copies(topic)) else { continue };
-            // A source shows no start offset for an empty partition, whose first records the reset policy would skip.
-            let Some(end) = self.copied_end(topic, index).filter(|end| offset >= 0 || *end == 0) else { continue };
-            positions.insert((topic.id, index), position(local, (topic.id, index), offset.clamp(0, end)));
+        let mut starts: BTreeMap<_, _> =
+            offsets.into_iter().map(|(name, index, offset, _)| ((name, index), offset)).collect();
+        if let Some(states) = &states {
+            // A partition without state was added to a topic that the group reads, and begins at its first record.
+            let names: BTreeSet<String> = starts.keys().map(|(name, _)| name.clone()).collect();
+            for topic in names.iter().filter_map(|name| cx.image().topic(name)) {
+                for key in (0..topic.partitions.len() as Partition).map(|index| (topic.name.clone(), index)) {
+                    let start = states.get(&key).map_or(0, |state| state.start_offset);
+                    starts.insert(key, start);
+                }
+            }
         }
-        if positions.is_empty() {
+        let (mut positions, mut is_copied) = (Positions::new(), false);
+        for (place, offset) in starts {
+            let Some(topic) = plan.topics.get(&place.0).filter(|topic| plan.copies(topic)) else { continue };
+            // A source shows no start offset for an empty partition, whose first records the reset policy would skip.
+            let Some(end) = self.copied_end(topic, place.1).filter(|end| offset >= 0 || *end == 0) else { continue };
+            let state = states.as_ref().and_then(|states| states.get(&place));
+            let batches = state.map(|state| clip(&state.batches, end)).unwrap_or_default();
+            let key = SharePartitionKey { group: group.as_str().into(), topic_id: topic.id, partition: place.1 };
+            let checksum = crc32c(to_text(&batches, usize::MAX).as_bytes());
+            let position = Position { batches, ..position(local, (topic.id, place.1), offset.clamp(0, end)) };
+            if position.mirrored != Some(position.wanted)
+                || (state.is_some() && self.checksums.get(&key) != Some(&checksum))
+            {
+                self.checksums.remove(&key);
+                positions.insert((topic.id, place.1), position);
+            }
+            round.checksums.insert(key, checksum);
+            is_copied = true;
+        }
+        if !is_copied {
             return;
         }
-        positions.retain(|_, position| position.mirrored != Some(position.wanted));
         let write = MirrorWrite::Copy { epoch: local.map(ShareGroup::epoch) };
         round.writes.alter(cx, &group, write, positions);
         round.groups.insert(group.clone());
@@ -64,14 +90,14 @@ impl GroupSync {
     }
 }
 
-/// A truncation clamps every share-partition. A stop clamps only those that the mirror has set beyond the end, so that
-/// a failover seldom waits for the share coordinator.
+/// A truncation clamps every share-partition, and a stop those that the mirror has written.
 pub(super) fn to_clamp<'t>(group: &ShareGroup, topics: impl Iterator<Item = &'t MirroredTopic>) -> Positions {
     let mut positions = Positions::new();
     for topic in topics {
         for (&index, &end) in &topic.ends {
-            let position = position(Some(group), (topic.id, index), end);
-            if position.is_initialized && (topic.state == State::Truncating || position.mirrored > Some(end)) {
+            let is_forced = topic.state == State::Truncating;
+            let position = Position { is_forced, ..position(Some(group), (topic.id, index), end) };
+            if position.is_initialized && (is_forced || position.mirrored.is_some()) {
                 positions.insert((topic.id, index), position);
             }
         }
@@ -81,5 +107,10 @@ pub(super) fn to_clamp<'t>(group: &ShareGroup, topics: impl Iterator<Item = &'t 
 
 fn position(group: Option<&ShareGroup>, key: TopicPartition, wanted: Offset) -> Position {
     let is_initialized = group.is_some_and(|group| group.is_initialized(key.0, key.1));
-    Position { wanted, is_initialized, mirrored: group.and_then(|group| group.mirrored_offset(key)) }
+    Position {
+        wanted,
+        is_initialized,
+        mirrored: group.and_then(|group| group.mirrored_offset(key)),
+        ..Position::default()
+    }
 }

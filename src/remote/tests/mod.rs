@@ -139,6 +139,7 @@ impl Replica {
             now: self.now,
             is_tiered: self.task().remote.is_tiered,
             is_compacted: false,
+            is_reversed: false,
             must_exist: false,
             may_restart,
             has_open_transactions: self.producers.first_open_txn().is_some(),

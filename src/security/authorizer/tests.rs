@@ -33,6 +33,20 @@ fn allows(acls: &Acls, allow_if_no_acl: bool, request: &str) -> bool {
 }
 
 #[test]
+fn saved_records_need_the_right_to_read_their_topic_too() {
+    for (lines, allow_if_no_acl, expected) in [
+        ("allow a * read t+", false, true),
+        ("allow a * read t", false, false),
+        ("allow a * read t.unreplicated", false, false),
+        ("allow a * read *; deny a * read t", false, false),
+        ("allow b * read t", true, false),
+        ("", true, true),
+    ] {
+        assert_eq!(allows(&acls(lines), allow_if_no_acl, "a h read t.unreplicated"), expected, "{lines}");
+    }
+}
+
+#[test]
 fn decisions_follow_kafkas_order_and_implications() {
     for (lines, request, expected) in [
         ("", "a h read t", false),

@@ -1,4 +1,4 @@
-//! Combines overlapping state batches.
+//! Combines overlapping state batches, and carries them to another cluster.
 
 use crate::share::{RecordState, StateBatch};
 use crate::types::Offset;
@@ -45,6 +45,46 @@ pub(crate) fn combine(stored: &[StateBatch], new: &[StateBatch], start_offset: O
         }
     }
     combined
+}
+
+/// The batches for a copy of the log that ends at `end`. No record is acquired there.
+pub(crate) fn clip(batches: &[StateBatch], end: Offset) -> Vec<StateBatch> {
+    let clipped = batches.iter().filter(|batch| batch.first_offset < end).map(|batch| StateBatch {
+        last_offset: batch.last_offset.min(end - 1),
+        state: if batch.state == RecordState::Acquired { RecordState::Available } else { batch.state },
+        ..*batch
+    });
+    clipped.collect()
+}
+
+/// The first of some ascending, disjoint batches that fit into `bytes_max`. Each is written as
+/// `GAP,LENGTH,STATE,DELIVERIES;`, where the gap is the distance from the end of the previous one, or from 0.
+pub(crate) fn to_text(batches: &[StateBatch], bytes_max: usize) -> String {
+    let (mut text, mut end) = (String::new(), 0);
+    for &StateBatch { first_offset, last_offset, state, delivery_count } in batches {
+        let next_end = last_offset.saturating_add(1);
+        let item = format!("{},{},{},{delivery_count};", first_offset - end, next_end - first_offset, state as i8);
+        if text.len() + item.len() > bytes_max {
+            break;
+        }
+        text.push_str(&item);
+        end = next_end;
+    }
+    text
+}
+
+/// The inverse of [`to_text`].
+pub(crate) fn from_text(text: &str) -> Option<Vec<StateBatch>> {
+    let mut end: Offset = 0;
+    let batch = |item: &str| {
+        let mut numbers = item.split(',').map(|number| number.parse::<i64>().ok().filter(|number| *number >= 0));
+        let first_offset = end.checked_add(numbers.next()??)?;
+        end = first_offset.checked_add(numbers.next()?.filter(|length| *length > 0)?)?;
+        let state = RecordState::from_code(numbers.next()??.try_into().ok()?)?;
+        let delivery_count = numbers.next()??.try_into().ok()?;
+        numbers.next().is_none().then_some(StateBatch { first_offset, last_offset: end - 1, state, delivery_count })
+    };
+    text.split_terminator(';').map(batch).collect()
 }
 
 /// The number of offsets in a final state. The batches must be disjoint.

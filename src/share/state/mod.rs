@@ -8,6 +8,7 @@ mod batches;
 pub mod record;
 mod shard;
 
+pub(crate) use batches::{clip, from_text, to_text};
 pub(crate) use shard::{Cx, Shard};
 
 #[cfg(test)]

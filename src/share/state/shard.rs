@@ -45,9 +45,10 @@ impl Shard {
         self.entries.len()
     }
 
-    /// The start offset of each share-partition; -1 if it is not resolved yet.
-    pub fn start_offsets(&self) -> impl Iterator<Item = (&SharePartitionKey, Offset)> {
-        self.entries.iter().map(|(key, entry)| (key, entry.current.state.start_offset))
+    /// The share-partitions in the order of their keys, beginning with those of `group`.
+    pub fn states_from(&self, group: &str) -> impl Iterator<Item = (&SharePartitionKey, &ShareState)> {
+        let first = SharePartitionKey { group: group.into(), topic_id: TopicId::ZERO, partition: 0 };
+        self.entries.range(first..).map(|(key, entry)| (key, &entry.current.state))
     }
 
     /// Applies a record whose offset is at least `offset`.

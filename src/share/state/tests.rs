@@ -298,3 +298,17 @@ fn coordinator_keys_have_kafkas_form() {
         assert_eq!(parse_coordinator_key(bad), None, "{bad}");
     }
 }
+
+#[test]
+fn batches_travel_as_text_and_are_clipped_without_their_locks() {
+    let batch = |first_offset, last_offset, state| StateBatch { first_offset, last_offset, state, delivery_count: 2 };
+    let batches = [batch(3, 3, RecordState::Acquired), batch(4, 9, Acknowledged), batch(12, 12, Archived)];
+    let text = super::to_text(&batches, usize::MAX);
+    assert_eq!(text, "3,1,1,2;0,6,2,2;2,1,4,2;");
+    assert_eq!(super::from_text(&text).unwrap(), batches);
+    assert_eq!(super::from_text(&super::to_text(&batches, 20)).unwrap(), batches[..2]);
+    assert_eq!(super::clip(&batches, 6), [batch(3, 3, Available), batch(4, 5, Acknowledged)]);
+    for invalid in ["1,0,2,1;", "-1,1,2,1;", "1,1,9,1;", "1,1,2;", "9223372036854775807,1,2,1;", "x"] {
+        assert_eq!(super::from_text(invalid), None, "{invalid}");
+    }
+}

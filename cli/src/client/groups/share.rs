@@ -18,6 +18,7 @@ use kq::api::describe_share_group_offsets::{
     DescribeShareGroupOffsets, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
     DescribeShareGroupOffsetsResponseGroup,
 };
+use kq::api::import_share_state::{ImportShareState, ImportShareStateRequest, ImportedSharePartition};
 use kq::api::share_group_describe::{self, DescribedGroup, ShareGroupDescribe, ShareGroupDescribeRequest};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
@@ -93,6 +94,33 @@ impl Kafka {
                 }
             }
             Ok(check(response.error_code, response.error_message.as_deref()).map(|()| codes))
+        })
+    }
+
+    /// Like [`Kafka::set_start_offsets`], with the states of the records up to each partition's end. A backup has them
+    /// in an offset's metadata.
+    pub(crate) fn import_share_state(
+        &mut self,
+        group: &str,
+        offsets: &Offsets,
+        end_of: impl Fn(&TopicPartition) -> i64,
+    ) -> Result<BTreeMap<TopicPartition, Result<(), Failure>>, Failure> {
+        if offsets.values().all(|start| start.metadata.is_empty())
+            || self.link(To::Any)?.connection().version_of::<ImportShareState>().is_err()
+        {
+            return self.set_start_offsets(group, offsets);
+        }
+        let partitions = offsets.iter().map(|(place, start)| ImportedSharePartition {
+            topic: place.0.as_str().into(),
+            partition_index: place.1,
+            start_offset: start.offset,
+            end_offset: end_of(place),
+            states: start.metadata.as_str().into(),
+        });
+        let request = ImportShareStateRequest { group_id: group.into(), partitions: partitions.collect() };
+        self.call_coordinator(group, |kafka, id| {
+            let code = kafka.call::<ImportShareState>(To::Broker(id), &request)?.read()?.error_code;
+            Ok(Ok(offsets.keys().map(|place| (place.clone(), code)).collect()))
         })
     }
 

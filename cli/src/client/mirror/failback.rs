@@ -7,10 +7,16 @@ use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::report::{ProgressFn, Reporter};
 use kq::api::Api;
+use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
+use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
+use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use kq::api::produce::{CONDITIONAL_CLIENT, Produce, ProduceRequest};
 use kq::client::Response;
 use kq::error::ErrorCode;
-use kq::mirror::failback::{Clusters, Entry, Error, Failback, Plan, Side, Step, saved_topic};
+use kq::mirror::failback::{
+    Clusters, Entry, Error, Failback, Plan, Side, Step, lacks_right, retain_copied_groups, saved_topic,
+};
+use kq::security::acl::Operation;
 use kq::types::NodeId;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -101,6 +107,13 @@ impl Clusters for Pair<'_> {
         call::<A>(kafka, side, broker, request)
     }
 
+    fn serves<A: Api>(&mut self, side: Side) -> Result<bool, Error> {
+        let kafka = if side == Side::Primary { &mut *self.primary } else { &mut *self.standby };
+        kafka.reset_deadline();
+        let link = kafka.link(To::Any).map_err(|failure| error_of(side, &failure))?;
+        Ok(link.connection().version_of::<A>().is_ok())
+    }
+
     fn call_as_registry(
         &mut self,
         side: Side,
@@ -137,17 +150,21 @@ fn call<A: Api>(
     kafka.reset_deadline();
     let is_known = broker.is_none_or(|id| kafka.cluster.brokers.contains_key(&id));
     let refreshed = if is_known { Ok(()) } else { kafka.refresh::<&str>(&[]) };
-    refreshed.and_then(|()| kafka.call::<A>(broker.map_or(To::Any, To::Broker), request)).map_err(|failure| {
-        let why = format!("{}: {failure}", side.name());
-        if failure.is_authentication() { Error::Refused(why) } else { Error::Retry(why) }
-    })
+    refreshed
+        .and_then(|()| kafka.call::<A>(broker.map_or(To::Any, To::Broker), request))
+        .map_err(|failure| error_of(side, &failure))
+}
+
+fn error_of(side: Side, failure: &Failure) -> Error {
+    let why = format!("{}: {failure}", side.name());
+    if failure.is_authentication() { Error::Refused(why) } else { Error::Retry(why) }
 }
 
 /// Tries the address and the login that the primary will use. Returns a warning if this machine cannot reach the address.
 ///
 /// # Errors
 /// The login is refused or lacks rights, or the address leads to another cluster.
-pub fn check_way_back(way_back: &mut Kafka, standby: &Kafka, mirror: &Mirror) -> Result<Option<String>, Failure> {
+pub fn check_way_back(way_back: &mut Kafka, standby: &mut Kafka, mirror: &Mirror) -> Result<Option<String>, Failure> {
     let refuse = |why: String| {
         let failure = Failure::new("FAILBACK_REFUSED", format!("the primary could not copy the standby: {why}"));
         Err(failure.hint("correct --standby or --standby-config; nothing was changed"))
@@ -161,10 +178,49 @@ pub fn check_way_back(way_back: &mut Kafka, standby: &Kafka, mirror: &Mirror) ->
         }
         Ok(()) => {}
     }
-    match way_back.cluster.topics.values().find(|topic| topic.error == ErrorCode::TopicAuthorizationFailed) {
-        Some(topic) => refuse(format!("the login has no right to topic {}", topic.name)),
-        None => Ok(None),
+    lacking_right(way_back, standby, mirror)?.map_or(Ok(None), |right| refuse(format!("the login lacks {right}")))
+}
+
+/// A right that the primary's mirror needs on the standby, and that its login lacks.
+fn lacking_right(way_back: &mut Kafka, standby: &mut Kafka, mirror: &Mirror) -> Result<Option<String>, Failure> {
+    let topics = mirror
+        .topics
+        .iter()
+        .map(|topic| MetadataRequestTopic { name: Some(topic.name.as_str().into()), ..Default::default() });
+    let request = MetadataRequest {
+        topics: Some(topics.collect()),
+        allow_auto_topic_creation: false,
+        include_topic_authorized_operations: true,
+        ..Default::default()
+    };
+    let answer = way_back.call::<Metadata>(To::Any, &request)?;
+    if let Some((topic, operation)) = lacks_right(&answer.read()?, &[Operation::Read, Operation::DescribeConfigs]) {
+        return Ok(Some(format!("{} on topic {topic}", operation.name())));
     }
+    let request = DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
+    let operations = way_back.call::<DescribeCluster>(To::Any, &request)?.read()?.cluster_authorized_operations;
+    for (setting, operation) in [("acls.enable", Operation::Describe), ("users.enable", Operation::Alter)] {
+        let is_copied = mirror.settings.get(setting).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+        if is_copied && operations & (1 << operation.code()) == 0 {
+            return Ok(Some(format!("{} on the cluster, which {setting} needs", operation.name())));
+        }
+    }
+    // A hidden group would keep its old offsets on the primary.
+    let Ok(groups) = standby.list_groups(&[], &[]) else { return Ok(None) };
+    let mut groups: Vec<String> = groups.into_iter().map(|listing| listing.group).collect();
+    retain_copied_groups(&mirror.settings, &mut groups);
+    way_back.reset_deadline();
+    let request = FindCoordinatorRequest {
+        coordinator_keys: groups.iter().map(|group| group.as_str().into()).collect(),
+        ..Default::default()
+    };
+    let answer = way_back.call::<FindCoordinator>(To::Any, &request)?;
+    let hidden = answer
+        .read()?
+        .coordinators
+        .into_iter()
+        .find(|found| found.error_code == ErrorCode::GroupAuthorizationFailed.code());
+    Ok(hidden.map(|found| format!("DESCRIBE on group {}", &*found.key)))
 }
 
 fn refusal(why: &str) -> Failure {

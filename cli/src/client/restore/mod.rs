@@ -10,8 +10,9 @@ use super::offsets::{LATEST, TopicPartition};
 use super::{Kafka, To, UNREACHABLE, is_no_response};
 use crate::failure::Failure;
 use crate::report::Reporter;
-use crate::time::{now_ms, now_us};
+use crate::time::now_us;
 use kq::api::alter_backup::AlterBackupRequest;
+use kq::api::describe_backup::{DescribeBackup, DescribeBackupRequest};
 use kq::api::list_backups::{ListBackups, ListBackupsRequest, ListedBackup, ListedTopic};
 use kq::api::restore_backup::{
     RestorablePartition, RestorableTopic, RestorableTopicResult, RestoreBackup, RestoreBackupRequest,
@@ -28,8 +29,8 @@ const TOPICS_PER_REQUEST: usize = 200;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const ACTIVATION_WAIT: Duration = Duration::from_secs(10);
 const HEARTBEAT_POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// No heartbeat is valid for longer, whatever the clocks say.
-const HEARTBEAT_WAIT_MS_MAX: i64 = 40_000;
+/// Every running cluster changes its heartbeat within this time.
+const HEARTBEAT_WAIT_MS_MAX: u64 = 40_000;
 
 /// The backup of one cluster.
 #[derive(Clone, Debug, Default)]
@@ -264,7 +265,15 @@ pub fn restore_topics(
     Ok(outcomes)
 }
 
-/// Waits until the heartbeat has expired of each cluster that may own objects that `plan` takes over.
+/// The time within which the cluster of a backup changes its heartbeat, if it is running.
+fn heartbeat_ms(kafka: &mut Kafka, heartbeat_of: Uuid) -> u64 {
+    let answer = kafka.call::<DescribeBackup>(To::Any, &DescribeBackupRequest { heartbeat_of }).ok();
+    let stored = answer.and_then(|answer| u64::try_from(answer.read().ok()?.heartbeat_ms).ok());
+    stored.filter(|ms| (1..HEARTBEAT_WAIT_MS_MAX).contains(ms)).unwrap_or(HEARTBEAT_WAIT_MS_MAX)
+}
+
+/// Watches the heartbeat of each cluster that may own objects that `plan` takes over, until it must have changed. The
+/// time in it is another machine's, so it shows nothing.
 ///
 /// # Errors
 /// Such a cluster is still running, or the backups cannot be listed.
@@ -278,16 +287,14 @@ pub fn check_owners_stopped(kafka: &mut Kafka, plan: &[Outcome], reporter: &dyn 
     // The owner may be a cluster that has restored the chosen backup.
     let mut owners = list(kafka)?;
     owners.retain(|backup| backup.topics.iter().any(|topic| taken.contains(&topic.id)));
-    let expires_at = owners.iter().map(|owner| owner.heartbeat_expires_at).max().unwrap_or(0);
-    let wait_ms = expires_at.saturating_sub(now_ms()).min(HEARTBEAT_WAIT_MS_MAX);
-    if wait_ms <= 0 {
-        return Ok(());
-    }
-    let wait_ms = wait_ms.unsigned_abs();
+    owners.retain(|owner| owner.heartbeat_expires_at != 0);
+    let Some(wait_ms) = owners.iter().map(|owner| heartbeat_ms(kafka, owner.id)).max() else { return Ok(()) };
     reporter.note(&format!("waiting up to {} s to see that the other cluster has stopped", wait_ms.div_ceil(1000)));
     let deadline = Instant::now() + Duration::from_millis(wait_ms);
     let has_renewed = |backup: &Backup| {
-        owners.iter().any(|owner| owner.id == backup.id && owner.heartbeat_expires_at < backup.heartbeat_expires_at)
+        owners.iter().any(|owner| {
+            owner.id == backup.id && ![0, owner.heartbeat_expires_at].contains(&backup.heartbeat_expires_at)
+        })
     };
     while let Some(left) = deadline.checked_duration_since(Instant::now()) {
         std::thread::sleep(left.min(HEARTBEAT_POLL_INTERVAL));

@@ -2,13 +2,14 @@
 
 use super::{Outcome, check};
 use crate::client::groups::{Committed, OffsetKind, Offsets};
+use crate::client::offsets::TopicPartition;
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::api::fetch_backup_offsets::{FetchBackupOffsets, FetchBackupOffsetsRequest};
 use kq::error::ErrorCode;
 use kq::types::Uuid;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What was done for one group.
 #[derive(Debug)]
@@ -36,7 +37,9 @@ pub fn restore_offsets(
         by_backup.entry(outcome.topic.backup_id).or_default().insert(outcome.topic.id, outcome);
     }
     let mut groups: BTreeMap<(String, bool), Offsets> = BTreeMap::new();
+    let mut restored_offsets = BTreeMap::new();
     for (backup_id, topics) in by_backup {
+        restored_offsets.extend(topics.values().map(|outcome| (outcome.name.as_str(), &outcome.partitions)));
         kafka.reset_deadline();
         let request = FetchBackupOffsetsRequest { backup_id, topic_ids: topics.keys().copied().collect() };
         let answer = kafka.call::<FetchBackupOffsets>(To::Any, &request)?;
@@ -56,10 +59,19 @@ pub fn restore_offsets(
     }
     let progress = reporter.progress("restoring group offsets", groups.len() as u64);
     let mut results = Vec::new();
-    for ((group, is_share_group), offsets) in groups {
+    let end_of = |(topic, index): &TopicPartition| restored_offsets[topic.as_str()][*index as usize].end_offset;
+    for ((group, is_share_group), mut offsets) in groups {
         kafka.reset_deadline();
+        // A partition that was added to a queue begins at its first record, whatever the reset policy is.
+        let queues: BTreeSet<String> =
+            offsets.keys().filter(|_| is_share_group).map(|(topic, _)| topic.clone()).collect();
+        for topic in queues {
+            for (index, restored) in (0..).zip(restored_offsets[topic.as_str()]) {
+                offsets.entry((topic.clone(), index)).or_insert(Committed::at(restored.start_offset));
+            }
+        }
         let count = offsets.len();
-        let result = set_missing(kafka, &group, is_share_group, offsets).map_err(|failure| {
+        let result = set_missing(kafka, &group, is_share_group, offsets, end_of).map_err(|failure| {
             failure.hint("if the group has members, stop them; then run this command again, or use `kq group seek`")
         });
         results.push(GroupOutcome { group, is_share_group, offsets: count, result });
@@ -68,7 +80,13 @@ pub fn restore_offsets(
     Ok(results)
 }
 
-fn set_missing(kafka: &mut Kafka, group: &str, is_share_group: bool, mut offsets: Offsets) -> Result<usize, Failure> {
+fn set_missing(
+    kafka: &mut Kafka,
+    group: &str,
+    is_share_group: bool,
+    mut offsets: Offsets,
+    end_of: impl Fn(&TopicPartition) -> i64,
+) -> Result<usize, Failure> {
     let kind = if is_share_group { OffsetKind::ShareStart } else { OffsetKind::Committed };
     let existing = match kafka.group_offsets(group, kind) {
         Err(failure) if failure.code == ErrorCode::GroupIdNotFound.name() => Offsets::new(),
@@ -77,8 +95,10 @@ fn set_missing(kafka: &mut Kafka, group: &str, is_share_group: bool, mut offsets
     offsets.retain(|partition, _| !existing.contains_key(partition));
     let mut retry = kafka.retry();
     while !offsets.is_empty() {
-        let results =
-            if is_share_group { kafka.set_start_offsets(group, &offsets)? } else { kafka.commit(group, &offsets)? };
+        let results = match is_share_group {
+            true => kafka.import_share_state(group, &offsets, &end_of)?,
+            false => kafka.commit(group, &offsets)?,
+        };
         match results.into_values().find_map(Result::err) {
             None => break,
             // The coordinator may not know the new topic yet.

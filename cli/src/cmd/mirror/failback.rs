@@ -12,6 +12,7 @@ use crate::client::mirror::source::{at_source, connect, inline_security};
 use crate::client::mirror::state::Mirror;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
+use crate::fleet::host::quoted;
 use crate::output::{Column, Ui};
 use kq::mirror::failback::{Divergence, Failback, Options, Plan, Side, Step, saved_topic};
 use serde_json::json;
@@ -21,6 +22,7 @@ use std::time::Duration;
 
 /// For how long a step may make no progress. It covers the default timeout of a transaction.
 const PATIENCE: Duration = Duration::from_secs(120);
+const SCHEMAS_TOPIC: &str = "_schemas";
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Return to the primary after a failover or a switch, and make this cluster its standby again
@@ -63,8 +65,11 @@ pub struct PairArgs {
     /// A client.properties with which the primary's nodes log in to the standby. They store it
     #[arg(long, value_name = "FILE")]
     standby_config: Option<PathBuf>,
+    /// The primary is a new cluster, restored from the old one's bucket
+    #[arg(long)]
+    rebuilt: bool,
     /// The topic of the schema registry
-    #[arg(long, value_name = "TOPIC", default_value = "_schemas")]
+    #[arg(long, value_name = "TOPIC", default_value = SCHEMAS_TOPIC)]
     schemas_topic: String,
     #[command(flatten)]
     change: ChangeArgs,
@@ -76,14 +81,12 @@ const COLUMNS: &[Column<Divergence>] = &[
     Column::new("topic", "string: topic name", |d| json!(d.topic)),
     Column::new("partition", "integer: partition index", |d| json!(d.partition)),
     Column::new("diverges_at", "integer: both clusters have the same records below this offset", |d| json!(d.offset)),
-    Column::new("unreplicated", "integer: offsets that are saved and then truncated", |d| {
-        json!(d.end - d.offset.max(d.start))
-    }),
+    Column::new("unreplicated", "integer: offsets that are saved and then truncated", |d| json!(d.saved())),
     Column::new("to_copy", "integer: offsets that are copied afterwards", |d| {
         json!(d.active.map_or(0, |(start, end)| end - if d.is_copied_afresh { start } else { d.offset.max(start) }))
     }),
     Column::new("saved_to", "string or null: the topic that gets the saved records", |d| {
-        json!((d.offset < d.end).then(|| saved_topic(&d.topic)))
+        json!((d.saved() > 0).then(|| saved_topic(&d.topic)))
     }),
 ];
 
@@ -96,7 +99,18 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
     let mirror = standby.mirror(name)?;
     let servers = args.source.from.as_deref().unwrap_or(mirror.source());
     let mut primary = source_client(ui, servers, args.source.from_config.as_deref(), timeout)?;
-    connect(&mut primary, &mirror)?;
+    if !args.rebuilt {
+        connect(&mut primary, &mirror).map_err(|failure| match failure.code == "INCONSISTENT_CLUSTER_ID" {
+            true => failure
+                .hint("pass the primary's address with --from; if it was restored from its bucket, add --rebuilt"),
+            false => failure,
+        })?;
+    } else if servers != mirror.source() {
+        let source = mirror.source();
+        ui.warn(format!(
+            "the standby will copy the primary from {source}; `kq mirror update {name} --from` changes that"
+        ));
+    }
     let mirrors = primary.mirrors().map_err(|failure| match failure.code == NO_MIRRORS {
         true => at_source(failure).hint("only a mirror between two kq clusters can be reversed"),
         false => at_source(failure),
@@ -182,7 +196,29 @@ fn options(
         standby_servers,
         standby_security,
         schemas_topic: args.schemas_topic.clone(),
+        command: command_line(args, goal, standby),
+        is_rebuilt: args.rebuilt,
     })
+}
+
+/// The command that continues a move, without the `-X` settings, which may be secret.
+fn command_line(args: &PairArgs, goal: Side, standby: &Kafka) -> String {
+    let verb = if goal == Side::Primary { "failback" } else { "switch" };
+    let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+    let connect = &args.common.connect;
+    let seed = standby.settings().seeds.first().map(|(host, port)| host_port(host, port));
+    let flags = [
+        ("-C", connect.cluster.clone()),
+        ("-b", seed.filter(|_| connect.cluster.is_none())),
+        ("--command-config", path(&connect.command_config)),
+        ("--from", args.source.from.clone()),
+        ("--from-config", path(&args.source.from_config)),
+        ("--standby", args.standby.clone()),
+        ("--standby-config", path(&args.standby_config)),
+        ("--schemas-topic", Some(args.schemas_topic.clone()).filter(|topic| topic != SCHEMAS_TOPIC)),
+    ];
+    let flags = flags.into_iter().filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
+    format!("kq mirror {verb} {}{}", quoted(&args.name), flags.collect::<String>())
 }
 
 fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(), Failure> {
@@ -199,6 +235,13 @@ fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(
         let added: BTreeSet<&str> = added.map(|found| found.topic.as_str()).collect();
         steps.extend(added.iter().map(|topic| format!("Add the missing partitions of {topic} to the {new}")));
         steps.push(format!("Save the unreplicated records on the {new}, and truncate them on the {old}"));
+        let afresh = plan.divergences.iter().filter(|found| found.is_copied_afresh);
+        let afresh: BTreeSet<&str> = afresh.map(|found| found.topic.as_str()).collect();
+        steps.extend(
+            afresh
+                .iter()
+                .map(|topic| format!("Copy {topic} afresh; the {old} keeps its old log until that is complete")),
+        );
     }
     if plan.moves_writes {
         steps.push(format!("Copy until the {to} has caught up"));
@@ -209,6 +252,9 @@ fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(
     if !plan.is_done && !only_catches_up {
         steps.push(format!("Make the {from} copy the {to}"));
     }
+    if let Some(command) = plan.unfinished.as_ref().filter(|_| !plan.is_done) {
+        ui.note(format!("This takes over from an unfinished `{command}`."));
+    }
     ui.note(if plan.is_done { format!("Nothing is left to do: the {to} has the writes.") } else { "Plan:".to_owned() });
     (1..).zip(steps).for_each(|(number, step)| ui.note(format!("  {number}. {step}")));
     if !plan.kept_topics.is_empty() {
@@ -217,6 +263,16 @@ fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(
             plan.kept_topics.join(", ")
         ));
     }
+    if !plan.standby_topics.is_empty() {
+        ui.note(format!("These topics are the standby's own, and do not move: {}", plan.standby_topics.join(", ")));
+    }
+    if plan.standby_entries > 0 {
+        ui.note(format!(
+            "The standby keeps {} ACLs, users, quotas and group settings to itself.",
+            plan.standby_entries
+        ));
+    }
+    plan.warnings.iter().for_each(|warning| ui.warn(warning));
     Ok(())
 }
 
@@ -224,7 +280,8 @@ fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(
 fn warn_of_missing_records(ui: &Ui, plan: &Plan, name: &str) {
     let Some((old, new)) = plan.truncated.map(|side| (side.name(), side.other().name())) else { return };
     let mut shorter = BTreeSet::new();
-    for found in plan.divergences.iter().filter(|found| found.offset > 0 && !found.is_copied_afresh) {
+    let is_kept = |found: &&Divergence| found.offset > 0 && !found.is_copied_afresh;
+    for found in plan.divergences.iter().filter(is_kept).filter(|found| !plan.routine_topics.contains(&found.topic)) {
         let (Some((start, _)), Divergence { topic, partition, offset, .. }) = (found.active, found) else { continue };
         if start > *offset {
             ui.warn(format!("the {new} has deleted offsets {offset} to {} of {topic}-{partition}, so copying will stop there; then run \

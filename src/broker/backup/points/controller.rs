@@ -2,12 +2,12 @@
 
 use super::{Order, Phase, Report, stored, term_hash};
 use crate::broker::backup::metadata::MetadataUploader;
-use crate::broker::backup::{BackupResult, Decided, Parts, Task, is_due, refusal_of};
+use crate::broker::backup::{BackupResult, Decided, Parts, Task, heartbeat, is_due, refusal_of};
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
 use crate::error::ErrorCode;
 use crate::meta::backup_state::{BackupField, keep_longer, set};
-use crate::meta::{Controller, Image, MetadataRecord, Refusal};
+use crate::meta::{Controller, Image, MetadataRecord, NO_LEADER, Refusal, ResourceType};
 use crate::remote::{Store, StoreResult};
 use crate::types::{Millis, NodeId, Uuid};
 use std::collections::BTreeMap;
@@ -130,7 +130,10 @@ impl Tracker {
         // The phase lasts until every broker has completed it.
         let Some(leaders) = round.brokers.iter().try_fold(0, add) else { return };
         let expected = image.topics().flat_map(|topic| {
-            (0..).zip(&topic.partitions).map(|(index, known)| term_hash(topic.id, index, known.leader_epoch))
+            let needed = (0..)
+                .zip(&topic.partitions)
+                .filter(|(_, known)| known.leader != NO_LEADER || is_in_bucket(image, &topic.name));
+            needed.map(|(index, known)| term_hash(topic.id, index, known.leader_epoch))
         });
         if matches!(round.phase, Phase::Prepare | Phase::Ends) && expected.fold(0, i64::wrapping_add) != leaders {
             (self.round, self.problem) = (None, Some("a partition is offline or changes its leader".to_owned()));
@@ -175,6 +178,14 @@ impl Tracker {
 fn brokers(cx: &Cx<'_, '_>) -> Vec<NodeId> {
     let others = cx.image.brokers().filter(|broker| !broker.fenced && broker.id != cx.node).map(|broker| broker.id);
     others.chain(cx.settings.cluster.roles.broker.then_some(cx.node)).collect()
+}
+
+/// Whether a topic may have objects that a restore point must cover.
+fn is_in_bucket(image: &Image, topic: &str) -> bool {
+    let overrides = image.overrides(ResourceType::Topic, topic);
+    let is =
+        |name: &str, wanted: &str| overrides.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case(wanted));
+    !is("remote.backup.enable", "false") || is("remote.storage.enable", "true")
 }
 
 fn failure(message: String) -> Refusal {
@@ -229,7 +240,9 @@ impl PointController {
         {
             let attempt = attempt.take();
             self.known.has_changed = false;
-            let changes = self.known.changed_defaults(cx).filter(|_| cx.status.is_controller).unwrap_or_default();
+            let mut changes = self.known.changed_defaults(cx).unwrap_or_default();
+            changes.extend(heartbeat::changed_validity(cx, parts));
+            changes.retain(|_| cx.status.is_controller);
             self.stage = if changes.is_empty() {
                 self.after_pause(cx, parts, metadata, attempt)
             } else {

@@ -249,7 +249,7 @@ impl Part {
         match phase {
             Phase::Prepare => {
                 (self.report.leaders, self.logs) = (leaders, led().map(|(log, ..)| log).collect());
-                self.logs.iter().for_each(|log| parts.replicas.hold_for_point(cx.now, *log));
+                self.logs.iter().for_each(|log| parts.replicas.hold_for_point(cx.now, *log, max_age_ms));
             }
             Phase::Hold => {
                 parts
@@ -285,6 +285,9 @@ impl Part {
             let log = parts.replicas.find(topic, partition).filter(|log| parts.replicas.leader_at(*log, epoch).is_ok());
             let (log, hosted) =
                 log.and_then(|log| Some((log, parts.replicas.hosted(log)?))).ok_or("its partitions have changed")?;
+            if hosted.has_lost_hold() {
+                return Err("compaction could not wait for its uploads any longer");
+            }
             // The transactions of a mirrored topic are another cluster's, and none of them is aborted.
             let end = if hosted.is_read_only() {
                 hosted.leader().expect("this node leads the log").last_stable_offset()

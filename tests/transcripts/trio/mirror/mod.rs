@@ -11,3 +11,4 @@ mod pair;
 mod queues;
 mod requests;
 mod status;
+mod switch;

@@ -4,6 +4,7 @@ use super::workload::Model;
 use super::{Pair, SCHEMAS, SIDES, Side, other};
 use crate::operators::mirror::operator::NAME;
 use kq::api::Api;
+use kq::api::manage_switch::ManageSwitch;
 use kq::api::produce::{CONDITIONAL_CLIENT, Produce, ProduceRequest};
 use kq::client::{Connection, Handshake, Response};
 use kq::mirror::failback::{self, Clusters, Entry, Error, Failback, Options, Step};
@@ -15,8 +16,10 @@ const REQUEST_TIMEOUT_MS: Millis = 700;
 /// Time limit of a command with its repetitions. It covers the mirror's own request timeouts.
 const COMMAND_MS_MAX: Millis = 90_000;
 const PAUSE_MS: Millis = 30;
+/// Longer than a promotion waits for its source.
+const ABSENT_MS_MAX: Millis = 11_000;
 /// Parts of the refusals after which the operator repeats the command. Any other refusal fails the run.
-const REPEATABLE: [&str; 2] = ["the promotion was refused", "the plan did not show"];
+const REPEATABLE: [&str; 3] = ["the promotion was refused", "the plan did not show", "has taken over"];
 
 struct Connections<'p> {
     pair: &'p mut Pair,
@@ -24,6 +27,10 @@ struct Connections<'p> {
     codec: Connection,
     /// The command is killed after this many more requests.
     calls_left: Option<u32>,
+    /// Otherwise the command works as that of release 0.4.0, until it is killed.
+    stores_plans: bool,
+    /// The steps of plans, which the network may deliver again at any later time.
+    steps: Vec<(Side, Vec<u8>)>,
 }
 
 impl Clusters for Connections<'_> {
@@ -38,12 +45,20 @@ impl Clusters for Connections<'_> {
         }
         let side = if side == failback::Side::Primary { Side::Source } else { Side::Target };
         let frame = self.codec.request::<A>(request)?.split_off(4);
+        if A::KEY == ManageSwitch::KEY && !self.steps.iter().any(|(to, sent)| (*to, &sent[8..]) == (side, &frame[8..]))
+        {
+            self.steps.push((side, frame.clone()));
+        }
         let host = broker.map(|id| id as usize - 1);
         let Some(response) = self.pair.ask_with_frame((side, host), frame, REQUEST_TIMEOUT_MS) else {
             self.codec.forget_last();
             return Err(Error::Retry(format!("{} gets no response from the {side:?}", A::NAME)));
         };
         Ok(self.codec.answer::<A>(response)?)
+    }
+
+    fn serves<A: Api>(&mut self, _: failback::Side) -> Result<bool, Error> {
+        Ok(self.stores_plans || A::KEY != ManageSwitch::KEY)
     }
 
     fn call_as_registry(
@@ -68,6 +83,24 @@ impl Clusters for Connections<'_> {
 }
 
 impl Connections<'_> {
+    /// Delivers an earlier step of a plan once more. Its response is lost.
+    fn repeat_step(&mut self) {
+        if !self.steps.is_empty() {
+            let (side, frame) = self.steps[self.pair.rng.below(self.steps.len())].clone();
+            self.pair.ask_with_frame((side, None), frame, REQUEST_TIMEOUT_MS);
+        }
+    }
+
+    /// Leaves the clusters to themselves for a while, perhaps without a link between them.
+    fn abandon(&mut self) {
+        let is_cut = self.pair.rng.one_in(2);
+        self.pair.trace(&format!("the command is gone; the link is cut: {is_cut}"));
+        (self.pair.link.is_cut, self.pair.reverse_link.is_cut) = (is_cut, is_cut);
+        let absent_ms = if self.pair.rng.one_in(8) { ABSENT_MS_MAX } else { self.pair.rng.below(500) };
+        self.pair.advance(absent_ms);
+        (self.pair.link.is_cut, self.pair.reverse_link.is_cut) = (false, false);
+    }
+
     fn crash(&mut self) {
         match SIDES.get(self.pair.rng.below(3_usize)) {
             Some(side) => self.pair.crash_soon(*side),
@@ -93,9 +126,13 @@ pub(super) fn run(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), 
         standby_servers: Some("node1:9092,node2:9092,node3:9092".to_owned()),
         standby_security: None,
         schemas_topic: SCHEMAS.to_owned(),
+        command: format!("move to the {goal:?}"),
+        is_rebuilt: false,
     };
-    let (codec, deadline) = (pair.retry(negotiate)?, pair.target.now + COMMAND_MS_MAX);
-    let mut clusters = Connections { pair, codec, calls_left: None };
+    let (codec, mut deadline) = (pair.retry(negotiate)?, pair.target.now + COMMAND_MS_MAX);
+    let stores_plans = model.has_plans || !pair.rng.one_in(6);
+    let mut clusters =
+        Connections { pair, codec, calls_left: None, stores_plans, steps: std::mem::take(&mut model.plan_steps) };
     let (mut command, mut is_planned) = (Failback::new(options.clone()), false);
     let mut steps = BTreeSet::new();
     loop {
@@ -112,7 +149,8 @@ pub(super) fn run(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), 
         }
         match result {
             Ok(Step::Done) => {
-                model.is_primary_failing = false;
+                (model.is_primary_failing, model.has_plans) = (false, clusters.stores_plans);
+                model.plan_steps = clusters.steps;
                 return Ok(());
             }
             Ok(Step::ReadyToSwitch) => {
@@ -128,6 +166,7 @@ pub(super) fn run(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), 
                     for side in SIDES {
                         model.write_once(clusters.pair, side);
                     }
+                    clusters.repeat_step();
                     clusters.crash();
                 }
             }
@@ -139,6 +178,13 @@ pub(super) fn run(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), 
         }
         if clusters.calls_left == Some(0) {
             (command, is_planned, clusters.calls_left) = (Failback::new(options.clone()), false, None);
+            let began = clusters.pair.target.now;
+            clusters.abandon();
+            clusters.stores_plans = true;
+            deadline += clusters.pair.target.now - began;
+            for side in SIDES {
+                model.write_once(clusters.pair, side);
+            }
         }
         clusters.pair.advance(PAUSE_MS);
     }

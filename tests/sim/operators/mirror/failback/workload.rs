@@ -21,6 +21,9 @@ pub(super) struct Model {
     pub last_number: u64,
     /// What the primary accepts now may never reach the standby.
     pub is_primary_failing: bool,
+    /// A command has stored a plan, and has sent these steps.
+    pub has_plans: bool,
+    pub plan_steps: Vec<(Side, Vec<u8>)>,
     /// The numbers that it accepted then. Only such a record may be missing from its own topic.
     pub at_risk: BTreeSet<u64>,
     /// The acknowledged and committed records that compaction keeps.
