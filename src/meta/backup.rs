@@ -257,6 +257,7 @@ impl Image {
     fn converted_records(&self, broker: &BrokerSettings) -> Vec<MetadataRecord> {
         let state = self.backup_state();
         let mut records = Vec::from_iter(state.copied_from.map(|id| set(BackupField::CopiedFrom(Some(id)))));
+        records.extend(state.heartbeat_ms.map(|ms| set(BackupField::Heartbeat(Some(ms)))));
         records.extend(state.restores.iter().map(|command| set(BackupField::Restore((command.clone(), true)))));
         let live = self.topics().filter_map(|topic| TopicBackup::of(self, broker, topic));
         for topic in live.chain(TopicBackup::all(self).filter(|deleted| !deleted.is_purging)) {

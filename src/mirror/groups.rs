@@ -72,6 +72,14 @@ struct Round {
     writes: Writes,
 }
 
+impl Round {
+    /// The last sync of a switch also writes groups with members. Those may be the ones from before the last move, whose
+    /// sessions have not timed out yet.
+    fn ends_switch(&self, plan: &Plan) -> bool {
+        self.promotion.is_some() && plan.mirror.switch_command.is_some()
+    }
+}
+
 #[derive(Debug)]
 struct Clamp {
     topics: BTreeSet<Occasion>,
@@ -228,11 +236,14 @@ impl GroupSync {
         // The shard may have moved during the round.
         let Some(shard) = shard(cx, partition) else { return };
         self.seen.remove(&group);
+        let is_forced = round.ends_switch(plan) && shard.share_group(&group).is_none();
         let (mut is_seen, mut commits) = (false, Vec::new());
         for (name, index, offset, metadata) in offsets {
             // The plan may be a few milliseconds older than the metadata.
             let topic = plan.topics.get(&name).filter(|topic| plan.copies(topic) && cx.image().is_mirrored(&name));
-            let Some(topic) = topic.filter(|_| !shard.is_consuming(&group, &name)) else { continue };
+            let Some(topic) = topic.filter(|_| is_forced || !shard.is_consuming(&group, &name)) else {
+                continue;
+            };
             let is_last = round.promotion.is_some() && topic.state == State::Promoting;
             let Some(wanted) = self.copied_end(topic, index).map(|end| offset.min(end)) else { continue };
             is_seen = true;

@@ -13,6 +13,7 @@ from mirroring import (
     await_copy,
     commit,
     committed,
+    consumer,
     producer,
     ranges,
     run,
@@ -153,6 +154,17 @@ def test_a_switch_is_refused_before_it_replaces_or_overlooks_a_topic(start):
     assert (texts(primary, "live"), texts(standby, "live")) == (["later"], [])
 
 
+def test_a_switch_moves_the_offset_of_a_group_whose_old_member_is_left(start):
+    primary, standby = start("primary"), start("standby")
+    mirrored(primary, standby, "orders")
+    with consumer(standby, "billing") as member:
+        member.subscribe(["orders"])
+        until("it has joined", lambda: member.poll(0.1) or member.assignment())
+        commit(primary, "billing", "orders", 1)
+        move(standby, "switch")
+        assert committed(standby, "billing", "orders")[0] == 1
+
+
 def test_health_names_the_command_that_ends_an_interrupted_move(start, tmp_path):
     primary, standby = start("primary"), start("standby")
     mirrored(primary, standby, "orders")
@@ -192,7 +204,7 @@ def test_a_compacted_topic_keeps_its_backup_until_it_is_copied_afresh(start, sto
         run(primary, "backup", "now")
     send(producer(standby), "table", [{"key": "8", "value": "new"}])
     kill_failback(standby, "making the primary follow")
-    until("the copy has begun", lambda: 0 < ranges(primary, "table")[0][1] < 50)
+    until("the copy has begun", lambda: 0 < ranges(primary, "table")[0]["end"] < 50)
     assert "copied afresh" in str(status(primary, MIRROR))
     assert len(restored("before")) == 51
 
@@ -254,7 +266,7 @@ def test_only_a_trim_that_all_groups_have_passed_is_skipped(start):
         run(primary, "topic", "trim", name, "--to", 2, "-y")
     commit(primary, "slow", names[1], 1)
     standby.start()
-    until("the trim is followed", lambda: ranges(standby, names[0]) == [(2, 3)])
+    until("the trim is followed", lambda: texts(standby, names[0]) == ["kept"])
     report = until(
         "the other partition fails",
         lambda: str(status(standby, MIRROR)),

@@ -21,7 +21,8 @@ pub(crate) struct Position {
     pub wanted: Offset,
     /// The source's states of the records after it.
     pub batches: Vec<StateBatch>,
-    /// A clamp writes even a state that is within its limit, which hands the share-partition to the mirror.
+    /// A clamp writes even a state that is within its limit, which hands the share-partition to the mirror. A copy is
+    /// written even if the group has members, as a clamp is.
     pub is_forced: bool,
     pub is_initialized: bool,
     /// The start offset that the mirror has last set.
@@ -62,6 +63,8 @@ pub(crate) fn write_positions(
             let next = then(move |broker, stored: StateResults, out| match first_error(&stored) {
                 Ok(()) => {
                     let changes = changes(broker, write, &positions, &stored);
+                    let write =
+                        if positions.values().any(|position| position.is_forced) { MirrorWrite::Clamp } else { write };
                     alter(broker, id, write, changes, done, out);
                 }
                 Err(code) => done.complete(broker, Err(code), out),

@@ -59,7 +59,7 @@ impl Reports {
                 let mut report = owned(partition);
                 if let Some(earlier) = self.partitions.get(&key).filter(|_| report.source_end_offset < 0) {
                     // A new leader has had no response from the source, which may be gone for good.
-                    report.source_start_offset = earlier.report.source_start_offset;
+                    report.source_start_offset = report.source_start_offset.max(earlier.report.source_start_offset);
                     report.source_end_offset = earlier.report.source_end_offset;
                 }
                 let earlier = self.partitions.get(&key).map(|earlier| &earlier.report);

@@ -46,7 +46,8 @@ impl GroupSync {
         let Some(shard) = shard(cx, partition_of(&group, offsets_partitions(cx).max(1))) else { return };
         let local = shard.share_group(&group);
         // The id belongs to a group of another type, or to members of this cluster.
-        if local.map_or(shard.has_group(&group), |local| local.size() > 0) {
+        let is_forced = round.ends_switch(plan);
+        if local.map_or(shard.has_group(&group), |local| local.size() > 0 && !is_forced) {
             return;
         }
         let mut starts: BTreeMap<_, _> =
@@ -70,7 +71,8 @@ impl GroupSync {
             let batches = state.map(|state| clip(&state.batches, end)).unwrap_or_default();
             let key = SharePartitionKey { group: group.as_str().into(), topic_id: topic.id, partition: place.1 };
             let checksum = crc32c(to_text(&batches, usize::MAX).as_bytes());
-            let position = Position { batches, ..position(local, (topic.id, place.1), offset.clamp(0, end)) };
+            let position =
+                Position { batches, is_forced, ..position(local, (topic.id, place.1), offset.clamp(0, end)) };
             if position.mirrored != Some(position.wanted)
                 || (state.is_some() && self.checksums.get(&key) != Some(&checksum))
             {

@@ -4,6 +4,7 @@ use super::workload::Model;
 use super::{Pair, SCHEMAS, SIDES, Side, other};
 use crate::operators::mirror::operator::NAME;
 use kq::api::Api;
+use kq::api::alter_mirror::{AlterMirror, AlterMirrorRequest, MirrorAction};
 use kq::api::manage_switch::ManageSwitch;
 use kq::api::produce::{CONDITIONAL_CLIENT, Produce, ProduceRequest};
 use kq::client::{Connection, Handshake, Response};
@@ -16,8 +17,7 @@ const REQUEST_TIMEOUT_MS: Millis = 700;
 /// Time limit of a command with its repetitions. It covers the mirror's own request timeouts.
 const COMMAND_MS_MAX: Millis = 90_000;
 const PAUSE_MS: Millis = 30;
-/// Longer than a promotion waits for its source.
-const ABSENT_MS_MAX: Millis = 11_000;
+const ABSENT_MS_MAX: Millis = 300;
 /// Parts of the refusals after which the operator repeats the command. Any other refusal fails the run.
 const REPEATABLE: [&str; 3] = ["the promotion was refused", "the plan did not show", "has taken over"];
 
@@ -91,12 +91,19 @@ impl Connections<'_> {
         }
     }
 
+    /// A pause makes the promotion fail, so that the switch is aborted.
+    fn alter(&mut self, side: failback::Side, action: MirrorAction) {
+        let request = AlterMirrorRequest { name: NAME.into(), action: action as i8, ..Default::default() };
+        self.pair.trace(&format!("{action:?} on the {side:?}"));
+        drop(self.call::<AlterMirror>(side, None, &request));
+    }
+
     /// Leaves the clusters to themselves for a while, perhaps without a link between them.
     fn abandon(&mut self) {
         let is_cut = self.pair.rng.one_in(2);
         self.pair.trace(&format!("the command is gone; the link is cut: {is_cut}"));
         (self.pair.link.is_cut, self.pair.reverse_link.is_cut) = (is_cut, is_cut);
-        let absent_ms = if self.pair.rng.one_in(8) { ABSENT_MS_MAX } else { self.pair.rng.below(500) };
+        let absent_ms = self.pair.rng.below(ABSENT_MS_MAX);
         self.pair.advance(absent_ms);
         (self.pair.link.is_cut, self.pair.reverse_link.is_cut) = (false, false);
     }
@@ -166,11 +173,20 @@ pub(super) fn run(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), 
                     for side in SIDES {
                         model.write_once(clusters.pair, side);
                     }
+                    if text.starts_with(&format!("stopping writes on the {}", options.goal.other().name()))
+                        && clusters.pair.rng.one_in(4)
+                    {
+                        clusters.alter(options.goal, MirrorAction::Pause);
+                    }
                     clusters.repeat_step();
                     clusters.crash();
                 }
             }
             Err(Error::Retry(_)) => {}
+            Err(Error::Refused(why)) if why.contains("paused") => {
+                clusters.alter(options.goal, MirrorAction::Resume);
+                clusters.calls_left = Some(0);
+            }
             Err(Error::Refused(why)) if REPEATABLE.iter().any(|part| why.contains(*part)) => {
                 clusters.calls_left = Some(0)
             }
