@@ -6375,7 +6375,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__failback)
-            opts="-y -b -C -X -o -v -q -h --catch-up --from --from-config --standby --standby-config --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --catch-up --from --from-config --standby --standby-config --rebuilt --replace --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6394,6 +6394,10 @@ _kq() {
                     return 0
                     ;;
                 --standby-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --replace)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -6837,7 +6841,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__mirror__subcmd__switch)
-            opts="-y -b -C -X -o -v -q -h --from --from-config --standby --standby-config --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -b -C -X -o -v -q -h --from --from-config --standby --standby-config --rebuilt --replace --schemas-topic --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6856,6 +6860,10 @@ _kq() {
                     return 0
                     ;;
                 --standby-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --replace)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -1956,6 +1956,7 @@ complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l from-config -d 'Client settings for the source. The brokers never reveal those of the mirror' -r -F
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l standby -d 'The standby\'s brokers, as the primary\'s nodes reach them [default: as before, or as advertised]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l standby-config -d 'A client.properties with which the primary\'s nodes log in to the standby. They store it' -r -F
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l replace -d 'Truncate this topic even though its copy stopped early, and may lack many records' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l schemas-topic -d 'The topic of the schema registry' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
@@ -1972,6 +1973,7 @@ complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l catch-up -d 'Stop once the primary has caught up, before any write is refused'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l rebuilt -d 'The primary is a new cluster, restored from the old one\'s bucket'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -1981,6 +1983,7 @@ complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l from-config -d 'Client settings for the source. The brokers never reveal those of the mirror' -r -F
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l standby -d 'The standby\'s brokers, as the primary\'s nodes reach them [default: as before, or as advertised]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l standby-config -d 'A client.properties with which the primary\'s nodes log in to the standby. They store it' -r -F
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l replace -d 'Truncate this topic even though its copy stopped early, and may lack many records' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l schemas-topic -d 'The topic of the schema registry' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
@@ -1996,6 +1999,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l rebuilt -d 'The primary is a new cluster, restored from the old one\'s bucket'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s v -d 'Print progress details; repeat (-vv) to print every request'

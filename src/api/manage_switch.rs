@@ -5,6 +5,8 @@ use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::message;
+use crate::meta::backup::RestoredTopic;
+use crate::types::Uuid;
 
 use crate::meta::controller::mirror_switch::{Beginning, SwitchStep};
 use crate::meta::mirror::entries::EntryKey;
@@ -67,6 +69,10 @@ message! {
         topics: Vec<Str<'a>> [0..],
         entries: Vec<Str<'a>> [0..],
         has_unlisted_entries: bool [0..],
+        /// The topics that are being copied afresh, or that stopped before that was done or before their mirror did.
+        partial_topics: Vec<Str<'a>> [0..],
+        /// The ids of the topics that the mirror has copied or, without a mirror, that this cluster was restored from.
+        origins: Vec<Uuid> [0..],
     }
 }
 
@@ -124,7 +130,12 @@ fn step_of(request: ManageSwitchRequest<'_>) -> Option<SwitchStep> {
 
 fn describe(image: &Image, name: &str) -> Result<ManageSwitchResponse<'static>, Refusal> {
     image.check_switch_plans()?;
-    let Some(mirror) = image.mirror(name) else { return Ok(ManageSwitchResponse::default()) };
+    let Some(mirror) = image.mirror(name) else {
+        let origins = RestoredTopic::all(image).map(|(_, restored)| restored.source).collect();
+        return Ok(ManageSwitchResponse { origins, ..Default::default() });
+    };
+    let rows: Vec<_> = image.mirrored_rows(name).collect();
+    let partial = rows.iter().filter(|(_, row)| row.is_replacing || row.is_stopped_alone);
     let row = image.tables().mirrored_acls.get_or_default(name);
     let (topics, entries) = match mirror.is_primary {
         true => (row.standby_topics.clone(), row.standby_entries.clone()),
@@ -138,6 +149,8 @@ fn describe(image: &Image, name: &str) -> Result<ManageSwitchResponse<'static>, 
         topics: topics.into_keys().map(Into::into).collect(),
         entries: entries.iter().filter(|key| key.is_storable()).map(|key| key.to_text().into()).collect(),
         has_unlisted_entries: row.has_unlisted_entries,
+        partial_topics: partial.map(|(topic, _)| topic.to_string().into()).collect(),
+        origins: rows.iter().map(|(_, row)| row.source_id).collect(),
         ..Default::default()
     })
 }

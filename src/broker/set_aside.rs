@@ -150,7 +150,10 @@ fn awaits_replacement(state: &NodeState, stray: &Stray) -> bool {
 
 /// The evidence that a stray may be deleted.
 fn release_of(cx: &Cx<'_, '_>, replicas: &ReplicaManager, stray: &Stray) -> Option<Deletion> {
-    let (topic, partition) = (stray.name.topic_id, stray.name.partition);
+    // A crash during the creation of a log leaves an empty directory without an id.
+    let is_unfinished = stray.name.topic_id.is_zero() && stray.bytes == 0;
+    let named = cx.image.topic(&stray.name.topic).filter(|_| is_unfinished);
+    let (topic, partition) = (named.map_or(stray.name.topic_id, |topic| topic.id), stray.name.partition);
     let replica = replicas.find(topic, partition).and_then(|log| replicas.hosted(log)?.open_replica());
     let is_passed = replica.is_some_and(|(view, _)| view.log_start() >= stray.offsets.end);
     if cx.image.was_deleted(topic) {

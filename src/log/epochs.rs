@@ -16,6 +16,8 @@ pub struct SavedEpochs {
     pub(super) entries: Vec<(Epoch, Offset)>,
     /// The checkpoint file is out of date.
     pub(super) due: bool,
+    /// Where the first epoch begins that the file lacks, while it is out of date.
+    pub(super) unrecorded_from: Option<Offset>,
     /// Makes staged file names unique, because an earlier staged file may still await its rename.
     serial: u32,
     /// A worker could not stage the checkpoint, so it is due again.
@@ -29,6 +31,13 @@ impl SavedEpochs {
 
     pub(super) fn is_due(&self) -> bool {
         self.due || self.failed.load(Ordering::Acquire)
+    }
+
+    /// Replaces the entries. `recorded` is the latest epoch that the file has, or is about to get.
+    pub(super) fn replace(&mut self, entries: Vec<(Epoch, Offset)>, recorded: Option<Epoch>) {
+        let first = entries.iter().find(|(epoch, _)| recorded.is_some_and(|latest| latest < *epoch));
+        self.unrecorded_from = self.unrecorded_from.into_iter().chain(first.map(|(_, offset)| *offset)).min();
+        self.entries = entries;
     }
 
     pub(super) fn take_failure(&self) -> bool {
@@ -67,8 +76,16 @@ fn write_staged<D: Disk>(disk: &D, path: &str, text: &str) -> DiskResult<D::File
 impl<D: Disk> Log<D> {
     /// Sets the leader epochs and their start offsets, oldest first. The next sync writes the checkpoint.
     pub fn save_epochs(&mut self, epochs: Vec<(Epoch, Offset)>) {
-        self.epochs.entries = epochs;
+        let latest = self.epochs.entries.last().map(|(epoch, _)| *epoch);
+        self.epochs.replace(epochs, latest);
         self.epochs.due = true;
+    }
+
+    /// The recovery point for the checkpoint file. Recovery takes an unknown epoch below it for damage, so it waits for
+    /// the leader epochs, which a full disk can hold up.
+    pub(crate) fn recordable_recovery_point(&self) -> Offset {
+        let limit = self.epochs.unrecorded_from.filter(|_| self.epochs.is_due());
+        self.recovery_point.min(limit.unwrap_or(Offset::MAX))
     }
 
     /// The leader epochs as last set or recovered.

@@ -279,6 +279,9 @@ impl<D: Disk> Log<D> {
         assert!(end <= self.end, "synced offset is beyond the log end offset");
         self.fresh = false;
         self.recovery_point = self.recovery_point.max(end);
+        if !self.epochs.is_due() {
+            self.epochs.unrecorded_from = None;
+        }
     }
 
     /// The file for a range that [`Log::locate`] returned in this pass, or `None` if the segment was deleted.

@@ -369,7 +369,7 @@ impl<D: Disk> Log<D> {
             note_epoch(&mut epochs, epoch, offset);
         }
         self.epochs.due = epochs != stored;
-        self.epochs.entries = epochs.clone();
+        self.epochs.replace(epochs.clone(), stored.last().map(|(epoch, _)| *epoch));
         found.epochs = epochs;
         Ok(())
     }

@@ -281,7 +281,9 @@ row! {
         is_adopted: bool => Adopted("adopted"),
         /// The logs are emptied, instead of being truncated at their `ends`.
         is_copied_afresh: bool => CopiedAfresh("afresh"),
-        /// The new logs have yet to catch up. The old ones stay set aside and in the bucket, and `ends` limits the groups.
+                /// It was failed over while its mirror went on, so its source may have gone on too.
+        is_stopped_alone: bool => StoppedAlone("stopped.alone"),
+/// The new logs have yet to catch up. The old ones stay set aside and in the bucket, and `ends` limits the groups.
         is_replacing: bool => Replacing("replacing"),
         /// The wall-clock time since which the logs have superseded their backups from before the reversal.
         replaced_at: Option<Millis> => ReplacedAt("replaced.at"),

@@ -234,7 +234,7 @@ impl<D: Disk> StorageManager<D> {
     fn recovery_points(&self, dir: usize) -> Offsets {
         let point = |entry: &Entry<D>| match &entry.log {
             Some(log) if Flaw::CheckpointBeforeSync.is_planted() => Some(log.end()),
-            Some(log) => Some(entry.checkpointed_point(log.end(), log.recovery_point())),
+            Some(log) => Some(entry.checkpointed_point(log.end(), log.recordable_recovery_point())),
             None => entry.recovery_point,
         };
         self.offsets(dir, point).chain(self.dirs[dir].of_unopened(&self.dirs[dir].recovery_points)).collect()

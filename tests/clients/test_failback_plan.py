@@ -154,6 +154,27 @@ def test_a_switch_is_refused_before_it_replaces_or_overlooks_a_topic(start):
     assert (texts(primary, "live"), texts(standby, "live")) == (["later"], [])
 
 
+def test_a_failback_is_refused_before_it_prefers_a_stale_copy(start):
+    primary, standby, other = start("primary"), start("standby"), start("other")
+    for cluster in (primary, other):
+        create_topic(cluster, "live")
+    mirrored(primary, standby, "orders")
+    until("both topics are copied", lambda: len(topics(standby)) == 2)
+    run(standby, "mirror", "failover", MIRROR, "-t", "live", "-y")
+    write(primary, "live", "later")
+    with failover(primary, standby):
+        pass
+    wrong = ["--from", other.bootstrap, "--rebuilt"]
+    assert "none was restored" in move(standby, "failback", *wrong, code=1)["stderr"]
+    assert "--replace live" in move(standby, "failback", code=1)["stderr"]
+    plan = move(standby, "failback", "--replace", "live", "--dry-run")["data"]
+    assert [row["unreplicated"] for row in plan] == [1, 0]
+    run(standby, "mirror", "update", MIRROR, "--exclude-topics", "live")
+    move(standby, "failback")
+    assert (texts(primary, "live"), texts(standby, "live")) == (["later"], [])
+    assert not refuses_writes(primary, "live") and not refuses_writes(standby, "live")
+
+
 def test_a_switch_moves_the_offset_of_a_group_whose_old_member_is_left(start):
     primary, standby = start("primary"), start("standby")
     mirrored(primary, standby, "orders")

@@ -280,7 +280,7 @@ fn describe_plan(ui: &Ui, plan: &[Outcome], cluster: Option<&Backup>, options: &
         ));
         ui.note(
             "a backup has no mirrors, delegation tokens, per-broker settings, replica assignments, feature levels, group \
-             members, transactional ids, or share acknowledgements above the start offset",
+             members or transactional ids",
         );
     }
     for topic in cluster.iter().flat_map(|all| &all.topics).filter(|one| one.deleted_at.is_some() && !one.is_replaced) {

@@ -53,7 +53,11 @@ impl Controller {
                 skip(image, &mut topics, &change)?;
             }
             MirrorAction::Promote => promote(&mut mirror, &mut topics, &chosen, is_whole)?,
-            MirrorAction::Failover => fail_over(&mut mirror, &mut topics, &chosen, is_whole),
+            MirrorAction::Failover => {
+                let is_alone = !is_whole && mirror.is_running() && image.all_brokers_support(SWITCH_FEATURE);
+                chosen.iter().for_each(|at| topics[*at].1.is_stopped_alone = is_alone);
+                fail_over(&mut mirror, &mut topics, &chosen, is_whole);
+            }
             MirrorAction::Delete => return delete(image, name, &topics),
         }
         records.extend(image.standby_records(name, &mirror));
@@ -262,6 +266,7 @@ fn fail_over(mirror: &mut Mirror, topics: &mut Topics, chosen: &[usize], is_whol
         row.state = if row.state < State::Mirroring { State::Stopped } else { State::Stopping };
     }
     if is_whole {
+        mirror.switch_command.take_if(|_| mirror.state != State::Stopped);
         mirror.state = State::Stopped;
     }
 }

@@ -9,7 +9,7 @@ use crate::config::excerpt;
 use crate::error::ErrorCode;
 use crate::meta::feature::SWITCH_FEATURE;
 use crate::meta::mirror::entries::EntryKey;
-use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, MirroredAcls, State};
+use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, State};
 use crate::meta::{Image, MetadataRecord};
 use crate::types::{Millis, TopicId};
 use std::collections::BTreeSet;
@@ -124,11 +124,17 @@ impl Controller {
             (mirror.source_cluster, mirror.is_source_rebuilt) = (Some(source), true);
         }
         let was_primary = std::mem::replace(&mut mirror.is_primary, left.is_some());
-        let Some((topics, standby_entries)) = left.or(was_primary.then(Default::default)) else {
-            return Ok(Vec::new());
-        };
         let rows = &self.state.tables().mirrored_acls;
-        let standby_topics = topics.into_iter().map(|topic| (topic, TopicId::ZERO)).collect();
-        Ok(rows.replace(name, &MirroredAcls { standby_topics, standby_entries, ..rows.get_or_default(name).clone() }))
+        let mut row = rows.get_or_default(name).clone();
+        match left.or(was_primary.then(Default::default)) {
+            Some((topics, entries)) => {
+                row.standby_topics = topics.into_iter().map(|topic| (topic, TopicId::ZERO)).collect();
+                row.standby_entries = entries;
+            }
+            // A topic may have been excluded since the failover, and the fence drops its row.
+            None if mirror.state == State::Stopped => row.standby_topics = self.state.standby_topics(name, mirror),
+            None => {}
+        }
+        Ok(rows.replace(name, &row))
     }
 }

@@ -9,8 +9,9 @@ use crate::types::{Millis, NodeId};
 const FLOOR_DIVISOR: Millis = 30;
 /// A slow broker takes this many times as long as the median of the others.
 const FACTOR: Millis = 5;
-/// A bulk load delays all followers of a sound leader, so that is slow only beyond this many times the floor.
-const LEADER_FLOORS: Millis = 4;
+/// A bulk load delays all followers of a sound leader, so without other leaders to compare, it is slow only
+/// beyond this many times the floor.
+const LEADER_FLOORS: Millis = 2;
 /// It must stay slow for the stall timeout divided by this. Each report is already the median of five measurements.
 const PERIOD_DIVISOR: Millis = 5;
 
@@ -75,7 +76,7 @@ impl Controller {
         let followers = &self.report(id)?.round_trips_ms;
         let has_fast_disk =
             |id: &NodeId| self.report(*id).and_then(|it| it.slowest_dir()).is_some_and(|dir| dir.probe_ms <= floor_ms);
-        let limit_ms = limit_ms.max(floor_ms.saturating_mul(LEADER_FLOORS));
+        let limit_ms = if others_ms.is_some() { limit_ms } else { floor_ms.saturating_mul(LEADER_FLOORS) };
         let ms = *followers.values().min().filter(|ms| **ms > limit_ms)?;
         (followers.len() > 1 && followers.keys().all(has_fast_disk)).then(|| Slowness {
             cause: format!("its records took at least {ms} ms to reach each of its followers"),

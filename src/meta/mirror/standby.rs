@@ -23,7 +23,7 @@ impl Image {
         let settings = MirrorSettings::read(&mirror.settings).ok();
         let is_excluded = |topic: &str| settings.as_ref().is_some_and(|settings| !settings.topics.matches(topic));
         let own = self.topics().filter(|topic| match self.mirrored_row_of(topic.id) {
-            Some(row) if row.mirror != name => true,
+            Some(row) if row.mirror != name || (row.is_stopped_alone && is_excluded(&topic.name)) => true,
             _ if !mirror.is_running() => listed.get(&topic.name) == Some(&topic.id),
             Some(row) => row.state == State::Stopped && is_excluded(&topic.name),
             None => true,

@@ -3,6 +3,8 @@
 use super::Copier;
 use crate::client::Cluster;
 use crate::error::ErrorCode;
+use crate::event::Level;
+use crate::log_message::LogMessage;
 use crate::mirror::Cx;
 use crate::mirror::offsets::{Bound, OffsetsCall};
 use crate::mirror::partition::Copy;
@@ -64,7 +66,15 @@ impl Copier {
             let Some(copy) = self.copies.get_mut(&log).filter(|copy| copy.needs_start) else { continue };
             let source_leader = copy.source_leader;
             match start {
-                Ok(start) => copy.on_start(cx.now, start, leader.end()),
+                Ok(start) => {
+                    let end = leader.end();
+                    copy.on_start(cx.now, start, end);
+                    if end == 0 && start > 0 {
+                        let line = LogMessage::new("a copy begins after the records that its source has deleted");
+                        let line = line.field("mirror", &plan.name).field("topic", &name).field("partition", index);
+                        cx.base.log(Level::Info, line.field("from", 0).field("to", start - 1).finish());
+                    }
+                }
                 Err(why) => copy.interrupt(cx.now + BACKOFF_MS, Some(why)),
             }
             self.lookup.want_for(copy);

@@ -13,6 +13,7 @@
 //! | Stopped | Fenced | As in the second row, with the roles swapped |
 //! | Reversed | Mirroring | Done |
 
+mod conflicts;
 mod divergence;
 mod requests;
 mod rights;
@@ -107,6 +108,8 @@ pub struct Options {
     pub command: String,
     /// The primary is a new cluster that was restored from the old one's bucket.
     pub is_rebuilt: bool,
+    /// The topics that may be truncated in favour of a partial copy.
+    pub replaced: Vec<String>,
 }
 
 /// What is left to do.
@@ -192,7 +195,8 @@ impl Failback {
             return Ok(plan);
         }
         if passive.phase == Phase::Copying {
-            check_stopped_topics(clusters, active, passive, &self.options.name)?;
+            conflicts::check_names(&survey, &self.options.name)?;
+            conflicts::check_stopped_topics(clusters, active, passive, &self.options.name)?;
         }
         let (shared, kept) = survey.own_topics(passive, active);
         self.planned = shared.into_iter().chain(passive.topics_in(&["fencing", "fenced"]).map(str::to_owned)).collect();
@@ -202,6 +206,7 @@ impl Failback {
                 plan.divergences.push(logs.divergence(clusters, index)?);
             }
         }
+        conflicts::check_partial_copies(active, &plan.divergences, &self.options)?;
         rights::check_saving(clusters, active, &plan.divergences)?;
         let settings = MirrorSettings::read(&survey.standby.settings).ok().filter(|_| survey.has_plans());
         let is_routine =
@@ -452,28 +457,6 @@ impl Failback {
         let request = AlterMirrorRequest { name: self.options.name.clone().into(), action: action as i8, ..request };
         requests::alter_mirror(clusters, site.side, &request)
     }
-}
-
-/// Refuses to move the writes to a copy that has stopped on its own while its source went on.
-fn check_stopped_topics(
-    clusters: &mut impl Clusters,
-    active: &Site,
-    passive: &Site,
-    mirror: &str,
-) -> Result<(), Error> {
-    for topic in passive.topics_in(&["stopped"]).filter(|topic| active.cluster.topics.contains_key(*topic)) {
-        let logs = Logs::read(clusters, passive, active, topic)?;
-        for index in logs.partitions() {
-            if logs.divergence(clusters, index)?.saved() > 0 {
-                let (old, new) = (active.side.name(), passive.side.name());
-                return Err(Error::Refused(format!(
-                    "{topic} has stopped on the {new}, and lacks records that it has on the {old} (hint: leave both as \
-                     they are with `kq mirror update {mirror} --exclude-topics` on the standby, or delete it on the {old})"
-                )));
-            }
-        }
-    }
-    Ok(())
 }
 
 /// What a cluster that is being fenced waits for.

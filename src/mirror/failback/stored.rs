@@ -5,6 +5,7 @@ use super::survey::{Phase, Site, Survey};
 use super::{Clusters, Error, Failback, Plan, Side, check};
 use crate::api::manage_switch::{BEGIN, DESCRIBE, ManageSwitch, ManageSwitchRequest};
 use crate::error::ErrorCode;
+use crate::types::TopicId;
 use crate::wire::Str;
 use std::collections::BTreeSet;
 
@@ -17,6 +18,9 @@ pub(super) struct StoredPlan {
     pub topics: BTreeSet<String>,
     entries: BTreeSet<String>,
     has_unlisted_entries: bool,
+    /// The copies that may lack much of their source.
+    pub partial_topics: BTreeSet<String>,
+    pub origins: BTreeSet<TopicId>,
 }
 
 impl StoredPlan {
@@ -43,6 +47,8 @@ impl StoredPlan {
             topics: names(response.topics),
             entries: names(response.entries),
             has_unlisted_entries: response.has_unlisted_entries,
+            partial_topics: response.partial_topics.into_iter().map(Str::into_owned).collect(),
+            origins: response.origins.into_iter().collect(),
         }))
     }
 }

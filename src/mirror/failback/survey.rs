@@ -34,6 +34,7 @@ pub(super) struct MirroredTopic {
     pub ends: BTreeMap<Partition, Offset>,
     /// The offsets that are missing, unless the topic has caught up.
     backlog: Option<Offset>,
+    missing: Offset,
     failure: Option<String>,
     delay: Option<String>,
 }
@@ -108,6 +109,10 @@ impl Site {
         self.plan.as_ref()?.command.as_deref()
     }
 
+    pub fn is_partial(&self, topic: &str) -> bool {
+        self.plan.as_ref().is_some_and(|plan| plan.partial_topics.contains(topic))
+    }
+
     pub fn is_source_rebuilt(&self) -> bool {
         self.plan.as_ref().is_some_and(|plan| plan.is_source_rebuilt)
     }
@@ -130,7 +135,12 @@ impl Site {
             let hint = format!("do that on the {side} only, with -b, and repeat this command");
             return Err(Error::Refused(format!("copying to the {side} has stopped at {failure} (hint: {hint})")));
         }
-        let backlogs: Vec<Offset> = self.topics.values().filter_map(|topic| topic.backlog).collect();
+        // A copy that has only just begun shows no lag in time.
+        let afresh = |name: &str, topic: &MirroredTopic| {
+            (topic.state != "stopped" && self.is_partial(name)).then_some(topic.missing)
+        };
+        let backlogs: Vec<Offset> =
+            self.topics.iter().filter_map(|(name, topic)| topic.backlog.or(afresh(name, topic))).collect();
         Ok(match lacking {
             Some(topic) => {
                 Some(format!("creating {topic} on the {side}, whose mirror needs rights to it{}", self.delay()))
@@ -166,6 +176,13 @@ impl Survey {
         if options.is_rebuilt && primary.phase == Phase::Absent {
             if !has_plans || !matches!(standby.phase, Phase::Stopped | Phase::Reversed) {
                 let why = "a rebuilt primary needs a standby that has failed over, and release 0.5.0 on all nodes";
+                return Err(Error::Refused(why.to_owned()));
+            }
+            let shares_origin =
+                standby.plan.iter().zip(&primary.plan).any(|(copy, new)| !copy.origins.is_disjoint(&new.origins));
+            if !shares_origin && primary.cluster.topics.keys().any(|topic| !is_internal_topic(topic)) {
+                let why = "the primary has topics, and none was restored from the cluster that the standby has copied \
+                    (hint: check --from)";
                 return Err(Error::Refused(why.to_owned()));
             }
             standby.source_cluster = None;
@@ -298,6 +315,7 @@ fn topics_of(mirror: &DescribedMirror<'_>) -> BTreeMap<String, MirroredTopic> {
             own_settings: topic.skipped_settings.iter().map(ToString::to_string).collect(),
             ends: BTreeMap::new(),
             backlog: None,
+            missing: 0,
             failure,
             delay: None,
         };
@@ -310,6 +328,7 @@ fn topics_of(mirror: &DescribedMirror<'_>) -> BTreeMap<String, MirroredTopic> {
             let located = |why: &str| format!("{name}-{index}: {why}");
             read.failure = read.failure.or(partition.failure.as_deref().map(located));
             read.delay = read.delay.or(partition.delay.as_deref().map(located));
+            read.missing += (partition.source_end_offset - partition.copied_offset).max(0);
             if ![partition.lag_ms, partition.contact_age_ms].iter().all(|ms| (0..=SWITCH_LAG_MS_MAX).contains(ms)) {
                 *read.backlog.get_or_insert(0) += (partition.source_end_offset - partition.copied_offset).max(0);
             }

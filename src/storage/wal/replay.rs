@@ -12,7 +12,7 @@ use crate::log::{
     Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, StrayWriter, deleted_dir_name, is_superseded, open_if_active,
     parse_dir_name, read_or_zeros, remove_optional,
 };
-use crate::record::batch::batches;
+use crate::record::batch::{batches, check};
 use crate::removal::Cause;
 use crate::types::{Offset, TopicId};
 use std::collections::BTreeMap;
@@ -22,6 +22,9 @@ use std::ops::Range;
 pub(in crate::storage) const DAMAGED_FILE: &str = "write-ahead.damaged";
 /// The number of segments from which one `syncfs` replaces their syncs.
 const SYNCFS_FILES: usize = 256;
+
+/// A larger length in a batch header is taken for damage, so that it is not allocated.
+const BATCH_BYTES_MAX: u64 = 256 << 20;
 
 /// The number of an entry, and the index of a record in it.
 type Place = (i64, usize);
@@ -38,7 +41,8 @@ struct Appends {
 enum Target<D: Disk> {
     Segment(D::File),
     /// The segment in the log directory that has the log now, if it holds nothing else in their place.
-    Moved(D::File),
+    /// With the length of its valid batches. What a power cut has left after those may be overwritten.
+    Moved(D::File, u64),
     Stray(StrayWriter<D>, D::File, Option<Range<Offset>>),
 }
 
@@ -152,7 +156,11 @@ fn write_segments<D: Disk>(
     };
     let mut targets = BTreeMap::new();
     for (dir, Appends { segment: (id, base), .. }) in logs {
-        let moved = |other: &D| open_if_active(other, dir, *id, *base).ok()?.map(Target::Moved);
+        let moved = |other: &D| {
+            let file = open_if_active(other, dir, *id, *base).ok()??;
+            let length = valid_length(&file).ok()?;
+            Some(Target::Moved(file, length))
+        };
         let target = match open_if_active(disk, dir, *id, *base)? {
             Some(file) => Target::Segment(file),
             None if is_superseded(disk, dir, *id, *base)? || disk.is_dir(&deleted_dir_name(&name_of(dir))) => continue,
@@ -162,11 +170,18 @@ fn write_segments<D: Disk>(
     }
     if targets.values().any(|target| matches!(target, Target::Moved(..))) {
         // The log may have been used there, while this directory was offline.
-        for_each_append(entries, logs, |dir, position, bytes, _| {
-            if let Some(target) = targets.get_mut(dir)
-                && matches!(target, Target::Moved(file) if holds_nothing_else(file, position, bytes) != Ok(true))
-            {
-                *target = stray(dir)?;
+        let mut first_positions = BTreeMap::new();
+        for_each_append(entries, logs, |dir, position, bytes, is_certain| {
+            let Some(Target::Moved(file, length)) = targets.get(dir) else { return Ok(()) };
+            let first = *first_positions.entry(dir.to_owned()).or_insert(position);
+
+            let compared = if is_certain && first <= *length {
+                length.saturating_sub(position).min(bytes.len() as u64)
+            } else {
+                bytes.len() as u64
+            };
+            if holds_nothing_else(file, position, &bytes[..compared as usize]) != Ok(true) {
+                *targets.get_mut(dir).expect("the target was just found") = stray(dir)?;
             }
             Ok(())
         })?;
@@ -176,7 +191,7 @@ fn write_segments<D: Disk>(
         Some(Target::Segment(file)) if is_certain || holds_nothing_else(file, position, bytes)? => {
             file.write_at(&[bytes], position)
         }
-        Some(Target::Moved(file)) => file.write_at(&[bytes], position),
+        Some(Target::Moved(file, _)) => file.write_at(&[bytes], position),
         Some(Target::Stray(_, file, offsets)) => {
             for (header, _) in batches(bytes).map_while(Result::ok) {
                 offsets.get_or_insert(header.base_offset..0).end = header.next_offset();
@@ -196,7 +211,7 @@ fn write_segments<D: Disk>(
         match target {
             Target::Segment(_) if is_synced => {}
             Target::Segment(file) => file.sync()?,
-            Target::Moved(file) => {
+            Target::Moved(file, _) => {
                 file.sync()?;
                 warnings.push(format!(
                     "had records of {dir}, which has moved to another log directory, and wrote them there"
@@ -211,6 +226,25 @@ fn write_segments<D: Disk>(
         }
     }
     Ok(warnings)
+}
+
+/// The length of the intact batches with which a segment begins.
+fn valid_length<F: DiskFile>(file: &F) -> DiskResult<u64> {
+    let (mut position, length, mut bytes) = (0, file.len()?, Vec::new());
+    loop {
+        let mut prefix = [0; 12];
+        read_or_zeros(file, &mut prefix, position)?;
+        let size = prefix.len() as u64 + u64::from(u32::from_be_bytes([prefix[8], prefix[9], prefix[10], prefix[11]]));
+        if position + size > length || size > BATCH_BYTES_MAX {
+            return Ok(position);
+        }
+        bytes.resize(size as usize, 0);
+        read_or_zeros(file, &mut bytes, position)?;
+        if check(&bytes).is_err() {
+            return Ok(position);
+        }
+        position += size;
+    }
 }
 
 /// Whether writing `bytes` would only fill holes.

@@ -69,13 +69,17 @@ impl Cluster {
         coverage::add(Counter::Lasted(fault), 1);
         let kinds = [Part::LastingFault, Part::PermanentFault].into_iter().filter(|kind| self.scenario.has(*kind));
         kinds.for_each(|kind| coverage::injected(&self.scenario, kind));
+        // Narrow links come in every degree, and a broker counts as slow only at five times the others' time.
+        let factor = if fault == Part::NarrowLinks { 5 } else { 3 };
         let (when, started_at, mut acks) = (format!("into a lasting {fault:?} of n{}", h + 1), self.now, Vec::new());
         while self.oracle.violation.is_none() {
             let (latency_ms, entries) = self.watch_writes(&mut acks);
             let failure = match (latency_ms, usual_ms) {
                 _ if self.now < started_at + REACTION_MS => continue,
                 (None, _) => "writes fail".to_owned(),
-                (Some(ms), Some(usual)) if ms > 3 * usual + 10 => format!("writes take {ms} ms instead of {usual}"),
+                (Some(ms), Some(usual)) if ms > factor * usual + 10 => {
+                    format!("writes take {ms} ms instead of {usual}")
+                }
                 _ if entries > QUIET_ENTRIES_MAX => {
                     format!("the metadata log gains {entries} records in {WINDOW_MS} ms")
                 }

@@ -68,6 +68,9 @@ pub struct PairArgs {
     /// The primary is a new cluster, restored from the old one's bucket
     #[arg(long)]
     rebuilt: bool,
+    /// Truncate this topic even though its copy stopped early, and may lack many records
+    #[arg(long, value_name = "TOPIC")]
+    replace: Vec<String>,
     /// The topic of the schema registry
     #[arg(long, value_name = "TOPIC", default_value = SCHEMAS_TOPIC)]
     schemas_topic: String,
@@ -198,6 +201,7 @@ fn options(
         schemas_topic: args.schemas_topic.clone(),
         command: command_line(args, goal, standby),
         is_rebuilt: args.rebuilt,
+        replaced: args.replace.clone(),
     })
 }
 
@@ -217,7 +221,9 @@ fn command_line(args: &PairArgs, goal: Side, standby: &Kafka) -> String {
         ("--standby-config", path(&args.standby_config)),
         ("--schemas-topic", Some(args.schemas_topic.clone()).filter(|topic| topic != SCHEMAS_TOPIC)),
     ];
-    let flags = flags.into_iter().filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
+    let replaced = args.replace.iter().map(|topic| ("--replace", Some(topic.clone())));
+    let flags =
+        flags.into_iter().chain(replaced).filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
     format!("kq mirror {verb} {}{}", quoted(&args.name), flags.collect::<String>())
 }
 

@@ -135,6 +135,7 @@ pub(super) fn run(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), 
         schemas_topic: SCHEMAS.to_owned(),
         command: format!("move to the {goal:?}"),
         is_rebuilt: false,
+        replaced: Vec::new(),
     };
     let (codec, mut deadline) = (pair.retry(negotiate)?, pair.target.now + COMMAND_MS_MAX);
     let stores_plans = model.has_plans || !pair.rng.one_in(6);
