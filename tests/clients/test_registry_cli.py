@@ -80,6 +80,21 @@ def with_schemas(server, topic):
     server.registry.register(f"{topic}-value", ORDER)
 
 
+def test_a_copy_through_json_keeps_the_protobuf_message(server, topic):
+    charge, refund = "message Charge { int64 cents = 1; }", "message Refund { int64 cents = 1; }"
+    for name, text in [(topic, charge + refund), (f"{topic}-swapped", refund + charge), (f"{topic}-other", charge)]:
+        server.kq("schema", "register", f"{name}-value", "-", stdin=f'syntax = "proto3"; {text}')
+    server.kq("topic", "create", f"{topic}-copy", "-p", 1, "--wait")
+    for message in ("Refund", "Charge"):
+        server.kq("produce", f"{topic}-copy", "--value-schema", f"{topic}-value", "--value-message", message,
+                  stdin='{"cents": 5}\n')
+    read = ("consume", f"{topic}-copy", "--from-beginning", "-e", "--output", "json")
+    dump, write = server.kq(*read), ("produce", f"{topic}-copy", "--input", "json", "--value-schema")
+    server.kq(*write, f"{topic}-swapped-value", stdin=dump)
+    assert "Refund" in server.kq(*write, f"{topic}-other-value", stdin=dump, code=1)
+    assert [json.loads(line)["value_message"] for line in server.kq(*read).splitlines()] == ["Refund", "Charge"] * 2
+
+
 def test_records_are_encoded_and_decoded(server, topic):
     with_schemas(server, topic)
     server.kq("produce", topic, "-f", r"%k %v\n", "-Z", stdin='a {"id": 1}\nb {"id": 2}\nc \n')

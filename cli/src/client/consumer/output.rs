@@ -374,6 +374,12 @@ fn json(shown: &OutputRecord<'_>, decoded: &Decoded, out: &mut Vec<u8>, gaps: (&
             None => json_bytes(bytes, out),
         }
     }
+    for (field, message) in ["key_message", "value_message"].into_iter().zip(&decoded.messages) {
+        if let Some(message) = message {
+            name(out, field, false);
+            json_text(message, out);
+        }
+    }
     put(out, format_args!("{end}}}\n"));
 }
 

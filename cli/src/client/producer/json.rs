@@ -22,6 +22,8 @@ struct JsonRecord<'a> {
     partition: Option<&'a RawValue>,
     #[serde(borrow)]
     timestamp: Option<&'a RawValue>,
+    key_message: Option<String>,
+    value_message: Option<String>,
     // The consumer writes these fields. They are accepted and ignored.
     #[serde(default, rename = "topic")]
     _topic: IgnoredAny,
@@ -57,6 +59,7 @@ pub fn parse(line: &[u8]) -> Result<Message<'static>, String> {
         partition: bytes(line.partition)?.map(|text| partition(&text)).transpose()?,
         timestamp: bytes(line.timestamp)?.map(|text| timestamp(&text)).transpose()?,
         headers: Vec::new(),
+        protobuf_messages: [line.key_message, line.value_message],
     };
     if let Some(headers) = line.headers {
         headers.deserialize_any(Headers(&mut message)).map_err(|error| format!("headers: {}", json_error(&error)))?;

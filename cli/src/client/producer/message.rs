@@ -25,6 +25,8 @@ pub struct Message<'a> {
     pub partition: Option<i32>,
     /// The timestamp specified in the input, in milliseconds since the Unix epoch.
     pub timestamp: Option<i64>,
+    /// The Protobuf messages of the key and of the value, if the input names them.
+    pub protobuf_messages: [Option<String>; 2],
 }
 
 impl<'a> Message<'a> {

@@ -48,6 +48,8 @@ pub struct Reading {
     pub json: Result<String, String>,
     /// The format, if the schema was found.
     pub schema_type: Option<SchemaType>,
+    /// The Protobuf message, if the schema has a choice.
+    pub message: Option<String>,
 }
 
 /// A record's key and value as JSON text. A part is `None` if it is not decoded.
@@ -55,6 +57,8 @@ pub struct Reading {
 pub struct Decoded {
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
+    /// The [`Reading::message`] of the key and of the value.
+    pub messages: [Option<String>; 2],
 }
 
 impl Decoded {
@@ -104,7 +108,8 @@ impl Decoder {
         let json =
             self.schemas[&key].as_ref().map_err(|(why, _)| why.clone()).and_then(|schema| schema.decode_text(&framed));
         let schema_type = self.schemas[&key].as_ref().ok().map(Parsed::schema_type);
-        Ok(Some(Reading { id: framed.id, json, schema_type }))
+        let message = self.schemas[&key].as_ref().ok().and_then(|schema| schema.message_of(&framed));
+        Ok(Some(Reading { id: framed.id, json, schema_type, message }))
     }
 
     /// Decodes a record for output. A part that names a schema and cannot be decoded is left as it is, with a warning.
@@ -116,7 +121,9 @@ impl Decoder {
         for (part, text) in [(Part::Key, &mut decoded.key), (Part::Value, &mut decoded.value)] {
             let reading = if self.parts.contains(&part) { self.read(topic, record, part)? } else { None };
             match reading {
-                Some(Reading { json: Ok(json), .. }) => *text = Some(json.into_bytes()),
+                Some(Reading { json: Ok(json), message, .. }) => {
+                    (*text, decoded.messages[part as usize]) = (Some(json.into_bytes()), message);
+                }
                 Some(Reading { id, json: Err(why), .. })
                     if self.warned.len() < WARNINGS_MAX && self.warned.insert((part, id)) =>
                 {
@@ -220,7 +227,15 @@ impl Encoder {
     /// # Errors
     /// Says where the text does not fit the schema.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
-        let encode = |text: &str| self.schema.encode_text(self.id, self.message.as_deref(), text);
+        self.encode_as(None, text)
+    }
+
+    /// Like [`Encoder::encode`], as this Protobuf message unless the encoder has a chosen one.
+    ///
+    /// # Errors
+    /// Also fails if the schema has no such message.
+    pub fn encode_as(&self, message: Option<&str>, text: &[u8]) -> Result<Vec<u8>, String> {
+        let encode = |text: &str| self.schema.encode_text(self.id, self.message.as_deref().or(message), text);
         let text = std::str::from_utf8(text).map_err(|error| format!("invalid JSON: {error}"))?;
         match encode(text.trim_start_matches('\u{feff}')) {
             Err(why) if self.allows_bare_strings && serde_json::from_str::<String>(text).is_err() => {

@@ -86,7 +86,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
         ui.note(format!("encoding each {} with {}", encoder.part.name(), encoder.name));
         if let Some(message) = encoder.assumed_message() {
             let part = encoder.part.name();
-            ui.warn(format!("every {part} is written as {message}, the first of several messages (hint: choose with --{part}-message, or copy records with --no-registry)"));
+            let which = if matches!(reader, Reader::Json) { format!(" without {part}_message") } else { String::new() };
+            ui.warn(format!("every {part}{which} is written as {message}, the first of several messages (hint: choose with --{part}-message)"));
         }
     }
     if !args.no_registry
@@ -307,11 +308,13 @@ impl Job<'_> {
         for encoder in &self.encoders {
             let (part, schema) = (encoder.part, &encoder.name);
             let Some(text) = (if part == Part::Key { &mut message.key } else { &mut message.value }) else { continue };
-            let encoded = encoder.encode(text).map_err(|why| {
-                let what = format!("record {} of the input: the {} does not fit {schema}", self.number, part.name());
-                Failure::new("BAD_INPUT", format!("{what}: {why}"))
-                    .hint("`kq schema get` shows the schema, and --no-registry writes the input as it is")
-            })?;
+            let encoded =
+                encoder.encode_as(message.protobuf_messages[part as usize].as_deref(), text).map_err(|why| {
+                    let what =
+                        format!("record {} of the input: the {} does not fit {schema}", self.number, part.name());
+                    Failure::new("BAD_INPUT", format!("{what}: {why}"))
+                        .hint("`kq schema get` shows the schema, and --no-registry writes the input as it is")
+                })?;
             *text = encoded.into();
             // The header of a copied record would name another schema.
             message.headers.retain(|(name, _)| **name != *part.header());

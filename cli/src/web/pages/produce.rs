@@ -48,6 +48,7 @@ pub fn resend(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
             partition: Some(found.fetched.partition),
             // With the original time, retention could delete the copy at once.
             timestamp: None,
+            ..Message::default()
         };
         (copy, 0)
     })?;

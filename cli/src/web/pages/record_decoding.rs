@@ -52,6 +52,8 @@ pub struct Reading {
     /// The label of the chosen type or of the schema's format, if the bytes fit it.
     pub decoder: Option<&'static str>,
     pub schema: Option<SchemaId>,
+    /// The Protobuf message, if the schema has a choice.
+    pub message: Option<String>,
     /// Why the bytes are not decoded.
     pub problem: Option<String>,
 }
@@ -65,7 +67,7 @@ impl Reading {
     }
 
     pub fn without_text(&self) -> Reading {
-        Reading { text: None, problem: self.problem.clone(), ..*self }
+        Reading { text: None, message: None, problem: self.problem.clone(), ..*self }
     }
 }
 
@@ -125,7 +127,8 @@ impl Decoding {
                 if self.unusable_ids[index].len() <= UNUSABLE_IDS_MAX {
                     let text = found.json.map(String::into_bytes);
                     let decoder = found.schema_type.filter(|_| text.is_ok()).map(format_label);
-                    return Reading { decoder, schema: Some(found.id), is_json: true, ..Reading::of(text) };
+                    let message = found.message.filter(|_| text.is_ok());
+                    return Reading { decoder, schema: Some(found.id), message, is_json: true, ..Reading::of(text) };
                 }
                 let part = part.name();
                 let message = format!("the {part}s name more than {UNUSABLE_IDS_MAX} schemas that cannot decode them");

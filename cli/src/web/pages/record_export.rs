@@ -47,7 +47,10 @@ fn json_line(found: &Match<'_>) -> Vec<u8> {
     let [key, value] = found.readings.each_ref().map(|reading| reading.text.clone().filter(|_| reading.is_json));
     let record = OutputRecord { record: found.record, ..OutputRecord::from(found.fetched) };
     let mut line = Vec::new();
-    Output::Json.write_decoded(&record, &Decoded { key, value }, &mut line).expect("JSON output uses no deserializer");
+    let messages = found.readings.each_ref().map(|reading| reading.message.clone());
+    Output::Json
+        .write_decoded(&record, &Decoded { key, value, messages }, &mut line)
+        .expect("JSON output uses no deserializer");
     if let Some(mark) = found.mark {
         line.truncate(line.len() - "}\n".len());
         line.extend_from_slice(format!(",\"transaction\":\"{}\"}}\n", mark.name()).as_bytes());

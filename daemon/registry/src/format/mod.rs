@@ -215,6 +215,12 @@ impl Parsed {
         if let Format::Protobuf(protobuf) = &self.0 { protobuf.messages() } else { Vec::new() }
     }
 
+    /// The full name of a record's Protobuf message, unless that is the schema's only one at the top level.
+    #[doc(hidden)]
+    pub fn message_of(&self, framed: &Framed<'_>) -> Option<String> {
+        if let Format::Protobuf(protobuf) = &self.0 { protobuf.message_of(framed) } else { None }
+    }
+
     /// A text that is equal for equivalent schemas.
     #[doc(hidden)]
     pub fn meaning(&self) -> String {

@@ -57,7 +57,8 @@ impl Protobuf {
         serde_json::from_str(&self.decode_text(framed)?).map_err(excerpt)
     }
 
-    pub(in crate::format) fn decode_text(&self, framed: &Framed<'_>) -> Result<String, String> {
+    /// The message that a record names, and the rest of its payload.
+    fn split<'a>(&self, framed: &Framed<'a>) -> Option<(MessageDescriptor, &'a [u8])> {
         let mut payload = framed.payload;
         let named = match framed.header {
             Some(mut path) => self.read_path(&mut path),
@@ -65,7 +66,17 @@ impl Protobuf {
         };
         // Some clients write no path. A payload's first tag is then a count that hardly any schema can match.
         let first = || self.file.messages().next().map(|message| (message, framed.payload));
-        let (message, payload) = named.map(|message| (message, payload)).or_else(first).ok_or(NO_MESSAGE)?;
+        named.map(|message| (message, payload)).or_else(first)
+    }
+
+    pub(in crate::format) fn message_of(&self, framed: &Framed<'_>) -> Option<String> {
+        let (message, _) = self.split(framed)?;
+        let is_only_one = self.file.messages().len() == 1 && message.parent_message().is_none();
+        (!is_only_one).then(|| message.full_name().to_owned())
+    }
+
+    pub(in crate::format) fn decode_text(&self, framed: &Framed<'_>) -> Result<String, String> {
+        let (message, payload) = self.split(framed).ok_or(NO_MESSAGE)?;
         let decoded = DynamicMessage::decode(message, payload).map_err(excerpt)?;
         let print = |with_defaults: bool| to_json::write(&decoded, with_defaults, decoded_bytes_max(payload));
         // A field at its default is not on the wire, but it has a value. It is shown if the output stays small enough.
