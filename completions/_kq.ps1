@@ -868,6 +868,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             break
         }
         'kq;group;redrive' {
+            [CompletionResult]::new('--topic', '--topic', [CompletionResultType]::ParameterName, 'Send this topic''s records even if the group does not read it, or a copy does not match it (repeatable)')
             [CompletionResult]::new('-b', '-b', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
             [CompletionResult]::new('--bootstrap-server', '--bootstrap-server', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
             [CompletionResult]::new('-C', '-C ', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
@@ -878,6 +879,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
             [CompletionResult]::new('--output', '--output', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
             [CompletionResult]::new('--color', '--color', [CompletionResultType]::ParameterName, 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never')
+            [CompletionResult]::new('--skip-unconfirmed', '--skip-unconfirmed', [CompletionResultType]::ParameterName, 'Skip such dead letters of other topics instead of failing')
             [CompletionResult]::new('-y', '-y', [CompletionResultType]::ParameterName, 'Do not ask for confirmation')
             [CompletionResult]::new('--yes', '--yes', [CompletionResultType]::ParameterName, 'Do not ask for confirmation')
             [CompletionResult]::new('--dry-run', '--dry-run', [CompletionResultType]::ParameterName, 'Show what would be done and have the broker validate it, without changing anything')

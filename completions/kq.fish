@@ -785,6 +785,7 @@ complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l topic -d 'Send this topic\'s records even if the group does not read it, or a copy does not match it (repeatable)' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -799,6 +800,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l skip-unconfirmed -d 'Skip such dead letters of other topics instead of failing'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from redrive" -s v -d 'Print progress details; repeat (-vv) to print every request'

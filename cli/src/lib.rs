@@ -18,6 +18,7 @@ mod push;
 mod report;
 mod resources;
 mod scripts;
+mod shell;
 mod signal;
 mod stall;
 mod time;

@@ -101,3 +101,39 @@ fn an_interrupted_redrive_continues_without_a_gap_or_a_repeat() {
     let groups = run(broker(), "group list -o tsv");
     assert!(groups.contains("kq-redrive.resumed") && !groups.contains("kq-redrive-pending.resumed"), "{groups}");
 }
+
+#[test]
+fn a_dead_letter_that_the_cluster_does_not_confirm_is_sent_only_on_request() {
+    create_dead_letter_topic("dlq.forged");
+    run(broker(), "topic create forged-other -p 1 --wait -q");
+    fill("forged", 1, 1);
+    reject("forged", "forged", true, 1);
+    let forge = |topic: &str, offset: i64| {
+        let fields =
+            [format!("topic={topic}"), format!("offset={offset}"), "partition=0".into(), "group=forged".into()];
+        let headers = fields.map(|field| format!("-H __dlq.errors.{field}")).join(" ");
+        run_with_stdin(broker(), &format!("console-producer -t dlq.forged {headers} -q"), "invented\n");
+    };
+    let refusal = |flags: &str| {
+        let output = command(broker(), &format!("group redrive forged {flags}")).output().expect("run kq");
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    forge("forged-other", 0);
+    assert!(refusal("-y").contains("forged-other-0 at offset 0, but group forged has no start offset"));
+    assert!(refusal("-y --topic forged").contains("has no start offset"));
+    assert_eq!(read("forged", 0, "%s") + &read("forged-other", 0, "%s"), "0\n");
+    run(broker(), "group redrive forged -y --topic forged-other");
+    for offset in [0, 1000, -1] {
+        forge("forged", offset);
+        assert!(refusal("-y").contains("its copy does not match the topic"), "{offset}");
+        run(broker(), "group redrive forged -y --skip-unconfirmed");
+    }
+    assert_eq!(read("forged", 0, "%s") + &read("forged-other", 0, "%s"), "0\n0\ninvented\n");
+}
+
+#[test]
+fn a_suggested_command_quotes_the_name_of_the_group() {
+    let output = command(broker(), "group redrive -y").arg("a;touch b").output().expect("run kq");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("`kq config get group 'a;touch b'`"), "{output:?}");
+}

@@ -5,6 +5,7 @@ use super::{OffsetKind, Offsets, explain};
 use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
 use crate::failure::Failure;
+use crate::shell::quoted;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ pub fn offsets_of_inactive_group(kafka: &mut Kafka, group: &str) -> Result<(Opti
             "NON_EMPTY_GROUP",
             format!("group {group} has members: its state is {}", described.state),
         )
-        .hint(format!("stop the consumers first; `kq group describe {group} --members` lists them")));
+        .hint(format!("stop the consumers first; `kq group describe {} --members` lists them", quoted(group))));
     }
     let kind = described.offset_kind();
     Ok((Some(kind), kafka.group_offsets(group, kind)?))
@@ -74,7 +75,7 @@ pub fn offsets_to_copy(
     let offsets: Offsets = theirs.into_iter().filter(|(partition, _)| is_selected(topics, partition)).collect();
     if offsets.is_empty() {
         return Err(Failure::new("NO_OFFSET", format!("group {group} has no {} to copy", kind.plural()))
-            .hint(format!("run `kq group describe {group}` to see its offsets")));
+            .hint(format!("run `kq group describe {}` to see its offsets", quoted(group))));
     }
     Ok((kind, offsets))
 }

@@ -4,6 +4,7 @@ use crate::client::Kafka;
 use crate::client::configs::{Change, Documented, Entity, ValidateOnly};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use crate::shell::quoted;
 
 const RESET: &str = "share.auto.offset.reset";
 const EARLIEST: &str = "earliest";
@@ -23,8 +24,11 @@ pub fn prepare_group(
 ) -> Result<(), Failure> {
     for (setting, config) in REPLACED {
         if let Some(value) = kafka.settings().get(setting) {
-            reporter
-                .warn(&format!("share groups ignore {setting}; use `kq config set group {group} {config}={value}`"));
+            reporter.warn(&format!(
+                "share groups ignore {setting}; use `kq config set group {} {config}={}`",
+                quoted(group),
+                quoted(value)
+            ));
         }
     }
     if from_beginning { start_from_beginning(kafka, reporter, group) } else { Ok(()) }
@@ -33,7 +37,8 @@ pub fn prepare_group(
 /// Makes `group` start at the earliest record of each partition that it has not read yet.
 fn start_from_beginning(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str) -> Result<(), Failure> {
     let entity = Entity::Group(group.to_owned());
-    let hint = format!("omit --from-beginning, or run `kq config set group {group} {RESET}={EARLIEST}` first");
+    let hint =
+        format!("omit --from-beginning, or run `kq config set group {} {RESET}={EARLIEST}` first", quoted(group));
     let explain = |mut failure: Failure| {
         failure.message = format!("--from-beginning: {failure}");
         failure.hint(hint.as_str())

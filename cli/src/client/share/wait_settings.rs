@@ -5,6 +5,7 @@ use crate::client::configs::{Change, Documented, Entity, ResourceKind, ValidateO
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use crate::shell::quoted;
 use kq::api::describe_share_waits::DescribeShareWaits;
 use kq::config::{excerpt, share_wait_warnings};
 use kq::error::ErrorCode;
@@ -76,10 +77,11 @@ impl WaitOptions {
         }
         let (flags, pairs): (Vec<&str>, Vec<String>) =
             self.given().into_iter().map(|(flag, name, value)| (flag, format!("{name}={value}"))).unzip();
-        let (flags, pairs, group) = (flags.join(" and "), pairs.join(" "), excerpt(group));
+        let (flags, pairs) = (flags.join(" and "), pairs.join(" "));
         failure.message = format!("setting {flags} needs ALTER_CONFIGS on the group: {}", failure.message);
         failure.hint(format!(
-            "ask an administrator to run `kq config set group {group} {pairs}`; kq then needs only DESCRIBE_CONFIGS"
+            "ask an administrator to run `kq config set group {} {pairs}`; kq then needs only DESCRIBE_CONFIGS",
+            quoted(group)
         ))
     }
 
@@ -95,8 +97,10 @@ impl WaitOptions {
             match current.and_then(|setting| Some((setting.value.as_deref()?, setting.source))) {
                 Some((value, _)) if value.trim().eq_ignore_ascii_case(&wanted) => {}
                 Some((value, source)) if source == entity.source() => {
-                    return Err(Failure::usage(format!("{flag}: group {group} has {name}={value}"))
-                        .hint(format!("omit {flag}, or run `kq config set group {group} {name}={wanted}` first")));
+                    return Err(Failure::usage(format!("{flag}: group {group} has {name}={value}")).hint(format!(
+                        "omit {flag}, or run `kq config set group {} {name}={wanted}` first",
+                        quoted(group)
+                    )));
                 }
                 // Brokers list these configs only if they are set, and any stored value prevents a rollback.
                 None if name != BACKOFF_MAX && is_off(&wanted) => {}

@@ -10,6 +10,7 @@ use crate::client::registry::{Decoder, Registry};
 use crate::client::share::WaitOptions;
 use crate::failure::Failure;
 use crate::pattern::Regex;
+use crate::shell::quoted;
 use crate::time::{now_ms, parse_duration};
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
@@ -217,7 +218,8 @@ impl ConsumerArgs {
                     "{flag} cannot be used with a consumer group, which determines the partitions and offsets"
                 ))
                 .hint(format!(
-                    "reset the group's offsets with `kq group seek {group}`, or use {flag} without --group"
+                    "reset the group's offsets with `kq group seek {}`, or use {flag} without --group",
+                    quoted(group)
                 )));
             }
         }
@@ -229,9 +231,12 @@ impl ConsumerArgs {
     /// # Errors
     /// Returns a usage error that explains why a flag cannot be used.
     pub fn queue_topic(&self, group: &str) -> Result<&str, Failure> {
-        let seek = format!("the broker chooses the records; `kq group seek {group}` moves the group's start offsets");
+        let seek = format!(
+            "the broker chooses the records; `kq group seek {}` moves the group's start offsets",
+            quoted(group)
+        );
         let isolation =
-            format!("set it for the whole group: `kq config set group {group} share.isolation.level=LEVEL`");
+            format!("set it for the whole group: `kq config set group {} share.isolation.level=LEVEL`", quoted(group));
         let refused = [
             (self.group.is_some(), "--group", "--group joins a consumer group and --queue a share group; choose one"),
             (!self.partition.is_empty(), "--partition", "the group coordinator assigns the partitions"),

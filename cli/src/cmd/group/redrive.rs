@@ -1,7 +1,7 @@
 //! `kq group redrive`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::share::redrive::{Redrive, TopicSummary};
+use crate::client::share::redrive::{Redrive, TopicSummary, Trust};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -20,6 +20,12 @@ pub struct Args {
     /// The share group that gave the records up
     #[arg(value_name = "GROUP")]
     group: String,
+    /// Send this topic's records even if the group does not read it, or a copy does not match it (repeatable)
+    #[arg(long = "topic", value_name = "TOPIC")]
+    topics: Vec<String>,
+    /// Skip such dead letters of other topics instead of failing
+    #[arg(long)]
+    skip_unconfirmed: bool,
     #[command(flatten)]
     change: ChangeArgs,
     #[command(flatten)]
@@ -48,20 +54,26 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let redrive = Redrive::new(&mut kafka, &args.group)?;
-    let mut summaries = redrive.run(&mut kafka, true)?;
+    let mut redrive = Redrive::new(&mut kafka, &args.group)?;
+    redrive.trust = Trust { topics: args.topics.clone(), skips_others: args.skip_unconfirmed };
+    let planned = redrive.run(&mut kafka, true)?;
+    let (mut summaries, skipped) = (planned.topics, planned.skipped);
+    let has_letters = skipped > 0 || !summaries.is_empty();
+    if skipped > 0 {
+        ui.warn(format!("{skipped} unconfirmed dead letter(s) are skipped, also by later runs"));
+    }
     for (topic, summary) in &summaries {
         warn(ui, topic, summary);
     }
-    if summaries.is_empty() {
+    if !has_letters {
         ui.note(format!("{} has no new dead letters of group {}", redrive.dead_letter_topic, args.group));
     }
     if !args.change.dry_run {
-        if !summaries.is_empty() {
+        if has_letters {
             let records: u64 = summaries.values().map(|summary| summary.sent).sum();
             args.change.confirm(ui, &format!("send {records} record(s) from {} again?", redrive.dead_letter_topic))?;
         }
-        summaries = redrive.run(&mut kafka, false)?;
+        summaries = redrive.run(&mut kafka, false)?.topics;
     }
     let result = if args.change.dry_run { "planned" } else { "sent" };
     let rows: Vec<Row> = summaries.into_iter().map(|(topic, summary)| Row { topic, summary, result }).collect();

@@ -5,11 +5,11 @@ mod tally;
 
 use crate::args::OutputArgs;
 use crate::failure::Failure;
-use crate::fleet::host::quoted;
 use crate::fleet::topology::HostArgs;
 use crate::fleet::xcall::call::{Event, Plan, Stream, shell_text, start_all};
 use crate::fleet::xcall::state::{Call, End};
 use crate::output::Ui;
+use crate::shell::quoted;
 use crate::signal::stop_flag_on;
 use crate::time::parse_duration;
 use screen::{Screen, ScreenOptions};

@@ -2,11 +2,12 @@
 //! directory; later runs reuse that copy. The agent exits when its connection closes.
 
 use super::timeout_io::{IdleTimeout, TimeoutPipe};
-use super::{Host, MuxSession, Platform, Process, ProcessExit, Wait, agent_program, quoted};
+use super::{Host, MuxSession, Platform, Process, ProcessExit, Wait, agent_program};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::facts::Facts;
 use crate::fleet::agent::link::HELLO;
 use crate::fleet::agent::{AgentRequest, FLAG, Link};
+use crate::shell::quoted;
 use std::io::{self, PipeReader, Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

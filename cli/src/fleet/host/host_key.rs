@@ -1,6 +1,6 @@
 //! Host keys: a new one is recorded unless the user's configuration forbids that, and a changed one is refused.
 
-use super::quoted;
+use crate::shell::quoted;
 use std::process::Command;
 
 /// What ssh logs about a key that it would refuse with `StrictHostKeyChecking=yes`, unless the key is merely new.

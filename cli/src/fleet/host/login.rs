@@ -1,7 +1,7 @@
 //! The ssh configuration file, user and key, from flags or the environment.
 
-use super::quoted;
 use crate::failure::Failure;
+use crate::shell::quoted;
 use rustix::fs::{Access, access};
 use std::ffi::OsString;
 use std::fs;

@@ -11,7 +11,6 @@ mod login_shell;
 mod mux;
 mod parallel;
 mod platform;
-mod quote;
 mod ssh;
 mod timeout_io;
 
@@ -21,7 +20,6 @@ pub use login::SshArgs;
 pub use mux::MuxSession;
 pub use parallel::{each, split_results};
 pub use platform::Platform;
-pub use quote::quoted;
 
 use crate::failure::Failure;
 use std::io::{PipeReader, PipeWriter};

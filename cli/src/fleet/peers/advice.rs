@@ -2,7 +2,7 @@
 
 use super::problems::{Cause, Problem};
 use crate::fleet::agent::inspect::Firewall;
-use crate::fleet::host::quoted;
+use crate::shell::quoted;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 

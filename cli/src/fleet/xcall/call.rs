@@ -3,7 +3,8 @@
 
 use super::lines::{Piece, Splitter};
 use crate::failure::{Failure, Kind};
-use crate::fleet::host::{ConnectOptions, MuxSession, Process, ProcessExit, connect, quoted};
+use crate::fleet::host::{ConnectOptions, MuxSession, Process, ProcessExit, connect};
+use crate::shell::quoted;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{PipeReader, PipeWriter, Read};
 use std::sync::Arc;

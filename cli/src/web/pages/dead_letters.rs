@@ -90,7 +90,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         redrive.is_own(fetched.record).then(|| (letter_row(fetched, progress.as_ref()), 4 * FIELD_BYTES_MAX))
     })?;
     sort(request, &mut scanned.records, Value::clone);
-    let planned = request.get("preview").map(|_| redrive.run(kafka, true)).transpose()?.unwrap_or_default();
+    let planned = request.get("preview").map(|_| redrive.run(kafka, true)).transpose()?.unwrap_or_default().topics;
     let filter = format!("h:{DEAD_LETTER}group=^{}$", regex::escape(name));
     let page = context! {
         group,
@@ -123,7 +123,7 @@ pub fn redrive(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
             .hint("preview again"));
     }
     redrive.stop_at(&ends);
-    let summaries = redrive.run(kafka, false)?;
+    let summaries = redrive.run(kafka, false)?.topics;
     let (sent, lost) = summaries.values().fold((0, 0), |(sent, lost), topic| (sent + topic.sent, lost + topic.lost));
     let mut notice = format!("Sent {sent} {} again.", if sent == 1 { "record" } else { "records" });
     if lost > 0 {

@@ -10,6 +10,7 @@ use crate::client::groups::explain;
 use crate::client::offsets::TopicPartition;
 use crate::client::{Kafka, Link, Settings};
 use crate::failure::{Failure, Kind};
+use crate::shell::quoted;
 use crate::stall;
 use kq::api::Api;
 use kq::api::heartbeat::{Heartbeat, HeartbeatRequest};
@@ -219,7 +220,7 @@ impl Member {
             | ErrorCode::CoordinatorLoadInProgress => Ok(Attempt::CoordinatorLost(failure)),
             ErrorCode::InconsistentGroupProtocol => Err(failure.hint(format!(
                 "kq supports only the {PROTOCOL} assignor; `kq group describe {} --state` shows the group's assignor",
-                self.group
+ quoted(&self.group)
             ))),
             ErrorCode::GroupMaxSizeReached => Err(failure.hint("the limit is the broker setting group.max.size")),
             ErrorCode::FencedInstanceId => {

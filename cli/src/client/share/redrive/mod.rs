@@ -12,8 +12,10 @@
 
 mod origin;
 pub(super) mod reader;
+mod trust;
 
 pub use origin::DEAD_LETTER;
+pub use trust::Trust;
 
 use super::group::{Configs, DEAD_LETTER_TOPIC};
 use crate::client::Kafka;
@@ -24,6 +26,7 @@ use crate::client::offsets::{TopicPartition, select_partitions};
 use crate::client::producer::message::Message;
 use crate::client::producer::single::produce_batch;
 use crate::failure::Failure;
+use crate::shell::quoted;
 use crate::time::now_ms;
 use kq::error::ErrorCode;
 use kq::record::{Builder, Codec, Record};
@@ -32,6 +35,7 @@ use reader::{Reader, log_offsets};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use trust::{Doubt, Judge};
 
 /// Failure code for a group without a dead-letter topic.
 pub const NO_DEAD_LETTER_TOPIC: &str = "NO_DEAD_LETTER_TOPIC";
@@ -61,11 +65,20 @@ pub struct TopicSummary {
     pub is_compacted: bool,
 }
 
+/// What a redrive has done, or would do.
+#[derive(Debug, Default)]
+pub struct Summary {
+    pub topics: BTreeMap<String, TopicSummary>,
+    /// Dead letters that were left out under [`Trust::skips_others`].
+    pub skipped: u64,
+}
+
 /// The dead letters that a group has at one moment. Later ones are left to the next redrive, so that a record that
 /// fails again cannot circulate.
 pub struct Redrive {
     group: String,
     pub dead_letter_topic: String,
+    pub trust: Trust,
     logs: BTreeMap<TopicPartition, Range<i64>>,
 }
 
@@ -75,8 +88,10 @@ impl Redrive {
     pub fn new(kafka: &mut Kafka, group: &str) -> Result<Redrive, Failure> {
         let configs = Configs::read(kafka, ResourceKind::Group, group)?;
         let topic = configs.get(DEAD_LETTER_TOPIC).ok_or_else(|| {
-            Failure::new(NO_DEAD_LETTER_TOPIC, format!("group {group} has no dead-letter topic"))
-                .hint(format!("the group config {DEAD_LETTER_TOPIC} names it; see `kq config get group {group}`"))
+            Failure::new(NO_DEAD_LETTER_TOPIC, format!("group {group} has no dead-letter topic")).hint(format!(
+                "the group config {DEAD_LETTER_TOPIC} names it; see `kq config get group {}`",
+                quoted(group)
+            ))
         })?;
         kafka.require_topics(&[topic])?;
         let mut logs = BTreeMap::new();
@@ -84,7 +99,7 @@ impl Redrive {
             let offsets = log_offsets(kafka, &partition)?;
             logs.insert(partition, offsets);
         }
-        Ok(Redrive { group: group.to_owned(), dead_letter_topic: topic.to_owned(), logs })
+        Ok(Redrive { group: group.to_owned(), dead_letter_topic: topic.to_owned(), trust: Trust::default(), logs })
     }
 
     /// Whether a record of the dead-letter topic belongs to the group.
@@ -120,8 +135,8 @@ impl Redrive {
     /// records and writes nothing. Two runs at the same time may both send a record.
     ///
     /// # Errors
-    /// A topic is missing, or a request fails. Another run continues from there.
-    pub fn run(&self, kafka: &mut Kafka, is_dry_run: bool) -> Result<BTreeMap<String, TopicSummary>, Failure> {
+    /// A topic is missing, a dead letter is not confirmed, or a request fails. Another run continues from there.
+    pub fn run(&self, kafka: &mut Kafka, is_dry_run: bool) -> Result<Summary, Failure> {
         let progress_group = self.progress_group();
         let pending_group = format!("kq-redrive-pending.{}", self.group);
         let progress = self.progress(kafka)?;
@@ -129,6 +144,7 @@ impl Redrive {
             group: &self.group,
             is_dry_run,
             reader: Reader::new(kafka)?,
+            judge: Judge::new(&self.group, &self.trust),
             pending: load_offsets(kafka, &pending_group)?,
             pending_group,
             sent: BTreeMap::new(),
@@ -150,7 +166,7 @@ impl Redrive {
             kafka.reset_deadline();
             kafka.delete_groups(std::slice::from_ref(&run.pending_group))?.into_values().try_for_each(|done| done)?;
         }
-        Ok(run.summaries)
+        Ok(Summary { topics: run.summaries, skipped: run.judge.skipped })
     }
 }
 
@@ -161,6 +177,7 @@ struct Run<'a> {
     group: &'a str,
     is_dry_run: bool,
     reader: Reader,
+    judge: Judge<'a>,
     pending_group: String,
     pending: Offsets,
     /// The records that this run or an interrupted one has sent, by topic.
@@ -205,6 +222,9 @@ impl Run<'_> {
 
     fn send(&mut self, kafka: &mut Kafka, source: &TopicPartition, letters: Vec<DeadLetter>) -> Result<(), Failure> {
         let topic = &source.0;
+        if !self.judge.accepts_topic(kafka, topic)? {
+            return letters.iter().try_for_each(|(origin, _)| self.judge.refuse(origin, Doubt::TopicNotRead));
+        }
         if !self.summaries.contains_key(topic) {
             self.summaries.insert(topic.clone(), check_topic(kafka, topic)?);
         }
@@ -219,10 +239,15 @@ impl Run<'_> {
         let sent = self.sent.entry(topic.clone()).or_default();
         let mut messages = Vec::new();
         for (origin, copy) in letters {
-            // The original is preferred for its headers. If it differs from the copy, the topic was recreated.
+            // The original is preferred for its headers.
             let has_copy = copy.key.is_some() || copy.value.is_some();
-            let original = originals.get(&origin.offset);
-            let original = original.filter(|found| !has_copy || (found.key == copy.key && found.value == copy.value));
+            let found = originals.get(&origin.offset);
+            let original = found.filter(|found| !has_copy || (found.key == copy.key && found.value == copy.value));
+            let has_existed = target == *source && (0..log.end).contains(&origin.offset);
+            if has_copy && original.is_none() && (found.is_some() || !has_existed) && !self.judge.is_named(topic) {
+                self.judge.refuse(&origin, Doubt::CopyDiffers)?;
+                continue;
+            }
             let Some(mut message) = original.cloned().or(has_copy.then_some(copy)) else {
                 summary.lost += 1;
                 if summary.first_lost.len() < LOST_NAMED_MAX {
@@ -318,7 +343,9 @@ fn load_offsets(kafka: &mut Kafka, group: &str) -> Result<Offsets, Failure> {
     let (kind, offsets) = offsets_of_inactive_group(kafka, group)?;
     if kind == Some(OffsetKind::Committed) {
         let message = format!("group {group} is not a share group, so it cannot store the progress of the redrive");
-        return Err(Failure::new("GROUP_NAME_IN_USE", message).hint(format!("see `kq group describe {group}`")));
+        return Err(
+            Failure::new("GROUP_NAME_IN_USE", message).hint(format!("see `kq group describe {}`", quoted(group)))
+        );
     }
     Ok(offsets)
 }

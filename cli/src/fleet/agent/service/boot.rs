@@ -3,7 +3,7 @@
 use super::Deployment;
 use super::prepare::ids;
 use crate::failure::{Failure, Kind};
-use crate::fleet::host::quoted;
+use crate::shell::quoted;
 use std::io::{ErrorKind, Write};
 use std::process::{Command, Stdio};
 

@@ -1,4 +1,4 @@
-//! POSIX shell quoting.
+//! POSIX shell quoting, for the commands that kq runs and those that it suggests.
 
 /// Quotes an argument if it is empty or contains shell metacharacters.
 pub fn quoted(text: &str) -> String {
