@@ -4,7 +4,7 @@
 use super::{HostedPartition, ReplicaManager};
 use crate::broker::context::NodeState;
 use crate::types::{LogId, Millis, Offset};
-use std::cell::Cell;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// Deletions wait for a complete restore point for at most this long, and not at all on a disk that is short of space.
 const DELETION_HOLD_MS_MAX: Millis = 3_600_000;
@@ -27,7 +27,8 @@ pub(crate) struct PointHolds {
     /// When the latest restore point began, and for how long it holds compaction.
     began: Option<(Millis, Millis)>,
     /// Compaction has been allowed beyond the latest point. That is noticed when a cleanup is requested.
-    is_released: Cell<bool>,
+    /// A `Cell` would take `Sync` from [`HostedPartition`].
+    is_released: AtomicBool,
     deletion_until: Option<Millis>,
     requested_start: Offset,
     /// At the latest restore point, and at the latest complete one.
@@ -48,17 +49,18 @@ impl HostedPartition {
     /// The offset below which retention and compaction may work.
     pub(super) fn cleanable_end(&self, state: &NodeState) -> Offset {
         let (holds, end) = (&self.remote.holds, self.known_high_watermark());
-        let Some((at, hold_ms)) = holds.began.filter(|_| !holds.is_released.get() && self.may_roll_back()) else {
+        let Some((at, hold_ms)) = holds.began.filter(|_| !holds.is_released.load(Relaxed) && self.may_roll_back())
+        else {
             return end;
         };
         let hold_ms = if self.is_short_of_space(state) { COMPACTION_HOLD_MS_MIN } else { hold_ms };
-        holds.is_released.set(state.now - at >= hold_ms);
-        if holds.is_released.get() { end } else { end.min(holds.latest.compaction) }
+        holds.is_released.store(state.now - at >= hold_ms, Relaxed);
+        if holds.is_released.load(Relaxed) { end } else { end.min(holds.latest.compaction) }
     }
 
     /// Whether compaction may have removed values that the latest restore point needs.
     pub(crate) fn has_lost_hold(&self) -> bool {
-        self.remote.holds.is_released.get()
+        self.remote.holds.is_released.load(Relaxed)
     }
 
     fn is_short_of_space(&self, state: &NodeState) -> bool {
@@ -80,7 +82,7 @@ impl ReplicaManager {
         let holds = &mut hosted.remote.holds;
         holds.latest = Limits { compaction, deletion: holds.requested_start };
         holds.began = Some((now, max_age_ms.saturating_mul(2).max(COMPACTION_HOLD_MS_MIN)));
-        holds.is_released.set(false);
+        holds.is_released.store(false, Relaxed);
     }
 
     pub(crate) fn on_point_complete(&mut self, now: Millis, log: LogId) {
