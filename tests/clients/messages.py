@@ -23,6 +23,10 @@ def _fields(**types):
     return [{"name": name, "type": kind, "versions": "0+", "fields": []} for name, kind in types.items()]
 
 
+def _list(name, **types):
+    return {"name": name, "type": f"[]{name}", "versions": "0+", "fields": _fields(**types)}
+
+
 # kq's own APIs: the key, and the fields of the request and of the response.
 OWN_APIS = {
     "QuorumMessage": (16000, [{"name": "Message", "type": "bytes", "versions": "0+"}], []),
@@ -57,26 +61,29 @@ OWN_APIS = {
     "AlterBackup": (16015, _fields(BegunRestores="[]string", EndedRestores="[]string", ResetStore="bool"),
                     ERROR + _fields(Point="int64")),
     "HealCluster": (16022, _fields(Action="int8", BrokerId="int32", DurationMs="int64"),
-                    ERROR + _fields(IsEnabled="bool", IsPaused="bool", Moves="[]Move", Waits="[]Wait")),
+                    ERROR + _fields(IsEnabled="bool", IsPaused="bool") + [
+                        _list("Moves", Topic="string", Partition="int32", SourceId="int32", TargetId="int32",
+                              SizeBytes="int64", Cause="string"),
+                        _list("Waits", BrokerId="int32", Cause="string", Replicas="int32", Reason="string",
+                              Detail="string", Hint="string")]),
     "VerifyBackup": (16016, _fields(BackupId="uuid", TopicId="uuid", PartitionIndex="int32", Offset="int64"),
                      ERROR + _fields(PointAt="int64", CopiedFrom="uuid", NextOffset="int64", Gaps="[]Gap")),
     "DescribeRemoteLogs": (16019, _fields(Topics="[]string"), [ERROR_CODE, *_fields(
         StoreUrl="string", StoreError="string", BackupAgeMs="int64", BackupMaxAgeMs="int64", Partitions="[]Partition")]),
-    "DescribeHealth": (16025, _fields(OfController="bool"), [ERROR_CODE, {
-        "name": "Problems", "type": "[]Problem", "versions": "0+", "fields": _fields(
-            NodeId="int32", IsBroker="bool", Kind="string", IsWarning="bool", Cause="string", Hint="string")}]),
+    "DescribeHealth": (16025, _fields(OfController="bool"), [ERROR_CODE, _list(
+        "Problems", NodeId="int32", IsBroker="bool", Kind="string", IsWarning="bool", Cause="string", Hint="string")]),
     "DescribeShareWaits": (16026, _fields(GroupId="string"), [ERROR_CODE, *_fields(Partitions="[]Partition")]),
     "ManageSetAside": (16027, _fields(Action="int8", Topic="string", Path="string", Segment="int64", Position="int64"),
                        ERROR + _fields(IsComplete="bool", Entries="[]Entry", Batches="bytes", DamagedBytes="int64",
                                        NextSegment="int64", NextPosition="int64")),
-        "ManageSwitch": (16029, _fields(Name="string", Action="int8", Epoch="int64", Command="string", IsGoal="bool",
+    "ManageSwitch": (16029, _fields(Name="string", Action="int8", Epoch="int64", Command="string", IsGoal="bool",
                                     IsPrimary="bool", RebuiltSource="string", Topics="[]string", Entries="[]string"),
                      ERROR + _fields(Epoch="int64", Command="string", IsPrimary="bool", IsSourceRebuilt="bool",
                                      Topics="[]string", Entries="[]string", HasUnlistedEntries="bool",
                                      PartialTopics="[]string", Origins="[]uuid")),
     "ExportShareState": (16030, _fields(GroupId="string"), [ERROR_CODE, *_fields(Partitions="[]Partition")]),
     "ImportShareState": (16031, _fields(GroupId="string", Partitions="[]Partition"), [ERROR_CODE]),
-"EraseRecords": (16028, _fields(Step="int8", Topic="string", DeletedId="uuid"), ERROR + _fields(Pending="string")),
+    "EraseRecords": (16028, _fields(Step="int8", Topic="string", DeletedId="uuid"), ERROR + _fields(Pending="string")),
 }
 
 
