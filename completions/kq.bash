@@ -875,16 +875,12 @@ _kq() {
             return 0
             ;;
         kq__subcmd__apply)
-            opts="-y -f -b -C -X -o -v -q -h --allow-data-loss --password-dir --reset-password --throttle --yes --dry-run --file --only --prune --scope --strimzi-cluster --principal --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -f -b -C -X -o -v -q -h --allow-data-loss --reset-password --throttle --yes --dry-run --file --only --prune --scope --owner --take-over --password-dir --strimzi-cluster --principal --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
-                --password-dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
                 --reset-password)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -910,6 +906,18 @@ _kq() {
                     return 0
                     ;;
                 --scope)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --owner)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --take-over)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --password-dir)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4575,7 +4583,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__console__subcmd__consumer)
-            opts="-t -p -o -n -e -g -f -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --queue --exec --max-backoff --wait-topic --isolation-level --grep --output --format --print --meta-only --skip-message-on-error --no-registry --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --retry-backoff --retry-backoff-max --delay --ordering --registry --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -p -o -n -e -g -f -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --queue --exec --max-backoff --max-hold --wait-topic --isolation-level --grep --output --format --print --meta-only --skip-message-on-error --no-registry --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --retry-backoff --retry-backoff-max --delay --ordering --registry --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4642,6 +4650,10 @@ _kq() {
                     return 0
                     ;;
                 --max-backoff)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --max-hold)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4987,7 +4999,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__diff)
-            opts="-f -b -C -X -o -v -q -h --file --only --prune --scope --strimzi-cluster --principal --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-f -b -C -X -o -v -q -h --file --only --prune --scope --owner --take-over --password-dir --strimzi-cluster --principal --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5010,6 +5022,18 @@ _kq() {
                     return 0
                     ;;
                 --scope)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --owner)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --take-over)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --password-dir)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -369,8 +369,9 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s n -l max-mess
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l timeout-ms -d 'Exit if no record arrives for this many milliseconds' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s g -l group -d 'Join this consumer group, sharing partitions with its members and resuming from its committed offsets' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l queue -d 'Join this share group: each record goes to one member, and is accepted once it is printed' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; any other releases it after a pause, or drops it at the group\'s delivery limit' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-backoff -d 'Longest pause after a failed --exec command. The pause starts at 1s and doubles with each delivery of the record. It does not apply if the group has a back-off' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; after any other, kq retries it, and gives it up only if other records succeed' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-backoff -d 'Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-hold -d 'Release a record whose --exec command has been failing for this long while it blocks its partition or its key. This uses one of its delivery attempts' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l isolation-level -d 'Isolation level; with read_committed, a partition ends at its oldest open transaction' -r -f -a "read_uncommitted\t'All records'
 read_committed\t'Exclude records of open or aborted transactions'"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l grep -d 'Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field, such as \'v.total>100\'; if repeated, all must match' -r
@@ -2762,6 +2763,9 @@ complete -c kq -n "__fish_kq_using_subcommand diff" -s f -l file -d 'Files or di
 complete -c kq -n "__fish_kq_using_subcommand diff" -l only -d 'Only these kinds: topics, groups, users, acls, quotas, schemas' -r
 complete -c kq -n "__fish_kq_using_subcommand diff" -l prune -d 'Plan the deletion of the resources of these kinds that are in --scope, but not in the files' -r
 complete -c kq -n "__fish_kq_using_subcommand diff" -l scope -d 'A regex for the full names that --prune may delete. ACLs and quotas have the name of their user' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l owner -d 'The name of this set of files. The cluster records what they declare, and other files then leave that alone' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l take-over -d 'Disregard and end this owner\'s claims to the resources of the plan; can be repeated' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l password-dir -d 'A directory with a password file for each user, named after it, where the files supply none' -r -F
 complete -c kq -n "__fish_kq_using_subcommand diff" -l strimzi-cluster -d 'Skip Strimzi\'s resources whose label strimzi.io/cluster has another value' -r
 complete -c kq -n "__fish_kq_using_subcommand diff" -l principal -d 'Your principal, for the lockout check under Kerberos, OAuth or mapped certificates' -r
 complete -c kq -n "__fish_kq_using_subcommand diff" -l registry -d 'Schema registry URLs, comma-separated [default: schema.registry.url, as from the profile]' -r
@@ -2782,13 +2786,15 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand diff" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand diff" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand diff" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand apply" -l password-dir -d 'A directory with a password file for each user, named after it, where the files supply none' -r -F
 complete -c kq -n "__fish_kq_using_subcommand apply" -l reset-password -d 'Set this user\'s password although the user exists; can be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -l throttle -d 'Limit the copying for a new replication factor to this many bytes per second for each broker; 0 for no limit' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -s f -l file -d 'Files or directories with kq\'s TOML or Strimzi\'s YAML, or - for standard input' -r -F
 complete -c kq -n "__fish_kq_using_subcommand apply" -l only -d 'Only these kinds: topics, groups, users, acls, quotas, schemas' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -l prune -d 'Plan the deletion of the resources of these kinds that are in --scope, but not in the files' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -l scope -d 'A regex for the full names that --prune may delete. ACLs and quotas have the name of their user' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l owner -d 'The name of this set of files. The cluster records what they declare, and other files then leave that alone' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l take-over -d 'Disregard and end this owner\'s claims to the resources of the plan; can be repeated' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l password-dir -d 'A directory with a password file for each user, named after it, where the files supply none' -r -F
 complete -c kq -n "__fish_kq_using_subcommand apply" -l strimzi-cluster -d 'Skip Strimzi\'s resources whose label strimzi.io/cluster has another value' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -l principal -d 'Your principal, for the lockout check under Kerberos, OAuth or mapped certificates' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -l registry -d 'Schema registry URLs, comma-separated [default: schema.registry.url, as from the profile]' -r

@@ -94,6 +94,8 @@ metrics! {
     SHARE_EXPIRED_LOCKS: Counter "kqd_share_expired_locks_total", "Records whose acquisition lock expired.";
     SHARE_SESSIONS: Gauge "kqd_share_sessions", "Open share sessions.";
     SHARE_PARTITIONS: Gauge "kqd_share_partitions", "Share-partitions whose state this broker holds as their leader.";
+    SHARE_DROPPED: Counter "kqd_share_dropped_records_total", "Unprocessed records without a dead letter, by reason.";
+    SHARE_GROUP_DROPPED: Counter "kqd_share_group_dropped_records_total", "Those of one share group and topic.";
     SHARE_DEAD_LETTERS: Counter "kqd_share_dead_letters_total", "Records written to dead-letter topics.";
     SHARE_DEAD_LETTER_FAILURES: Counter "kqd_share_dead_letter_failures_total", "Failed writes of dead letters.";
 

@@ -73,6 +73,8 @@ flaws! {
     BackoffForgotten,
     /// Any acknowledgement frees a record's key at once, before a final state is committed.
     KeyFreedEarly,
+    /// A new leader keeps the share state of records that its log has lost.
+    ShareStateAheadOfLog,
 }
 
 #[cfg(feature = "flaws")]

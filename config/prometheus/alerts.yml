@@ -269,6 +269,15 @@ groups:
           description: >-
             The group stops once its record locks are used up. Search server.log for `cannot write dead letters`.
 
+      - alert: KqShareRecordsDropped
+        expr: increase(kqd_share_dropped_records_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A share group on {{ $labels.instance }} has dropped records without a dead letter ({{ $labels.reason }})."
+          description: >-
+            kqd_share_group_dropped_records_total names the group, and `kq group describe GROUP` counts its records.
+            Give it a dead-letter topic, or raise the topic's retention.
+
       - alert: KqTransactionOpenTooLong
         expr: kqd_oldest_open_transaction_seconds > 1200
         for: 5m

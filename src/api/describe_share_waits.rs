@@ -75,9 +75,16 @@ pub(super) fn handle(
             continue;
         }
         let Some(waits) = broker.share_partitions.waits_of(key) else { continue };
-        let of_topic = warnings
-            .entry(key.topic_id)
-            .or_insert_with(|| settings.wait_warnings(&topic.name, &state.topic_settings(&topic.name)));
+        let of_topic = warnings.entry(key.topic_id).or_insert_with(|| {
+            // The warnings quote the settings of both.
+            let may_read = |kind, name: &str| access.permits(Operation::DescribeConfigs, kind, name);
+            let is_visible = may_read(ResourceKind::Group, group) && may_read(ResourceKind::Topic, &topic.name);
+            if is_visible {
+                settings.wait_warnings(&topic.name, &state.topic_settings(&topic.name))
+            } else {
+                Vec::new()
+            }
+        });
         let (blocking_offset, blocking_backlog) = waits.worst_key.unwrap_or((-1, 0));
         partitions.push(ShareWaitsPartition {
             topic: topic.name.clone().into(),

@@ -22,6 +22,8 @@ pub mod alter_configs;
 #[doc(hidden)]
 pub mod alter_demotion;
 pub mod alter_mirror;
+#[doc(hidden)]
+pub mod alter_owners;
 pub mod alter_partition;
 pub mod alter_partition_reassignments;
 pub mod alter_replica_log_dirs;
@@ -60,9 +62,13 @@ pub mod describe_groups;
 pub mod describe_health;
 pub mod describe_log_dirs;
 pub mod describe_mirrors;
+#[doc(hidden)]
+pub mod describe_owners;
 pub mod describe_producers;
 pub mod describe_quorum;
 pub mod describe_remote_logs;
+#[doc(hidden)]
+pub mod describe_share_drops;
 pub mod describe_share_group_offsets;
 #[doc(hidden)]
 pub mod describe_share_waits;
@@ -117,6 +123,8 @@ pub mod push_telemetry;
 pub mod quorum_message;
 pub mod read_share_group_state;
 pub mod read_share_group_state_summary;
+#[doc(hidden)]
+pub mod reconcile_share_state;
 pub mod remove_raft_voter;
 pub mod renew_delegation_token;
 #[doc(hidden)]
@@ -468,6 +476,10 @@ table! {
     manage_switch::ManageSwitch,
     export_share_state::ExportShareState,
     import_share_state::ImportShareState,
+    reconcile_share_state::ReconcileShareState,
+    describe_share_drops::DescribeShareDrops,
+    describe_owners::DescribeOwners,
+    alter_owners::AlterOwners,
 }
 
 /// The row of `key`, if the API is supported.

@@ -1,7 +1,7 @@
-//! The common part of the share coordinator's five APIs, which carry one command for each share-partition.
+//! The common part of the share coordinator's APIs, which carry one command for each share-partition.
 
 use crate::broker::{Broker, Callback, cx, fan_out, map};
-use crate::share::{ShareError, SharePartitionKey, ShareState, StateCommand, StateResult};
+use crate::share::{ShareError, SharePartitionKey, ShareState, StateRequest, StateResult};
 use crate::step::Effect;
 use crate::types::{Partition, TopicId};
 use crate::wire::Str;
@@ -35,7 +35,7 @@ impl From<StateResult> for Outcome {
 pub(super) fn submit(
     broker: &mut Broker,
     group: &str,
-    topics: Topics<Result<StateCommand, ShareError>>,
+    topics: Topics<Result<impl Into<StateRequest>, ShareError>>,
     operation: Callback<Topics<Outcome>>,
     out: &mut Vec<Effect<'_>>,
 ) {
@@ -62,7 +62,7 @@ pub(super) fn submit(
     let cx = cx!(broker, out);
     for (part, (key, command)) in fan_out(calls.len(), gather).zip(calls) {
         match command {
-            Ok(command) => broker.share_coordinator.submit(cx, &mut broker.replicas, &key, command, part),
+            Ok(command) => broker.share_coordinator.submit(cx, &mut broker.replicas, &key, command.into(), part),
             Err(error) => cx.complete(part, Err(error)),
         }
     }

@@ -17,7 +17,8 @@ use crate::event::{Level, PeerChannel, QueryResult, Read, StorageQuery};
 use crate::group::GroupReply;
 use crate::log_message::LogMessage;
 use crate::meta::{Command, Image, Reply, ResourceType};
-use crate::share::{ShareError, SharePartitionKey, StateCommand, StateResult};
+use crate::record::job::{RecordJob, RecordJobResult};
+use crate::share::{ShareError, SharePartitionKey, StateRequest, StateResult};
 use crate::step::{Effect, RemoteJob};
 use crate::txn::Markers;
 use crate::types::{LogId, Millis, NodeId, Offset, Uuid};
@@ -391,9 +392,10 @@ impl<'s, 'a> Cx<'s, 'a> {
     pub fn call_share_coordinator(
         &mut self,
         key: SharePartitionKey,
-        command: StateCommand,
+        command: impl Into<StateRequest>,
         operation: Callback<StateResult>,
     ) {
+        let command = command.into();
         self.emit(Event::ShareStateCall(Box::new((StateCall { key, command }, operation))));
     }
 
@@ -417,6 +419,12 @@ impl<'s, 'a> Cx<'s, 'a> {
     pub fn query_storage_then(&mut self, question: StorageQuery, operation: Callback<QueryResult>) {
         let token = self.purgatory.put(Waiting::Storage(operation), None);
         self.out.push(Effect::Ask { token, question });
+    }
+
+    /// Runs a job on a worker thread.
+    pub fn process(&mut self, job: RecordJob, operation: Callback<RecordJobResult>) {
+        let token = self.purgatory.put(Waiting::Records(operation), None);
+        self.out.push(Effect::Process { token, job: Box::new(job) });
     }
 
     /// Sends a command to the active controller, with the default timeout.

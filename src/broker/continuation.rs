@@ -7,13 +7,14 @@ use super::purgatory::{Callback, Delayed, PartitionStatus, Token};
 use super::remote::RemoteLogManager;
 use super::repair::{Repairs, ReplicaResult};
 use super::replica_manager::ReplicaManager;
-use super::share::dead_letter::DeadLetterJob;
+use super::share::dead_letter::{DeadLetterJob, Decompression};
 use super::share::{Attempt, CallResult, SharePartitionCall};
 use super::txn::MarkerDelivery;
 use super::{Broker, Cx, MirrorInput, cx};
 use crate::error::ErrorCode;
 use crate::event::{CloseKind, Level, QueryResult};
 use crate::meta::Reply;
+use crate::record::job::RecordJobResult;
 use crate::replica::IsrChange;
 use crate::share::{ShareError, StateResult};
 use crate::step::Effect;
@@ -129,11 +130,17 @@ impl Delayed<Option<Reply>> for ControllerCall {
 pub enum StorageCall {
     /// Marks the end of this pass's writes, after which a follower's fetch is answered.
     WakeFollower(NodeId),
-    /// Reads or decompresses the records that dead letters copy.
+    /// Reads the records that get dead letters.
     DeadLetters(Box<DeadLetterJob>),
     LoadGroups(ShardRead),
     LoadTransactions(ShardRead),
     LoadShareState(ShardRead),
+}
+
+impl Delayed<RecordJobResult> for Decompression {
+    fn complete(self: Box<Self>, broker: &mut Broker, result: RecordJobResult, out: &mut Vec<Effect<'_>>) {
+        broker.dead_letters.on_decompressed(cx!(broker, out), &mut broker.replicas, (self.0, self.1), result);
+    }
 }
 
 impl Delayed<QueryResult> for StorageCall {

@@ -9,21 +9,18 @@ use super::repair::Repairs;
 use super::set_aside::SetAside;
 use super::share::SharePartitionManager;
 use super::{MetadataLog, NodeState, ReplicaManager};
-use crate::config::excerpt;
+
 use crate::health::{DirHealth, Problem};
 use crate::log::DiskSpace;
 use crate::meta::mirror::State as MirrorState;
 use crate::metrics::{self, Sink};
-use crate::share::SharePartitionKey;
-use crate::types::{Millis, NodeId, Partition, TopicId};
+use crate::types::{Millis, NodeId};
 use std::collections::BTreeMap;
 
 /// Less free space is a warning, as in the alert `KqDiskSpaceLow`.
 const FREE_PERCENT_MIN: u64 = 15;
 /// A directory is slow if its probes take longer than the stall timeout divided by this.
 const SLOW_DIVISOR: Millis = 5;
-/// Maximum number of warnings of each kind about share groups, whose number clients choose.
-const SHARE_WARNINGS_MAX: usize = 20;
 /// A switch that runs fences a cluster for a few seconds.
 const FENCED_MS_MAX: u64 = 20_000;
 
@@ -122,8 +119,7 @@ impl HealthView<'_> {
         problems.extend(self.fenced_mirrors());
         problems.extend(self.missing_store());
         problems.extend(self.set_aside.problem(self.state));
-        problems.extend(self.share_warnings());
-        problems.extend(self.share_pauses());
+        problems.extend(self.share_problems());
         problems.sort_by_key(|problem| problem.is_warning);
         problems
     }
@@ -160,7 +156,7 @@ impl HealthView<'_> {
         active.map(|broker| broker.id).min_by_key(|id| (*id != controller, *id))
     }
 
-    fn problem(&self, kind: &'static str, cause: String, hint: &str) -> Problem {
+    pub(super) fn problem(&self, kind: &'static str, cause: String, hint: &str) -> Problem {
         Problem { node: self.state.node, kind, is_warning: false, cause, hint: hint.to_owned() }
     }
 
@@ -240,61 +236,6 @@ impl HealthView<'_> {
             cause,
             "set remote.log.storage.url as on the other brokers, and restart kqd",
         ))
-    }
-
-    /// The conflicts between share groups' waits and the topics that they read from this broker.
-    fn share_warnings(&self) -> Vec<Problem> {
-        let (state, mut problems) = (self.state, Vec::new());
-        for group in state.image.groups_with_waits() {
-            let mut from = SharePartitionKey { group: group.into(), topic_id: TopicId::ZERO, partition: 0 };
-            while let Some(topic_id) = self.next_shared_topic(&from) {
-                (from.topic_id, from.partition) = (topic_id, Partition::MAX);
-                let Some(topic) = state.image.topic_by_id(topic_id) else { continue };
-                let settings = state.share_group_settings(group);
-                for warning in settings.wait_warnings(&topic.name, &state.topic_settings(&topic.name)) {
-                    let cause = format!("share group {}: {warning}", excerpt(group).escape_debug());
-                    let hint = format!("change the topic with `kq config set topic {} NAME=VALUE`", topic.name);
-                    problems.push(Problem { is_warning: true, ..self.problem("share_wait_conflict", cause, &hint) });
-                    if problems.len() == SHARE_WARNINGS_MAX {
-                        return problems;
-                    }
-                }
-            }
-        }
-        problems
-    }
-
-    /// The share-partitions that have paused first deliveries at the limit of waiting records.
-    fn share_pauses(&self) -> Vec<Problem> {
-        let (image, mut problems) = (&self.state.image, Vec::new());
-        for group in image.groups_with_waits() {
-            let first = SharePartitionKey { group: group.into(), topic_id: TopicId::ZERO, partition: 0 };
-            let loaded = self.share_partitions.progress_from(Some(&first));
-            for (key, ..) in loaded.take_while(|(key, ..)| key.group == first.group) {
-                if !self.share_partitions.is_paused(key) {
-                    continue;
-                }
-                let Some(topic) = image.topic_by_id(key.topic_id) else { continue };
-                let cause = format!(
-                    "share group {}: {}-{} is at the limit of waiting records and delivers no new ones",
-                    excerpt(group).escape_debug(),
-                    topic.name,
-                    key.partition
-                );
-                let hint = "`kq group describe GROUP --waiting -o wide` shows why they wait";
-                problems.push(Problem { is_warning: true, ..self.problem("share_partition_paused", cause, hint) });
-                if problems.len() == SHARE_WARNINGS_MAX {
-                    return problems;
-                }
-            }
-        }
-        problems
-    }
-
-    /// The topic of the same group's first share-partition at or after `from`.
-    fn next_shared_topic(&self, from: &SharePartitionKey) -> Option<TopicId> {
-        let (key, ..) = self.share_partitions.progress_from(Some(from)).next()?;
-        (key.group == from.group).then_some(key.topic_id)
     }
 
     fn contact_problems(&self) -> Vec<Problem> {

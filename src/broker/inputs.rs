@@ -175,6 +175,11 @@ impl Broker {
                     operation.complete(self, answer, out);
                 }
             }
+            Input::Processed { token, result } => {
+                if let Some(Waiting::Records(operation)) = cx.purgatory.take(token) {
+                    operation.complete(self, *result, out);
+                }
+            }
             Input::Ensemble(event) => metadata.on_zookeeper_event(cx, event),
             Input::Stop => cluster.lifecycle.begin_shutdown(cx, NodeView { replicas, metadata }),
             Input::Disconnected { conn } => self.on_disconnect(conn, out),
@@ -314,7 +319,7 @@ impl Broker {
                 self.replicas.unwatch_fetch(token, &logs);
                 operation.complete(self, WakeReason::Late, out);
             }
-            Waiting::Storage(_) => {}
+            Waiting::Storage(_) | Waiting::Records(_) => {}
             Waiting::Controller(operation) => operation.complete(self, None, out),
             Waiting::Group(operation) => operation.complete(self, Err(ErrorCode::CoordinatorNotAvailable), out),
             Waiting::ShareState(operation) => {

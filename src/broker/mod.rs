@@ -13,6 +13,7 @@ mod coordinator;
 mod events;
 mod fetch;
 pub(crate) mod health;
+mod health_of_shares;
 mod inputs;
 mod metadata_changes;
 mod metadata_log;

@@ -6,6 +6,7 @@ use crate::error::ErrorCode;
 use crate::event::QueryResult;
 use crate::group::GroupReply;
 use crate::meta;
+use crate::record::job::RecordJobResult;
 use crate::share::StateResult;
 use crate::step::Effect;
 use crate::types::{LogId, Millis};
@@ -144,6 +145,7 @@ pub enum Waiting {
         operation: Callback<WakeReason>,
     },
     Storage(Callback<QueryResult>),
+    Records(Callback<RecordJobResult>),
     Group(Callback<Result<GroupReply, ErrorCode>>),
     Txn(Callback<TxnResult>),
     ShareState(Callback<StateResult>),

@@ -94,18 +94,18 @@ conversions! {
             step::Effect::Close { conn, kind: CloseKind::of(&reason).unwrap_or(CloseKind::InvalidRequest), reason }
         }
         Effect::Delete { log } => step::Effect::Delete { log, reason: Deletion::Order },
-Effect::Trim { log, generation, start } => step::Effect::Trim { log, generation, start, reason: Deletion::Order },
-Effect::Truncate { log, generation, to } => step::Effect::Truncate { log, generation, to, removal: Removal::deleting(Deletion::Order) },
-Effect::Restart { log, generation, start } => step::Effect::Restart { log, generation, start, seed: None, removal: Removal::deleting(Deletion::Order) },
+        Effect::Trim { log, generation, start } => step::Effect::Trim { log, generation, start, reason: Deletion::Order },
+        Effect::Truncate { log, generation, to } => step::Effect::Truncate { log, generation, to, removal: Removal::deleting(Deletion::Order) },
+        Effect::Restart { log, generation, start } => step::Effect::Restart { log, generation, start, seed: None, removal: Removal::deleting(Deletion::Order) },
         Effect::Peer { node, lane, address } => step::Effect::Peer { node, channel: lane, address },
         Effect::Send { node, lane, frame } => step::Effect::Send { node, channel: lane, frame },
     }
     from_internal {
         step::Effect::Close { conn, reason, .. } => Effect::Close { conn, reason },
         step::Effect::Delete { log, .. } => Effect::Delete { log },
-step::Effect::Trim { log, generation, start, .. } => Effect::Trim { log, generation, start },
-step::Effect::Truncate { log, generation, to, .. } => Effect::Truncate { log, generation, to },
-step::Effect::Restart { log, generation, start, seed: None, .. } => Effect::Restart { log, generation, start },
+        step::Effect::Trim { log, generation, start, .. } => Effect::Trim { log, generation, start },
+        step::Effect::Truncate { log, generation, to, .. } => Effect::Truncate { log, generation, to },
+        step::Effect::Restart { log, generation, start, seed: None, .. } => Effect::Restart { log, generation, start },
         step::Effect::Peer { node, channel, address } => Effect::Peer { node, lane: channel, address },
         step::Effect::Send { node, channel, frame } => Effect::Send { node, lane: channel, frame },
         step::Effect::RequestFailed { api, code, count } => {
@@ -114,8 +114,10 @@ step::Effect::Restart { log, generation, start, seed: None, .. } => Effect::Rest
         // The released node returns these from methods of their own.
         step::Effect::Restart { seed: Some(_), .. }
         | step::Effect::RelieveDir { .. }
+        | step::Effect::Process { .. }
         | step::Effect::Remote(_)
-        | step::Effect::Scrub(_) | step::Effect::SetAside(_)
+        | step::Effect::Scrub(_)
+        | step::Effect::SetAside(_)
         | step::Effect::Source(_)
         | step::Effect::Telemetry(_)
         | step::Effect::Admit { .. } => return None,

@@ -430,8 +430,11 @@ impl Node {
     fn run<'a>(&mut self, now: Millis, input: step::Input<'a>, out: &mut Vec<Effect<'a>>) {
         let mut effects = Vec::new();
         self.engine.step(now, input, &mut effects);
+        let mut results = Vec::new();
         for effect in effects {
             match effect {
+                // The released effects have no such job, and it needs nothing from the driver.
+                step::Effect::Process { token, job } => results.push((token, Box::new(job.run()))),
                 // A driver without a remote store takes no seeds.
                 step::Effect::Restart { log, generation, start, seed: Some(seed), .. } if seed.epochs.is_empty() => {
                     out.push(Effect::Restart { log, generation, start })
@@ -444,6 +447,9 @@ impl Node {
                 step::Effect::Telemetry(push) => self.pushes.push(push),
                 other => out.extend(Effect::from_internal(other)),
             }
+        }
+        for (token, result) in results {
+            self.run(now, step::Input::Processed { token, result }, out);
         }
     }
 }

@@ -33,6 +33,7 @@ pub mod security;
 pub mod setting;
 pub(crate) mod share;
 pub(crate) mod share_waits;
+mod shell;
 pub(crate) mod streams;
 pub mod table;
 pub mod text;
@@ -59,6 +60,8 @@ pub use setting::{Dynamic, Kind, Rule, Setting, Use};
 pub use share::{ShareGroupSettings, ShareOffsetReset, ShareSettings};
 #[doc(hidden)]
 pub use share_waits::share_wait_warnings;
+#[doc(hidden)]
+pub use shell::shell_quoted;
 pub use throttled::ThrottledReplicas;
 pub use topic::{CompressionType, TimestampType, TopicSettings};
 pub use transaction::TransactionSettings;

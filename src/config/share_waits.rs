@@ -39,12 +39,26 @@ impl WaitTimes {
         self.delay + waits.take(retries).map(|wait| wait + wait / 5).sum::<Millis>()
     }
 
-    fn warnings(self, deliveries: i64, topic: &str, retention_ms: Option<Millis>, is_create_time: bool) -> Vec<String> {
+    /// `retention` has the topic's limits in milliseconds and in bytes, if it deletes records.
+    fn warnings(
+        self,
+        deliveries: i64,
+        topic: &str,
+        retention: Option<(Millis, i64)>,
+        is_create_time: bool,
+    ) -> Vec<String> {
         let (total, mut warnings) = (self.total(deliveries), Vec::new());
-        if let Some(retention_ms) = retention_ms.filter(|ms| total > 0 && (0..=total).contains(ms)) {
+        if let Some((retention_ms, _)) = retention.filter(|(ms, _)| total > 0 && (0..=total).contains(ms)) {
             warnings.push(format!(
                 "topic {} may delete records that still wait: its retention.ms is {retention_ms}, and the group's \
                  delay and retries take up to {total} ms; raise retention.ms or shorten the waits",
+                excerpt(topic)
+            ));
+        }
+        if let Some((_, bytes)) = retention.filter(|(_, bytes)| self.delay > 0 && *bytes >= 0) {
+            warnings.push(format!(
+                "topic {} deletes delayed records if a partition gets more than its retention.bytes of {bytes} within \
+                 the delay; set retention.bytes=-1 on it",
                 excerpt(topic)
             ));
         }
@@ -64,9 +78,9 @@ impl ShareGroupSettings {
     pub(crate) fn wait_warnings(&self, topic_name: &str, topic: &TopicSettings) -> Vec<String> {
         let (backoff, backoff_max, delay) = (self.retry_backoff_ms, self.retry_backoff_max_ms, self.delivery_delay_ms);
         let times = WaitTimes { backoff, backoff_max, delay };
-        let retention_ms = topic.delete.then_some(topic.retention_ms);
+        let retention = topic.delete.then_some((topic.retention_ms, topic.retention_bytes));
         let is_create_time = topic.timestamp_type == TimestampType::CreateTime;
-        times.warnings(i64::from(self.delivery_count_limit), topic_name, retention_ms, is_create_time)
+        times.warnings(i64::from(self.delivery_count_limit), topic_name, retention, is_create_time)
     }
 }
 
@@ -75,10 +89,11 @@ impl ShareGroupSettings {
 #[doc(hidden)]
 pub fn share_wait_warnings(topic_name: &str, group: &Configs, topic: &Configs) -> Vec<String> {
     let deletes = topic.get("cleanup.policy").is_none_or(|policy| setting::list(policy).any(|item| item == "delete"));
-    let retention_ms = number(topic, "retention.ms").filter(|_| deletes);
+    let limit = |name| number(topic, name).unwrap_or(-1);
+    let retention = deletes.then(|| (limit("retention.ms"), limit("retention.bytes")));
     let is_create_time = topic.get("message.timestamp.type").is_some_and(|kind| kind.trim() == "CreateTime");
     let deliveries = number(group, "share.delivery.count.limit").unwrap_or(5);
-    WaitTimes::read(group).warnings(deliveries, topic_name, retention_ms, is_create_time)
+    WaitTimes::read(group).warnings(deliveries, topic_name, retention, is_create_time)
 }
 
 /// Whether a group overrides one of these configs. Any value counts, because a release that does not know a stored
@@ -133,6 +148,7 @@ mod tests {
             (waits, "retention.ms=2080", 1),
             (waits, "retention.ms=2081", 0),
             (waits, "retention.ms=-1", 0),
+            (waits, "retention.ms=-1 retention.bytes=1000000", 1),
             (waits, "retention.ms=1 cleanup.policy=compact", 0),
             (waits, "retention.ms=1 message.timestamp.type=CreateTime", 2),
             ("share.ordering=key", "retention.ms=0 message.timestamp.type=CreateTime", 0),

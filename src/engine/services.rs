@@ -45,13 +45,20 @@ impl Status<'_> {
                  such topic, add it to topics.exclude, as in `kq mirror update {mirror} --exclude-topics {name}`)"
             ));
         }
-        if TopicBackup::all(&state.image).any(|deleted| deleted.name == name && !deleted.is_purging) {
+        self.check_not_deleted(name)?;
+        Ok(internal_replication_factor(state, state.settings.groups.offsets_topic_replication_factor))
+    }
+
+    /// # Errors
+    /// A service's missing topic was deleted, and can still be restored.
+    pub fn check_not_deleted(&self, name: &str) -> Result<(), String> {
+        if TopicBackup::all(&self.broker.state.image).any(|deleted| deleted.name == name && !deleted.is_purging) {
             return Err(format!(
                 "topic {name} was deleted, and the remote store still has it (hint: run `kq restore {name}`, or start \
                  afresh with `kq topic create {name} -p 1 -c cleanup.policy=compact`)"
             ));
         }
-        Ok(internal_replication_factor(state, state.settings.groups.offsets_topic_replication_factor))
+        Ok(())
     }
 
     /// The offset at which a restore or a mirror's failover has left the topic's first partition. The original may have

@@ -140,6 +140,12 @@ impl<'e> Status<'e> {
         internal_topic_problem(&self.broker.state)
     }
 
+    /// The records that share groups have passed without a dead letter: those that were deleted, and those that failed.
+    pub fn dropped_share_records(&self) -> (u64, u64) {
+        let totals = self.broker.share_partitions.drops().totals();
+        (totals.deleted, totals.rejected + totals.exhausted)
+    }
+
     /// Statistics of the group coordinator.
     pub fn coordinator_stats(&self) -> CoordinatorStats {
         self.broker.groups.stats()

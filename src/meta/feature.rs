@@ -45,6 +45,9 @@ pub(crate) const IDENTITY_FEATURE: &str = "kq.peer.identity";
 /// A broker that registers this knows the stored plan of a switch, routine trims, and topics that are being replaced.
 pub(crate) const SWITCH_FEATURE: &str = "kq.mirror.switch";
 
+/// A broker that registers this serves the ReconcileShareState API.
+pub(crate) const RECONCILE_FEATURE: &str = "kq.share.reconcile";
+
 impl super::Image {
     pub(crate) fn all_brokers_support(&self, feature: &str) -> bool {
         self.brokers().all(|broker| broker.features.iter().any(|(name, ..)| name == feature))

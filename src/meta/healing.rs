@@ -14,7 +14,7 @@ row! {
         is_manual: bool => Manual("manual"),
         /// Why the controller has demoted it.
         cause: Option<String> => Cause("cause"),
-/// Its disk or its network is slow, so it is only in the ISRs that need it.
+        /// Its disk or its network is slow, so it is only in the ISRs that need it.
         is_slow: bool => Slow("slow"),
     }
 }

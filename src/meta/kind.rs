@@ -99,6 +99,8 @@ impl Kind {
             }
             // Grace periods belong to this cluster, and a topic that is being purged cannot be restored.
             Kind::Table(Table::BackupState | Table::RemoteTopic) => (Converted, Untouched),
+            // Each cluster has its own `kq apply`.
+            Kind::Table(Table::Owners) => (Restored, Untouched),
             Kind::Table(Table::RestoredTopic) => (Consulted, Untouched),
             // Tokens are valid only with this cluster's secret key.
             Kind::Table(Table::DelegationToken | Table::TokenOwner) => (Omitted, Untouched),

@@ -19,6 +19,8 @@ mod kind;
 pub(crate) mod local_log;
 mod metadata_record;
 pub(crate) mod mirror;
+#[doc(hidden)]
+pub mod owners;
 pub mod quorum;
 pub mod record;
 pub mod recovery;

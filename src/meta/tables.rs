@@ -15,6 +15,7 @@ use super::codec::{bad_field, stored_field, unknown_record};
 use super::delegation_token::{OwnedTokens, TokenRow};
 use super::healing::{Demotion, HealingMoves, HealingState};
 use super::mirror::{Mirror, MirrorSource, MirroredAcls, MirroredTopic};
+use super::owners::Owners;
 use super::record::{BadRecord, ConfigRecord};
 use super::rows::{Rows, TableRow};
 use super::topic_history::TopicHistory;
@@ -144,6 +145,8 @@ tables! {
     healing_moves: HealingMoves(TopicId, HealingMoves) = 103, secret: false;
     /// Deletions, reassignments and elections that brokers may have missed.
     topic_history: TopicHistory(TopicId, TopicHistory) = 104, secret: false;
+    /// Who manages a resource and its settings.
+    owners: Owners(String, Owners) = 105, secret: false;
 }
 
 impl Tables {

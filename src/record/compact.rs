@@ -37,12 +37,38 @@ pub fn filter(
 pub(crate) fn filter_decoded(
     decoded: &Decoded<'_>,
     horizon: Option<Millis>,
-    mut keep: impl FnMut(&Record<'_>) -> bool,
+    keep: impl FnMut(&Record<'_>) -> bool,
 ) -> Result<FilterResult, RecordError> {
     let old = decoded.header;
     let horizon = old.delete_horizon().or(horizon);
-    let codec = old.codec()?;
-    let mut builder = builder_from_header(&old, codec, HEADER_BYTES + decoded.size());
+    let mut builder = builder_from_header(&old, old.codec()?, HEADER_BYTES + decoded.size());
+    copy_records(decoded, &mut builder, horizon, keep)?;
+    if builder.is_empty() {
+        return Ok(FilterResult::Nothing);
+    }
+    if builder.len() == old.count as usize && horizon == old.delete_horizon() {
+        return Ok(FilterResult::Whole);
+    }
+    Ok(FilterResult::Part(finish(builder, &old)))
+}
+
+/// Builds a batch with another codec from the records that `keep` accepts, even if there are none.
+pub(super) fn retain(
+    decoded: &Decoded<'_>,
+    codec: Codec,
+    keep: impl FnMut(&Record<'_>) -> bool,
+) -> Result<Vec<u8>, RecordError> {
+    let mut builder = builder_from_header(&decoded.header, codec, HEADER_BYTES);
+    copy_records(decoded, &mut builder, decoded.header.delete_horizon(), keep)?;
+    Ok(finish(builder, &decoded.header))
+}
+
+fn copy_records(
+    decoded: &Decoded<'_>,
+    builder: &mut Builder,
+    horizon: Option<Millis>,
+    mut keep: impl FnMut(&Record<'_>) -> bool,
+) -> Result<(), RecordError> {
     if let Some(horizon) = horizon {
         builder.set_delete_horizon(horizon);
     }
@@ -53,7 +79,7 @@ pub(crate) fn filter_decoded(
         }
         let headers = record.headers.as_bytes();
         let fields = Fields {
-            offset_delta: (record.offset - old.base_offset) as i32,
+            offset_delta: (record.offset - decoded.header.base_offset) as i32,
             timestamp: record.timestamp,
             key: record.key,
             value: record.value,
@@ -62,13 +88,7 @@ pub(crate) fn filter_decoded(
         };
         builder.push_raw(fields, headers);
     }
-    if builder.is_empty() {
-        return Ok(FilterResult::Nothing);
-    }
-    if builder.len() == old.count as usize && horizon == old.delete_horizon() {
-        return Ok(FilterResult::Whole);
-    }
-    Ok(FilterResult::Part(finish(builder, &old)))
+    Ok(())
 }
 
 /// Returns the batch without its records, which preserves a producer's last sequence or a log's last offset.

@@ -6,7 +6,7 @@
 use super::batch::{self, BatchHeader, NO_TIMESTAMP, TimestampType, UNPACKED_BYTES_MAX};
 use super::compress::Codec;
 use super::error::RecordError;
-use super::keys::{self, HASH_KEYS};
+
 use super::records::{self, KEYLESS_MAX};
 use super::scan::scan;
 pub use crate::compat::renamed::record::inspect::*;
@@ -120,15 +120,7 @@ impl LogValidator {
     /// Validates each batch and returns the results in order. This may take seconds.
     pub fn run(self) -> Vec<ValidationResult> {
         let mut budget = DECOMPRESSION_BUDGET_BYTES;
-        let mut keys_budget = keys::DECOMPRESSED_BYTES_MAX;
-        let run = |(batch, rules): (Vec<u8>, ValidationRules)| {
-            if rules == HASH_KEYS {
-                keys::hash_keys(&batch, &mut keys_budget)
-            } else {
-                rules.validate(&batch, &mut budget)
-            }
-        };
-        self.0.into_iter().map(run).collect()
+        self.0.into_iter().map(|(batch, rules)| rules.validate(&batch, &mut budget)).collect()
     }
 }
 

@@ -21,7 +21,7 @@ pub mod compress;
 pub mod crc;
 mod error;
 pub mod inspect;
-pub(crate) mod keys;
+pub(crate) mod job;
 mod marker;
 pub mod producer;
 pub mod records;

@@ -9,6 +9,7 @@ pub mod session;
 pub mod state;
 mod types;
 
+pub(crate) use types::{LogEpochs, StateRequest};
 pub use types::{
     RecordState, SHARE_STATE_TOPIC, ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand, StateResult,
 };

@@ -96,3 +96,26 @@ impl From<ErrorCode> for ShareError {
 
 /// The result of a [`StateCommand`]. Only `Read` and `Summary` return a state; the others return the default.
 pub type StateResult = Result<ShareState, ShareError>;
+
+/// The leader epochs of a partition's log, as a new leader has them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LogEpochs {
+    pub leader_epoch: Epoch,
+    /// The first offset of each epoch that has records, in ascending order.
+    pub starts: Vec<(Epoch, Offset)>,
+    pub end: Offset,
+}
+
+/// What a broker can ask of the share coordinator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum StateRequest {
+    Command(StateCommand),
+    /// Forgets the state of records that the log has lost, so that new records at their offsets are delivered.
+    Reconcile(LogEpochs),
+}
+
+impl From<StateCommand> for StateRequest {
+    fn from(command: StateCommand) -> Self {
+        StateRequest::Command(command)
+    }
+}

@@ -5,6 +5,7 @@ use crate::error::ErrorCode;
 use crate::event::{CloseKind, Level, LogName, Peer, PeerChannel, StorageQuery, Tombstones, ZkRequest};
 use crate::log::LogSeed;
 use crate::record::Codec;
+use crate::record::job::RecordJob;
 use crate::removal::{Deletion, Removal};
 use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset};
 use crate::wire::Chunk;
@@ -183,6 +184,11 @@ pub enum Effect<'a> {
         token: u64,
         /// The query.
         question: StorageQuery,
+    },
+    /// Run a job on a worker thread. Completed by `Input::Processed` with the same token.
+    Process {
+        token: u64,
+        job: Box<RecordJob>,
     },
     /// Run a job on the remote store at once. Storage first adds a snapshot of its log. Completed by `Input::Remote`.
     Remote(Box<RemoteJob>),

@@ -4,6 +4,7 @@ use super::{RemoteResult, SourceEvent, SourceId};
 use crate::config::BrokerSettings;
 use crate::event::{Appended, DisconnectReason, Opened, Peer, PeerChannel, QueryResult, StorageError, ZkEvent};
 use crate::record::ValidationSummary;
+use crate::record::job::RecordJobResult;
 use crate::types::{ConnId, LogId, Millis, NodeId, Offset};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -71,6 +72,11 @@ pub enum Input<'a> {
         /// The token from the effect.
         token: u64,
         answer: QueryResult,
+    },
+    /// Completes `Effect::Process`.
+    Processed {
+        token: u64,
+        result: Box<RecordJobResult>,
     },
     /// The log start offset has advanced, through retention or a durable `Effect::Trim`.
     Trimmed {

@@ -19,6 +19,7 @@ use crate::event::QueryResult;
 use crate::event::StorageError;
 use crate::log::{Disk, DiskResult, PendingRoll, Transfer};
 use crate::record::inspect::LogValidator;
+use crate::record::job::{RecordJob, RecordJobResult};
 use crate::types::FileRange;
 use crate::types::LogId;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -151,6 +152,7 @@ pub(super) enum Work<D: Disk> {
     Scrub(Box<ScrubJob<D>>),
     Lookup(Box<Lookup<D>>),
     Validate { token: u64, inspection: LogValidator },
+    Process { token: u64, job: Box<RecordJob> },
 }
 
 /// The result of a job, for [`StorageManager::complete`](super::StorageManager::complete).
@@ -184,6 +186,10 @@ pub(super) enum Outcome<D: Disk> {
         dir: usize,
         name: String,
         renamed: DiskResult<Option<String>>,
+    },
+    Processed {
+        token: u64,
+        result: Box<RecordJobResult>,
     },
     Answer {
         token: u64,
@@ -270,6 +276,7 @@ impl<D: Disk> Job<D> {
             Work::Read(job) => job.run(),
             Work::Scrub(job) => job.run(),
             Work::Lookup(lookup) => lookup.run(),
+            Work::Process { token, job } => Outcome::Processed { token, result: Box::new(job.run()) },
             Work::Validate { token, inspection } => Outcome::Answer { token, answer: query::validate(inspection) },
         })
     }

@@ -290,6 +290,7 @@ impl<D: Disk> StorageManager<D> {
             Effect::Sync { log, generation } => pass.syncs.push((log, generation)),
             Effect::Scrub(command) => self.scrub(now, *command),
             Effect::SetAside(command) => self.on_set_aside_command(*command),
+            Effect::Process { token, job } => self.spawn(Worker::Validator, job::Work::Process { token, job }),
             Effect::Ask { token, question } => self.query(now, token, question),
             Effect::Retain { log, generation, upto, tombstones }
                 if self.postpone_cleanup(log, generation, upto, tombstones) => {}
@@ -395,6 +396,7 @@ impl<D: Disk> StorageManager<D> {
             Outcome::Compacted(result) => self.compaction_stepped(now, *result),
             Outcome::Scrubbed(job) => self.scrubbed(now, *job),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
+            Outcome::Processed { token, result } => self.out.inputs.push(Input::Processed { token, result }),
             Outcome::Answer { token, answer } => self.answer(token, answer),
             Outcome::Read { token, range, result } => {
                 if let Err(error) = &result {

@@ -74,15 +74,15 @@ fn a_command_decides_by_its_exit_code_and_may_outlast_the_lock() {
     let missing = exec("scripted", 1, "./no-such-command");
     assert_eq!(missing.status.code(), Some(1), "{missing:?}");
     let script = format!(
-        "echo \"$KQ_TOPIC $KQ_PARTITION $KQ_DELIVERY_COUNT $KQ_KEY $(cat)\"; [ $KQ_DELIVERY_COUNT = 3 ] && sleep {}",
+        "echo \"$KQ_TOPIC $KQ_PARTITION $KQ_DELIVERY_COUNT $KQ_KEY $(cat)\"; [ $KQ_DELIVERY_COUNT = 2 ] && sleep {}",
         BEYOND_LOCK.as_secs()
     );
     let output = exec("scripted", 2, &script);
     expect![[r#"
+        scripted 0 1 %24%28k%29 `v`; exit 9
         scripted 0 2 %24%28k%29 `v`; exit 9
-        scripted 0 3 %24%28k%29 `v`; exit 9
         warning: group scripted has no dead-letter topic, so records that are rejected or use up their delivery attempts are dropped; name one in the group config errors.deadletterqueue.topic.name
-        warning: scripted-0 at offset 0 released after delivery 2: the command failed (exit status: 1)
+        warning: scripted-0 at offset 0 will be retried: the command failed (exit status: 1)
         Processed a total of 2 messages
     "#]]
     .assert_eq(&String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
@@ -90,20 +90,38 @@ fn a_command_decides_by_its_exit_code_and_may_outlast_the_lock() {
 }
 
 #[test]
-fn a_failing_command_backs_off_and_reports_the_dropped_record() {
-    fill("doomed", 1, 1);
-    run(broker(), "config set group doomed share.delivery.count.limit=3 share.auto.offset.reset=earliest");
-    let output = exec("doomed", 3, "date +%s%3N; exit 1");
-    let times: Vec<u64> = String::from_utf8_lossy(&output.stdout).lines().map(|line| line.parse().unwrap()).collect();
-    assert!(times.len() == 3 && times.windows(2).all(|pair| pair[1] >= pair[0] + 200), "{times:?}");
-    expect![[r#"
-        warning: group doomed has no dead-letter topic, so records that are rejected or use up their delivery attempts are dropped; name one in the group config errors.deadletterqueue.topic.name
-        warning: doomed-0 at offset 0 released after delivery 1: the command failed (exit status: 1)
-        warning: doomed-0 at offset 0 released after delivery 2: the command failed (exit status: 1)
-        warning: doomed-0 at offset 0 dropped after delivery 3: the command failed (exit status: 1); the group has no dead-letter topic
-        Processed a total of 3 messages
-    "#]]
-    .assert_eq(&String::from_utf8_lossy(&output.stderr));
+fn a_command_that_fails_for_every_record_uses_no_attempt() {
+    fill("outage", 1, 20);
+    let line = "console-consumer -t outage --queue outage --from-beginning --retry-backoff 1ms --max-backoff 100ms";
+    let work = |script: &str| {
+        command(broker(), &format!("{line} --timeout-ms 500 --exec")).arg(script).output().expect("run kq")
+    };
+    let failed = work("exit 1");
+    assert!(String::from_utf8_lossy(&failed.stderr).contains("failed records stay in the queue"), "{failed:?}");
+    assert_eq!(work("echo $KQ_DELIVERY_COUNT").stdout, b"1\n".repeat(20));
+}
+
+#[test]
+fn workers_that_run_once_give_a_failing_record_up_and_the_group_counts_it() {
+    fill("doomed", 1, 2);
+    run(broker(), "config set group doomed share.delivery.count.limit=2 share.auto.offset.reset=earliest");
+    let outputs = [(); 3].map(|()| exec("doomed", 1, "echo $KQ_OFFSET; [ $KQ_OFFSET = 1 ]"));
+    assert_eq!(outputs.each_ref().map(|output| output.stdout.as_slice()), [b"0\n", b"0\n", b"1\n"]);
+    assert!(String::from_utf8_lossy(&outputs[1].stderr).contains("dropped after delivery 2"), "{outputs:?}");
+    let described = command(broker(), "group describe doomed").output().expect("run kq");
+    assert!(String::from_utf8_lossy(&described.stderr).contains(": 1 at the delivery limit;"), "{described:?}");
+}
+
+#[test]
+fn records_that_are_deleted_before_their_turn_are_reported() {
+    fill("overtaken", 1, 10);
+    let consume = "console-consumer -t overtaken --queue overtaken --from-beginning -n 1";
+    let warnings = || command(broker(), "group describe overtaken").output().expect("run kq").stderr;
+    run(broker(), consume);
+    run(broker(), "topic trim overtaken --to 8 -y");
+    assert!(String::from_utf8_lossy(&warnings()).contains("will skip up to 7 records of overtaken"));
+    assert_eq!(run(broker(), consume), "8\n");
+    assert!(String::from_utf8_lossy(&warnings()).contains(": 7 deleted before they were processed;"));
 }
 
 #[test]

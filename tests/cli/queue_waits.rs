@@ -60,3 +60,10 @@ fn other_groups_are_unaffected() {
     assert!(!run(broker(), "group describe no-waits").contains("WAITING"));
     assert!(stderr("console-consumer -t no-waits -e --delay 1s", 2).contains("--delay needs --queue"));
 }
+
+#[test]
+fn more_partitions_under_key_order_cause_a_warning() {
+    fill("grown", 1, 1);
+    run(broker(), "console-consumer -t grown --queue grown --from-beginning --ordering key -n 1");
+    assert!(stderr("topic alter grown --partitions 2 --dry-run", 0).contains("share group grown: it keeps the order"));
+}

@@ -137,3 +137,14 @@ fn a_suggested_command_quotes_the_name_of_the_group() {
     let output = command(broker(), "group redrive -y").arg("a;touch b").output().expect("run kq");
     assert!(String::from_utf8_lossy(&output.stderr).contains("`kq config get group 'a;touch b'`"), "{output:?}");
 }
+
+#[test]
+fn a_later_record_at_the_offset_of_a_dead_letter_is_not_sent() {
+    create_dead_letter_topic("dlq.reborn");
+    fill("reborn", 1, 1);
+    reject("reborn", "reborn", false, 1);
+    run(broker(), "topic delete reborn -y");
+    fill("reborn", 1, 1);
+    run(broker(), "group redrive reborn --topic reborn -y");
+    assert_eq!(read("reborn", 0, "%o"), "0\n");
+}

@@ -184,6 +184,10 @@ def rows(topic_id):
         ("DescribeShareWaits", None, group, CLOSED, CLOSED),
         ("ExportShareState", None, group, CLOSED, CLOSED),
         ("ImportShareState", None, group, CLOSED, CLOSED),
+        ("ReconcileShareState", None, group | share_partitions, CLOSED, CLOSED),
+        ("DescribeShareDrops", None, group, CLOSED, CLOSED),
+        ("DescribeOwners", None, {"Kinds": ["topic", "acl"]}, CLOSED, CLOSED),
+        ("AlterOwners", None, {"Changes": [{"Kind": "topic", "Name": TOPIC, "Owner": "o"}]}, CLOSED, CLOSED),
         *[("ManageSwitch", None, {"Name": "m", "Action": action}, CLOSED, CLOSED) for action in range(6)],
         *[("ManageSetAside", None, {"Action": action, "Topic": TOPIC}, CLOSED, CLOSED) for action in range(3)],
         *[("EraseRecords", None, {"Step": step, "Topic": TOPIC}, CLOSED, CLOSED) for step in range(5)],
@@ -222,6 +226,10 @@ KQD_ANSWERS = {
     ("DescribeShareWaits", False): [30],
     ("ExportShareState", False): [30],
     ("ImportShareState", False): [30],
+    ("ReconcileShareState", False): [31],
+    ("DescribeShareDrops", False): [30],
+    ("AlterOwners", False): [29],
+    ("AlterOwners", True): [29],
     ("ManageSwitch", False): [31],
     ("ManageSwitch", True): [31],
     ("AlterBackup", False): [31],
@@ -234,6 +242,7 @@ KQD_ANSWERS = {
     ("EraseRecords", True): [31],
     # Like Metadata, it leaves out what the principal may not describe.
     ("DescribeRemoteLogs", False): [0],
+    ("DescribeOwners", False): [0],
 }
 
 

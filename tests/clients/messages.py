@@ -23,8 +23,12 @@ def _fields(**types):
     return [{"name": name, "type": kind, "versions": "0+", "fields": []} for name, kind in types.items()]
 
 
+def _nested(name, fields, *more):
+    return {"name": name, "type": f"[]{name}", "versions": "0+", "fields": [*fields, *more]}
+
+
 def _list(name, **types):
-    return {"name": name, "type": f"[]{name}", "versions": "0+", "fields": _fields(**types)}
+    return _nested(name, _fields(**types))
 
 
 # kq's own APIs: the key, and the fields of the request and of the response.
@@ -83,6 +87,14 @@ OWN_APIS = {
                                      PartialTopics="[]string", Origins="[]uuid")),
     "ExportShareState": (16030, _fields(GroupId="string"), [ERROR_CODE, *_fields(Partitions="[]Partition")]),
     "ImportShareState": (16031, _fields(GroupId="string", Partitions="[]Partition"), [ERROR_CODE]),
+    "ReconcileShareState": (16032, [*_fields(GroupId="string"), _nested(
+        "Topics", _fields(TopicId="uuid"), _list("Partitions", Partition="int32", LeaderEpoch="int32", EndOffset="int64",
+                                                 Epochs="[]Epoch"))],
+        [_nested("Results", _fields(TopicId="uuid"), _nested("Partitions", _fields(Partition="int32"), *ERROR))]),
+    "DescribeShareDrops": (16033, _fields(GroupId="string"), [ERROR_CODE, *_fields(Topics="[]Topic")]),
+    "DescribeOwners": (16034, _fields(Kinds="[]string"), [ERROR_CODE, *_fields(Resources="[]Resource")]),
+    "AlterOwners": (16035, [*_fields(ValidateOnly="bool"), _list(
+        "Changes", Kind="string", Name="string", Item="string", Owner="string", Value="string")], ERROR),
     "EraseRecords": (16028, _fields(Step="int8", Topic="string", DeletedId="uuid"), ERROR + _fields(Pending="string")),
 }
 

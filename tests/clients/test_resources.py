@@ -166,6 +166,18 @@ def test_the_caller_keeps_its_access(guarded, admin):
         "topic", "describe", "rotated"))
 
 
+def test_a_team_needs_rights_only_to_what_its_files_name(guarded, admin):
+    admin.apply("""[users.shop]
+password_env = "SHOP_PASSWORD"
+acls = [{ topic = "shop-", prefixed = true, operations = ["create", "describe_configs", "alter_configs", "describe"] },
+        { group = "shop-", prefixed = true, operations = ["alter_configs"] },
+        { cluster = true, operations = ["alter_configs"] }]
+""")
+    team = logged_in(guarded, Login("SASL", "SCRAM-SHA-512", "shop"))
+    team.apply('owner = "shop"\n[topics.shop-a]\n[groups.shop-g]\nconfig."consumer.session.timeout.ms" = 50000\n'
+               "[users.shop-app]\nquotas.producer_byte_rate = 1000")
+
+
 def test_a_mutation_quota_only_slows_an_apply(admin):
     admin("quota", "set", "--client-id", "slow", "controller_mutation_rate=10")
     text = "".join(f"[topics.slow-{n}]\npartitions = 1\n" for n in range(120))

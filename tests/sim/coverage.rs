@@ -45,6 +45,7 @@ pub const WORK: &[&str] = &[
     "transactions committed",
     "aborted records dropped",
     "dead letters",
+    "dropped jobs",
     "retries after a back-off",
     "retries after a failover",
     "delayed deliveries",

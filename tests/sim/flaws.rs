@@ -71,6 +71,7 @@ flaws! {
     flaw_unstored_offsets_skipped: UnstoredOffsetsSkipped, "queue:3";
     flaw_backoff_forgotten: BackoffForgotten, "queue:67";
     flaw_key_freed_early: KeyFreedEarly, "queue:17";
+    flaw_share_state_ahead_of_log: ShareStateAheadOfLog, "lazy-queue:0";
     flaw_task_assigned_before_release: TaskAssignedBeforeRelease, "11";
     flaw_source_producers_kept: SourceProducersKept, "mirror:0";
     flaw_open_transactions_kept: OpenTransactionsKept, "mirror:2";

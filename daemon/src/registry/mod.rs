@@ -185,7 +185,10 @@ impl Service {
             Ok(Some(snapshot)) => snapshot,
             _ => match self.try_without_leader(call).await {
                 Some(outcome) => return Ok(outcome),
-                None => self.wait_for_leader().await,
+                None => match self.store.refusal() {
+                    Some(why) => return Err(Error::new(Error::STORE, format!("The registry is unavailable: {why}"))),
+                    None => self.wait_for_leader().await,
+                },
             },
         };
         let mut writing = None;

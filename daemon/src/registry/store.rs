@@ -67,6 +67,7 @@ struct Status {
     /// Set once the whole topic has been replayed.
     registry: Option<Arc<Registry>>,
     problem: Option<String>,
+    awaits_restore: bool,
 }
 
 pub struct Store {
@@ -99,6 +100,12 @@ impl Store {
     /// Why the last attempt to read or write has failed.
     pub fn problem(&self) -> Option<String> {
         lock(&self.status).problem.clone()
+    }
+
+    /// The problem, if waiting will not end it.
+    pub fn refusal(&self) -> Option<String> {
+        let status = lock(&self.status);
+        status.problem.clone().filter(|_| status.awaits_restore)
     }
 
     /// Tries once to replay all committed records.
@@ -222,6 +229,9 @@ impl Follower {
         } else if self.replay.is_published && self.reached_at.elapsed() > RELOAD_AFTER {
             self.start_over("the topic was out of reach for a long time");
         }
+        let deletion = if leader.is_none() { self.topic.check_not_deleted() } else { Ok(()) };
+        lock(&self.status).awaits_restore = matches!(deletion, Err(Failure::Permanent(_)));
+        deletion?;
         let Some(leader) = leader else { return if is_awaited { self.topic.confirm_missing() } else { Ok(()) } };
         let end = self.topic.committed_end(&leader)?;
         // A new leader's log is checked even if it has nothing new.

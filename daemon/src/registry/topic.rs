@@ -141,6 +141,11 @@ impl Topic {
         Ok(Some(Leader { topic_id: topic.id, epoch, address, partitions }))
     }
 
+    /// Fails while the missing topic can be restored. An empty registry would make producers write untyped records.
+    pub fn check_not_deleted(&mut self) -> Result<(), Failure> {
+        self.ask_node(|status, name| status.check_not_deleted(name))?.map_err(Failure::Permanent)
+    }
+
     /// Asks the controller, because this broker's metadata may lag behind the topic's creation.
     pub fn confirm_missing(&mut self) -> Result<(), Failure> {
         match self.create(1, true)?.0 {

@@ -8,6 +8,7 @@ use crate::api::alter_client_quotas::AlterClientQuotas;
 use crate::api::alter_configs::AlterConfigs;
 use crate::api::alter_demotion::AlterDemotion;
 use crate::api::alter_mirror::{AlterMirror, MirrorAction};
+use crate::api::alter_owners::AlterOwners;
 use crate::api::alter_partition_reassignments::AlterPartitionReassignments;
 use crate::api::alter_replica_log_dirs::AlterReplicaLogDirs;
 use crate::api::alter_share_group_offsets::AlterShareGroupOffsets;
@@ -173,7 +174,7 @@ changes! {
         let topics = topics.map(|topics| format!(" {topics}")).unwrap_or_default();
         action.map(|action| format!("mirror={} action={action:?}{topics}", Quoted(&request.name)))
     },
-        ManageSwitch: request => {
+    ManageSwitch: request => {
         let actions = ["Begin", "Promote", "Abort", "LiftFence", "End"];
         let action = actions.get(usize::try_from(request.action).ok()?.checked_sub(manage_switch::BEGIN as usize)?)?;
         Some(format!("mirror={} action={action} epoch={}", Quoted(&request.name), request.epoch))
@@ -182,7 +183,11 @@ changes! {
         let topics = names("topics", request.partitions.iter().map(|part| &*part.topic))?;
         Some(format!("group={} {topics}", Quoted(&request.group_id)))
     },
-AlterDemotion: request => Some(format!("broker={} demoted={}", request.broker_id, request.is_demoted)),
+    AlterOwners: request => {
+        let resources = names("resources", request.changes.iter().map(|change| &*change.name))?;
+        (!request.validate_only).then(|| format!("owner={} {resources}", Quoted(&request.changes[0].owner)))
+    },
+    AlterDemotion: request => Some(format!("broker={} demoted={}", request.broker_id, request.is_demoted)),
     AlterBackup: request => {
         let ended = names("ended_restores", request.ended_restores.iter().map(|command| &**command));
         join([ended, request.reset_store.then(|| "reset_store=true".to_owned())])

@@ -11,6 +11,7 @@ mod delegation_tokens;
 mod denied;
 mod group_describe;
 mod groups;
+mod owners;
 mod records;
 mod set_aside;
 mod share;

@@ -10,6 +10,7 @@ use crate::api::alter_share_group_offsets::{
 use crate::api::delete_share_group_offsets::{
     DeleteShareGroupOffsets, DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic,
 };
+use crate::api::describe_share_drops::{DescribeShareDrops, DescribeShareDropsResponse};
 use crate::api::describe_share_group_offsets::{
     DescribeShareGroupOffsets, DescribeShareGroupOffsetsRequestTopic, DescribeShareGroupOffsetsResponse,
     DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
@@ -18,6 +19,7 @@ use crate::api::describe_share_group_offsets::{
 use crate::api::describe_share_waits::{DescribeShareWaits, DescribeShareWaitsResponse};
 use crate::api::export_share_state::{ExportShareState, ExportShareStateResponse};
 use crate::api::import_share_state::{ImportShareState, ImportShareStateResponse};
+use crate::api::reconcile_share_state;
 use crate::api::share_acknowledge::{ShareAcknowledge, ShareAcknowledgeResponse};
 use crate::api::share_fetch::{ShareFetch, ShareFetchResponse};
 use crate::api::share_group_heartbeat::{ShareGroupHeartbeat, ShareGroupHeartbeatResponse};
@@ -166,6 +168,16 @@ impl Authorize for ExportShareState {
     }
 }
 
+/// The handler checks DESCRIBE on the topics, because it chooses them.
+impl Authorize for DescribeShareDrops {
+    fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
+        if access.allows(Describe, Group, &request.group_id) {
+            return Verdict::Allow;
+        }
+        Verdict::Refuse(DescribeShareDropsResponse { error_code: GROUP_DENIED.code(), ..Default::default() })
+    }
+}
+
 impl Authorize for ImportShareState {
     fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
         let denial = if !access.allows(Read, Group, &request.group_id) {
@@ -240,6 +252,7 @@ macro_rules! for_brokers_only {
 for_brokers_only! {
     initialize_share_group_state::InitializeShareGroupState: InitializeShareGroupStateResponse, InitializeStateResult;
     read_share_group_state::ReadShareGroupState: ReadShareGroupStateResponse, ReadStateResult;
+    reconcile_share_state::ReconcileShareState: ReconcileShareStateResponse, ReconcileResult;
     write_share_group_state::WriteShareGroupState: WriteShareGroupStateResponse, WriteStateResult;
     delete_share_group_state::DeleteShareGroupState: DeleteShareGroupStateResponse, DeleteStateResult;
     read_share_group_state_summary::ReadShareGroupStateSummary:

@@ -6,11 +6,14 @@ use crate::api::delete_share_group_state::{self as delete, DeleteShareGroupState
 use crate::api::initialize_share_group_state::{self as initialize, InitializeShareGroupState};
 use crate::api::read_share_group_state::{self as read, ReadShareGroupState};
 use crate::api::read_share_group_state_summary::{self as summary, ReadShareGroupStateSummary};
+use crate::api::reconcile_share_state::{self as reconcile, ReconcileShareState};
 use crate::api::write_share_group_state::{self as write, WriteShareGroupState};
 use crate::broker::{Broker, PeerQueue, StateCall, cx};
 use crate::error::ErrorCode;
 use crate::event::PeerChannel;
-use crate::share::{RecordState, ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand, StateResult};
+use crate::share::{
+    RecordState, ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand, StateRequest, StateResult,
+};
 use crate::step::Effect;
 use crate::types::{NodeId, Partition, TopicId};
 use crate::wire::Str;
@@ -48,10 +51,20 @@ pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut V
 fn encode(correlation_id: i32, calls: &[&StateCall]) -> Vec<u8> {
     let group_id = Str::Borrowed(&*calls[0].key.group);
     let (mut initializes, mut reads, mut writes) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut deletes, mut summaries) = (Vec::new(), Vec::new());
+    let (mut deletes, mut summaries, mut logs) = (Vec::new(), Vec::new(), Vec::new());
     for call in calls {
         let SharePartitionKey { topic_id, partition, .. } = call.key;
-        match call.command {
+        let command = match &call.command {
+            StateRequest::Command(command) => command,
+            StateRequest::Reconcile(log) => {
+                logs.push(reconcile::ReconcileTopic {
+                    topic_id,
+                    partitions: vec![reconcile::PartitionData::new(partition, log)],
+                });
+                continue;
+            }
+        };
+        match *command {
             StateCommand::Initialize { state_epoch, start_offset } => {
                 let partitions = vec![initialize::PartitionData { partition, state_epoch, start_offset }];
                 initializes.push(initialize::InitializeStateData { topic_id, partitions });
@@ -73,7 +86,13 @@ fn encode(correlation_id: i32, calls: &[&StateCall]) -> Vec<u8> {
             }
         }
     }
-    match calls[0].command {
+    let StateRequest::Command(command) = &calls[0].command else {
+        return request::<ReconcileShareState>(
+            correlation_id,
+            &reconcile::ReconcileShareStateRequest { group_id, topics: logs },
+        );
+    };
+    match command {
         StateCommand::Initialize { .. } => {
             let body = initialize::InitializeShareGroupStateRequest { group_id, topics: initializes };
             request::<InitializeShareGroupState>(correlation_id, &body)
@@ -129,11 +148,11 @@ fn match_results(queue: &PeerQueue<StateCall>, node: NodeId, bytes: &[u8]) -> Re
 
 fn decode(
     correlation_id: i32,
-    command: &StateCommand,
+    command: &StateRequest,
     bytes: &[u8],
 ) -> Result<Vec<(TopicId, Partition, StateResult)>, String> {
     let mut results = Vec::new();
-    // The five responses have different types with the same field names.
+    // The responses have different types with the same field names.
     macro_rules! collect {
         ($api:ty, $entry:ident => $state:expr) => {
             for topic in response::<$api>(correlation_id, bytes)?.results {
@@ -147,6 +166,10 @@ fn decode(
             }
         };
     }
+    let StateRequest::Command(command) = command else {
+        collect!(ReconcileShareState, entry => ShareState::default());
+        return Ok(results);
+    };
     match *command {
         StateCommand::Initialize { .. } => collect!(InitializeShareGroupState, entry => ShareState::default()),
         StateCommand::Read { .. } => collect!(ReadShareGroupState, entry => read_state(&entry)?),
@@ -189,7 +212,7 @@ mod tests {
     fn push(queue: &mut PeerQueue<StateCall>, group: &str, partition: Partition, command: StateCommand) {
         let key = SharePartitionKey { group: group.into(), topic_id: Uuid([1; 16]), partition };
         let operation: Callback<StateResult> = respond(|_, _, _| {});
-        queue.push(2, StateCall { key, command }, operation);
+        queue.push(2, StateCall { key, command: command.into() }, operation);
     }
 
     fn deleted(correlation_id: i32, entries: &[(Partition, ErrorCode)]) -> Vec<u8> {

@@ -8,6 +8,7 @@ use super::{BackupResult, Decided, Parts, RestoreResult, Task, refusal_of};
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
 use crate::error::ErrorCode;
+use crate::meta::Controller;
 use crate::meta::backup_state::{BackupField, set};
 use crate::meta::{MetadataRecord, Refusal, SECURITY_CHANGES_MAX, SecurityChange};
 use crate::remote::{Store, StoreResult};
@@ -166,7 +167,12 @@ impl Restorer {
         let configs = topics.backup.image.portable_configs();
         let configs: Vec<_> = configs.map(|(kind, name, values)| (kind, name.to_owned(), values.clone())).collect();
         let operation = resume(self.id, Outcome::Decided);
-        parts.decide(cx, |controller| Ok(controller.decide_restore_configs(configs)), operation);
+        let owners = cx.image.missing_owner_records(&topics.backup.image);
+        let decide = |controller: &mut Controller| {
+            let (records, reply) = controller.decide_restore_configs(configs);
+            Ok(([records, owners].concat(), reply))
+        };
+        parts.decide(cx, decide, operation);
         Phase::SettingConfigs(topics)
     }
 

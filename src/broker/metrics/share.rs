@@ -60,7 +60,7 @@ impl ShareScan {
             }
             if let Some(waits) = sources.share_partitions.waits_of(key) {
                 // Counting visits the waiting records, each far more cheaply than a sample.
-                slice.work += (waits.backing_off + waits.blocked_by_key).max(0) as usize / 64;
+                slice.work += (waits.backing_off + waits.blocked_by_key).clamp(0, 16_000) as usize / 64;
                 self.waits.get_or_insert_default().include(&waits, leader.high_watermark());
             }
         }
@@ -102,6 +102,17 @@ fn report_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
         [("accept", stats.accepted), ("release", stats.released), ("reject", stats.rejected), ("renew", stats.renewed)];
     for (kind, count) in by_type {
         slice.labeled(&metrics::SHARE_ACKNOWLEDGED, &[("type", kind)], count as f64);
+    }
+    let drops = sources.share_partitions.drops();
+    for (reason, count) in drops.totals().by_reason() {
+        slice.labeled(&metrics::SHARE_DROPPED, &[("reason", reason)], count as f64);
+    }
+    for (group, topic, drops) in drops.entries().filter(|(group, ..)| group.len() <= GROUP_ID_BYTES_MAX) {
+        let Some(topic) = sources.state.image.topic_by_id(topic) else { continue };
+        for (reason, count) in drops.counts.by_reason().into_iter().filter(|(_, count)| *count > 0) {
+            let labels = [("group", group), ("topic", topic.name.as_str()), ("reason", reason)];
+            slice.labeled(&metrics::SHARE_GROUP_DROPPED, &labels, count as f64);
+        }
     }
     let (dead_letters, dead_letter_failures) = sources.dead_letters.counts();
     slice.count(&metrics::SHARE_EXPIRED_LOCKS, stats.expired_locks);

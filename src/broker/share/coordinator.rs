@@ -14,7 +14,7 @@ use crate::meta::{self, FirstUse, Image, NewTopic, feature};
 use crate::record::{self, Codec, RecordError};
 use crate::removal::Deletion;
 use crate::share::state::{self, coordinator_key, record::Record};
-use crate::share::{SHARE_STATE_TOPIC, ShareError, SharePartitionKey, StateCommand, StateResult};
+use crate::share::{SHARE_STATE_TOPIC, ShareError, SharePartitionKey, StateCommand, StateRequest, StateResult};
 use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
 
 /// Maximum decoded size of a batch in the state log.
@@ -204,7 +204,7 @@ impl ShareCoordinator {
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
         key: &SharePartitionKey,
-        command: StateCommand,
+        command: StateRequest,
         operation: Callback<StateResult>,
     ) {
         let (partition, state_cx) = match self.admit(cx, replicas, key, &command) {
@@ -214,7 +214,13 @@ impl ShareCoordinator {
         let deadline = cx.now.saturating_add(cx.settings.share.write_timeout_ms);
         let token = cx.purgatory.put(Waiting::ShareState(operation), Some(deadline));
         self.runtime.write(cx, replicas, partition, |shard, _| {
-            let (record, result) = match shard.submit(state_cx, key, command) {
+            let decided = match command {
+                StateRequest::Command(command) => shard.submit(state_cx, key, command),
+                StateRequest::Reconcile(log) => {
+                    shard.reconcile(state_cx, key, &log).map(|it| (Some(it), Default::default()))
+                }
+            };
+            let (record, result) = match decided {
                 Ok((record, reply)) => (record, Ok(reply)),
                 Err(error) => (None, Err(error)),
             };
@@ -228,7 +234,7 @@ impl ShareCoordinator {
         cx: &Cx<'_, '_>,
         replicas: &ReplicaManager,
         key: &SharePartitionKey,
-        command: &StateCommand,
+        command: &StateRequest,
     ) -> Result<(Partition, state::Cx), ShareError> {
         if feature::SHARE.level(cx.image) == 0 {
             return Err(disabled());
@@ -237,9 +243,9 @@ impl ShareCoordinator {
             return Err(ShareError::new(ErrorCode::InvalidRequest, "The partition id cannot be a negative number."));
         }
         let partition = ShareCoordinator::partition_of(cx.image, key).ok_or(ErrorCode::NotCoordinator)?;
-        let (_, state_cx) = self.check(cx, replicas, partition, !matches!(command, StateCommand::Summary))?;
+        let (_, state_cx) = self.check(cx, replicas, partition, *command != StateCommand::Summary.into())?;
         // A group must remain deletable after its topics are gone.
-        if !matches!(command, StateCommand::Delete) && cx.image.partition(key.topic_id, key.partition).is_none() {
+        if *command != StateCommand::Delete.into() && cx.image.partition(key.topic_id, key.partition).is_none() {
             return Err(ErrorCode::UnknownTopicOrPartition.into());
         }
         if cx.purgatory.len() >= PARKED_REQUESTS_MAX {

@@ -6,7 +6,7 @@ use crate::broker::peer_queue::{PeerCall, PeerQueue};
 use crate::broker::purgatory::{Callback, map};
 use crate::broker::{Cx, ReplicaManager};
 use crate::error::ErrorCode;
-use crate::share::{ShareError, SharePartitionKey, StateBatch, StateCommand, StateResult};
+use crate::share::{ShareError, SharePartitionKey, StateBatch, StateCommand, StateRequest, StateResult};
 use crate::types::Millis;
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -24,7 +24,7 @@ const CREATE_INTERVAL_MS: Millis = 1_000;
 #[derive(Clone, Debug)]
 pub struct StateCall {
     pub key: SharePartitionKey,
-    pub command: StateCommand,
+    pub(crate) command: StateRequest,
 }
 
 impl PeerCall for StateCall {
@@ -37,12 +37,17 @@ impl PeerCall for StateCall {
 
     /// A request names one group, and each command has its own API.
     fn conflicts_with(&self, other: &Self) -> bool {
-        discriminant(&self.command) != discriminant(&other.command) || self.key.group != other.key.group
+        let kind = |call: &StateCall| match &call.command {
+            StateRequest::Command(command) => Some(discriminant(command)),
+            StateRequest::Reconcile(_) => None,
+        };
+        kind(self) != kind(other) || self.key.group != other.key.group
     }
 
     fn size_bytes(&self) -> usize {
         match &self.command {
-            StateCommand::Write(change) => change.batches.len() * size_of::<StateBatch>(),
+            StateRequest::Command(StateCommand::Write(change)) => change.batches.len() * size_of::<StateBatch>(),
+            StateRequest::Reconcile(log) => size_of_val(log.starts.as_slice()),
             _ => 0,
         }
     }

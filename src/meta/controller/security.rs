@@ -14,8 +14,11 @@ use crate::config::security::{InitialUser, Mechanism};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
-use crate::meta::feature::{IDENTITY_FEATURE, REPAIR_FEATURE, SLOW_REPLICAS_FEATURE, SWITCH_FEATURE};
+use crate::meta::feature::{
+    IDENTITY_FEATURE, RECONCILE_FEATURE, REPAIR_FEATURE, SLOW_REPLICAS_FEATURE, SWITCH_FEATURE,
+};
 use crate::meta::image::BrokerImage;
+use crate::meta::owners::OWNERS_FEATURE;
 use crate::meta::security::{InitialCredential, SCRAM_USER_BYTES_MAX, SecurityChange};
 use crate::security::sasl::scram::{self, ScramCredential, salted_password};
 use crate::types::Millis;
@@ -56,6 +59,8 @@ pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (
         SLOW_REPLICAS_FEATURE,
         IDENTITY_FEATURE,
         SWITCH_FEATURE,
+        RECONCILE_FEATURE,
+        OWNERS_FEATURE,
     ];
     protocols.chain(own.map(|name| (name.to_owned(), 1, 1)))
 }

@@ -60,6 +60,15 @@ impl SharePartition {
                     self.free_keys(offsets.clone());
                 }
             }
+            match kind {
+                _ if settings.dead_letters => {}
+                AcknowledgeType::Reject => self.drops.rejected += offsets.end.abs_diff(offsets.start),
+                AcknowledgeType::Release => {
+                    self.drops.exhausted +=
+                        self.ranges.count(offsets.clone(), |it| it.released_state(settings).is_final());
+                }
+                _ => {}
+            }
             self.ranges.update(offsets, |delivery| {
                 delivery.state = match kind {
                     AcknowledgeType::Gap => RecordState::Archived,

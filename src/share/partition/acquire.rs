@@ -2,6 +2,7 @@
 
 use super::ranges::{Delivery, Lock};
 use super::{AcquireLimits, AcquireMode, AcquiredRange, DeliverySettings, LogBatch, SharePartition};
+use crate::record::job::Gap;
 use crate::share::RecordState;
 use crate::types::{Millis, Offset};
 use std::ops::Range;
@@ -16,7 +17,7 @@ impl SharePartition {
     /// start offset is not stored yet.
     pub fn next_fetch_offset(&self, settings: &DeliverySettings) -> Option<Offset> {
         if self.may_wait() {
-            return self.next_read(Offset::MAX, 1, settings).map(|(offsets, _)| offsets.start);
+            return self.next_read(0..Offset::MAX, 1, settings).map(|(offsets, _)| offsets.start);
         }
         self.acquirable_ranges(settings).next().map(|offsets| offsets.start)
     }
@@ -50,6 +51,7 @@ impl SharePartition {
                 if from >= self.span_end(settings).max(self.ranges.end()) {
                     break;
                 }
+                self.drops.missing += self.archive(from..batch.first_offset);
                 self.archive(from..upto);
             }
             from = batch.last_offset + 1;
@@ -74,7 +76,23 @@ impl SharePartition {
 
     /// Archives committed offsets in which a read found no batch, because compaction has removed them.
     pub fn archive_gap(&mut self, offsets: Range<Offset>) {
-        self.archive(offsets);
+        self.drops.missing += self.archive(offsets);
+        self.ranges.normalize();
+    }
+
+    /// Archives offsets within batches that have no record: those that `member` has just acquired, and waiting ones.
+    /// Otherwise each would hold its key until a member has acknowledged it, which Java's consumer may never do.
+    pub(crate) fn archive_inner_gaps(&mut self, member: &str, gaps: &[Gap]) {
+        let write = self.next_write;
+        for Gap { offsets, is_marker } in gaps {
+            let takes_waiting = self.may_fragment();
+            let known = self.ranges.within(offsets.start..offsets.end.min(self.ranges.end()));
+            let chosen = known.filter(|(_, it)| it.is_held_by(member) || (takes_waiting && it.is_available()));
+            for part in chosen.map(|(part, _)| part).collect::<Vec<_>>() {
+                self.drops.missing += if *is_marker { 0 } else { part.end.abs_diff(part.start) };
+                self.ranges.update(part, |delivery| delivery.transition(RecordState::Archived, write));
+            }
+        }
         self.ranges.normalize();
     }
 
@@ -106,14 +124,16 @@ impl SharePartition {
         })
     }
 
-    fn archive(&mut self, offsets: Range<Offset>) {
-        let write = self.next_write;
+    /// Returns the number of offsets that were available.
+    fn archive(&mut self, offsets: Range<Offset>) -> u64 {
+        let (write, count) = (self.next_write, self.ranges.count(offsets.clone(), Delivery::is_available));
         self.ranges.update(offsets, |delivery| {
             if delivery.is_available() {
                 delivery.transition(RecordState::Archived, write);
             }
         });
         self.ranges.advance_start();
+        count
     }
 
     /// Chooses the offsets that a fetch acquires.

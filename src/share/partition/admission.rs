@@ -102,7 +102,7 @@ impl SharePartition {
     /// Lets the next record of each key in `offsets` go. Normalize the ranges afterwards.
     pub(super) fn free_keys(&mut self, offsets: Range<Offset>) {
         let Some(admission) = &mut self.admission else { return };
-        let freed = admission.keys.finish(offsets);
+        let freed = admission.keys.finish(offsets, |from| self.ranges.first_unsettled(from));
         self.set_blocked(&freed, false);
     }
 
@@ -113,6 +113,7 @@ impl SharePartition {
         while admission.scanned.front().is_some_and(|batch| batch.end <= from) {
             admission.scanned.pop_front();
         }
+        let room = self.room_with(Some(admission), settings);
         let batch = admission.scanned.front_mut()?;
         if self.waits.delay_ms > 0 {
             let sighting = admission.sightings.partition_point(|(end, _)| *end < batch.end);
@@ -122,7 +123,7 @@ impl SharePartition {
         let index = self.ranges.index()?;
         // Records that are in the window already pass whatever its size, so that retries go on.
         let has_enough = index.ready_count + index.locked_count >= settings.max_record_locks;
-        let room = if has_enough { 0 } else { self.room(settings) };
+        let room = if has_enough { 0 } else { room };
         let mut upto = batch.end.min(self.ranges.end().saturating_add(room));
         if admission.due_at.is_some() || upto <= from || self.ranges.start() < admission.barrier {
             return None;

@@ -19,6 +19,8 @@ pub(super) struct Index {
     pub locked_count: i64,
     pub backing_off_count: i64,
     pub blocked_count: i64,
+    /// The number of ranges that make up `blocked_count`.
+    pub blocked_ranges: i64,
     pub ready_count: i64,
     /// The boundaries at which neighbours may have become equal.
     pub touched: Vec<Offset>,
@@ -78,6 +80,7 @@ impl Index {
             set_entry(&mut self.ready, end, first);
         } else if delivery.state == RecordState::Available {
             self.blocked_count += count;
+            self.blocked_ranges += count.signum();
         }
         if let Some(lock) = delivery.active_lock() {
             set_entry(&mut self.locks, (lock.deadline, end), first);

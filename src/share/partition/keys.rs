@@ -1,48 +1,72 @@
 //! The unfinished records of each key. Keys are 64-bit hashes: a collision only makes a record wait.
 
 use crate::types::Offset;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 #[derive(Debug, Default)]
 pub(super) struct KeyQueues {
-    /// Ascending. Most records finish near the front, where a removal is cheap.
-    by_offset: VecDeque<(Offset, u64)>,
-    /// The first unfinished record of each key, and the number of records behind it.
-    heads: BTreeMap<u64, (Offset, i64)>,
-    behind: BTreeSet<(u64, Offset)>,
+    /// The first unfinished record of each key.
+    heads: BTreeMap<Offset, u64>,
+    /// The later records of each key in `heads`. One that finishes before its turn stays until then.
+    behind: BTreeMap<u64, VecDeque<Offset>>,
+    behind_count: usize,
 }
 
 impl KeyQueues {
     /// Adds a record that follows all others. Returns whether it has to wait.
     pub fn push(&mut self, offset: Offset, key: u64) -> bool {
-        self.by_offset.push_back((offset, key));
-        let (_, count) = self.heads.entry(key).and_modify(|(_, count)| *count += 1).or_insert((offset, 0));
-        *count > 0 && self.behind.insert((key, offset))
+        match self.behind.entry(key) {
+            Entry::Occupied(queue) => queue.into_mut().push_back(offset),
+            Entry::Vacant(queue) => {
+                queue.insert(VecDeque::new());
+                self.heads.insert(offset, key);
+                return false;
+            }
+        }
+        self.behind_count += 1;
+        true
     }
 
-    /// Removes finished records. Returns those that have become the first of their key.
-    pub fn finish(&mut self, offsets: Range<Offset>) -> Vec<Offset> {
-        let [from, upto] =
-            [offsets.start, offsets.end].map(|at| self.by_offset.partition_point(|(other, _)| *other < at));
+    /// Removes finished records, and returns those that have become the first of their key. `first_unfinished` finds
+    /// the first such offset from its argument on.
+    pub fn finish(&mut self, offsets: Range<Offset>, first_unfinished: impl Fn(Offset) -> Offset) -> Vec<Offset> {
+        let keys: Vec<u64> = self.heads.extract_if(offsets, |_, _| true).map(|(_, key)| key).collect();
         let mut freed = Vec::new();
-        for (offset, key) in self.by_offset.drain(from..upto) {
-            let Some((mut head, count)) = self.heads.remove(&key).filter(|(_, count)| *count > 0) else { continue };
+        for key in keys {
+            let queue = self.behind.get_mut(&key).expect("a head has a queue");
+            self.behind_count -= queue.len();
             // Retention, compaction and aborted transactions also finish records that are not the first.
-            if head != offset {
-                self.behind.remove(&(key, offset));
-            } else if let Some(&(_, next)) = self.behind.range((key, offset)..).next() {
-                self.behind.remove(&(key, next));
-                freed.push(next);
-                head = next;
+            while let Some(&front) = queue.front()
+                && let next = first_unfinished(front)
+                && next > front
+            {
+                queue.drain(..queue.partition_point(|offset| *offset < next));
             }
-            self.heads.insert(key, (head, count - 1));
+            let Some(head) = queue.pop_front() else {
+                self.behind.remove(&key);
+                continue;
+            };
+            self.behind_count += queue.len();
+            if queue.len() < queue.capacity() / 3 {
+                queue.shrink_to(queue.len() * 3 / 2);
+            }
+            self.heads.insert(head, key);
+            freed.push(head);
         }
+        freed.sort_unstable();
         freed
+    }
+
+    /// The number of records that are not the first of their key.
+    pub fn behind_count(&self) -> i64 {
+        self.behind_count as i64
     }
 
     /// The record with the most records behind it, and their number.
     pub fn worst(&self) -> Option<(Offset, i64)> {
-        self.heads.values().copied().filter(|(_, count)| *count > 0).max_by_key(|&(first, count)| (count, -first))
+        let backlogs = self.heads.iter().map(|(offset, key)| (*offset, self.behind[key].len() as i64));
+        backlogs.filter(|(_, count)| *count > 0).max_by_key(|&(first, count)| (count, -first))
     }
 }

@@ -16,6 +16,7 @@ mod acquire;
 mod admission;
 mod backoff;
 mod dead_letters;
+mod handover;
 mod index;
 mod keys;
 mod ranges;
@@ -25,11 +26,12 @@ mod writes;
 
 pub use acknowledge::validate_acknowledgements;
 pub(crate) use admission::{Scan, ScannedBatch};
+pub(crate) use types::Drops;
 pub use types::{
     AcknowledgeType, Acknowledged, AcknowledgementBatch, AcquireLimits, AcquireMode, AcquiredRange, DeadLetterRange,
     DeliverySettings, LogBatch, WriteId,
 };
-pub(crate) use waits::{ShareWaits, WaitSettings};
+pub(crate) use waits::{Budget, ShareWaits, WaitSettings};
 
 use crate::planted::Flaw;
 use crate::share::{RecordState, ShareState};
@@ -60,13 +62,16 @@ pub struct SharePartition {
     dead_letters_in_flight: usize,
     dead_letter_backoff: Backoff,
     waits: WaitSettings,
-    /// The unfinished records that the window may have in addition to the locks.
-    waiting_max: i64,
+    budget: Budget,
     /// Present if the group has a delay or key order.
     admission: Option<Box<Admission>>,
     admission_generation: u64,
     /// Offsets in settled ranges that the share coordinator may still hold in pieces. The next write merges them.
     unmerged: Vec<Offset>,
+    /// Since the last call of [`SharePartition::take_drops`].
+    drops: Drops,
+    /// The records that members held when the previous leader [handed over](handover).
+    inherited: Vec<std::ops::Range<Offset>>,
 }
 
 impl SharePartition {
@@ -111,7 +116,14 @@ impl SharePartition {
             dead_letters_in_flight: 0,
             dead_letter_backoff: Backoff::default(),
             waits: WaitSettings::default(),
-            waiting_max: waits::WAITING_RECORDS_MAX,
+            budget: Budget::PARTITION_MAX,
+            drops: Drops::default(),
+            inherited: stored
+                .batches
+                .iter()
+                .filter(|batch| batch.state == RecordState::Acquired)
+                .map(|batch| batch.first_offset..batch.last_offset.saturating_add(1))
+                .collect(),
             admission: None,
             admission_generation: 0,
             unmerged: Vec::new(),
@@ -138,22 +150,34 @@ impl SharePartition {
         if log_start_offset <= self.ranges.start() {
             return;
         }
+        // The holder may still be working on a record, so its key stays taken.
+        let holds_key = |delivery: &Delivery| self.waits.orders_by_key && delivery.lock.is_some();
+        let expires =
+            |it: &Delivery| !holds_key(it) && matches!(it.state, RecordState::Available | RecordState::Acquired);
+        self.drops.deleted += self.ranges.count(0..log_start_offset, expires);
         let write = self.next_write;
-        self.ranges.update(0..log_start_offset, |delivery| match delivery.state {
-            // The holder may still be working on the record, so its key stays taken.
-            _ if self.waits.orders_by_key && delivery.lock.is_some() => {}
-            RecordState::Available | RecordState::Acquired => delivery.transition(RecordState::Archived, write),
-            _ => delivery.lock = None,
+        self.ranges.update(0..log_start_offset, |delivery| {
+            if expires(delivery) {
+                delivery.transition(RecordState::Archived, write);
+            } else if !holds_key(delivery) {
+                delivery.lock = None;
+            }
         });
         self.ranges.normalize();
+    }
+
+    /// The offsets that have been archived unprocessed and without a dead letter since the last call.
+    pub(crate) fn take_drops(&mut self) -> Drops {
+        std::mem::take(&mut self.drops)
     }
 
     /// Ends the delivery attempts of a member whose share session has closed.
     pub fn release_member(&mut self, now: Millis, member: &str, settings: &DeliverySettings) {
         let write = self.next_write;
-        self.ranges.update_selected(Index::locked_or_unstored, |_, delivery| {
+        self.ranges.update_selected(Index::locked_or_unstored, |offsets, delivery| {
             if delivery.is_held_by(member) {
                 delivery.abandon(now, settings, &self.waits, write);
+                self.drops.exhausted += if delivery.state.is_final() { offsets.unsigned_abs() } else { 0 };
             } else if let Some(lock) = delivery.lock.as_mut().filter(|lock| *lock.member == *member) {
                 // If the pending acknowledgement is rolled back, the lock expires at once.
                 lock.deadline = now;
@@ -181,6 +205,7 @@ impl SharePartition {
                 if delivery.active_lock().is_some_and(|lock| lock.deadline <= now) {
                     delivery.abandon(now, settings, &self.waits, write);
                     expired += offsets.unsigned_abs();
+                    self.drops.exhausted += if delivery.state.is_final() { offsets.unsigned_abs() } else { 0 };
                 }
             },
         );
@@ -195,7 +220,10 @@ impl SharePartition {
         let settled = |delivery: &Delivery| {
             delivery.lock.is_none() && delivery.state != RecordState::Archiving && !awaits_retry(delivery)
         };
-        self.writes_in_flight == 0 && !self.has_unwritten_changes() && self.ranges.deliveries().all(settled)
+        self.writes_in_flight == 0
+            && !self.has_unwritten_changes()
+            && !self.has_inherited_records()
+            && self.ranges.deliveries().all(settled)
     }
 }
 

@@ -222,6 +222,14 @@ impl Ranges {
         )
     }
 
+    /// The number of `offsets` in the chosen states.
+    pub fn count(&self, offsets: Range<Offset>, is_chosen: impl Fn(&Delivery) -> bool) -> u64 {
+        self.within(offsets)
+            .filter(|(_, delivery)| is_chosen(delivery))
+            .map(|(part, _)| part.end.abs_diff(part.start))
+            .sum()
+    }
+
     /// Changes the state of `offsets`, ignoring those below the start offset. Call [`Self::normalize`] afterwards.
     pub fn update(&mut self, offsets: Range<Offset>, mut change: impl FnMut(&mut Delivery)) {
         let (from, upto) = (offsets.start.max(self.start), offsets.end);

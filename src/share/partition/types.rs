@@ -101,3 +101,15 @@ pub struct DeadLetterRange {
     /// A member rejected the records. Otherwise they reached the delivery limit.
     pub rejected: bool,
 }
+
+/// Offsets that a group has passed although no member has accepted them, and that have no dead letter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Drops {
+    /// The log start offset has passed them.
+    pub deleted: u64,
+    /// A read has found no record there. In a compacted topic, a later record has replaced each.
+    pub missing: u64,
+    pub rejected: u64,
+    /// They have reached the delivery limit.
+    pub exhausted: u64,
+}

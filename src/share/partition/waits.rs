@@ -1,8 +1,9 @@
 //! The window of a group whose records may wait: for a back-off, the group's delay, or an earlier record of their key.
 //!
-//! It limits the number of unfinished records, and not their distance from the start offset.
+//! It limits the number of unfinished records, and not their distance from the start offset. Records that only wait for
+//! their key need little memory and no stored state, so a backlog of them may exceed that limit.
 
-use super::admission::SKIPPED_OFFSETS_MAX;
+use super::admission::{Admission, SKIPPED_OFFSETS_MAX};
 use super::ranges::Delivery;
 use super::{DeliverySettings, SharePartition};
 use crate::planted::Flaw;
@@ -13,6 +14,35 @@ use std::ops::Range;
 pub(super) const WAITING_RECORDS_MAX: i64 = 10_000;
 /// Each unfinished record can need two of the 40,000 state batches that the share coordinator stores.
 const UNFINISHED_RECORDS_MAX: i64 = 16_000;
+/// The memory that one share-partition may use for a backlog beyond that, in bytes.
+const BACKLOG_BYTES_MAX: i64 = 64 << 20;
+/// The memory for a record that waits for its key, and for a run of such records with the finished run after it.
+const BLOCKED_RECORD_BYTES: i64 = 24;
+const BLOCKED_RANGE_BYTES: i64 = 320;
+/// Bounds on [`SharePartition::state_batches_needed`]. At the first, the backlog takes no more records. Its runs still
+/// split as other keys pass them, so at the second only the records near the start offset are delivered.
+const ADMISSION_BATCHES_MAX: i64 = 28_000;
+const DELIVERY_BATCHES_MAX: i64 = 30_000;
+
+/// What a share-partition has of its broker's limits, or may have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Budget {
+    /// Unfinished records beyond the locks.
+    pub records: i64,
+    pub backlog_bytes: i64,
+}
+
+impl Budget {
+    pub(super) const PARTITION_MAX: Budget = Budget { records: WAITING_RECORDS_MAX, backlog_bytes: BACKLOG_BYTES_MAX };
+
+    pub fn plus(self, other: Budget) -> Budget {
+        Budget { records: self.records + other.records, backlog_bytes: self.backlog_bytes + other.backlog_bytes }
+    }
+
+    pub fn minus(self, other: Budget) -> Budget {
+        Budget { records: self.records - other.records, backlog_bytes: self.backlog_bytes - other.backlog_bytes }
+    }
+}
 
 /// The group settings that make records wait. By default all are off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,6 +89,10 @@ impl SharePartition {
         self.ranges.index().is_some()
     }
 
+    pub(crate) fn orders_by_key(&self) -> bool {
+        self.waits.orders_by_key
+    }
+
     /// Applies the group's settings, and returns whether they have changed. Call it before each acquisition.
     ///
     /// The time of a release is not kept, so after a load or a change of the back-off every wait starts again.
@@ -89,18 +123,23 @@ impl SharePartition {
     }
 
     /// Limits the window to what is left of the broker's budget. The records that are in it stay.
-    pub(crate) fn set_budget(&mut self, records: i64) {
-        self.waiting_max = records.clamp(0, WAITING_RECORDS_MAX);
+    pub(crate) fn set_budget(&mut self, left: Budget) {
+        self.budget.records = left.records.clamp(0, WAITING_RECORDS_MAX);
+        self.budget.backlog_bytes = left.backlog_bytes.clamp(0, BACKLOG_BYTES_MAX);
     }
 
-    /// The records that count against the broker's budget.
-    pub(crate) fn budget_used(&self, settings: &DeliverySettings) -> i64 {
-        (self.unfinished() - settings.max_record_locks).max(0)
+    pub(crate) fn budget_used(&self, settings: &DeliverySettings) -> Budget {
+        let records = (self.unfinished() - settings.max_record_locks).clamp(0, WAITING_RECORDS_MAX);
+        let admission = self.admission.as_deref().filter(|_| self.unfinished() > self.window_size(settings));
+        Budget { records, backlog_bytes: admission.map_or(0, |admission| self.backlog_bytes(admission)) }
     }
 
     /// Whether waiting records keep new ones out of the window.
     pub(crate) fn is_paused(&self, settings: &DeliverySettings) -> bool {
-        self.room(settings) == 0 && self.ranges.index().is_some_and(|index| index.locked_count < self.unfinished())
+        // After a load, the blocked records are not known until the scan has passed them.
+        self.admission.as_ref().is_none_or(|admission| admission.end >= self.ranges.end())
+            && self.room(settings) == 0
+            && self.ranges.index().is_some_and(|index| index.locked_count < self.unfinished())
     }
 
     /// `None` unless records may wait. `is_paused` is left to the owner, which has the settings.
@@ -117,17 +156,18 @@ impl SharePartition {
         })
     }
 
-    /// The offsets below `end` to read for up to `max_records` records, and the number that can be acquired there.
+    /// The part of `offsets` to read for up to `max_records` records, and the number that can be acquired there.
     pub(crate) fn next_read(
         &self,
-        end: Offset,
+        Range { start, end }: Range<Offset>,
         max_records: i64,
         settings: &DeliverySettings,
     ) -> Option<(Range<Offset>, i64)> {
         let index = self.ranges.index().filter(|_| self.start_offset_stored)?;
         let (end, wanted) = (end.min(self.window_end(settings)), max_records.min(self.free_locks(settings)));
-        let undelivered = std::iter::once(self.ranges.end()..Offset::MAX);
-        let mut ready = index.ready.iter().map(|(end, first)| *first..*end).chain(undelivered).peekable();
+        let undelivered = std::iter::once(self.ranges.end().max(start)..Offset::MAX);
+        let ready = index.ready.range(start.saturating_add(1)..).map(|(end, first)| start.max(*first)..*end);
+        let mut ready = ready.chain(undelivered).peekable();
         let from = ready.peek()?.start;
         let (mut upto, mut count) = (from, 0);
         for offsets in ready {
@@ -144,6 +184,9 @@ impl SharePartition {
     /// No offset from this one on can be acquired.
     pub(super) fn window_end(&self, settings: &DeliverySettings) -> Offset {
         match &self.admission {
+            Some(admission) if self.is_fragmented(admission, settings) => {
+                admission.end.min(self.ranges.start().saturating_add(settings.max_record_locks))
+            }
             Some(admission) => admission.end,
             None => self.ranges.end().saturating_add(self.room(settings)),
         }
@@ -155,9 +198,50 @@ impl SharePartition {
     }
 
     /// The number of records that may still enter the window.
-    pub(super) fn room(&self, settings: &DeliverySettings) -> i64 {
-        let size = settings.max_record_locks.saturating_add(self.waiting_max).min(UNFINISHED_RECORDS_MAX);
-        (size - self.unfinished()).max(0)
+    fn room(&self, settings: &DeliverySettings) -> i64 {
+        self.room_with(self.admission.as_deref(), settings)
+    }
+
+    pub(super) fn room_with(&self, admission: Option<&Admission>, settings: &DeliverySettings) -> i64 {
+        let size = self.window_size(settings);
+        let in_backlog = admission.filter(|_| self.waits.orders_by_key).map_or(0, |admission| {
+            // A quarter of the memory is kept for the runs that split later.
+            let bytes = self.budget.backlog_bytes / 4 * 3 - self.backlog_bytes(admission);
+            let batches = ADMISSION_BATCHES_MAX - self.state_batches_needed();
+            (size - self.unblocked()).min(batches / 2).min(bytes / BLOCKED_RECORD_BYTES)
+        });
+        (size - self.unfinished()).max(in_backlog).max(0)
+    }
+
+    /// Whether the state has room for more runs of finished records.
+    pub(super) fn may_fragment(&self) -> bool {
+        self.may_wait() && self.state_batches_needed() < ADMISSION_BATCHES_MAX
+    }
+
+    fn is_fragmented(&self, admission: &Admission, settings: &DeliverySettings) -> bool {
+        self.waits.orders_by_key
+            && self.unfinished() > self.window_size(settings)
+            && (self.state_batches_needed() >= DELIVERY_BATCHES_MAX
+                || self.backlog_bytes(admission) > self.budget.backlog_bytes)
+    }
+
+    fn window_size(&self, settings: &DeliverySettings) -> i64 {
+        settings.max_record_locks.saturating_add(self.budget.records).min(UNFINISHED_RECORDS_MAX)
+    }
+
+    /// An upper bound. A blocked run needs one batch for the finished records after it, and another record two.
+    fn state_batches_needed(&self) -> i64 {
+        2 * self.unblocked() + self.ranges.index().map_or(0, |index| index.blocked_ranges)
+    }
+
+    fn backlog_bytes(&self, admission: &Admission) -> i64 {
+        let ranges = self.ranges.index().map_or(0, |index| index.blocked_ranges);
+        admission.keys.behind_count() * BLOCKED_RECORD_BYTES + ranges * BLOCKED_RANGE_BYTES
+    }
+
+    /// The unfinished records that do not wait for their key.
+    fn unblocked(&self) -> i64 {
+        self.unfinished() - self.ranges.index().map_or(0, |index| index.blocked_count)
     }
 
     fn unfinished(&self) -> i64 {

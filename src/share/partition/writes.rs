@@ -76,13 +76,10 @@ impl SharePartition {
             self.merge_all_stored();
         }
         let next_write = self.next_write;
+        let mut finished: Vec<Range<Offset>> = Vec::new();
         if succeeded && self.may_wait() {
-            let finished = self.carried_by(id).filter(|(_, delivery)| delivery.state.is_final());
-            let finished: Vec<Range<Offset>> = finished.map(|(offsets, _)| offsets).collect();
-            for offsets in finished {
-                self.unmerged.push(offsets.start);
-                self.free_keys(offsets);
-            }
+            let carried = self.carried_by(id).filter(|(_, delivery)| delivery.state.is_final());
+            finished.extend(carried.map(|(offsets, _)| offsets));
         }
         self.ranges.update_selected(
             |index| index.carried_by(id).collect(),
@@ -103,6 +100,13 @@ impl SharePartition {
                 }
             },
         );
+        if !finished.is_empty() {
+            for offsets in finished {
+                self.unmerged.push(offsets.start);
+                self.free_keys(offsets);
+            }
+            self.ranges.normalize();
+        }
     }
 
     /// Overlapping writes cannot count each other's acknowledgements, so one more write follows the last of them and

@@ -35,6 +35,26 @@ message! {
     }
 }
 
+/// [`ShareSnapshotValue`] with kq's own tagged field, which other readers skip.
+mod extended {
+    use super::StateBatch;
+
+    crate::message! {
+        SnapshotValue: key 0, versions 0..=0, flexible 0;
+        struct SnapshotValue {
+            snapshot_epoch: i32 [0..],
+            state_epoch: i32 [0..],
+            leader_epoch: i32 [0..],
+            start_offset: i64 [0..],
+            delivery_complete_count: i32 [0.., tag 0, default -1],
+            create_timestamp: i64 [0..],
+            write_timestamp: i64 [0..],
+            state_batches: Vec<StateBatch> [0..],
+            is_reconciled: bool [0.., tag 16000],
+        }
+    }
+}
+
 message! {
     ShareUpdateKey<'a>: key 1, versions 0..=0, flexible none;
     struct ShareUpdateKey<'a> {
@@ -66,6 +86,8 @@ pub(crate) struct Snapshot {
     pub created_at: Millis,
     /// Later than `created_at` if the snapshot was rewritten only so that the log can be pruned.
     pub written_at: Millis,
+    /// The stored leader epoch is at least that of every record in the state. Earlier releases do not ensure that.
+    pub is_reconciled: bool,
     pub state: ShareState,
 }
 
@@ -91,8 +113,9 @@ impl Record {
     /// Serializes the key and value.
     pub fn encode(&self) -> (Vec<u8>, Option<Vec<u8>>) {
         let (key_type, value) = match &self.value {
-            Value::Snapshot(Snapshot { epoch, created_at, written_at, state }) => {
-                let value = ShareSnapshotValue {
+            Value::Snapshot(Snapshot { epoch, created_at, written_at, is_reconciled, state }) => {
+                let value = extended::SnapshotValue {
+                    is_reconciled: *is_reconciled,
                     snapshot_epoch: *epoch,
                     state_epoch: state.state_epoch,
                     leader_epoch: state.leader_epoch,
@@ -156,7 +179,7 @@ fn decode_value(key_type: i16, value: &[u8]) -> Result<Value, &'static str> {
         };
         return Ok(Value::Update { snapshot_epoch: value.snapshot_epoch, change });
     }
-    let value = ShareSnapshotValue::read(body, version).map_err(|_| BAD_VALUE)?;
+    let value = extended::SnapshotValue::read(body, version).map_err(|_| BAD_VALUE)?;
     let state = ShareState {
         state_epoch: value.state_epoch,
         leader_epoch: value.leader_epoch,
@@ -165,7 +188,13 @@ fn decode_value(key_type: i16, value: &[u8]) -> Result<Value, &'static str> {
         batches: decode_batches(&value.state_batches).ok_or(BAD_VALUE)?,
     };
     let (created_at, written_at) = (value.create_timestamp, value.write_timestamp);
-    Ok(Value::Snapshot(Snapshot { epoch: value.snapshot_epoch, created_at, written_at, state }))
+    Ok(Value::Snapshot(Snapshot {
+        epoch: value.snapshot_epoch,
+        created_at,
+        written_at,
+        is_reconciled: value.is_reconciled,
+        state,
+    }))
 }
 
 fn encode_batches(batches: &[share::StateBatch]) -> Vec<StateBatch> {

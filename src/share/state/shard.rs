@@ -3,10 +3,10 @@
 //! Every command that succeeds, except a summary, produces a record even if it changes nothing. Its reply waits for
 //! the commit, which a deposed coordinator cannot achieve, so no caller acts on outdated state.
 
-use super::batches::{combine, count_final};
+use super::batches::{clip, combine, count_final};
 use super::record::{Record, Snapshot, Value};
 use crate::error::ErrorCode;
-use crate::share::{ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand};
+use crate::share::{LogEpochs, ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand};
 use crate::types::{Epoch, Millis, Offset, TopicId};
 use std::collections::BTreeMap;
 
@@ -86,7 +86,12 @@ impl Shard {
             }
             StateCommand::Read { leader_epoch } => {
                 let entry = self.entry_for_leader(key, leader_epoch, "Read")?;
-                let value = entry.write(cx, &no_change(leader_epoch))?;
+                let is_new_leader = leader_epoch > entry.current.state.leader_epoch;
+                let mut value = entry.write(cx, &no_change(leader_epoch))?;
+                // A leader that has not reconciled first is of an earlier release.
+                if is_new_leader && std::mem::take(&mut entry.current.is_reconciled) {
+                    value = entry.snapshot(cx);
+                }
                 reply = entry.current.state.clone();
                 value
             }
@@ -105,6 +110,24 @@ impl Shard {
             StateCommand::Summary => return Ok((None, self.summarize(key))),
         };
         Ok((Some(Record { key: key.clone(), value }), reply))
+    }
+
+    /// Fences earlier leaders, and cuts the state where the epochs after the stored one begin. No member can have seen
+    /// those records, so any state there belongs to others that an unclean election or a power cut has removed.
+    pub fn reconcile(&mut self, cx: Cx, key: &SharePartitionKey, log: &LogEpochs) -> Result<Record, ShareError> {
+        let entry = self.entry_for_leader(key, log.leader_epoch, "Read")?;
+        let Snapshot { state, is_reconciled, .. } = &mut entry.current;
+        // A repeated request may arrive after its leader's writes.
+        if *is_reconciled && state.leader_epoch < log.leader_epoch {
+            let later = log.starts.iter().find(|(epoch, _)| *epoch > state.leader_epoch);
+            let end = later.map_or(log.end, |(_, start)| *start).max(0);
+            if state.start_offset > end || state.batches.last().is_some_and(|batch| batch.last_offset >= end) {
+                (state.start_offset, state.batches) = (state.start_offset.min(end), clip(&state.batches, end));
+                state.delivery_complete_count = count_final(&state.batches);
+            }
+        }
+        (state.leader_epoch, *is_reconciled) = (log.leader_epoch, true);
+        Ok(Record { key: key.clone(), value: entry.snapshot(cx) })
     }
 
     /// Deletes the share-partitions of deleted topics.
@@ -163,7 +186,8 @@ impl Shard {
         let delivery_complete_count = if start_offset < 0 { -1 } else { 0 };
         let state =
             ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches: Vec::new() };
-        let value = Value::Snapshot(Snapshot { epoch, created_at: cx.now, written_at: cx.now, state });
+        let value =
+            Value::Snapshot(Snapshot { epoch, created_at: cx.now, written_at: cx.now, is_reconciled: false, state });
         self.replay(cx.log_end, Record { key: key.clone(), value: value.clone() });
         Ok(value)
     }

@@ -274,7 +274,7 @@ fn records_have_kafkas_layout() {
     let key_bytes = |key_type: u8| [&[0, key_type, 0, 1, b'g'][..], &[1; 16], &[0, 0, 0, 2]].concat();
     let encode = |value| Record { key: key(1), value }.encode();
 
-    let snapshot = Snapshot { epoch: 1, created_at: 10, written_at: 11, state: change.clone() };
+    let snapshot = Snapshot { epoch: 1, created_at: 10, written_at: 11, is_reconciled: false, state: change.clone() };
     let epochs: [u8; 14] = [0, 0, 0, 0, 0, 1, 0, 0, 0, 3, 0, 0, 0, 4];
     let bytes = [&epochs[..], &long(5), &long(10), &long(11), &batches[..], &tags].concat();
     assert_eq!(encode(Value::Snapshot(snapshot)), (key_bytes(0), Some(bytes)));
@@ -310,5 +310,28 @@ fn batches_travel_as_text_and_are_clipped_without_their_locks() {
     assert_eq!(super::clip(&batches, 6), [batch(3, 3, Available), batch(4, 5, Acknowledged)]);
     for invalid in ["1,0,2,1;", "-1,1,2,1;", "1,1,9,1;", "1,1,2;", "9223372036854775807,1,2,1;", "x"] {
         assert_eq!(super::from_text(invalid), None, "{invalid}");
+    }
+}
+
+#[test]
+fn only_the_state_that_a_reconciled_leader_has_written_is_cut_to_the_log() {
+    for is_released_leader in [false, true] {
+        let mut f = Fixture::initialized(&[1]);
+        let reconcile = |f: &mut Fixture, leader_epoch, end| {
+            let log = crate::share::LogEpochs { leader_epoch, starts: vec![(0, 0), (3, 4)], end };
+            let record = f.shard.reconcile(f.cx(), &key(1), &log).unwrap();
+            f.append(vec![record]);
+        };
+        reconcile(&mut f, 1, 0);
+        let leader_epoch = 1 + i32::from(is_released_leader);
+        f.run(1, StateCommand::Read { leader_epoch }).unwrap();
+        let change = ShareState { state_epoch: STATE_EPOCH, leader_epoch, start_offset: 9, ..ShareState::default() };
+        f.run(1, StateCommand::Write(change)).unwrap();
+        if !is_released_leader {
+            reconcile(&mut f, leader_epoch, 0);
+            assert_eq!(f.summary(1).0, 9, "a repeated request");
+        }
+        reconcile(&mut f, 3, 20);
+        assert_eq!(f.summary(1).0, if is_released_leader { 9 } else { 4 });
     }
 }

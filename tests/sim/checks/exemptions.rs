@@ -24,7 +24,7 @@ exemptions! {
     UnrecordedEpoch,
     UnnoticedDamage,
     JumpedClock,
-    ExpiredJob,
+
     UncommittedBytes,
     StrayDirectory,
     AcceptedLostLogs,

@@ -70,7 +70,7 @@ pub fn topic(scenario: &Scenario, name: &str, purpose: Purpose, partitions: i32,
     }
     let mut configs: Vec<_> = configs.into_iter().map(|(name, value): (_, i64)| (name, value.to_string())).collect();
     configs.extend(is_tiered.then(|| ("remote.storage.enable", "true".to_owned())));
-    let is_lazy = scenario.has(Part::LazyFlush) && name == "topic-1";
+    let is_lazy = scenario.has(Part::LazyFlush) && (name == "topic-1" || purpose == Purpose::Queue);
     let durability = if is_lazy { Durability::PageCache } else { Durability::Disk };
     Topic {
         name: name.to_owned(),

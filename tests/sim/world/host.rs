@@ -347,6 +347,9 @@ impl Cluster {
     /// Gives up what a single broker has acknowledged before it was on disk, also in responses that are on their way.
     fn lose_page_cache(&mut self) {
         Exemption::PageCacheLoss.when(self.oracle.power_cut());
+        if self.scenario.has(Part::LazyFlush) {
+            self.oracle.shares.forget_records();
+        }
         for client_index in 0..self.clients.len() {
             self.reconnect(client_index);
             let is_lazy = |topic: usize| self.topics[topic].durability == Durability::PageCache;

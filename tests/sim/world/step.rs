@@ -44,6 +44,11 @@ impl Cluster {
 
     pub fn perform(&mut self, h: usize, effects: Vec<Effect<'_>>) {
         let (mut stopped, mut again) = (false, Vec::new());
+        if let Some(drops) =
+            self.hosts[h].process.as_ref().map(|it| it.node.status().dropped_share_records()).filter(|it| *it != (0, 0))
+        {
+            self.oracle.shares.drops.insert((h, self.hosts[h].incarnation), drops);
+        }
         for effect in effects {
             self.trace(|| format!("n{}   {}", h + 1, brief(&effect)));
             self.check_removal(h, &effect);

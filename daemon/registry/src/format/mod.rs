@@ -192,9 +192,11 @@ impl Parsed {
     pub fn encode_text(&self, id: i32, message: Option<&str>, text: &str) -> Result<Vec<u8>, String> {
         let mut out = frame::prefix(id);
         match &self.0 {
-            Format::Avro(avro) => avro.encode_text(text, &mut out),
+            Format::Avro(avro) => avro.encode_text(text, &mut out).and_then(|()| json::text::check_keys(text)),
             Format::Json(json) => json.encode_text(text, &mut out),
-            Format::Protobuf(protobuf) => protobuf.encode_text(message, text, &mut out),
+            Format::Protobuf(protobuf) => {
+                protobuf.encode_text(message, text, &mut out).and_then(|()| json::text::check_keys(text))
+            }
         }?;
         Ok(out)
     }

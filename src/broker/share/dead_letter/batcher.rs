@@ -5,13 +5,13 @@
 
 use super::{DeadLetterCause, DeadLetters};
 use crate::record::builder::HeaderRef;
-use crate::record::{Builder, Codec, HEADER_BYTES, decode};
+use crate::record::{Builder, Codec, HEADER_BYTES, Record, decode};
 use crate::types::{Millis, Offset};
 
 /// A batch takes no further dead letter at this size.
 const BATCH_BYTES_MAX: usize = 1 << 20;
-/// Maximum size to which a source batch is decompressed on the event loop.
-const INLINE_DECOMPRESSION_BYTES_MAX: usize = 4 << 20;
+/// The header with the timestamp of the record that failed. It distinguishes a later record at the same offset.
+const TIMESTAMP_HEADER: &str = "__dlq.errors.timestamp";
 
 #[derive(Debug)]
 pub(super) struct Batcher {
@@ -58,6 +58,11 @@ impl Batcher {
         self.next_offset
     }
 
+    /// The offsets that remain to be handled.
+    pub fn remaining(&self) -> std::ops::Range<Offset> {
+        self.next_offset..self.last_offset + 1
+    }
+
     pub fn count(&self) -> u64 {
         self.count
     }
@@ -90,7 +95,7 @@ impl Batcher {
     /// Adds dead letters with only headers for the offsets below `end`, as far as they fit.
     pub fn push_headers_until(&mut self, end: Offset) {
         while self.next_offset < end && !self.is_batch_complete() {
-            self.push(None, None);
+            self.push(None);
         }
     }
 
@@ -109,9 +114,9 @@ impl Batcher {
         }
     }
 
-    /// Adds dead letters for the records of `source`, a batch that ends at `end`, as far as they fit.
+    /// Adds dead letters for the records of `source`, an uncompressed batch that ends at `end`, as far as they fit.
     pub fn push_records(&mut self, source: &[u8], end: Offset) {
-        let Ok(decoded) = decode(source, INLINE_DECOMPRESSION_BYTES_MAX) else { return self.push_headers_until(end) };
+        let Ok(decoded) = decode(source, 0) else { return self.push_headers_until(end) };
         for record in decoded.iter() {
             let Ok(record) = record else { return self.push_headers_until(end) };
             self.push_compacted_until(record.offset);
@@ -119,29 +124,33 @@ impl Batcher {
                 return;
             }
             if record.offset == self.next_offset {
-                self.push(record.key, record.value);
+                self.push(Some(&record));
             }
         }
         self.push_compacted_until(end);
     }
 
     /// Adds the next dead letter, or marks the batch as full. A record that the topic would refuse is left out.
-    fn push(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
+    fn push(&mut self, record: Option<&Record<'_>>) {
+        let (key, value) = record.map_or((None, None), |record| (record.key, record.value));
+        let timestamp = record.map(|record| record.timestamp.to_string());
         let offset = self.next_offset.to_string();
         // Kafka's texts, which applications match on.
         let message = match self.cause {
             DeadLetterCause::Rejected => "Offset rejected by client.",
             DeadLetterCause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
         };
-        let headers: [HeaderRef<'_>; 6] = [
+        let headers = [
             ("__dlq.errors.topic", self.topic.as_str()),
             ("__dlq.errors.partition", self.partition.as_str()),
             ("__dlq.errors.offset", offset.as_str()),
             ("__dlq.errors.group", self.group.as_str()),
             ("__dlq.errors.delivery.count", self.delivery_count.as_str()),
             ("__dlq.errors.message", message),
-        ]
-        .map(|(name, text)| (name.as_bytes(), Some(text.as_bytes())));
+        ];
+        let headers = headers.into_iter().chain(timestamp.as_deref().map(|text| (TIMESTAMP_HEADER, text)));
+        let headers: Vec<HeaderRef<'_>> =
+            headers.map(|(name, text)| (name.as_bytes(), Some(text.as_bytes()))).collect();
         let fits = HEADER_BYTES + Builder::size_of(key, value, &headers) <= self.max_bytes;
         let (key, value) = if self.copies_records && fits { (key, value) } else { (None, None) };
         let size = self.builder.size() + Builder::size_of(key, value, &headers);
@@ -168,8 +177,8 @@ mod tests {
     }
 
     /// A batch at offset 10, from the offset delta and the value size of each record.
-    fn source(codec: Codec, records: &[(i32, usize)]) -> Vec<u8> {
-        let mut builder = Builder::new(codec, None);
+    fn source(records: &[(i32, usize)]) -> Vec<u8> {
+        let mut builder = Builder::new(Codec::None, None);
         builder.set_position(10, 0);
         for &(delta, size) in records {
             builder.push_at(delta, 0, Some("k".as_bytes()), Some(vec![0; size].as_slice()), &[]);
@@ -195,7 +204,7 @@ mod tests {
     fn a_dead_letter_has_its_origin_and_a_copy_of_only_its_record() {
         let mut batcher = batcher(11, 11, Rejected);
         batcher.begin_batch(77, 1_000, true);
-        batcher.push_records(&source(Codec::None, &[(0, 1), (1, 2), (2, 3)]), 13);
+        batcher.push_records(&source(&[(0, 1), (1, 2), (2, 3)]), 13);
         let batch = batcher.take_batch().unwrap();
         let decoded = decode(&batch, 0).unwrap();
         let record = decoded.iter().next().unwrap().unwrap();
@@ -211,16 +220,15 @@ mod tests {
             "group=g",
             "delivery.count=2",
             "message=Offset rejected by client.",
+            "timestamp=0",
         ];
         assert_eq!(headers, expected.map(|header| format!("__dlq.errors.{header}")));
     }
 
     #[test]
     fn missing_and_unreadable_records_get_headers_only() {
-        for codec in Codec::ALL {
-            let compacted = source(codec, &[(0, 5), (3, 6)]);
-            assert_eq!(value_sizes(&compacted, 9_000, Rejected), [[None, Some(5), None, None, Some(6), None]]);
-        }
+        let compacted = source(&[(0, 5), (3, 6)]);
+        assert_eq!(value_sizes(&compacted, 9_000, Rejected), [[None, Some(5), None, None, Some(6), None]]);
         for cause in [Rejected, DeliveryLimit] {
             assert_eq!(value_sizes(&[0; 100], 9_000, cause), [[None; 6]]);
         }
@@ -228,17 +236,15 @@ mod tests {
 
     #[test]
     fn compacted_offsets_do_not_reach_the_delivery_limit() {
-        for codec in Codec::ALL {
-            assert_eq!(value_sizes(&source(codec, &[(0, 5), (3, 6)]), 9_000, DeliveryLimit), [[Some(5), Some(6)]]);
-        }
-        let large = source(Codec::None, &[(0, 3_000), (3, 3_001)]);
+        assert_eq!(value_sizes(&source(&[(0, 5), (3, 6)]), 9_000, DeliveryLimit), [[Some(5), Some(6)]]);
+        let large = source(&[(0, 3_000), (3, 3_001)]);
         assert_eq!(value_sizes(&large, 5_000, DeliveryLimit), [[Some(3_000)], [Some(3_001)]]);
-        assert!(value_sizes(&source(Codec::None, &[(7, 1)]), 9_000, DeliveryLimit).is_empty());
+        assert!(value_sizes(&source(&[(7, 1)]), 9_000, DeliveryLimit).is_empty());
     }
 
     #[test]
     fn batches_stay_within_the_topics_limit() {
-        let large = source(Codec::None, &[(0, 3_000), (1, 3_001), (2, 5_000)]);
+        let large = source(&[(0, 3_000), (1, 3_001), (2, 5_000)]);
         assert_eq!(
             value_sizes(&large, 5_000, Rejected),
             [vec![None, Some(3_000)], vec![Some(3_001), None, None, None]]

@@ -16,7 +16,7 @@ use crate::config::share::DEAD_LETTERS_ENABLE;
 use crate::error::ErrorCode;
 use crate::event::{Level, QueryResult, Read, StorageQuery};
 use crate::meta::{Command, DryRun, NewTopic, Reply};
-use crate::record::inspect::{LogValidator, ValidationRules};
+use crate::record::job::{RecordJob, RecordJobResult};
 use crate::record::{Codec, batches};
 use crate::share::{ShareError, SharePartitionKey};
 use crate::types::{Millis, NodeId, Offset, Partition, TopicId};
@@ -30,18 +30,6 @@ pub const DEAD_LETTER_TIMEOUT_MS: i32 = 5_000;
 const ACTIVE_JOBS_MAX: usize = 32;
 /// The size of a read of the source log, unless its first batch is larger.
 const READ_BYTES_MAX: u32 = 1 << 20;
-/// Records are not copied from a batch that is larger than this after decompression.
-const DECOMPRESSED_BYTES_MAX: usize = 16 << 20;
-
-/// Makes a worker thread decompress a batch.
-const DECOMPRESS: ValidationRules = ValidationRules {
-    keys: false,
-    codec: Some((Codec::None, None)),
-    max_timestamp: false,
-    max_bytes: DECOMPRESSED_BYTES_MAX,
-    validate_compressed: true,
-    timestamps: (Millis::MIN, Millis::MAX),
-};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeadLetterCause {
@@ -70,8 +58,7 @@ pub struct DeadLetterJob {
     /// The last read of the source log, which has been used up to `position`.
     source: Vec<u8>,
     position: usize,
-    /// The offset after the source batch that is being decompressed.
-    decompressing_until: Offset,
+
     /// The source topic is compacted. In any other, only retention can remove a batch.
     is_compacted: bool,
 }
@@ -82,6 +69,10 @@ impl DeadLetterJob {
         if self.is_compacted { self.batcher.push_compacted_until(end) } else { self.batcher.push_headers_until(end) }
     }
 }
+
+/// A job that waits for the decompression of a source batch, and the offset after that batch.
+#[derive(Debug)]
+pub struct Decompression(pub Box<DeadLetterJob>, pub Offset);
 
 /// A batch for a partition that another broker leads.
 #[derive(Debug)]
@@ -173,7 +164,7 @@ impl DeadLetterWriter {
         self.start_queued(cx, replicas);
     }
 
-    /// Continues a job after a read of the source log, or the decompression of one of its batches.
+    /// Continues a job after a read of the source log.
     pub fn on_storage_result(
         &mut self,
         cx: &mut Cx<'_, '_>,
@@ -195,14 +186,7 @@ impl DeadLetterWriter {
                 advances.then_some(()).ok_or_else(unreadable)
             }
             QueryResult::Content(Err(error)) => Err(ShareError::new(error.code, error.message)),
-            QueryResult::Inspected(mut results) => {
-                match results.pop() {
-                    Some(Ok(Some(batch))) => job.batcher.push_records(&batch, job.decompressing_until),
-                    _ => job.batcher.push_headers_until(job.decompressing_until),
-                }
-                Ok(())
-            }
-            _ => unreachable!("a job only reads and decompresses"),
+            _ => unreachable!("a job only reads"),
         };
         match outcome {
             Ok(()) => self.copy_records(cx, replicas, job),
@@ -213,6 +197,22 @@ impl DeadLetterWriter {
             }
             Err(error) => self.fail(cx, *job, error),
         }
+        self.start_queued(cx, replicas);
+    }
+
+    /// Continues a job after the decompression of the source batch that ends at `end`.
+    pub fn on_decompressed(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        replicas: &mut ReplicaManager,
+        (mut job, end): (Box<DeadLetterJob>, Offset),
+        result: RecordJobResult,
+    ) {
+        match result {
+            RecordJobResult::Decompressed(Some(batch)) => job.batcher.push_records(&batch, end),
+            _ => job.batcher.push_headers_until(end),
+        }
+        self.copy_records(cx, replicas, job);
         self.start_queued(cx, replicas);
     }
 
@@ -248,7 +248,7 @@ impl DeadLetterWriter {
                 destination: (TopicId::ZERO, 0),
                 source: Vec::new(),
                 position: 0,
-                decompressing_until: 0,
+
                 is_compacted: cx.state.topic_settings(&topic.name).compact,
             };
             self.active_jobs += 1;
@@ -284,11 +284,7 @@ impl DeadLetterWriter {
         job.destination = (topic.id, job.range.key.partition % partitions.max(1));
         let max_bytes = settings.max_message_bytes.max(0) as usize;
         job.batcher.begin_batch(state.wall_time(), max_bytes, group.dead_letter_copy_record);
-        // A member that rejects a single offset has seen a record there, which saves the read of a whole batch.
-        let is_record = job.range.cause == DeadLetterCause::Rejected && job.range.first_offset == job.range.last_offset;
-        if is_record && !group.dead_letter_copy_record {
-            job.batcher.push_headers_until(Offset::MAX);
-        }
+
         self.copy_records(cx, replicas, job);
     }
 
@@ -303,22 +299,14 @@ impl DeadLetterWriter {
             let DeadLetterJob { batcher, source, position, .. } = &mut *job;
             let batch = &source[*position..*position + length];
             *position += length;
-            let is_contiguous = i64::from(header.count) == i64::from(header.last_offset_delta) + 1;
+
             if header.is_control() {
                 batcher.skip_until(header.next_offset());
-            } else if is_contiguous && !batcher.copies_records() {
-                batcher.push_headers_until(header.next_offset());
             } else if header.codec() == Ok(Codec::None) {
                 batcher.push_records(batch, header.next_offset());
-            } else if is_contiguous {
-                let query = StorageQuery::Inspect(LogValidator(vec![(batch.to_vec(), DECOMPRESS)]));
-                job.decompressing_until = header.next_offset();
-                return cx.query_storage(query, StorageCall::DeadLetters(job));
             } else {
-                // The worker would renumber the records of a compacted batch, so it is decompressed here. The rest is
-                // read again, which limits a step to one such batch.
-                batcher.push_records(batch, header.next_offset());
-                *position = source.len();
+                let work = RecordJob::Decompress(batch.to_vec(), batcher.remaining());
+                return cx.process(work, Box::new(Decompression(job, header.next_offset())));
             }
         }
         self.write(cx, replicas, job);

@@ -11,12 +11,17 @@ pub(super) struct ReadBatches {
     batches: Vec<LogBatch>,
     /// The position of each batch in `bytes`, and then the end of the last one.
     positions: Vec<usize>,
+    /// The batches that have an offset without a record, by index.
+    sparse: Vec<usize>,
 }
+
+/// Up to this many bytes of other records are cheaper to send than to remove.
+const SURPLUS_BYTES_MAX: usize = 256;
 
 impl ReadBatches {
     /// `aborted` has the producer and first offset of each aborted transaction that overlaps the read, by first offset.
     pub fn parse(bytes: Vec<u8>, aborted: &[(ProducerId, Offset)]) -> Result<Self, RecordError> {
-        let (mut batches, mut positions, mut end) = (Vec::new(), vec![0], 0);
+        let (mut batches, mut positions, mut sparse, mut end) = (Vec::new(), vec![0], Vec::new(), 0);
         let (mut upcoming, mut aborting) = (aborted.iter().peekable(), BTreeSet::new());
         for batch in record::batches(&bytes) {
             let (header, content) = batch?;
@@ -27,12 +32,15 @@ impl ReadBatches {
             if header.is_control() {
                 aborting.remove(&header.producer_id);
             }
+            if header.is_control() || header.count <= header.last_offset_delta {
+                sparse.push(batches.len());
+            }
             let aborted = header.is_transactional() && aborting.contains(&header.producer_id);
             batches.push(LogBatch { first_offset: header.base_offset, last_offset, aborted });
             end += content.len();
             positions.push(end);
         }
-        Ok(ReadBatches { bytes, batches, positions })
+        Ok(ReadBatches { bytes, batches, positions, sparse })
     }
 
     pub fn batches(&self) -> &[LogBatch] {
@@ -45,12 +53,29 @@ impl ReadBatches {
         Some((self.bytes.len() as u64).div_ceil(offsets))
     }
 
-    /// Only the batches in which something was acquired. Records that wait leave many others between them.
-    pub fn into_sparse_records(mut self, acquired: &[AcquiredRange]) -> Vec<u8> {
+    /// Whether a worker should remove the other records from the batches in which something was acquired: they are a
+    /// quarter of the bytes, or `finds_gaps` is set and an acquired offset may have no record.
+    pub fn needs_selection(&self, acquired: &[AcquiredRange], finds_gaps: bool) -> bool {
+        let (mut total, mut surplus) = (0, 0);
+        for (index, (batch, bounds)) in self.batches.iter().zip(self.positions.windows(2)).enumerate() {
+            let (taken, span) = (taken(batch, acquired), batch.last_offset.abs_diff(batch.first_offset) + 1);
+            if taken == 0 {
+                continue;
+            }
+            if finds_gaps && self.sparse.binary_search(&index).is_ok() {
+                return true;
+            }
+            total += bounds[1] - bounds[0];
+            surplus += ((bounds[1] - bounds[0]) as u64 * (span - taken) / span) as usize;
+        }
+        surplus > SURPLUS_BYTES_MAX.max(total / 4)
+    }
+
+    /// The batches in which something was acquired.
+    pub fn into_records(mut self, acquired: &[AcquiredRange]) -> Vec<u8> {
         let mut length = 0;
         for (batch, bounds) in self.batches.iter().zip(self.positions.windows(2)) {
-            let next = acquired.get(acquired.partition_point(|range| range.last_offset < batch.first_offset));
-            if next.is_some_and(|range| range.first_offset <= batch.last_offset) {
+            if taken(batch, acquired) > 0 {
                 if bounds[0] != length {
                     self.bytes.copy_within(bounds[0]..bounds[1], length);
                 }
@@ -61,15 +86,15 @@ impl ReadBatches {
         self.bytes.shrink_to_fit();
         self.bytes
     }
+}
 
-    /// The bytes without the leading and trailing batches in which nothing was acquired.
-    pub fn into_records(self, acquired: &[AcquiredRange]) -> Vec<u8> {
-        let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Vec::new() };
-        let from = self.batches.partition_point(|batch| batch.last_offset < first.first_offset);
-        let upto = self.batches.partition_point(|batch| batch.first_offset <= last.last_offset);
-        let (start, end) = (self.positions[from], self.positions[upto]);
-        if end - start == self.bytes.len() { self.bytes } else { self.bytes[start..end].to_vec() }
-    }
+/// The number of acquired offsets in a batch.
+fn taken(batch: &LogBatch, acquired: &[AcquiredRange]) -> u64 {
+    let later = &acquired[acquired.partition_point(|range| range.last_offset < batch.first_offset)..];
+    let overlapping = later.iter().take_while(|range| range.first_offset <= batch.last_offset);
+    overlapping
+        .map(|it| it.last_offset.min(batch.last_offset).abs_diff(it.first_offset.max(batch.first_offset)) + 1)
+        .sum()
 }
 
 #[cfg(test)]
@@ -100,23 +125,10 @@ mod tests {
     }
 
     #[test]
-    fn a_response_has_the_batches_from_the_first_acquired_offset_to_the_last() {
-        let batches = log(&[7; 5]);
-        let records = |offsets: &[Offset]| {
-            let range = |at: &Offset| AcquiredRange { first_offset: *at, last_offset: *at, delivery_count: 1 };
-            let acquired: Vec<AcquiredRange> = offsets.iter().map(range).collect();
-            ReadBatches::parse(batches.concat(), &[]).unwrap().into_records(&acquired)
-        };
-        assert_eq!(records(&[1, 3]), batches[1..4].concat());
-        assert_eq!(records(&[0, 4]), batches.concat());
-        assert!(records(&[]).is_empty());
-    }
-
-    #[test]
-    fn a_sparse_response_has_only_batches_with_acquired_offsets() {
+    fn a_response_has_only_batches_with_acquired_offsets() {
         let batches = log(&[7; 5]);
         let acquired = [1, 3].map(|at| AcquiredRange { first_offset: at, last_offset: at, delivery_count: 1 });
-        let records = ReadBatches::parse(batches.concat(), &[]).unwrap().into_sparse_records(&acquired);
+        let records = ReadBatches::parse(batches.concat(), &[]).unwrap().into_records(&acquired);
         assert_eq!(records, [&batches[1][..], &batches[3][..]].concat());
     }
 }

@@ -1,5 +1,6 @@
 //! One cached share-partition: loads its state, resolves its start offset, and performs its writes and dead letters.
 
+use super::handover::HANDOVER_WAIT_MS;
 use super::window::Window;
 use super::{CacheId, CallResult, RequestId, Timers, callback};
 use crate::broker::Cx;
@@ -9,11 +10,13 @@ use crate::broker::share::dead_letter::{DeadLetterCause, DeadLetters};
 use crate::config::{ShareGroupSettings, ShareOffsetReset};
 use crate::event::StorageQuery;
 use crate::meta::Image;
+use crate::meta::feature::RECONCILE_FEATURE;
 use crate::meta::mirror::State;
+use crate::planted::Flaw;
 use crate::replica::Leader;
-use crate::share::partition::{DeliverySettings, SharePartition, WriteId};
-use crate::share::{SharePartitionKey, ShareState, StateCommand};
-use crate::types::{Epoch, LogId, Millis, Offset, changes_producers};
+use crate::share::partition::{DeliverySettings, Drops, SharePartition, WriteId};
+use crate::share::{LogEpochs, SharePartitionKey, ShareState, StateBatch, StateCommand, StateRequest};
+use crate::types::{Epoch, LogId, Millis, Offset};
 use std::collections::BTreeMap;
 
 /// The pause after the share coordinator was unavailable, in milliseconds.
@@ -32,7 +35,9 @@ const UNUSED_CHECK_INTERVAL_MS: Millis = 60_000;
 #[derive(Debug)]
 enum Phase {
     Unloaded,
-    /// The state is being read, or the start offset is being looked up.
+    /// The coordinator has compared the state with the log.
+    Reconciled,
+    /// The state is being reconciled or read, or the start offset is being looked up.
     Loading,
     /// The state is read. If it has no start offset, the reset waits until the high watermark is known.
     Loaded(ShareState),
@@ -65,7 +70,7 @@ pub(super) struct CachedPartition {
     pub key: SharePartitionKey,
     pub log: LogId,
     generation: u32,
-    /// The epoch in which the state was read. It is kept while this broker stays the leader, so that locks survive.
+    /// The state and its locks are kept through consecutive epochs of this leader.
     leader_epoch: Epoch,
     phase: Phase,
     is_start_stored: bool,
@@ -96,6 +101,10 @@ pub(super) struct CachedPartition {
     unused_check_at: Option<Millis>,
     /// Nothing is delivered until this write or a later one has succeeded.
     required_write: Option<WriteId>,
+    /// Where the next fetch reads after it has taken the first ready records.
+    sweep_from: Offset,
+    /// Set once this broker no longer leads the partition: the time until which it takes acknowledgements.
+    pub handover_at: Option<Millis>,
 }
 
 impl CachedPartition {
@@ -132,13 +141,16 @@ impl CachedPartition {
             window: Window::default(),
             unused_check_at: None,
             required_write: None,
+            sweep_from: 0,
+            handover_at: None,
         })
     }
 
-    /// `None` once this broker no longer leads the log, or has reopened it, and after a mirror's cutover.
+    /// `None` once this broker no longer leads the log or has reopened it, and after a gap in its epochs, which another
+    /// leader or a mirror's cutover leaves.
     pub fn leader<'r>(&self, replicas: &'r ReplicaManager) -> Option<&'r Leader> {
         let hosted = replicas.hosted(self.log).filter(|hosted| hosted.generation == self.generation)?;
-        hosted.leader().ok().filter(|leader| !changes_producers(self.leader_epoch, leader.epoch))
+        hosted.leader().ok().filter(|leader| self.handover_at.is_none() && leader.epoch - self.leader_epoch <= 1)
     }
 
     pub fn is_of_current_epoch(&self, replicas: &ReplicaManager) -> bool {
@@ -160,6 +172,10 @@ impl CachedPartition {
         if let Phase::Ready(partition) = &mut self.phase { Some(partition.as_mut()) } else { None }
     }
 
+    pub fn take_drops(&mut self) -> Drops {
+        self.partition_mut().map(SharePartition::take_drops).unwrap_or_default()
+    }
+
     /// Whether the state is loaded and its start offset is stored.
     pub fn is_initialized(&self) -> bool {
         self.is_start_stored && self.partition().is_some()
@@ -175,11 +191,17 @@ impl CachedPartition {
         self.partition().map_or(WriteId(0), |partition| partition.next_write_id())
     }
 
-    pub fn backlog(&self, leader: &Leader, settings: &ShareGroupSettings, max_records: i32) -> Option<Backlog> {
+    pub fn backlog(
+        &self,
+        leader: &Leader,
+        settings: &ShareGroupSettings,
+        from: Offset,
+        max_records: i32,
+    ) -> Option<Backlog> {
         let (partition, delivery) = (self.partition()?, delivery_settings(settings));
         let visible_end = if settings.read_committed { leader.last_stable_offset() } else { leader.high_watermark() };
         if partition.may_wait() {
-            let (offsets, count) = partition.next_read(visible_end, i64::from(max_records), &delivery)?;
+            let (offsets, count) = partition.next_read(from..visible_end, i64::from(max_records), &delivery)?;
             return Some(Backlog { first_offset: offsets.start, visible_end, read_end: offsets.end, count });
         }
         let first_offset = partition.next_fetch_offset(&delivery).filter(|offset| *offset < visible_end)?;
@@ -187,6 +209,18 @@ impl CachedPartition {
         let locks_end = partition.start_offset().saturating_add(delivery.max_record_locks);
         let read_end = locks_end.clamp(first_offset + count, visible_end);
         Some(Backlog { first_offset, visible_end, read_end, count })
+    }
+
+    /// Where a fetch that has read from `read_from` to `end` reads next, or 0. A busy key always has the first ready
+    /// record, and one read does not reach far. So under key order, a second read visits the later ones in turn.
+    pub fn next_sweep(&mut self, read_from: Offset, end: Offset, settings: &DeliverySettings) -> Offset {
+        if read_from > 0 {
+            self.sweep_from = end;
+            return 0;
+        }
+        let Some(partition) = self.partition().filter(|partition| partition.orders_by_key()) else { return 0 };
+        let has_records = |from: &Offset| partition.next_read(*from..Offset::MAX, 1, settings).is_some();
+        [self.sweep_from.max(end), end].into_iter().find(has_records).unwrap_or(0)
     }
 
     /// Whether a fetch that arrived before write `since` may get records. A deposed leader does not know what its
@@ -241,6 +275,9 @@ impl CachedPartition {
     pub fn maintain(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader) -> u64 {
         self.load(cx, leader);
         let Phase::Ready(partition) = &mut self.phase else { return 0 };
+        // The coordinator relies on the stored epoch covering every record in the state.
+        self.leader_epoch = leader.epoch;
+        partition.continue_in(leader.epoch);
         let (id, mut expired) = (self.id, 0);
         partition.advance_log_start(leader.log_start());
         if partition.deadline().is_some_and(|deadline| deadline <= cx.now) {
@@ -260,17 +297,25 @@ impl CachedPartition {
             };
             cx.write_dead_letters(letters, callback(move |result| CallResult::DeadLetters(id, range, result)));
         }
-        if partition.needs_write() || self.acknowledgements.contains_key(&partition.next_write_id()) {
+        self.write_changes(cx);
+        expired
+    }
+
+    pub fn write_changes(&mut self, cx: &mut Cx<'_, '_>) {
+        if self
+            .partition()
+            .is_some_and(|it| it.needs_write() || self.acknowledgements.contains_key(&it.next_write_id()))
+        {
             self.write(cx);
         }
-        expired
     }
 
     /// Moves this share-partition's timer to its next deadline.
     pub fn schedule(&mut self, now: Millis, timers: &mut Timers) {
-        let waits = [Some(self.retry_at), self.stalls_at, self.window.scan_at, self.unused_check_at];
+        let waits = [Some(self.retry_at), self.stalls_at, self.window.scan_at, self.unused_check_at, self.handover_at];
         let waits = waits.into_iter().flatten().filter(|at| *at > now);
-        let next = waits.chain(self.partition().and_then(|partition| partition.deadline())).min();
+        let partition = self.partition().filter(|_| self.handover_at.is_none());
+        let next = waits.chain(partition.and_then(|partition| partition.deadline())).min();
         // A due timer stays, because the fetches that it wakes have not run yet.
         if next != self.timer && self.timer.is_none_or(|at| at > now) {
             self.cancel_timer(timers);
@@ -283,6 +328,11 @@ impl CachedPartition {
         if let Some(at) = self.timer.take() {
             timers.remove(&(at, self.id));
         }
+    }
+
+    pub fn complete_reconciliation(&mut self, now: Millis, succeeded: bool) {
+        self.record_call(now, succeeded);
+        self.phase = if succeeded { Phase::Reconciled } else { Phase::Unloaded };
     }
 
     /// Takes the result of the read: `None` if the coordinator was unavailable.
@@ -324,9 +374,29 @@ impl CachedPartition {
     fn load(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader) {
         let (id, end) = (self.id, leader.high_watermark());
         match &mut self.phase {
-            Phase::Unloaded if cx.now >= self.retry_at => {
+            Phase::Unloaded if cx.now < self.retry_at => {}
+            // A load would fence the previous leader, which is still handing its locks over.
+            Phase::Unloaded
+                if leader.took_over_within(cx.now, HANDOVER_WAIT_MS)
+                    && cx.state.share_group_settings(&self.key.group).orders_by_key =>
+            {
+                self.retry_at = cx.now.saturating_add(HANDOVER_WAIT_MS / 10);
+            }
+            Phase::Unloaded
+                if cx.image.all_brokers_support(RECONCILE_FEATURE) && !Flaw::ShareStateAheadOfLog.is_planted() =>
+            {
                 (self.phase, self.leader_epoch) = (Phase::Loading, leader.epoch);
-                let command = StateCommand::Read { leader_epoch: leader.epoch };
+                let log = LogEpochs {
+                    leader_epoch: leader.epoch,
+                    starts: leader.epochs().entries().to_vec(),
+                    end: leader.end(),
+                };
+                let operation = callback(move |result| CallResult::Reconciled(id, result));
+                cx.call_share_coordinator(self.key.clone(), StateRequest::Reconcile(log), operation);
+            }
+            Phase::Unloaded | Phase::Reconciled => {
+                self.phase = Phase::Loading;
+                let command = StateCommand::Read { leader_epoch: self.leader_epoch };
                 let operation = callback(move |result| CallResult::Loaded(id, result));
                 cx.call_share_coordinator(self.key.clone(), command, operation);
             }
@@ -357,13 +427,19 @@ impl CachedPartition {
                     }
                 }
             }
-            Phase::Unloaded | Phase::Loading | Phase::Ready(_) => {}
+            Phase::Loading | Phase::Ready(_) => {}
         }
     }
 
     fn write(&mut self, cx: &mut Cx<'_, '_>) {
+        self.write_with(cx, Vec::new());
+    }
+
+    /// Writes `locks` besides the changes.
+    pub fn write_with(&mut self, cx: &mut Cx<'_, '_>, locks: Vec<StateBatch>) {
         let Some(partition) = self.partition_mut() else { return };
-        let (write, state) = partition.start_write();
+        let (write, mut state) = partition.start_write();
+        state.batches.extend(locks);
         self.writes.insert(write, cx.now);
         let id = self.id;
         let operation = callback(move |result| CallResult::Written(id, write, result));

@@ -5,6 +5,7 @@
 
 use super::batches::ReadBatches;
 use super::cached::{Backlog, CachedPartition, delivery_settings};
+use super::delivery::Delivery;
 use super::request::{FetchLimits, LogFinder, Requester};
 use super::{CacheId, CallResult, RequestId, SharePartitionManager, Timers, callback};
 use crate::broker::context::Event;
@@ -14,10 +15,11 @@ use crate::broker::{Cx, ReadFailure, ReadResult, Token, WakeReason};
 use crate::config::ShareGroupSettings;
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, Read, StorageQuery};
+use crate::record::job::{RecordJob, Selection};
 use crate::share::ShareError;
-use crate::share::partition::{AcquiredRange, WriteId};
+use crate::share::partition::WriteId;
 use crate::share::session::{ShareSessionKey, TopicPartition};
-use crate::types::{ConnId, Millis, Offset, ProducerId};
+use crate::types::{ConnId, Offset, ProducerId};
 use std::collections::BTreeMap;
 
 /// Maximum size of the records in a response, in bytes, except for its first batch. They are held in memory.
@@ -52,14 +54,9 @@ struct Part {
     rereads: u32,
     /// A read achieved nothing, so another one would not either.
     is_skipped: bool,
+    /// Under key order, a second read looks for records from this offset on. It is 0 for the first.
+    read_from: Offset,
     delivery: Option<Box<Delivery>>,
-}
-
-#[derive(Debug)]
-struct Delivery {
-    records: Vec<u8>,
-    acquired: Vec<AcquiredRange>,
-    locked_until: Millis,
 }
 
 /// A read in flight.
@@ -141,7 +138,7 @@ impl Fetch {
                 plan.reconfigured.push(id);
                 continue;
             }
-            let backlog = cached.backlog(leader, settings, self.limits.acquire.max_records);
+            let backlog = cached.backlog(leader, settings, part.read_from, self.limits.acquire.max_records);
             if backlog.is_none() && cached.is_initialized() {
                 continue;
             }
@@ -181,8 +178,14 @@ impl Fetch {
             || plan.records >= i64::from(self.limits.acquire.max_records)
     }
 
-    /// Acquires from the batches of a read. Returns whether the share-partition's next offset has changed.
-    fn acquire(&mut self, cx: &Cx<'_, '_>, cached: &mut CachedPartition, at: &PendingRead, read: ReadBatches) -> bool {
+    /// Acquires from the batches of a read. Returns the job that builds the response, if it needs one.
+    fn acquire(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        cached: &mut CachedPartition,
+        at: &PendingRead,
+        read: ReadBatches,
+    ) -> Option<RecordJob> {
         let group = cx.state.share_group_settings(&self.session.group);
         cached.configure(cx.now, &group);
         let settings = delivery_settings(&group);
@@ -191,28 +194,63 @@ impl Fetch {
         let is_gap = first.is_none() && at.read.at_least_one;
         cached.is_in_gap = is_gap;
         cached.bytes_per_offset = read.bytes_per_offset().or(cached.bytes_per_offset);
-        let Some(partition) = cached.partition_mut() else { return false };
+        let partition = cached.partition_mut()?;
         if is_gap || at.is_probe {
             let end = first.unwrap_or(at.read.upto);
             if offset < end {
                 partition.archive_gap(offset..end);
             }
-            return true;
+            self.read_again(at.index);
+            return None;
         }
         let member = &self.session.member;
         let acquired = partition.acquire(cx.now, member, self.limits.acquire, offset, read.batches(), &settings);
-        if !acquired.is_empty() {
-            let count: i64 = acquired.iter().map(|range| range.last_offset - range.first_offset + 1).sum();
-            let records =
-                if partition.may_wait() { read.into_sparse_records(&acquired) } else { read.into_records(&acquired) };
-            let limits = &mut self.limits;
-            limits.acquire.max_records -= i32::try_from(count).unwrap_or(i32::MAX);
-            limits.max_bytes = limits.max_bytes.saturating_sub(u32::try_from(records.len()).unwrap_or(u32::MAX));
-            let locked_until = cx.now.saturating_add(settings.lock_duration_ms);
-            self.parts[at.index].delivery = Some(Box::new(Delivery { records, acquired, locked_until }));
-            self.has_records = true;
+        let part = &mut self.parts[at.index];
+        let Some(last) = acquired.last().map(|range| range.last_offset) else {
+            part.is_skipped = partition.next_fetch_offset(&settings) == Some(offset);
+            self.read_again(at.index);
+            return None;
+        };
+        let needs_selection = read.needs_selection(&acquired, partition.may_wait());
+        let batch_end = read.batches().iter().map(|batch| batch.last_offset + 1).find(|end| *end > last);
+        let records = read.into_records(&acquired);
+        let locked_until = cx.now.saturating_add(settings.lock_duration_ms);
+        let delivery = Delivery { records: Vec::new(), acquired, locked_until };
+        self.limits.acquire.max_records -= i32::try_from(delivery.count()).unwrap_or(i32::MAX);
+        let wanted = delivery.acquired.iter().map(|range| range.first_offset..range.last_offset + 1);
+        let wanted = needs_selection.then(|| wanted.collect());
+        match &mut part.delivery {
+            Some(first) => first.acquired.extend(delivery.acquired),
+            None => part.delivery = Some(Box::new(delivery)),
         }
-        partition.next_fetch_offset(&settings) != Some(offset)
+        self.has_records = true;
+        part.read_from = cached.next_sweep(part.read_from, batch_end.unwrap_or(last + 1), &settings);
+        if part.read_from > 0 {
+            self.cursor = at.index;
+        }
+        match wanted {
+            Some(wanted) => return Some(RecordJob::Select(records, wanted)),
+            None => self.add_records(at.index, records),
+        }
+        None
+    }
+
+    fn add_records(&mut self, index: usize, records: Vec<u8>) {
+        self.limits.max_bytes = self.limits.max_bytes.saturating_sub(u32::try_from(records.len()).unwrap_or(u32::MAX));
+        match self.parts[index].delivery.as_deref_mut() {
+            Some(delivery) if delivery.records.is_empty() => delivery.records = records,
+            Some(delivery) => delivery.records.extend(records),
+            None => {}
+        }
+    }
+
+    /// Follows a read that has found no record to deliver.
+    fn read_again(&mut self, index: usize) {
+        let part = &mut self.parts[index];
+        if part.rereads < REREADS_MAX {
+            part.rereads += 1;
+            self.cursor = index;
+        }
     }
 }
 
@@ -244,7 +282,7 @@ impl SharePartitionManager {
                     cached.revalidate(cx);
                 }
             }
-            parts.push(Part { partition, source, since, rereads: 0, is_skipped: false, delivery: None });
+            parts.push(Part { partition, source, since, rereads: 0, is_skipped: false, read_from: 0, delivery: None });
         }
         let waits = limits.min_bytes > 0 && limits.deadline > cx.now && parts.iter().any(|part| part.source.is_ok());
         let timeout = waits.then(|| {
@@ -312,7 +350,7 @@ impl SharePartitionManager {
                 offset,
                 upto: if is_probe { backlog.visible_end } else { backlog.read_end.min(wanted_end) },
                 max_bytes: if is_probe { 1 } else { fetch.limits.max_bytes },
-                at_least_one: is_probe || !fetch.has_records,
+                at_least_one: is_probe || !fetch.has_records || fetch.parts[index].read_from > 0,
                 skip_empty: false,
             };
             let lists_aborted = settings.read_committed && !is_probe;
@@ -358,19 +396,44 @@ impl SharePartitionManager {
             QueryResult::Content(Err(error)) => Err(error.code.into()),
             _ => Err(ErrorCode::UnknownServerError.into()),
         };
-        let has_advanced = match read {
-            Ok(read) => fetch.acquire(cx, cached, at, read),
+        match read.map(|read| fetch.acquire(cx, cached, at, read)) {
+            Ok(None) => {}
+            Ok(Some(job)) => {
+                fetch.is_reading = true;
+                let (request, index) = (at.request, at.index);
+                cx.process(job, callback(move |result| CallResult::Selected(request, index, result)));
+            }
             Err(error) => {
                 cached.fetches.remove(&at.request);
-                return fetch.fail(cx, at.index, error);
+                if let Some((delivery, partition)) = fetch.parts[at.index].delivery.as_ref().zip(cached.partition_mut())
+                {
+                    partition.cancel_acquisition(&fetch.session.member, &delivery.acquired);
+                }
+                fetch.fail(cx, at.index, error);
             }
-        };
-        let part = &mut fetch.parts[at.index];
-        part.is_skipped = !has_advanced;
-        if has_advanced && part.delivery.is_none() && part.rereads < REREADS_MAX {
-            part.rereads += 1;
-            fetch.cursor = at.index;
         }
+    }
+
+    /// Takes the batches that a worker has reduced to the acquired records.
+    pub(super) fn on_selected(&mut self, request: RequestId, index: usize, Selection { batches, gaps }: Selection) {
+        let Some(fetch) = self.requests.get_mut(&request).and_then(|pending| pending.fetch.as_mut()) else { return };
+        self.runnable.insert(request);
+        fetch.is_reading = false;
+        let part = &mut fetch.parts[index];
+        let (Ok(id), Some(delivery)) = (&part.source, &mut part.delivery) else { return };
+        if let Some(partition) = self.cache.get_mut(id).and_then(|cached| cached.partition_mut()) {
+            partition.archive_inner_gaps(&fetch.session.member, &gaps);
+            self.changed.insert(*id);
+        }
+        let count = delivery.count();
+        delivery.remove(&gaps);
+        fetch.limits.acquire.max_records += i32::try_from(count - delivery.count()).unwrap_or(0);
+        if delivery.acquired.is_empty() {
+            (part.delivery, part.read_from) = (None, 0);
+            fetch.has_records = fetch.parts.iter().any(|part| part.delivery.is_some());
+            fetch.read_again(index);
+        }
+        fetch.add_records(index, batches);
     }
 
     /// Moves a complete fetch's records and errors to the request's result.

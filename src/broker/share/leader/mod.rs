@@ -5,8 +5,12 @@
 
 mod batches;
 mod cached;
+mod delivery;
+mod drops;
 mod fetch;
+mod handover;
 mod request;
+mod results;
 mod window;
 
 pub(crate) use request::{FetchLimits, PartitionResult, Requester, ShareRequest, ShareResult};
@@ -16,22 +20,21 @@ use crate::broker::purgatory::Waiting;
 use crate::broker::replica_manager::ReplicaManager;
 use crate::broker::{Callback, Cx, WakeReason, map};
 use crate::error::ErrorCode;
-use crate::event::{Level, QueryResult};
-use crate::log_message::LogMessage;
+
 use crate::planted::Flaw;
-use crate::share::partition::{
-    AcknowledgeType, Acknowledged, AcknowledgementBatch, DeadLetterRange, WriteId, validate_acknowledgements,
-};
+use crate::share::partition::{AcknowledgeType, Acknowledged, AcknowledgementBatch, Budget, validate_acknowledgements};
 use crate::share::session::{FINAL_EPOCH, INITIAL_EPOCH, ShareSessionKey, ShareSessions, TopicPartition};
-use crate::share::{ShareError, SharePartitionKey, ShareState, StateResult};
+use crate::share::{ShareError, SharePartitionKey};
 use crate::types::{ConnId, LogId, Millis, Offset, Partition, Uuid};
 use cached::{CachedPartition, PendingAcknowledgement, delivery_settings};
-use fetch::{Fetch, PendingRead};
+use drops::DropLedger;
+use fetch::Fetch;
 use request::LogFinder;
+use results::callback;
+pub(crate) use results::{CallResult, SharePartitionCall};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
-use window::PendingScan;
 
 /// Maximum number of cached share-partitions.
 const SHARE_PARTITIONS_MAX: usize = 200_000;
@@ -43,30 +46,6 @@ type RequestId = u64;
 /// Identifies one load of a share-partition, so that a late result for an earlier load is ignored.
 type CacheId = u64;
 type Timers = BTreeSet<(Millis, CacheId)>;
-
-/// The result of a call that the manager has made.
-#[derive(Debug)]
-pub(crate) enum CallResult {
-    Loaded(CacheId, StateResult),
-    /// The lookup for a `by_duration` reset. `end` is the start offset if no record is recent enough.
-    Reset {
-        id: CacheId,
-        stored: ShareState,
-        end: Offset,
-        found: QueryResult,
-    },
-    Written(CacheId, WriteId, StateResult),
-    DeadLetters(CacheId, DeadLetterRange, Result<(), ShareError>),
-    /// `None`: the remote store is slow, or its quota is used up.
-    Read(PendingRead, Option<QueryResult>),
-    /// A step of reading ahead. `None` is as for `Read`.
-    Scanned(CacheId, PendingScan, Option<QueryResult>),
-    /// A fetch's deadline has passed, or the broker is shutting down.
-    Timeout(RequestId),
-}
-
-/// Passes a [`CallResult`] to [`SharePartitionManager::on_result`].
-pub(crate) struct SharePartitionCall;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaderStats {
@@ -107,8 +86,8 @@ pub(crate) struct SharePartitionManager {
     last_id: u64,
     /// Offsets, indexed by [`AcknowledgeType`].
     acknowledged: [u64; 5],
-    /// The records of all share-partitions that count against the broker's budget.
-    waiting_records: i64,
+    budget_used: Budget,
+    drops: DropLedger,
     expired_locks: u64,
 }
 
@@ -116,7 +95,7 @@ impl SharePartitionManager {
     pub fn check_invariants(&self) {
         assert!(self.changed.is_empty() && self.runnable.is_empty(), "no work is left between calls");
         assert_eq!([self.by_key.len(), self.by_log.len()], [self.cache.len(); 2], "the cache is indexed");
-        assert!(self.timers.len() <= self.cache.len() && self.waiting_records >= 0);
+        assert!(self.timers.len() <= self.cache.len() && self.budget_used.records >= 0);
         assert!(self.fetches.values().flatten().all(|id| self.requests.contains_key(id)), "a fetch has its request");
         self.cache.values().for_each(|cached| cached.check_invariants(&self.timers));
     }
@@ -144,43 +123,6 @@ impl SharePartitionManager {
         }
     }
 
-    pub fn on_result(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, result: CallResult) {
-        match result {
-            CallResult::Loaded(id, result) => {
-                if let Some(cached) = self.unless_fenced(cx, id, &result) {
-                    cached.complete_load(cx.now, result.ok());
-                }
-            }
-            CallResult::Reset { id, stored, end, found } => match (found, self.change(id)) {
-                (QueryResult::Found(Ok(found)), Some(cached)) => {
-                    let settings = cx.state.share_group_settings(&cached.key.group);
-                    cached.initialize(&stored, found.map_or(end, |(offset, _)| offset), &settings);
-                }
-                _ => self.evict(cx, id, &ErrorCode::KafkaStorageError.into()),
-            },
-            CallResult::Written(id, write, result) => {
-                if let Some(cached) = self.unless_fenced(cx, id, &result) {
-                    let partition = (cached.key.topic_id, cached.key.partition);
-                    let waiting = cached.complete_write(cx.now, write, result.is_ok());
-                    self.complete_acknowledgements(partition, waiting, result.as_ref().err());
-                }
-            }
-            CallResult::DeadLetters(id, range, result) => {
-                if let Some(partition) = self.change(id).and_then(|cached| cached.partition_mut()) {
-                    partition.complete_dead_letters(cx.now, range, result.is_ok());
-                }
-            }
-            CallResult::Read(read, result) => self.on_read(cx, &read, result),
-            CallResult::Scanned(id, scan, result) => {
-                if let Some(cached) = self.change(id) {
-                    cached.on_scanned(cx, scan, result);
-                }
-            }
-            CallResult::Timeout(request) => self.expire_fetch(cx, request),
-        }
-        self.run(cx, replicas);
-    }
-
     /// The log's high watermark or start offset has advanced.
     #[inline]
     pub fn on_log_changed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
@@ -199,6 +141,9 @@ impl SharePartitionManager {
             if let Some(cached) = self.cache.get_mut(&id).filter(|c| is_suspended && c.is_of_current_epoch(replicas)) {
                 let fetches = std::mem::take(&mut cached.fetches);
                 self.fail_fetches(cx, fetches, &ErrorCode::NotLeaderOrFollower.into());
+                continue;
+            }
+            if self.hand_over(cx, id) {
                 continue;
             }
             let is_deleted = self.cache.get(&id).is_some_and(|c| cx.image.topic_by_id(c.key.topic_id).is_none());
@@ -250,6 +195,10 @@ impl SharePartitionManager {
             sessions: self.sessions.count(),
             share_partitions: self.cache.len(),
         }
+    }
+
+    pub(crate) fn drops(&self) -> &DropLedger {
+        &self.drops
     }
 
     /// The loaded share-partitions from `first` on, each with its log, start offset and delivery complete count.
@@ -309,7 +258,12 @@ impl SharePartitionManager {
             if batches.is_empty() && fetch.is_some() {
                 continue;
             }
-            let result = logs.find(&requester, partition).map_err(ShareError::from).and_then(|_| {
+            let found = logs.find(&requester, partition).map(drop).or_else(|code| {
+                let cached = self.by_key.get(&key_of(&session.group, partition)).and_then(|id| self.cache.get(id));
+                let is_handed_over = cached.is_some_and(|cached| cached.handover_at.is_some());
+                if code == ErrorCode::NotLeaderOrFollower && is_handed_over { Ok(()) } else { Err(code) }
+            });
+            let result = found.map_err(ShareError::from).and_then(|()| {
                 if batches.is_empty() {
                     return Ok(false);
                 }
@@ -392,7 +346,9 @@ impl SharePartitionManager {
         let settings = delivery_settings(&cx.state.share_group_settings(&session.group));
         let first = key_of(&session.group, (Uuid::ZERO, Partition::MIN));
         for (_, id) in self.by_key.range(first..).take_while(|(key, _)| key.group == session.group) {
-            if let Some(partition) = self.cache.get_mut(id).and_then(|cached| cached.partition_mut()) {
+            // A member leaves a former leader although it is still working on that leader's records.
+            let cached = self.cache.get_mut(id).filter(|cached| cached.handover_at.is_none());
+            if let Some(partition) = cached.and_then(|cached| cached.partition_mut()) {
                 partition.release_member(cx.now, &session.member, &settings);
             }
             self.changed.insert(*id);
@@ -452,45 +408,14 @@ impl SharePartitionManager {
         self.cache.get_mut(&id)
     }
 
-    /// The share-partition that a coordinator's result is for. It is evicted instead if a retry cannot succeed.
-    fn unless_fenced(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        id: CacheId,
-        result: &StateResult,
-    ) -> Option<&mut CachedPartition> {
-        let error = match result {
-            Err(error) if error.code != ErrorCode::CoordinatorNotAvailable => error,
-            _ => return self.change(id),
-        };
-        let cached = self.cache.get(&id)?;
-        if cached.partition().is_some() {
-            let message = LogMessage::new("share-partition unloaded")
-                .field("group", &cached.key.group)
-                .field("topic_id", cached.key.topic_id.to_text())
-                .field("partition", cached.key.partition)
-                .field("error", error.code.name());
-            cx.log(Level::Info, message.finish());
-        }
-        // Share consumers treat most other codes as fatal.
-        let code = match error.code {
-            ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch => ErrorCode::NotLeaderOrFollower,
-            // The coordinator calls a request invalid if the group has not initialized the partition yet.
-            ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidRequest => ErrorCode::UnknownTopicOrPartition,
-            _ => ErrorCode::UnknownServerError,
-        };
-        let message =
-            error.message.clone().unwrap_or_else(|| format!("The share coordinator answered {}.", error.code));
-        self.evict(cx, id, &ShareError::new(code, message));
-        None
-    }
-
     /// Drops a share-partition and fails the requests that wait for it. Acknowledgements fail even if their write
     /// succeeds later, because the next load may overtake that write.
     fn evict(&mut self, cx: &mut Cx<'_, '_>, id: CacheId, error: &ShareError) {
         let Some(mut cached) = self.cache.remove(&id) else { return };
         cached.cancel_timer(&mut self.timers);
-        self.waiting_records -= cached.window.budget_used;
+        self.budget_used = self.budget_used.minus(cached.window.budget_used);
+        let drops = cached.take_drops();
+        self.drops.add(cx, &cached.key, drops);
         self.by_key.remove(&cached.key);
         self.by_log.remove(&(cached.log, id));
         let partition = (cached.key.topic_id, cached.key.partition);
@@ -529,13 +454,18 @@ impl SharePartitionManager {
         // A group's offsets can be altered while it is empty, so its state is not kept beyond its last session.
         let is_unused = cached.fetches.is_empty() && !self.sessions.has_group(&cached.key.group) && cached.is_idle();
         let Some(leader) = cached.leader(replicas).filter(|_| !is_unused && !cached.awaits_truncation(cx.image)) else {
-            return self.evict(cx, id, &ErrorCode::NotLeaderOrFollower.into());
+            if !self.hand_over(cx, id) {
+                self.evict(cx, id, &ErrorCode::NotLeaderOrFollower.into());
+            }
+            return;
         };
         self.expired_locks = self.expired_locks.saturating_add(cached.maintain(cx, leader));
         if cached.may_wait() {
             cached.check_unused(cx, self.sessions.has_group(&cached.key.group));
         }
-        cached.maintain_window(cx, leader, &mut self.waiting_records, partitions);
+        cached.maintain_window(cx, leader, &mut self.budget_used, partitions);
+        let drops = cached.take_drops();
+        self.drops.add(cx, &cached.key, drops);
         cached.schedule(cx.now, &mut self.timers);
         if !cached.is_reading {
             self.runnable.extend(cached.fetches.keys().copied());
@@ -561,10 +491,4 @@ impl SharePartitionManager {
 
 fn key_of(group: &Arc<str>, (topic_id, partition): TopicPartition) -> SharePartitionKey {
     SharePartitionKey { group: Arc::clone(group), topic_id, partition }
-}
-
-/// An operation that returns to the manager.
-fn callback<T>(convert: impl FnOnce(T) -> CallResult + Send + 'static) -> Callback<T> {
-    let call: Callback<CallResult> = Box::new(SharePartitionCall);
-    map(call, convert)
 }

@@ -8,15 +8,14 @@ use crate::broker::{Cx, ReadFailure, ReadResult};
 use crate::config::ShareGroupSettings;
 use crate::event::{Level, QueryResult, Read, StorageQuery};
 use crate::log_message::LogMessage;
-use crate::record::inspect::{LogValidator, ValidationResult};
-use crate::record::keys::{HASH_KEYS, key_hashes};
+use crate::record::job::{KeyHashes, RecordJob};
 use crate::record::{self, RecordError, TimestampType};
 use crate::replica::Leader;
-use crate::share::partition::{Scan, ScannedBatch, WaitSettings};
+use crate::share::partition::{Budget, Scan, ScannedBatch, WaitSettings};
 use crate::types::Millis;
 
-/// Unfinished records that all share-partitions of a broker may have beyond their locks.
-const BROKER_WAITING_RECORDS_MAX: i64 = 1_000_000;
+/// What all share-partitions of a broker may have together.
+const BROKER_BUDGET: Budget = Budget { records: 1_000_000, backlog_bytes: 256 << 20 };
 /// The share-partitions of a broker divide this many offsets among their scans, within the bounds below.
 const BROKER_SCAN_OFFSETS: u32 = 1 << 20;
 const SCAN_OFFSETS_MIN: u32 = 256;
@@ -28,11 +27,11 @@ const WARNING_INTERVAL_MS: Millis = 60_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Window {
-    /// This share-partition's part of the manager's count of waiting records.
-    pub budget_used: i64,
+    pub budget_used: Budget,
     pub is_paused: bool,
     /// The end of the pause after a failed scan.
     pub scan_at: Option<Millis>,
+    is_configured: bool,
     is_scanning: bool,
     warned_at: Option<Millis>,
 }
@@ -45,9 +44,9 @@ pub(crate) struct PendingScan {
 }
 
 impl PendingScan {
-    /// Takes the batches of the read, and returns the work that finds their keys. `skew_ms` converts a
+    /// Takes the batches of the read, and returns those whose keys are needed. `skew_ms` converts a
     /// producer's timestamp to the broker's clock, from which append times come.
-    fn add_batches(&mut self, bytes: &[u8], skew_ms: Millis) -> Result<LogValidator, RecordError> {
+    fn add_batches(&mut self, bytes: &[u8], skew_ms: Millis) -> Result<Vec<Vec<u8>>, RecordError> {
         let (mut work, upto) = (Vec::new(), self.scan.offsets.end);
         for batch in record::batches(bytes) {
             let (header, content) = batch?;
@@ -59,7 +58,7 @@ impl PendingScan {
             };
             let has_keys = self.scan.needs_keys && !header.is_control() && header.count != 0;
             if has_keys {
-                work.push((content.to_vec(), HASH_KEYS));
+                work.push(content.to_vec());
             }
             let keys = (!has_keys).then(Vec::new);
             self.batches.push(ScannedBatch { end: header.next_offset().min(upto), written_at, keys });
@@ -68,24 +67,19 @@ impl PendingScan {
             // Compaction has removed these offsets, and the fetch that finds that archives them.
             self.batches.push(ScannedBatch { end: upto, written_at: Millis::MIN, keys: Some(Vec::new()) });
         }
-        Ok(LogValidator(work))
+        Ok(work)
     }
 
     /// Takes the worker's results. The batches that it did not reach are left to the next scan.
-    fn add_keys(&mut self, results: Vec<ValidationResult>) {
-        let mut reached = self.batches.len();
-        let unread = self.batches.iter_mut().enumerate().filter(|(_, batch)| batch.keys.is_none());
-        for ((index, batch), result) in unread.zip(results) {
-            match result {
-                Ok(Some(encoded)) => {
-                    let keys: Vec<_> = key_hashes(&encoded).filter(|(at, _)| self.scan.offsets.contains(at)).collect();
-                    batch.keys = keys.is_sorted_by(|left, right| left.0 < right.0).then_some(keys);
-                }
-                Ok(None) => reached = reached.min(index),
-                Err(_) => {}
-            }
+    fn add_keys(&mut self, results: Vec<Option<KeyHashes>>) {
+        let mut unread = self.batches.iter_mut().enumerate().filter(|(_, batch)| batch.keys.is_none());
+        for (mut keys, (_, batch)) in results.into_iter().zip(&mut unread) {
+            keys.iter_mut().for_each(|keys| keys.retain(|(at, _)| self.scan.offsets.contains(at)));
+            batch.keys = keys.filter(|keys| keys.is_sorted_by(|left, right| left.0 < right.0));
         }
-        self.batches.truncate(reached);
+        if let Some((reached, _)) = unread.next() {
+            self.batches.truncate(reached);
+        }
     }
 }
 
@@ -102,12 +96,18 @@ impl CachedPartition {
             delay_ms: settings.delivery_delay_ms,
             orders_by_key: settings.orders_by_key,
         };
-        self.partition_mut().is_some_and(|partition| partition.configure(now, waits))
+        let is_first = self.partition().is_some() && !std::mem::replace(&mut self.window.is_configured, true);
+        let Some(partition) = self.partition_mut() else { return false };
+        let has_changed = partition.configure(now, waits);
+        if is_first {
+            partition.hold_inherited(now.saturating_add(settings.record_lock_duration_ms.into()));
+        }
+        has_changed
     }
 
-    /// Admits records and starts the next scan. `waiting` and `partitions` are the broker's totals.
-    pub fn maintain_window(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader, waiting: &mut i64, partitions: usize) {
-        *waiting -= std::mem::take(&mut self.window.budget_used);
+    /// Admits records and starts the next scan. `used` and `partitions` are the broker's totals.
+    pub fn maintain_window(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader, used: &mut Budget, partitions: usize) {
+        *used = used.minus(std::mem::take(&mut self.window.budget_used));
         if !self.may_wait() {
             return;
         }
@@ -116,46 +116,52 @@ impl CachedPartition {
         let may_scan = !self.window.is_scanning && self.window.scan_at.is_none_or(|at| at <= cx.now);
         let Some(partition) = self.partition_mut() else { return };
         let delivery = delivery_settings(&settings);
-        partition.set_budget(BROKER_WAITING_RECORDS_MAX - *waiting);
+        partition.set_budget(BROKER_BUDGET.minus(*used));
         partition.observe_log_end(cx.now, leader.high_watermark());
         partition.admit(cx.now, &delivery);
         let step = BROKER_SCAN_OFFSETS / u32::try_from(partitions.max(1)).unwrap_or(u32::MAX);
         let step = step.clamp(SCAN_OFFSETS_MIN, SCAN_OFFSETS_MAX);
         let end = if settings.read_committed { leader.last_stable_offset() } else { leader.high_watermark() };
         let scan = if may_scan { partition.next_scan(leader.log_start()..end, i64::from(step)) } else { None };
-        let (used, is_paused) = (partition.budget_used(&delivery), partition.is_paused(&delivery));
-        *waiting += used;
+        let (own, is_paused) = (partition.budget_used(&delivery), partition.is_paused(&delivery));
+        *used = used.plus(own);
         if is_paused && !self.window.is_paused {
             self.warn(cx, "share-partition paused", "too many records wait; new ones follow as these finish");
         }
-        (self.window.budget_used, self.window.is_paused) = (used, is_paused);
+        (self.window.budget_used, self.window.is_paused) = (own, is_paused);
         if let Some(scan) = scan {
             self.start_scan(cx, leader, scan, step * SCAN_BYTES_PER_OFFSET);
         }
     }
 
-    /// Continues a scan after its read, or the hashing of its keys.
+    /// Continues a scan after its read.
     pub fn on_scanned(&mut self, cx: &mut Cx<'_, '_>, mut pending: PendingScan, result: Option<QueryResult>) {
         const FAILED: &str = "cannot read ahead for a share group";
         let skew_ms = cx.now.saturating_sub(cx.state.wall_time());
         match result {
             Some(QueryResult::Content(Ok(bytes))) => match pending.add_batches(&bytes, skew_ms) {
-                Ok(work) if work.0.is_empty() => {}
+                Ok(work) if work.is_empty() => {}
                 Ok(work) => {
                     let id = self.id;
-                    let operation = callback(move |result| CallResult::Scanned(id, pending, Some(result)));
-                    cx.query_storage_then(StorageQuery::Inspect(work), operation);
-                    return;
+                    return cx.process(
+                        RecordJob::HashKeys(work),
+                        callback(move |result| CallResult::Hashed(id, pending, result)),
+                    );
                 }
                 Err(error) => self.warn(cx, FAILED, &error.to_string()),
             },
             Some(QueryResult::Content(Err(error))) => self.warn(cx, FAILED, error.code.name()),
-            Some(QueryResult::Inspected(results)) => pending.add_keys(results),
             _ => {}
         }
+        self.finish_scan(cx.now, pending, Vec::new());
+    }
+
+    /// Ends a scan with the key hashes of its first batches that have keys.
+    pub fn finish_scan(&mut self, now: Millis, mut pending: PendingScan, keys: Vec<Option<KeyHashes>>) {
+        pending.add_keys(keys);
         let has_advanced = pending.batches.last().is_some_and(|batch| batch.end > pending.scan.offsets.start);
         self.window.is_scanning = false;
-        self.window.scan_at = (!has_advanced).then_some(cx.now.saturating_add(SCAN_RETRY_MS));
+        self.window.scan_at = (!has_advanced).then_some(now.saturating_add(SCAN_RETRY_MS));
         if has_advanced && let Some(partition) = self.partition_mut() {
             partition.complete_scan(&pending.scan, pending.batches);
         }

@@ -67,7 +67,7 @@ fn one_record_waits_while_a_million_finish_with_mixed_counts() {
 #[test]
 fn a_full_window_pauses_only_first_deliveries() {
     let mut f = fixture(5, 1_000, BACKOFF);
-    f.partition.set_budget(1_000);
+    f.partition.set_budget(Budget { records: 1_000, backlog_bytes: 0 });
     for at in [0, 1_000, 2_000] {
         assert_eq!(poll(&mut f, 0), [(at, at + 999, 1)]);
         f.commit("a", at, at + 999, Release);
@@ -114,4 +114,45 @@ fn the_delay_counts_from_the_timestamp_unless_that_is_in_the_future() {
     assert_eq!(poll(&mut f, 1), [(0, 0, 1)]);
     assert_eq!(f.partition.deadline(), Some(1_500));
     assert_eq!(poll(&mut f, 400), [(1, 1, 1)]);
+}
+
+/// Admits the records below `end`, whose keys are `key_of` their offsets, as far as the limits allow.
+fn admit_all(f: &mut Fixture, end: Offset, key_of: impl Fn(Offset) -> u64) {
+    f.partition.admit(f.now, &f.settings);
+    while let Some(scan) = f.partition.next_scan(0..end, 8_192) {
+        let keys = Some(scan.offsets.clone().map(|offset| (offset, key_of(offset))).collect());
+        f.partition.complete_scan(&scan, vec![ScannedBatch { end: scan.offsets.end, written_at: 0, keys }]);
+        f.partition.admit(f.now, &f.settings);
+    }
+}
+
+#[test]
+fn the_backlog_of_a_key_stops_no_other_within_the_memory_limit() {
+    for (backlog, is_passed) in [(2_000_000, true), (2_200_000, false)] {
+        let mut f = fixture(1, backlog + 1, WaitSettings { orders_by_key: true, ..OFF });
+        admit_all(&mut f, backlog + 1, |offset| u64::from(offset == backlog));
+        assert_eq!(
+            (poll(&mut f, 0).contains(&(backlog, backlog, 1)), !f.partition.is_paused(&f.settings)),
+            (is_passed, is_passed)
+        );
+    }
+}
+
+#[test]
+fn a_backlog_that_alternates_with_finished_records_stays_within_the_stored_state() {
+    const END: Offset = 100_000;
+    let mut f = fixture(1, END, WaitSettings { orders_by_key: true, ..OFF });
+    let key_of = |offset: Offset| if offset % 2 == 0 { 0 } else { offset.unsigned_abs() % 2_000 };
+    admit_all(&mut f, END, key_of);
+    f.limits.mode = AcquireMode::RecordLimit;
+    assert_eq!(f.fetch("slow", 1), [(0, 0, 1)]);
+    let mut stored = Vec::new();
+    while let acquired @ [_, ..] = poll(&mut f, 0).as_slice() {
+        f.send("a", &acquired.iter().map(|range| ack(range.0, range.1, &[Accept])).collect::<Vec<_>>()).unwrap();
+        stored = combine(&stored, &f.write(true).batches, 0);
+        admit_all(&mut f, END, key_of);
+    }
+    assert!((25_000..35_000).contains(&stored.len()) && f.partition.is_paused(&f.settings), "{}", stored.len());
+    f.commit("slow", 0, 0, Accept);
+    assert_eq!(poll(&mut f, 0), [(2, 2, 1)]);
 }

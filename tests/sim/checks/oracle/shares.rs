@@ -5,10 +5,10 @@
 pub mod waits;
 
 use super::{Oracle, PartitionId};
-use crate::checks::exemptions::Exemption;
+
 use kq::error::ErrorCode;
 use kq::share::partition::AcknowledgeType;
-use kq::types::{Epoch, Millis, Offset, Partition};
+use kq::types::{Epoch, Millis, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -79,7 +79,12 @@ pub struct Shares {
     leaders: BTreeMap<u64, LeaderView>,
     holds: BTreeMap<u64, Hold>,
     unanswered: BTreeMap<u64, UnansweredFetch>,
-    /// The highest log start offset of any replica. Nothing is promised about the records below it.
+    /// The deleted and the failed records that each process has counted as dropped, by host and incarnation.
+    pub drops: BTreeMap<(usize, u64), (u64, u64)>,
+    /// The first start offset that was seen. Records that were deleted before it are not the group's.
+    pub first_starts: BTreeMap<Partition, Offset>,
+    has_lost_records: bool,
+    /// The highest log start offset of any replica. The records below it are only counted.
     log_starts: BTreeMap<Partition, Offset>,
     histories: BTreeMap<(Partition, Offset), Vec<Event>>,
 }
@@ -99,6 +104,12 @@ impl Shares {
     pub fn observe_log_start(&mut self, partition: Partition, offset: Offset) {
         let start = self.log_starts.entry(partition).or_default();
         *start = offset.max(*start);
+    }
+
+    /// Forgets all deliveries, because a power cut may have freed their offsets for other records.
+    pub fn forget_records(&mut self) {
+        (self.histories, self.holds, self.has_lost_records) = (BTreeMap::new(), BTreeMap::new(), true);
+        self.waits.forget_records();
     }
 
     /// Whether retention may have deleted the record.
@@ -259,18 +270,36 @@ impl Shares {
 }
 
 impl Oracle {
-    /// The offsets below `end` whose writes were acknowledged, that retention has kept and that are not accepted.
+    /// The offsets below `end` whose writes were acknowledged and that are not accepted.
     fn unaccepted(&self, id: PartitionId, end: Offset) -> impl Iterator<Item = Offset> {
-        let written = self.partitions.get(&id).into_iter().flat_map(move |known| known.acked.range(..end));
-        written.map(|(offset, _)| *offset).filter(move |offset| {
-            !self.shares.may_be_acknowledged(id.1, *offset, AcknowledgeType::Accept)
-                && !Exemption::ExpiredJob.when(self.shares.is_expired(id.1, *offset))
-        })
+        let known = self.partitions.get(&id).into_iter();
+        let written = known.flat_map(move |known| known.acked.range(..end).chain(known.acked_cached.range(..end)));
+        let accepted = move |offset: &Offset| self.shares.may_be_acknowledged(id.1, *offset, AcknowledgeType::Accept);
+        written.map(|(offset, _)| *offset).filter(move |offset| !accepted(offset))
+    }
+
+    /// Checks that the brokers have counted each job of a drained group that has neither been accepted nor got one of
+    /// the `dead_letters`.
+    pub fn check_drops(&self, topic: TopicId, dead_letters: &BTreeSet<(Partition, Offset)>) -> Result<u64, String> {
+        let mut dropped = Vec::new();
+        for (&partition, &first) in &self.shares.first_starts {
+            let offsets = self.unaccepted((topic, partition), Offset::MAX).filter(|offset| *offset >= first);
+            dropped.extend(offsets.map(|offset| (partition, offset)).filter(|at| !dead_letters.contains(at)));
+        }
+        let expired = dropped.iter().filter(|at| !self.shares.may_have_failed(at.0, at.1)).count() as u64;
+        let (deleted, failed) = self.shares.drops.values().fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
+        if deleted < expired || deleted + failed < dropped.len() as u64 {
+            return Err(format!(
+                "{deleted} deleted and {failed} failed jobs are counted, but {expired} of {dropped:?} have expired"
+            ));
+        }
+        Ok(dropped.len() as u64)
     }
 
     /// Checks that the group, which reports the records below `end` as complete, has skipped none of them.
     pub fn check_share_progress(&self, id: PartitionId, end: Offset) -> Result<(), String> {
-        match self.unaccepted(id, end).find(|offset| !self.shares.may_have_failed(id.1, *offset)) {
+        let mut kept = self.unaccepted(id, end).filter(|offset| !self.shares.is_expired(id.1, *offset));
+        match kept.find(|offset| !self.shares.may_have_failed(id.1, *offset)) {
             Some(offset) => Err(self.shares.violation(id.1, offset, "is complete, but was not accepted or rejected")),
             None => Ok(()),
         }
@@ -278,10 +307,14 @@ impl Oracle {
 
     /// Checks the offsets of a drained partition that are in the dead-letter topic.
     pub fn check_dead_letters(&self, id: PartitionId, dead_letters: &BTreeSet<Offset>) -> Result<(), String> {
-        if let Some(offset) = self.unaccepted(id, Offset::MAX).find(|offset| !dead_letters.contains(offset)) {
+        let mut kept = self.unaccepted(id, Offset::MAX).filter(|offset| !self.shares.is_expired(id.1, *offset));
+        if let Some(offset) = kept.find(|offset| !dead_letters.contains(offset)) {
             return Err(self.shares.violation(id.1, offset, "was not accepted and is not in the dead-letter topic"));
         }
-        match dead_letters.iter().find(|offset| !self.shares.may_have_failed(id.1, **offset)) {
+        match dead_letters
+            .iter()
+            .find(|offset| !self.shares.has_lost_records && !self.shares.may_have_failed(id.1, **offset))
+        {
             Some(offset) => Err(self.shares.violation(id.1, *offset, "is in the dead-letter topic without a cause")),
             None => Ok(()),
         }

@@ -83,6 +83,9 @@ impl ShareAdmin {
             let id = cx.partition_id(queue, partition.partition_index).expect("a configured topic");
             drained += i32::from(partition.lag == 0);
             let end = partition.start_offset;
+            if end >= 0 {
+                cx.oracle.shares.first_starts.entry(id.1).or_insert(end);
+            }
             let result = cx.oracle.check_share_progress(id, end);
             cx.oracle.check_result(&format!("at {}, the start offset is {end}", cx.now), result);
         }

@@ -143,12 +143,14 @@ impl Cluster {
         last.collect::<Vec<_>>().join("; ")
     }
 
-    /// Checks the dead-letter topic of a drained group.
+    /// Checks that every job of a drained group that was not accepted has a dead letter or is counted.
     pub fn audit_dead_letters(&mut self) {
         let Some((topic_id, partitions, _)) = self.queue().filter(|_| self.oracle.shares.is_drained) else { return };
         let logs = self.logs().into_iter().map(|(_, log)| log).filter(|log| log.name.topic == DEAD_LETTER_TOPIC);
-        let Some(log) = logs.max_by_key(|log| log.end) else { return };
-        let origins = origins(&log);
+        let origins = logs.max_by_key(|log| log.end).map(|log| origins(&log));
+        let dropped = self.oracle.check_drops(topic_id, &origins.clone().unwrap_or_default());
+        self.oracle.check_result("the final lag is 0", dropped.map(|count| coverage::work("dropped jobs", count)));
+        let Some(origins) = origins else { return };
         coverage::work("dead letters", origins.len() as u64);
         for partition in 0..partitions {
             let offsets = origins.iter().filter(|origin| origin.0 == partition).map(|origin| origin.1).collect();

@@ -34,7 +34,9 @@ fn dead_letters(world: &mut World, node: NodeId) -> Vec<String> {
         for one in &record::decode(batch.expect("a batch").1, 1 << 20).expect("records") {
             let one = one.expect("a record");
             let headers = one.headers.map(|(key, value)| format!("{}={}", text(Some(key)), text(value)));
-            let mut headers: Vec<String> = headers.collect();
+            let (times, mut headers): (Vec<String>, Vec<String>) =
+                headers.partition(|it| it.starts_with("__dlq.errors.timestamp="));
+            assert_eq!(times.len(), 1, "{headers:?}");
             headers.sort();
             lines.push(format!("{} {} {}", text(one.key), text(one.value), headers.join(" ")));
         }

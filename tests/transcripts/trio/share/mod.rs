@@ -5,6 +5,8 @@
 mod consumer;
 mod dead_letters;
 mod groups;
+mod key_order;
+mod lost_records;
 mod records;
 mod sessions;
 mod state;

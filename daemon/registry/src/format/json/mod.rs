@@ -5,7 +5,7 @@ mod compat;
 mod keywords;
 #[cfg(test)]
 mod tests;
-mod text;
+pub(super) mod text;
 
 use super::{Dependency, Origin, parse_json};
 use crate::error::excerpt;

@@ -19,21 +19,7 @@ impl JsonSchema {
 
     pub fn encode_text(&self, text: &str, out: &mut Vec<u8>) -> Result<(), String> {
         let value = parse_json(text)?;
-        // Only the last value of a repeated key would be validated.
-        let (mut objects, mut previous) = (Vec::<HashSet<Value>>::new(), "");
-        for token in tokens(text) {
-            if token == "{" {
-                objects.push(HashSet::new());
-            } else if token == "}" {
-                objects.pop();
-            } else if token == ":"
-                && let Some(keys) = objects.last_mut()
-                && !keys.insert(parse_json(previous)?)
-            {
-                return Err(format!("duplicate key {}", excerpt(previous)));
-            }
-            previous = token;
-        }
+        check_keys(text)?;
         self.validate(&value)?;
         out.extend(tokens(text).flat_map(str::bytes));
         Ok(())
@@ -75,6 +61,25 @@ impl JsonSchema {
             _ => Value::Null,
         }
     }
+}
+
+/// Refuses valid JSON with a repeated key, of whose values only the last would be validated or written.
+pub(in crate::format) fn check_keys(text: &str) -> Result<(), String> {
+    let (mut objects, mut previous) = (Vec::<HashSet<Value>>::new(), "");
+    for token in tokens(text) {
+        if token == "{" {
+            objects.push(HashSet::new());
+        } else if token == "}" {
+            objects.pop();
+        } else if token == ":"
+            && let Some(keys) = objects.last_mut()
+            && !keys.insert(parse_json(previous)?)
+        {
+            return Err(format!("duplicate key {}", excerpt(previous)));
+        }
+        previous = token;
+    }
+    Ok(())
 }
 
 /// Splits valid JSON into strings and single characters, without the white space between them.

@@ -286,6 +286,7 @@ fn input_that_fails_the_schema_is_refused() {
         (r#"{"n":1,"e":7}"#, "e: expected"),
         (r#"{"n":1,"e":0,"f":0}"#, "o has more than one value"),
         (r#"{"n":1} x"#, "invalid JSON"),
+        (r#"{"n":1,"n":2}"#, "duplicate key"),
     ] {
         assert!(encode(text).unwrap_err().contains(expected), "{text}");
     }

@@ -65,6 +65,10 @@ impl Waits {
         self.clock_jumps.push((now, forward_ms));
     }
 
+    pub fn forget_records(&mut self) {
+        (self.releases, self.key_deliveries) = (BTreeMap::new(), BTreeMap::new());
+    }
+
     pub fn producing(&mut self, now: Millis, value: &str) {
         if self.settings.delay_ms > 0 {
             self.produced_at.insert(value.to_owned(), now);
