@@ -1,13 +1,6 @@
 //! POSIX shell quoting, for the commands that kq runs and those that it suggests.
 
-/// Quotes an argument if it is empty or contains shell metacharacters.
-pub fn quoted(text: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "_-./:=@%+,".contains(c);
-    match !text.is_empty() && text.chars().all(plain) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
-    }
-}
+pub use kq::config::shell_quoted as quoted;
 
 #[cfg(test)]
 mod tests {

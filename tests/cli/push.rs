@@ -315,7 +315,7 @@ fn under_key_order_a_broken_receiver_loses_nothing_without_a_dead_letter_topic()
         let requests = AtomicUsize::new(0);
         let receiver = Receiver::start(move |_| if requests.fetch_add(1, SeqCst) < 25 { status } else { 200 });
         let push = Push::start(&topic, &receiver, &format!("--ordering key --max-hold 10ms {flags}"));
-        push.wait_for("fix the receiver, or set the group config");
+        push.wait_for("fix that, or set the group config");
         wait_until("both records have arrived", &mut || delivered(&receiver) == 2);
         assert!(push.stop().ends_with("Delivered 2 records and rejected 0\n"));
         assert_eq!(receiver.answered(200)[0].headers["kq-delivery-count"], "1");
@@ -335,8 +335,7 @@ fn a_large_batch_is_not_downloaded_for_every_few_records() {
     let stderr = push.stop();
     let size = |line: &str| line.split_once("-> ShareFetch v2, ")?.1.strip_suffix(" bytes")?.parse::<usize>().ok();
     let downloads = stderr.lines().filter_map(size).sum::<usize>() / (RECORDS * 900);
-    // The first record tests the receiver.
-    assert_eq!(downloads, 2);
+    assert_eq!(downloads, 1);
 }
 
 /// Checks that the request is signed with [`KEY`], and returns the signed header lines.

@@ -24,6 +24,7 @@ pub mod log_dir_moves;
 pub mod mirror;
 pub mod moves;
 pub mod offsets;
+pub mod owners;
 pub mod placement;
 mod plan_file;
 mod probe;
@@ -391,8 +392,8 @@ impl Kafka {
                 let mut failure = Failure::from_error_code(code, what, None);
                 if code == ErrorCode::UnknownTopicOrPartition {
                     failure = failure.hint(format!(
-                        "create it with `kq topic create {name}`, or run `kq topic list` to \
-                             see the existing topics"
+                        "create it with `kq topic create {}`, or run `kq topic list` to see the existing topics",
+                        crate::shell::quoted(&name)
                     ));
                 } else if waits {
                     failure.kind = Kind::TimedOut;

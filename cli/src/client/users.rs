@@ -11,10 +11,12 @@ use kq::api::alter_user_scram_credentials::{
 use kq::api::describe_user_scram_credentials::{
     DescribeUserScramCredentials, DescribeUserScramCredentialsRequest, UserName,
 };
+use kq::api::export_scram_credentials::{ExportScramCredentials, ExportScramCredentialsRequest};
 use kq::config::security::{Mechanism, Secret};
 use kq::error::ErrorCode;
 use kq::meta::SCRAM_MECHANISMS;
 use kq::security::sasl::scram::{self, ITERATIONS_MAX, ITERATIONS_MIN};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What a broker reveals about one credential.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -120,6 +122,32 @@ impl Kafka {
         let response = answer.read()?;
         let result = response.results.first().ok_or_else(|| missing_result(&subject))?;
         check(result.error_code, &subject, result.error_message.as_deref())
+    }
+
+    /// The users that have a credential for another password than the given one. It needs `ALTER` on the cluster.
+    pub fn users_with_other_password(
+        &mut self,
+        passwords: &BTreeMap<String, Secret>,
+    ) -> Result<BTreeSet<String>, Failure> {
+        if self.link(To::Any)?.connection().version_of::<ExportScramCredentials>().is_err() {
+            return Err(Failure::new("UNSUPPORTED_VERSION", "this broker does not reveal its credentials"));
+        }
+        let answer = self.call::<ExportScramCredentials>(To::Any, &ExportScramCredentialsRequest::default())?;
+        let (response, mut users) = (answer.read()?, BTreeSet::new());
+        crate::client::restore::check(response.error_code, "reading the stored credentials", None)?;
+        for stored in &response.credentials {
+            let mechanism = kq::meta::SCRAM_MECHANISMS.into_iter().find(|(code, _)| *code == stored.mechanism);
+            let Some(((_, mechanism), password)) = mechanism.zip(passwords.get(&*stored.user)) else { continue };
+            let salted = scram::salted_password(mechanism, password.expose(), &stored.salt, stored.iterations);
+            let wanted = scram::ScramCredential::from_salted_password(
+                mechanism,
+                stored.salt.to_vec(),
+                stored.iterations,
+                &salted,
+            );
+            users.extend((*wanted.stored_key != *stored.stored_key).then(|| stored.user.to_string()));
+        }
+        Ok(users)
     }
 }
 

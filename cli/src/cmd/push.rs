@@ -118,11 +118,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         backoff_max: args.max_backoff,
         hold_max: args.max_hold,
         rejects_immediately: args.reject_immediately,
+        acquires_ahead: true,
     };
     let mut kafka = ctx.kafka(ui, &args.schemas.add_to(args.connect.clone()), None)?;
     let decodes = args.decode || args.schemas.registry.is_some();
     let registry = decodes.then(|| Registry::required(kafka.settings())).transpose()?;
-    let decoder = Decoder::new(registry, &[Part::Key, Part::Value]);
+    let mut decoder = Decoder::new(registry, &[Part::Key, Part::Value]);
     kafka.require_topics(&[&args.topic])?;
     args.waits.apply(&mut kafka, ui, &args.group, &args.topic)?;
     prepare_group(&mut kafka, ui, &args.group, args.from_beginning)?;
@@ -134,6 +135,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let consumer = ShareConsumer::join(kafka.settings(), &args.group, &args.topic, Attempts::OnlyReleases, &stop)?;
     drop(kafka);
     ui.note(format!("Pushing {} to {} as a member of {}", args.topic, endpoint.origin(), args.group));
-    let result = push::run(ui, &consumer, group, (&endpoint, decoder), &args.topic, limits, &stop);
+    let (ending, mut totals) =
+        (push::Ending { stop: &stop, attempts_max: None, idle_timeout: None }, push::Totals::default());
+    let result =
+        push::run(ui, (&consumer, &mut group, &args.topic), (&endpoint, &mut decoder), limits, &ending, &mut totals);
+    ui.note(format!("Delivered {} records and rejected {}", totals.accepted, totals.rejected));
     result.and(consumer.close(ui))
 }

@@ -41,6 +41,11 @@ impl History {
         self.accepted[0] > sequence && (self.failures.trailing_ones() as usize) < EVIDENCE_REQUESTS
     }
 
+    /// Whether the receiver accepted the first attempt of any request that started after request `sequence`.
+    pub fn has_accepted_since(&self, sequence: u64) -> bool {
+        self.accepted[EVIDENCE_REQUESTS - 1] > sequence
+    }
+
     /// Whether the receiver has worked after a refusal that arrived when `attempts` attempts had started. A request
     /// that was in flight by then may have overtaken the start of an outage, so it counts only if no later one failed.
     pub fn works_after_refusal(&self, attempts: u64) -> bool {

@@ -13,12 +13,15 @@ pub struct Message {
     pub body: Vec<u8>,
     /// Whether the body is a decoded value.
     pub is_json: bool,
+    /// Whether the body is a line for a batch.
+    pub is_line: bool,
 }
 
 impl Message {
     /// A record for a batch is one line of JSON. Otherwise the body is the value, and the rest is in headers.
     pub fn new(record: &ShareRecord<'_>, decoded: &Decoded, is_batch: bool) -> Message {
-        let mut message = Message { id: record.id, delivery_count: record.delivery_count, ..Message::default() };
+        let mut message =
+            Message { id: record.id, delivery_count: record.delivery_count, is_line: is_batch, ..Message::default() };
         if is_batch {
             // Only deserializers can fail, and this format has none.
             let _ = Output::Json.write_decoded(&record.data, decoded, &mut message.body);

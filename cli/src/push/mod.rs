@@ -1,17 +1,19 @@
-//! Delivers the records of a share group to an HTTP receiver.
+//! Delivers the records of a share group to a receiver: the HTTP service of `kq push`, or the command of `--exec`.
 //!
 //! One thread polls the share consumer and asks the [`Scheduler`] which requests to start. Each request runs on a
 //! thread of its own. A failed request is retried while its records stay locked, so an outage of the receiver uses no
 //! delivery attempts, and the backlog stays on the brokers. If the group has a back-off, a record that fails while
-//! others succeed is released to wait there. Under key order, a failing record is released even if none succeed,
+//! others succeed is released to wait there. Under key order, a failing record is also released without a back-off,
 //! provided that the group has a dead-letter topic.
 
+mod command;
 mod concurrency;
 mod endpoint;
 mod history;
 mod message;
 mod scheduler;
 
+pub use command::ShellCommand;
 pub use endpoint::{Endpoint, extra_headers, signing_key};
 pub use scheduler::Limits;
 
@@ -33,54 +35,87 @@ const REGISTRY_BACKOFF: Duration = Duration::from_millis(500);
 /// Minimum interval between warnings about retries.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Delivers records until `stop` is set, and then waits for the requests in flight.
+/// A retry after this many failures does not postpone the idle timeout, so that a worker with one ends during an outage.
+const ACTIVE_FAILURES_MAX: u32 = 4;
+
+pub trait Receiver: Sync {
+    /// Makes one attempt, and waits for its result.
+    ///
+    /// # Errors
+    /// No attempt can succeed, so delivery ends.
+    fn deliver(&self, messages: &[Message], earlier_failures: u32) -> Result<Response, Failure>;
+}
+
+impl Receiver for Endpoint {
+    fn deliver(&self, messages: &[Message], _: u32) -> Result<Response, Failure> {
+        Ok(self.post(messages, messages[0].is_line))
+    }
+}
+
+/// When delivery ends.
+pub struct Ending<'a> {
+    pub stop: &'a AtomicBool,
+    pub attempts_max: Option<u64>,
+    pub idle_timeout: Option<Duration>,
+}
+
+#[derive(Default)]
+pub struct Totals {
+    pub attempts: u64,
+    pub accepted: usize,
+    pub rejected: usize,
+    /// Whether the idle timeout has ended the run.
+    pub is_idle: bool,
+}
+
+/// Delivers records until the `ending`, and then waits for the requests in flight.
 ///
 /// # Errors
-/// The consumer fails, or a thread cannot be started.
+/// The consumer or the receiver fails, or a thread cannot be started.
 pub fn run(
     reporter: &dyn Reporter,
-    consumer: &ShareConsumer,
-    group: ShareGroup,
-    (endpoint, mut decoder): (&Endpoint, Decoder),
-    topic: &str,
+    (consumer, group, topic): (&ShareConsumer, &mut ShareGroup, &str),
+    (receiver, decoder): (&dyn Receiver, &mut Decoder),
     limits: Limits,
-    stop: &AtomicBool,
+    ending: &Ending<'_>,
+    totals: &mut Totals,
 ) -> Result<(), Failure> {
-    let scheduler = Scheduler::new(limits, Instant::now());
-    let mut pusher = Pusher {
-        reporter,
-        consumer,
-        group,
-        topic,
-        scheduler,
-        accepted: 0,
-        rejected: 0,
-        warned_at: None,
-        is_paused: false,
-    };
-    let is_batch = limits.batch.is_some();
-    let (sender, responses) = channel::<(Request, Response, Instant)>();
+    let (scheduler, active_at) = (Scheduler::new(limits, Instant::now()), Instant::now());
+    let mut pusher =
+        Pusher { reporter, consumer, group, topic, scheduler, totals, active_at, warned_at: None, is_paused: false };
+    pusher.check_order();
+    let attempts_max = ending.attempts_max.unwrap_or(u64::MAX);
+    let (sender, responses) = channel::<(Request, Result<Response, Failure>, Instant)>();
     let result = std::thread::scope(|scope| -> Result<(), Failure> {
-        while !stop.load(Ordering::Relaxed) {
-            responses.try_iter().for_each(|(request, response, at)| pusher.finish(request, response, at));
+        while !ending.stop.load(Ordering::Relaxed) && pusher.totals.attempts < attempts_max {
+            responses
+                .try_iter()
+                .try_for_each(|(request, response, at)| response.map(|it| pusher.finish(request, it, at)))?;
             let now = Instant::now();
+            pusher.totals.is_idle = !pusher.scheduler.is_busy()
+                && ending.idle_timeout.is_some_and(|timeout| now >= pusher.active_at + timeout);
+            if pusher.totals.is_idle {
+                break;
+            }
             while let Some(request) = pusher.scheduler.start(now, &|id| consumer.holds(id)) {
                 let sender = sender.clone();
-                let post = move || {
-                    let response = endpoint.post(&request.messages, is_batch);
+                let attempt = move || {
+                    let response = receiver.deliver(&request.messages, request.failures());
                     let _ = sender.send((request, response, Instant::now()));
                     consumer.wake();
                 };
-                let spawned = std::thread::Builder::new().spawn_scoped(scope, post);
+                let spawned = std::thread::Builder::new().spawn_scoped(scope, attempt);
                 spawned.map_err(|error| {
                     Failure::new("THREAD", "cannot start a request thread").because(error).hint("lower --max-in-flight")
                 })?;
+                pusher.totals.attempts += 1;
             }
             let timeout = pusher.scheduler.next_start(now).map_or(POLL_TIMEOUT, |at| (at - now).min(POLL_TIMEOUT));
-            consumer.allow_whole_batches(pusher.scheduler.is_receiver_working());
-            consumer.poll(reporter, pusher.scheduler.wanted(), timeout, &mut |record| {
-                if let Some(decoded) = decode(reporter, &mut decoder, &record, stop) {
-                    pusher.add(&record, &decoded, is_batch);
+            consumer.allow_whole_batches(limits.acquires_ahead && pusher.scheduler.is_receiver_working());
+            let wanted = if pusher.totals.attempts < attempts_max { pusher.scheduler.wanted() } else { 0 };
+            consumer.poll(reporter, wanted, timeout, &mut |record| {
+                if let Some(decoded) = decode(reporter, decoder, &record, ending.stop) {
+                    pusher.add(&record, &decoded, limits.batch.is_some());
                 }
                 Ok(())
             })?;
@@ -88,9 +123,12 @@ pub fn run(
         // Acquire no more. Records that were not sent are released when the consumer closes.
         consumer.poll(reporter, 0, Duration::ZERO, &mut |_| Ok(()))
     });
-    responses.try_iter().for_each(|(request, response, at)| pusher.finish(request, response, at));
-    reporter.note(&format!("Delivered {} records and rejected {}", pusher.accepted, pusher.rejected));
-    result
+    let rest =
+        responses.try_iter().try_for_each(|(request, response, at)| response.map(|it| pusher.finish(request, it, at)));
+    if !ending.stop.load(Ordering::Relaxed) && result.is_ok() && rest.is_ok() {
+        pusher.return_failed(limits.backoff_max, ending.stop);
+    }
+    result.and(rest)
 }
 
 /// Decodes a record, and keeps its lock for as long as the registry fails. Returns `None` if `stop` is set meanwhile.
@@ -118,21 +156,59 @@ fn decode(
 struct Pusher<'a> {
     reporter: &'a dyn Reporter,
     consumer: &'a ShareConsumer,
-    group: ShareGroup,
+    group: &'a mut ShareGroup,
     topic: &'a str,
     scheduler: Scheduler,
-    accepted: usize,
-    rejected: usize,
+    totals: &'a mut Totals,
+    /// When a record last arrived, succeeded, or failed one of its first attempts.
+    active_at: Instant,
     warned_at: Option<Instant>,
     /// Whether a pause was reported, and its end was not.
     is_paused: bool,
 }
 
 impl Pusher<'_> {
+    /// Returns whether the group has key order.
+    fn check_order(&mut self) -> bool {
+        let is_ordered = self.group.orders_by_key();
+        self.scheduler.set_ordered(is_ordered);
+        self.consumer.set_ordered(is_ordered);
+        is_ordered
+    }
+
+    /// Ends the retries of a worker that runs for a short time. A failed record uses an attempt if a later one has
+    /// succeeded, or if the limit on attempts has left no chance to find that out. Otherwise each such worker would
+    /// begin with it, and none would give it up.
+    fn return_failed(&mut self, backoff_max: Duration, stop: &AtomicBool) {
+        let mut failed = self.scheduler.take_retries();
+        let kept = failed.extract_if(.., |(_, is_overtaken)| self.totals.is_idle && !*is_overtaken).count();
+        if kept > 0 {
+            self.reporter
+                .warn(&format!("failed records stay in the queue, because no later one has succeeded: {kept}"));
+        }
+        // Without a back-off, a loop around this worker would use all attempts within moments of an outage.
+        if let Some((message, _)) = failed.iter().find(|(_, is_overtaken)| !is_overtaken)
+            && !self.group.has_backoff()
+            && self.group.is_last_delivery(message.delivery_count) != Some(true)
+        {
+            let until =
+                Instant::now() + backoff_max.min(Duration::from_secs(1 << (message.delivery_count - 1).clamp(0, 16)));
+            while Instant::now() < until && !stop.load(Ordering::Relaxed) {
+                std::thread::sleep(POLL_TIMEOUT.min(until.saturating_duration_since(Instant::now())));
+            }
+        }
+        for (Message { id, delivery_count, .. }, _) in failed {
+            self.consumer.acknowledge(&[id], AcknowledgeType::Release);
+            let action = self.group.describe_release(delivery_count, "it has failed, and this worker ends");
+            self.reporter.warn(&format!("{}{id} {action}", self.topic));
+        }
+    }
+
     fn add(&mut self, record: &ShareRecord<'_>, decoded: &Decoded, is_batch: bool) {
+        self.active_at = Instant::now();
         if self.group.is_last_delivery(record.delivery_count) == Some(true) && !self.group.has_backoff() {
             self.reporter.warn(&format!(
-                "{}{} is in its last delivery attempt; Apache Kafka drops such a record if kq push stops too early",
+                "{}{} is in its last delivery attempt; Apache Kafka drops such a record if kq stops too early",
                 self.topic, record.id
             ));
         }
@@ -143,7 +219,10 @@ impl Pusher<'_> {
     fn finish(&mut self, request: Request, mut response: Response, now: Instant) {
         let ids: Vec<RecordId> = request.messages.iter().map(|message| message.id).collect();
         let Some(&Message { id: first, delivery_count, .. }) = request.messages.first() else { return };
-        let is_ordered = response.outcome != Outcome::Accepted && self.group.orders_by_key();
+        if response.outcome == Outcome::Accepted || request.failures() < ACTIVE_FAILURES_MAX {
+            self.active_at = now;
+        }
+        let is_ordered = response.outcome != Outcome::Accepted && self.check_order();
         // With few keys, too few records fail in an outage to outweigh the earlier successes.
         if is_ordered && response.outcome == Outcome::Failed && response.is_outage() {
             response.outcome = Outcome::Unavailable;
@@ -172,14 +251,14 @@ impl Pusher<'_> {
         let why = &response.description;
         let action = match kind {
             AcknowledgeType::Accept => {
-                self.accepted += ids.len();
+                self.totals.accepted += ids.len();
                 if std::mem::take(&mut self.is_paused) {
                     self.reporter.note("Delivery has resumed");
                 }
                 return;
             }
             AcknowledgeType::Reject => {
-                self.rejected += ids.len();
+                self.totals.rejected += ids.len();
                 let is_refused = response.outcome == Outcome::Refused;
                 let evidence = if is_refused { "" } else { "it keeps failing while others succeed: " };
                 self.group.describe_rejection(&format!("{evidence}{why}"))
@@ -197,7 +276,7 @@ impl Pusher<'_> {
         let paused = format!("delivery is paused at {topic}{record}, and no attempts are used: {why}");
         let message = match (is_paused, response.outcome == Outcome::Refused) {
             _ if is_ordered && !response.is_outage() && !self.group.has_dead_letter_topic() => format!(
-                "{topic}{record} blocks its key: {why}; fix the receiver, or set the group config \
+                "{topic}{record} blocks its key: {why}; fix that, or set the group config \
                  errors.deadletterqueue.topic.name to let later records pass"
             ),
             _ if is_ordered && !response.is_outage() => {

@@ -27,8 +27,10 @@ pub fn wait_for_topic(kafka: &mut Kafka, topic: &str) -> Result<(), Failure> {
             return Err(Failure::from_error_code(missing, format!("topic {topic}"), None));
         }
         if !missing.is_none() && (verdict(missing) == Verdict::Fail || !patient) {
-            return Err(Failure::from_error_code(missing, format!("topic {topic}"), None)
-                .hint(format!("create it with `kq topic create {topic}`, or list the topics with `kq topic list`")));
+            return Err(Failure::from_error_code(missing, format!("topic {topic}"), None).hint(format!(
+                "create it with `kq topic create {}`, or list the topics with `kq topic list`",
+                crate::shell::quoted(topic)
+            )));
         }
         let code = leaders(kafka, topic).find_map(Result::err).unwrap_or(missing);
         let failure = Failure::from_error_code(code, format!("topic {topic}"), None);

@@ -7,6 +7,7 @@ use crate::client::configs::{Documented, Entity, ResourceKind};
 use crate::client::offsets::LATEST;
 use crate::client::{Kafka, Settings};
 use crate::failure::Failure;
+use crate::shell::quoted;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -197,13 +198,15 @@ impl ShareGroup {
         };
         let problem = match Configs::read(kafka, ResourceKind::Topic, topic) {
             Ok(found) if !found.is_true(DEAD_LETTERS_ENABLE) => {
-                format!("run `kq config set topic {topic} {DEAD_LETTERS_ENABLE}=true`")
+                format!("run `kq config set topic {} {DEAD_LETTERS_ENABLE}=true`", quoted(topic))
             }
-            Ok(found) if found.is_compacted() => format!("run `kq config set topic {topic} cleanup.policy=delete`"),
+            Ok(found) if found.is_compacted() => {
+                format!("run `kq config set topic {} cleanup.policy=delete`", quoted(topic))
+            }
             Ok(_) => return Ok(None),
             Err(failure) if failure.code != ErrorCode::UnknownTopicOrPartition.name() => return Err(failure),
             Err(_) if creates_dead_letter_topics(kafka)? => return Ok(None),
-            Err(_) => format!("run `kq topic create {topic} -c {DEAD_LETTERS_ENABLE}=true`"),
+            Err(_) => format!("run `kq topic create {} -c {DEAD_LETTERS_ENABLE}=true`", quoted(topic)),
         };
         Ok(Some(format!(
             "the dead-letter topic of group {group} is not usable, so a failed record will stop its partition; \

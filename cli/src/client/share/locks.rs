@@ -141,6 +141,13 @@ impl Locks {
         self.held.len() < before
     }
 
+    /// Lets the locks of a partition that has moved expire at `deadline`.
+    pub fn end_partition_at(&mut self, partition: TopicIdPartition, deadline: Instant) {
+        for (_, lock) in self.held.iter_mut().filter(|(key, _)| key.0 == partition) {
+            (lock.expires_at, lock.renew_at) = (lock.expires_at.min(deadline), None);
+        }
+    }
+
     /// Removes the locks of a partition that has moved, and returns whether there were any.
     pub fn remove_partition(&mut self, partition: TopicIdPartition) -> bool {
         let before = self.held.len();

@@ -4,6 +4,7 @@
 //! They renew the locks of unacknowledged records (KIP-1222), so the caller may block for any time. Records are
 //! acquired only on demand, in record-limit mode (KIP-1206) unless the caller allows whole batches.
 
+mod drops;
 mod group;
 mod locks;
 mod membership;
@@ -18,7 +19,7 @@ pub mod waits;
 pub use group::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE, ShareGroup, creates_dead_letter_topics};
 pub use records::{RecordId, ShareRecord};
 pub use start::prepare_group;
-pub use wait_settings::{WaitOptions, check_wait_settings};
+pub use wait_settings::{WaitOptions, check_wait_settings, ordering_warnings};
 
 use super::Settings;
 use crate::failure::Failure;
@@ -118,6 +119,11 @@ impl ShareConsumer {
         self.shared.lock().allows_whole_batches = is_allowed;
     }
 
+    /// Under key order, an acknowledgement makes the next record available, so it must not wait behind a fetch.
+    pub fn set_ordered(&self, is_ordered: bool) {
+        self.shared.lock().is_ordered = is_ordered;
+    }
+
     /// Makes the current or the next [`ShareConsumer::poll`] return without waiting.
     pub fn wake(&self) {
         self.shared.lock().is_woken = true;
@@ -149,9 +155,13 @@ impl ShareConsumer {
 
     fn acknowledge_ranges(&self, ranges: &mut dyn Iterator<Item = (locks::AcquisitionId, OffsetRange)>) {
         let (mut state, now) = (self.shared.lock(), Instant::now());
+        let is_ordered = state.is_ordered;
         for (acquisition, range) in ranges {
             if let Some(leader) = state.leaders.get_mut(&acquisition.leader) {
                 leader.locks.acknowledge(acquisition, range, now);
+                if is_ordered {
+                    leader.next_fetch_at = leader.next_fetch_at.min(now);
+                }
             }
         }
         self.shared.changed.notify_all();

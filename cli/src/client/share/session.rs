@@ -23,7 +23,7 @@ const OPEN_EPOCH: i32 = 0;
 const CLOSE_EPOCH: i32 = -1;
 const ACQUIRE_MODE_BATCH_OPTIMIZED: i8 = 0;
 const ACQUIRE_MODE_RECORD_LIMIT: i8 = 1;
-/// A response has whole batches, so a batch that is acquired in parts is downloaded for each. Up to this size that is
+/// Kafka sends a batch whole for each part of it that is acquired, and kqd reads it whole. Up to this size that is
 /// cheap, and lets the members share its records.
 const SHARED_BATCH_BYTES_MAX: usize = 32 << 10;
 /// How long acknowledgements wait for a fetch that can carry them.
@@ -32,6 +32,10 @@ const ACKNOWLEDGE_LINGER: Duration = Duration::from_millis(5);
 /// while another leader has some.
 const BACKOFF_STEP: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// The pause after an empty fetch that did not wait at the broker, unless an acknowledgement comes first.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// Under key order, a former leader still takes acknowledgements for about this long.
+const HANDOVER_TIME: Duration = Duration::from_millis(600);
 /// Interval at which an idle session looks for expired locks.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Kafka's default, used until the leader reports the group's lock duration.
@@ -200,7 +204,15 @@ impl Session {
         self.failures = if has_errors { self.failures.saturating_add(1) } else { 0 };
         if let Some(leader) = state.leaders.get_mut(&self.leader) {
             let pauses = !has_records && (has_errors || others_have_records);
-            leader.next_fetch_at = if pauses { now + BACKOFF_STEP } else { now };
+            let polls = !has_records && allowance.wait_ms_max == 0 && leader.locks.pending_since().is_none();
+            leader.next_fetch_at = now
+                + if pauses {
+                    BACKOFF_STEP
+                } else if polls {
+                    POLL_INTERVAL
+                } else {
+                    Duration::ZERO
+                };
             (leader.reserved, leader.has_records) = (0, has_records);
         }
         Ok(())
@@ -216,10 +228,15 @@ impl Session {
         let Some(failure) = self.partition_failure(partition, data.error_code, data.error_message.as_deref()) else {
             return false;
         };
+        let is_ordered = state.is_ordered;
         if verdict(ErrorCode::from_code(data.error_code)) == Verdict::Elsewhere
-            && state.leaders.get_mut(&self.leader).is_some_and(|leader| leader.locks.remove_partition(partition))
+            && let Some(leader) = state.leaders.get_mut(&self.leader)
         {
-            state.warn(format!("{failure}; unacknowledged records will be delivered again"));
+            if is_ordered {
+                leader.locks.end_partition_at(partition, Instant::now() + HANDOVER_TIME);
+            } else if leader.locks.remove_partition(partition) {
+                state.warn(format!("{failure}; unacknowledged records will be delivered again"));
+            }
         }
         state.request_failed(failure, self.failures.saturating_add(1));
         true
@@ -363,7 +380,11 @@ impl Session {
 
 fn has_large_batch(bytes: &[u8]) -> bool {
     let mut batches = kq::record::batches(bytes).map_while(Result::ok);
-    batches.any(|(header, batch)| header.count > 1 && batch.len() > SHARED_BATCH_BYTES_MAX)
+    batches.any(|(header, batch)| {
+        // kqd leaves out the records that were not acquired.
+        let record_bytes = (batch.len() - kq::record::HEADER_BYTES) / header.count.max(1) as usize;
+        header.last_offset_delta > 0 && record_bytes * (header.last_offset_delta as usize + 1) > SHARED_BATCH_BYTES_MAX
+    })
 }
 
 /// A consumer that keeps running receives the records again. One that is closing reports the failure.

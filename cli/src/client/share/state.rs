@@ -88,6 +88,7 @@ pub struct State {
     pub wanted: usize,
     /// Whether a fetch may exceed `wanted` to acquire the rest of a large batch.
     pub allows_whole_batches: bool,
+    pub is_ordered: bool,
     /// Records that the caller has not seen yet.
     pub acquired: Vec<Acquisition>,
     /// Every broker that has led an assigned partition. Each has a session thread.
@@ -157,7 +158,9 @@ impl State {
         if others().filter(|other| other.is_ready).filter(is_ahead).count() >= free {
             return None;
         }
-        let wait_ms_max = if !leader.has_records && self.leaders.values().any(|other| other.has_records) {
+        let wait_ms_max = if self.is_ordered && leader.locks.holds_any() {
+            0
+        } else if !leader.has_records && self.leaders.values().any(|other| other.has_records) {
             PROBE_WAIT_MS
         } else if leader.locks.holds_any() || others().count() >= free {
             SHORT_WAIT_MS

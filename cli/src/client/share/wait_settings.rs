@@ -2,6 +2,7 @@
 
 use super::group::{Configs, DELIVERY_LIMIT, LOOKUP_TIMEOUT};
 use crate::client::configs::{Change, Documented, Entity, ResourceKind, ValidateOnly};
+use crate::client::owners::WORKER_FLAGS;
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::report::Reporter;
@@ -9,6 +10,7 @@ use crate::shell::quoted;
 use kq::api::describe_share_waits::DescribeShareWaits;
 use kq::config::{excerpt, share_wait_warnings};
 use kq::error::ErrorCode;
+use kq::meta::owners::{Claim, OwnedKind};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -51,6 +53,7 @@ impl WaitOptions {
         }
         if !self.given().is_empty() {
             self.store(kafka, reporter, group)?;
+            self.claim(kafka, group);
         }
         check(kafka, reporter, group, |kafka| {
             let configs = Configs::read(kafka, ResourceKind::Group, group)?;
@@ -83,6 +86,31 @@ impl WaitOptions {
             "ask an administrator to run `kq config set group {} {pairs}`; kq then needs only DESCRIBE_CONFIGS",
             quoted(group)
         ))
+    }
+
+    /// Records that workers rely on these values, so that `kq apply` keeps them. That needs `ALTER_CONFIGS`.
+    fn claim(&self, kafka: &mut Kafka, group: &str) {
+        let claim = |item: &str| Claim {
+            kind: OwnedKind::Group,
+            name: group.to_owned(),
+            item: item.to_owned(),
+            owner: WORKER_FLAGS.to_owned(),
+        };
+        let result = kafka.with_timeout(LOOKUP_TIMEOUT, |kafka| {
+            let Some(recorded) = kafka.claims(&[OwnedKind::Group])? else { return Ok(()) };
+            let wanted = self
+                .given()
+                .into_iter()
+                .filter(|(.., value)| !is_off(value))
+                .map(|(_, name, value)| (claim(name), Some(value)));
+            kafka.alter_claims(
+                &Vec::from_iter(wanted.filter(|(claim, value)| recorded.get(claim) != value.as_ref())),
+                false,
+            )
+        });
+        if let Err(failure) = result {
+            tracing::debug!("cannot record the flags as the owner of the group's settings: {failure}");
+        }
     }
 
     /// A value that the group already has is never replaced, because its other members rely on it.
@@ -140,8 +168,9 @@ pub(super) fn has_key_order(configs: &Configs) -> bool {
 
 /// Warns if the waits of share groups conflict with their topics once `entity` has these `values`.
 pub fn check_wait_settings(kafka: &mut Kafka, reporter: &dyn Reporter, entity: &Entity, values: &[(&str, &str)]) {
-    let affects_waits =
-        values.iter().any(|(name, _)| ["retention.ms", "cleanup.policy", TIMESTAMP_TYPE].contains(name));
+    let affects_waits = values
+        .iter()
+        .any(|(name, _)| ["retention.ms", "retention.bytes", "cleanup.policy", TIMESTAMP_TYPE].contains(name));
     match entity {
         Entity::Group(group) => check_group(kafka, reporter, group, values),
         Entity::Topic(topic) if affects_waits => {
@@ -151,12 +180,27 @@ pub fn check_wait_settings(kafka: &mut Kafka, reporter: &dyn Reporter, entity: &
     }
 }
 
-/// The conflicts of `topic` with the share groups that have state in it. Groups that cannot be read are skipped.
+/// The warnings for adding partitions to a topic that groups with key order read.
+pub fn ordering_warnings(kafka: &mut Kafka, topic: &str) -> Vec<String> {
+    let text = format!(
+        "it keeps the order of each key, and more partitions of {topic} move keys; new records can overtake \
+         unfinished ones, so let its lag reach 0 first, with the producers stopped"
+    );
+    let find = |configs: &Configs| Vec::from_iter(has_key_order(configs).then(|| text.clone()));
+    kafka.with_timeout(LOOKUP_TIMEOUT, |kafka| for_readers(kafka, topic, &find)).unwrap_or_default()
+}
+
+/// The conflicts of `topic` with the share groups that have state in it.
 fn reader_warnings(kafka: &mut Kafka, topic: &str, values: &[(&str, &str)]) -> Result<Vec<String>, Failure> {
+    let topic_configs = Configs::read(kafka, ResourceKind::Topic, topic)?.with(values);
+    for_readers(kafka, topic, &|configs| share_wait_warnings(topic, &configs.0, &topic_configs.0))
+}
+
+/// The warnings that `find` has for the share groups with state in `topic`. Groups that cannot be read are skipped.
+fn for_readers(kafka: &mut Kafka, topic: &str, find: &dyn Fn(&Configs) -> Vec<String>) -> Result<Vec<String>, Failure> {
     if !has_waits(kafka)? {
         return Ok(Vec::new());
     }
-    let topic_configs = Configs::read(kafka, ResourceKind::Topic, topic)?.with(values);
     let groups = kafka.list_groups(&[], &["Share".to_owned()])?;
     let entities: Vec<Entity> = groups.iter().map(|listed| Entity::Group(listed.group.clone())).collect();
     let described = kafka.describe_configs(&entities, Documented::No)?;
@@ -164,7 +208,7 @@ fn reader_warnings(kafka: &mut Kafka, topic: &str, values: &[(&str, &str)]) -> R
     for (listed, settings) in groups.iter().zip(described) {
         let Ok(settings) = settings else { continue };
         let configs = Configs(settings.into_iter().filter_map(|config| Some((config.name, config.value?))).collect());
-        let conflicts = share_wait_warnings(topic, &configs.0, &topic_configs.0);
+        let conflicts = find(&configs);
         if conflicts.is_empty() {
             continue;
         }

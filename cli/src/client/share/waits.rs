@@ -56,8 +56,16 @@ pub struct Waits {
 }
 
 impl Waits {
-    /// The waiting records of a group, with their keys. It is empty for a group without the settings.
+    /// The waiting records of a share group, with their keys, and warnings about the records that it has dropped.
     pub fn of(kafka: &mut Kafka, offsets: &GroupOffsets) -> Waits {
+        let mut waits = Waits::without_drops(kafka, offsets);
+        if offsets.described.is_share() {
+            waits.warnings.extend(super::drops::warnings(kafka, offsets));
+        }
+        waits
+    }
+
+    fn without_drops(kafka: &mut Kafka, offsets: &GroupOffsets) -> Waits {
         let group = offsets.described.group.as_str();
         if !offsets.described.is_share() || !has_waits(kafka).unwrap_or(false) {
             return Waits::default();

@@ -98,13 +98,16 @@ pub struct ConsumerArgs {
     pub queue: Option<String>,
     /// With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION,
     /// KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0
-    /// accepts the record; any other releases it after a pause, or drops it at the group's delivery limit
+    /// accepts the record; after any other, kq retries it, and gives it up only if other records succeed
     #[arg(long, value_name = "CMD", requires = "queue", conflicts_with_all = FORMAT_FLAGS)]
     pub exec: Option<String>,
-    /// Longest pause after a failed --exec command. The pause starts at 1s and doubles with each delivery of the
-    /// record. It does not apply if the group has a back-off
+    /// Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration, requires = "exec")]
     pub max_backoff: Duration,
+    /// Release a record whose --exec command has been failing for this long while it blocks its partition or its key.
+    /// This uses one of its delivery attempts
+    #[arg(long, value_name = "TIME", default_value = "2h", value_parser = parse_duration, requires = "exec")]
+    pub max_hold: Duration,
     /// Wait for a topic that does not exist yet
     #[arg(long)]
     pub wait_topic: bool,

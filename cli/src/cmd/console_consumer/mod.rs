@@ -20,6 +20,7 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Ui, no_reader};
+use crate::shell::quoted;
 use crate::signal::stop_flag;
 use args::Isolation;
 use kq::client::{Verdict, verdict};
@@ -138,6 +139,7 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
         output: &output,
         exec: args.exec.as_deref(),
         backoff_max: args.max_backoff,
+        hold_max: args.max_hold,
         max_messages: args.max_messages,
         idle_timeout: args.idle_timeout(),
         skip_on_error: args.skip_message_on_error,
@@ -153,7 +155,8 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
         {
             ui.warn(warning);
         }
-        let consumer = ShareConsumer::join(kafka.settings(), group, topic, Attempts::All, &interrupted)?;
+        let attempts = if options.exec.is_some() { Attempts::OnlyReleases } else { Attempts::All };
+        let consumer = ShareConsumer::join(kafka.settings(), group, topic, attempts, &interrupted)?;
         let consumed = consume(ui, &consumer, &mut share_group, &mut decoder, &options, &interrupted, &mut processed);
         result = consumed.and(consumer.close(ui));
     }
@@ -258,7 +261,7 @@ fn partitions(
                 return Err(Failure::from_error_code(code, format!("topic {topic}"), None));
             }
             (Some((topic, code)), _) => Failure::from_error_code(code, format!("topic {topic}"), None)
-                .hint(format!("create it with `kq topic create {topic}`, or wait for it with --wait-topic")),
+                .hint(format!("create it with `kq topic create {}`, or wait for it with --wait-topic", quoted(&topic))),
             (None, Some(_)) => Failure::new("UNKNOWN_TOPIC_OR_PARTITION", "no topic matches --include")
                 .hint("list the topics with `kq topic list`, or wait for a match with --wait-topic"),
             (None, None) => Failure::new("UNKNOWN_TOPIC_OR_PARTITION", "the topic has no partitions"),

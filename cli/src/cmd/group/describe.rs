@@ -162,13 +162,15 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut waiting: Vec<PartitionWaits> = Vec::new();
     if offsets || args.tasks {
         for group in fetch_group_offsets(&mut kafka, &groups, &mut failures)? {
-            if args.waiting || (offsets && ui.is_for_people()) {
+            if args.waiting || offsets {
                 let waits = Waits::of(&mut kafka, &group);
                 waits.warnings.iter().for_each(|warning| ui.warn(warning));
-                if let Some(notice) = waits.notice {
-                    ui.note(notice);
+                if args.waiting || ui.is_for_people() {
+                    if let Some(notice) = waits.notice {
+                        ui.note(notice);
+                    }
+                    waiting.extend(waits.partitions.into_iter().filter(|row| !args.only_lag || row.total() > 0));
                 }
-                waiting.extend(waits.partitions.into_iter().filter(|row| !args.only_lag || row.total() > 0));
             }
             tasks.extend(task_rows(&group));
             described.push(group.described);

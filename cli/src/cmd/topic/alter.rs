@@ -2,6 +2,7 @@
 
 use crate::args::{CommonArgs, setting};
 use crate::client::configs::{Change, Entity};
+use crate::client::share::ordering_warnings;
 use crate::client::topic_admin::alter::alter;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -85,6 +86,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     // Do not wait for leaders: a leaderless partition must not block a config change.
     kafka.refresh(&args.names)?;
     args.names.iter().try_for_each(|name| kafka.topic(name).map(drop))?;
+    if args.partitions.or(args.add_partitions).is_some() {
+        let warnings: Vec<String> = args.names.iter().flat_map(|name| ordering_warnings(&mut kafka, name)).collect();
+        warnings.iter().for_each(|warning| ui.warn(warning));
+        if !warnings.is_empty() && !args.dry_run && ui.can_prompt() {
+            ui.confirm("add the partitions now?")?;
+        }
+        kafka.reset_deadline();
+    }
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
     for name in &args.names {
         let result = alter(&mut kafka, name, &changes, args.partitions, args.add_partitions, args.dry_run);

@@ -12,8 +12,8 @@
 //!
 //! The last kind of evidence comes from the broker, so it outlasts a restart.
 //!
-//! Under key order, a failing record holds back those that could be the evidence, so
-//! [`Scheduler::cancel_ordered_retry`] needs none.
+//! Under key order, a failing record holds back those that could be the evidence. So
+//! [`Scheduler::cancel_ordered_retry`] needs none for a refusal, or after [`Limits::hold_max`].
 
 use super::concurrency::ConcurrencyLimit;
 use super::endpoint::{Outcome, Response};
@@ -31,6 +31,8 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 const HELD_BYTES_MAX: usize = 64 << 20;
 /// How many requests may wait for a retry before acquisition stops.
 const RETRIES_MAX: usize = 64;
+/// The same under key order, where each blocks its key and only kqd is the broker.
+const ORDERED_RETRIES_MAX: usize = 1_000;
 /// The number of requests in a row that find the receiver unavailable before acquisition stops.
 const UNAVAILABLE_REQUESTS_MAX: usize = 4;
 /// Beyond those limits, one new request follows this many failed rounds, in case only the held records fail.
@@ -54,6 +56,8 @@ pub struct Limits {
     pub hold_max: Duration,
     /// Whether a refused record is rejected without evidence.
     pub rejects_immediately: bool,
+    /// Whether records are acquired while a request runs. A slow command leaves them to the other members.
+    pub acquires_ahead: bool,
 }
 
 pub struct Request {
@@ -94,6 +98,10 @@ impl Request {
             refused_after: None,
             is_refusal_final: false,
         }
+    }
+
+    pub fn failures(&self) -> u32 {
+        self.failures
     }
 
     /// The sequence number with which its records were first sent.
@@ -139,6 +147,7 @@ pub struct Scheduler {
     failed_at: Instant,
     outage: Outage,
     has_delivered: bool,
+    is_ordered: bool,
 }
 
 impl Scheduler {
@@ -159,7 +168,31 @@ impl Scheduler {
             failed_at: now,
             outage: Outage::default(),
             has_delivered: false,
+            is_ordered: false,
         }
+    }
+
+    pub fn set_ordered(&mut self, is_ordered: bool) {
+        self.is_ordered = is_ordered;
+    }
+
+    /// Whether a request is in flight.
+    pub fn is_busy(&self) -> bool {
+        self.in_flight > 0
+    }
+
+    /// Ends all retries. Returns each record, and whether the receiver has accepted a later one.
+    pub fn take_retries(&mut self) -> Vec<(Message, bool)> {
+        let retries = std::mem::take(&mut self.retries).into_iter();
+        let records = retries.flat_map(|request| {
+            let is_overtaken = self.history.has_accepted_since(request.first_sequence());
+            request.messages.into_iter().map(move |message| (message, is_overtaken))
+        });
+        records.collect()
+    }
+
+    fn retries_max(&self) -> usize {
+        if self.is_ordered { ORDERED_RETRIES_MAX } else { RETRIES_MAX }
     }
 
     /// Whether the receiver has taken a record, and has not failed since.
@@ -176,7 +209,9 @@ impl Scheduler {
     pub fn wanted(&self) -> usize {
         let batch = self.limits.batch.unwrap_or(1);
         let retry_bytes: usize = self.retries.iter().map(Request::bytes).sum();
-        if self.unsent_bytes + self.in_flight_bytes + retry_bytes >= HELD_BYTES_MAX {
+        if self.unsent_bytes + self.in_flight_bytes + retry_bytes >= HELD_BYTES_MAX
+            || (!self.limits.acquires_ahead && (self.is_busy() || !self.unsent.is_empty()))
+        {
             return 0;
         }
         if !self.is_receiver_working() {
@@ -184,7 +219,11 @@ impl Scheduler {
         }
         let round = self.concurrency.get() * batch;
         // Waiting until half of the round is sent makes for fewer, larger fetches.
-        if self.retries.len() >= RETRIES_MAX || self.unsent.len() * 2 > round { 0 } else { round - self.unsent.len() }
+        if self.retries.len() >= self.retries_max() || self.unsent.len() * 2 > round {
+            0
+        } else {
+            round - self.unsent.len()
+        }
     }
 
     pub fn add(&mut self, message: Message) {
@@ -290,7 +329,9 @@ impl Scheduler {
     /// Under key order, cancels the retry that [`Scheduler::finish`] has just scheduled, if its only record has failed
     /// for long enough outside an outage. The caller then releases the record.
     pub fn cancel_ordered_retry(&mut self, response: &Response, has_backoff: bool, now: Instant) -> bool {
-        let blames_record = response.status.is_some() && matches!(response.outcome, Outcome::Refused | Outcome::Failed);
+        let has_evidence =
+            self.retries.last().is_some_and(|request| self.history.works_since(request.first_sequence()));
+        let blames_record = response.outcome == Outcome::Refused || (response.status.is_some() && has_evidence);
         let hold = match (blames_record, has_backoff) {
             (true, true) => Duration::ZERO,
             // The broker delivers the record again at once, so a brief fault would use all of its attempts.
@@ -314,7 +355,7 @@ impl Scheduler {
             return self.retries.is_empty();
         }
         let is_unavailable = outage.cause == Some(Outcome::Unavailable) && outage.requests >= UNAVAILABLE_REQUESTS_MAX;
-        let is_full = is_unavailable || self.retries.len() >= RETRIES_MAX;
+        let is_full = is_unavailable || self.retries.len() >= self.retries_max();
         !is_full || self.retries.is_empty() || outage.rounds - outage.probed_round >= ROUNDS_PER_PROBE
     }
 
@@ -327,9 +368,16 @@ impl Scheduler {
                 request.own_failures = request.own_failures.saturating_add(1);
             }
             Outcome::Failed => self.slow_down(request.start_at, outcome, now),
+            // Such a status is about one key, which must not stop the others.
+            Outcome::Unavailable
+                if self.is_ordered
+                    && !response.is_outage()
+                    && self.retries.len() < ORDERED_RETRIES_MAX
+                    && (matches!(response.status, Some(404 | 410))
+                        || self.history.works_since(request.first_sequence())) => {}
             // Other records go on at full speed, because one of them must succeed before this one is rejected.
             Outcome::Refused => {
-                let is_stalled = request.failures > 1 && self.retries.len() + 1 >= RETRIES_MAX;
+                let is_stalled = request.failures > 1 && self.retries.len() + 1 >= self.retries_max();
                 if is_stalled || self.outage.requests >= REFUSED_REQUESTS_MAX {
                     self.slow_down(request.start_at, outcome, now);
                 }

@@ -14,6 +14,7 @@ const LIMITS: Limits = Limits {
     backoff_max: Duration::from_secs(30),
     hold_max: Duration::from_secs(HOUR_S / 2),
     rejects_immediately: false,
+    acquires_ahead: true,
 };
 
 #[derive(Default)]

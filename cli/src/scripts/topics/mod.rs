@@ -8,6 +8,7 @@ use super::options::{self, ClusterOptions};
 use super::topic_filter::TopicFilter;
 use crate::client::Kafka;
 use crate::client::configs::{Bootstrap, ConfigChanges, Entity, ValidateOnly};
+use crate::client::share::ordering_warnings;
 use crate::failure::{Failure, explain};
 use crate::output::Ui;
 use clap::{ArgGroup, Parser};
@@ -225,6 +226,7 @@ fn alter(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(), Failur
     let Some(count) = partitions else { return Ok(()) };
     let mut increases = Vec::new();
     for topic in &topics {
+        ordering_warnings(kafka, &topic.name).iter().for_each(|warning| ui.warn(warning));
         // The assignment includes the existing partitions, but the request has only the new ones.
         let added = assignment.iter().skip(topic.partitions.len());
         let added = added.map(|broker_ids| CreatePartitionsAssignment { broker_ids: broker_ids.clone() });

@@ -220,7 +220,7 @@ impl Member {
             | ErrorCode::CoordinatorLoadInProgress => Ok(Attempt::CoordinatorLost(failure)),
             ErrorCode::InconsistentGroupProtocol => Err(failure.hint(format!(
                 "kq supports only the {PROTOCOL} assignor; `kq group describe {} --state` shows the group's assignor",
- quoted(&self.group)
+    quoted(&self.group)
             ))),
             ErrorCode::GroupMaxSizeReached => Err(failure.hint("the limit is the broker setting group.max.size")),
             ErrorCode::FencedInstanceId => {

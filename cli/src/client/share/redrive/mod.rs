@@ -30,7 +30,7 @@ use crate::shell::quoted;
 use crate::time::now_ms;
 use kq::error::ErrorCode;
 use kq::record::{Builder, Codec, Record};
-use origin::{Fingerprint, Origin, REDRIVEN};
+use origin::{Fingerprint, Origin, REDRIVEN, Written};
 use reader::{Reader, log_offsets};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -170,8 +170,8 @@ impl Redrive {
     }
 }
 
-/// The origin of a dead letter, and its copy of the key and the value.
-type DeadLetter = (Origin, Message<'static>);
+/// The origin of a dead letter, its copy of the key and the value, and the timestamps that the original can have.
+type DeadLetter = (Origin, Message<'static>, Written);
 
 struct Run<'a> {
     group: &'a str,
@@ -211,7 +211,7 @@ impl Run<'_> {
         self.reader.read(kafka, partition, offsets, &mut |record| {
             if let Some(origin) = Origin::parse(record, DEAD_LETTER, group) {
                 let copy = Message { headers: Vec::new(), ..to_message(record) };
-                by_source.entry(origin.partition.clone()).or_default().push((origin, copy));
+                by_source.entry(origin.partition.clone()).or_default().push((origin, copy, Written::of(record)));
             }
         })?;
         for (source, letters) in by_source {
@@ -223,7 +223,7 @@ impl Run<'_> {
     fn send(&mut self, kafka: &mut Kafka, source: &TopicPartition, letters: Vec<DeadLetter>) -> Result<(), Failure> {
         let topic = &source.0;
         if !self.judge.accepts_topic(kafka, topic)? {
-            return letters.iter().try_for_each(|(origin, _)| self.judge.refuse(origin, Doubt::TopicNotRead));
+            return letters.iter().try_for_each(|(origin, ..)| self.judge.refuse(origin, Doubt::TopicNotRead));
         }
         if !self.summaries.contains_key(topic) {
             self.summaries.insert(topic.clone(), check_topic(kafka, topic)?);
@@ -232,16 +232,25 @@ impl Run<'_> {
         let partitions = i32::try_from(kafka.topic(topic)?.partitions.len()).unwrap_or(i32::MAX);
         let target = (topic.clone(), source.1 % partitions.max(1));
         let log = log_offsets(kafka, &target)?;
-        let offsets = letters.iter().map(|(origin, _)| origin.offset);
+        let offsets = letters.iter().map(|(origin, ..)| origin.offset);
         let wanted: BTreeSet<i64> = offsets.filter(|offset| target == *source && log.contains(offset)).collect();
         let originals = self.read_originals(kafka, source, &wanted)?;
         let summary = self.summaries.entry(topic.clone()).or_default();
         let sent = self.sent.entry(topic.clone()).or_default();
         let mut messages = Vec::new();
-        for (origin, copy) in letters {
+        for (origin, copy, written) in letters {
             // The original is preferred for its headers.
             let has_copy = copy.key.is_some() || copy.value.is_some();
-            let found = originals.get(&origin.offset);
+            let found = match (originals.get(&origin.offset), written) {
+                (Some((timestamp, _)), Written::At(own)) if !has_copy && *timestamp != own => None,
+                (Some((timestamp, _)), Written::Before(end))
+                    if !has_copy && *timestamp > end && !self.judge.is_named(topic) =>
+                {
+                    self.judge.refuse(&origin, Doubt::RecordIsNewer)?;
+                    continue;
+                }
+                (found, _) => found.map(|(_, message)| message),
+            };
             let original = found.filter(|found| !has_copy || (found.key == copy.key && found.value == copy.value));
             let has_existed = target == *source && (0..log.end).contains(&origin.offset);
             if has_copy && original.is_none() && (found.is_some() || !has_existed) && !self.judge.is_named(topic) {
@@ -281,13 +290,13 @@ impl Run<'_> {
         kafka: &mut Kafka,
         source: &TopicPartition,
         wanted: &BTreeSet<i64>,
-    ) -> Result<BTreeMap<i64, Message<'static>>, Failure> {
+    ) -> Result<BTreeMap<i64, (i64, Message<'static>)>, Failure> {
         let mut originals = BTreeMap::new();
         let offsets: Vec<i64> = wanted.iter().copied().collect();
         for near in offsets.chunk_by(|left, right| right - left <= READ_GAP_MAX) {
             self.reader.read(kafka, source, near[0]..near[near.len() - 1] + 1, &mut |record| {
                 if wanted.contains(&record.offset) {
-                    originals.insert(record.offset, to_message(record));
+                    originals.insert(record.offset, (record.timestamp, to_message(record)));
                 }
             })?;
         }

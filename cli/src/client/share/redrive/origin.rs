@@ -53,5 +53,22 @@ impl Origin {
     }
 }
 
+/// What a dead letter shows about its record's timestamp. A recreated or truncated topic has other records at its offsets.
+#[derive(Clone, Copy)]
+pub enum Written {
+    At(i64),
+    /// Kafka and kqd before 0.5.0 add no header, so only the dead letter's own timestamp is known.
+    Before(i64),
+}
+
+impl Written {
+    pub fn of(letter: &Record<'_>) -> Written {
+        let header =
+            letter.headers.clone().find(|(name, _)| name.strip_prefix(DEAD_LETTER.as_bytes()) == Some(b"timestamp"));
+        let timestamp = header.and_then(|(_, value)| std::str::from_utf8(value?).ok()?.parse().ok());
+        timestamp.map_or(Written::Before(letter.timestamp), Written::At)
+    }
+}
+
 /// A partition index, an offset and a hash that is valid within this process.
 pub type Fingerprint = (i32, i64, u64);

@@ -1,0 +1,70 @@
+//! Reads and changes the record of who manages which resources and settings.
+
+use super::{Kafka, To};
+use crate::client::restore::check;
+use crate::failure::Failure;
+use kq::api::alter_owners::{AlterOwners, AlterOwnersRequest, CHANGES_MAX, OwnerChange};
+use kq::api::describe_owners::{DescribeOwners, DescribeOwnersRequest};
+use kq::error::ErrorCode;
+use kq::meta::owners::{Claim, OwnedKind};
+use std::collections::BTreeMap;
+
+/// The owner of the group settings that `--delay` and its like have set.
+pub const WORKER_FLAGS: &str = "worker-flags";
+
+/// The value that each claim's owner wants.
+pub type Claims = BTreeMap<Claim, String>;
+
+impl Kafka {
+    /// The claims to resources of these kinds that the caller may describe. `None` if the cluster records no owners.
+    pub fn claims(&mut self, kinds: &[OwnedKind]) -> Result<Option<Claims>, Failure> {
+        if self.link(To::Any)?.connection().version_of::<DescribeOwners>().is_err() {
+            return Ok(None);
+        }
+        let request = DescribeOwnersRequest { kinds: kinds.iter().map(|kind| kind.noun().into()).collect() };
+        let answer = self.call::<DescribeOwners>(To::Any, &request)?;
+        let (response, mut claims) = (answer.read()?, Claims::new());
+        if response.error_code == ErrorCode::UnsupportedVersion.code() {
+            return Ok(None);
+        }
+        check(response.error_code, "the owners of resources", None)?;
+        for resource in &response.resources {
+            let Some(kind) = OwnedKind::from_noun(&resource.kind) else { continue };
+            for it in &resource.claims {
+                let claim = Claim {
+                    kind,
+                    name: resource.name.to_string(),
+                    item: it.item.to_string(),
+                    owner: it.owner.to_string(),
+                };
+                claims.insert(claim, it.value.to_string());
+            }
+        }
+        Ok(Some(claims))
+    }
+
+    /// Records claims with these values, and releases those without one.
+    pub fn alter_claims(&mut self, changes: &[(Claim, Option<String>)], validate_only: bool) -> Result<(), Failure> {
+        for chunk in changes.chunks(CHANGES_MAX) {
+            let changes = chunk.iter().map(|(Claim { kind, name, item, owner }, value)| OwnerChange {
+                kind: kind.noun().into(),
+                name: name.as_str().into(),
+                item: item.as_str().into(),
+                owner: owner.as_str().into(),
+                value: value.as_deref().map(Into::into),
+            });
+            let (request, mut retry) = (AlterOwnersRequest { validate_only, changes: changes.collect() }, self.retry());
+            loop {
+                let answer = self.call::<AlterOwners>(To::Any, &request)?;
+                let response = answer.read()?;
+                if response.error_code != ErrorCode::NotController.code()
+                    || !retry.after_error(ErrorCode::NotController, "owners")
+                {
+                    check(response.error_code, "cannot record the owner", response.error_message.as_deref())?;
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+}
