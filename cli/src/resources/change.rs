@@ -7,6 +7,7 @@ use crate::client::quotas;
 use crate::client::users::Credential;
 use crate::failure::Failure;
 use kq::config::security::Mechanism;
+use kq::meta::owners::Claim;
 use kq::security::acl::Acl;
 use kq::types::TopicId;
 use kq_registry::api::Level;
@@ -88,6 +89,8 @@ impl Field {
 /// The order of the steps. The first request that fails ends the run, so nothing is removed after a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
+    /// An interrupted run leaves nothing without its owner.
+    Claims,
     Topics,
     Partitions,
     TopicSettings,
@@ -109,6 +112,7 @@ pub enum Phase {
     QuotaRemovals,
     GrantRemovals,
     DenialRemovals,
+    Releases,
     /// Copying can take hours, for which no revocation should wait.
     Replicas,
     /// A higher `min.insync.replicas` would stop producers until the new replicas are in sync.
@@ -149,4 +153,6 @@ pub enum Step {
     /// An index into the plan's schemas.
     Register(usize),
     DeleteSubject,
+    /// Records claims with these values, and releases those without one.
+    AlterClaims(Vec<(Claim, Option<String>)>),
 }

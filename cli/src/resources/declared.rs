@@ -51,19 +51,25 @@ pub type Limits = BTreeMap<String, f64>;
 
 #[derive(Debug, Default)]
 pub struct Declared {
+    /// The name of this set of files, if one of them has it.
+    pub owner: Option<(String, Location)>,
     pub cluster_ids: Vec<(String, Location)>,
     pub topics: Located<String, Topic>,
     pub groups: Located<String, Option<Config>>,
     pub users: Located<String, User>,
     /// All ACLs of each principal.
     pub acls: Located<String, BTreeMap<Acl, Location>>,
-    /// The number of ACLs that the entries in TOML have expanded to.
+    /// The number of ACLs that the entries have expanded to.
     pub acl_count: usize,
     pub quotas: Located<QuotaEntity, Limits>,
     /// `None` holds the settings of the whole registry.
     pub subjects: Located<Option<String>, Subject>,
     /// The users whose ACLs and quotas are neither changed nor pruned.
     pub paused_users: BTreeSet<String>,
+    /// The plain names of Strimzi's TLS users. Such a user has no SCRAM credential.
+    pub tls_users: Located<String, ()>,
+    /// Both forms of the principal of each Strimzi user. Strimzi leaves one without an ACL list no ACLs.
+    pub strimzi_principals: Located<String, ()>,
     pub warnings: Vec<String>,
 }
 

@@ -41,11 +41,11 @@ pub fn export(
         text += &topics(reporter, kafka, &is_selected)?;
     }
     if covers(Kind::Group) {
-        let groups = snapshot::groups(kafka)?;
+        let groups = snapshot::groups(kafka, &is_selected)?;
         if groups.is_none() {
             reporter.note("group settings are left out: brokers before Kafka 4.1 cannot list them");
         }
-        for (name, settings) in groups.iter().flatten().filter(|(name, _)| is_selected(name)) {
+        for (name, settings) in groups.iter().flatten() {
             text += &format!("\n[groups.{}]\n{}", key(name), config(settings));
         }
     }

@@ -1,14 +1,16 @@
-//! Reads the passwords that a plan needs, before its first change.
+//! Reads the passwords that a plan needs before its first change, and compares them with the stored credentials.
 
 use super::change::Step;
 use super::declared::{Declared, Password};
 use super::plan::Plan;
+use super::snapshot::Credentials;
+use crate::client::Kafka;
 use crate::failure::Failure;
 use crate::password;
 use crate::report::Reporter;
 use kq::config::excerpt;
 use kq::config::security::Secret;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// By user name.
@@ -36,6 +38,40 @@ pub fn read(
         }
     }
     if failures.is_empty() { Ok(passwords) } else { Err(failures) }
+}
+
+/// The existing users whose stored password is not that of the files. Those that cannot be compared get a warning.
+pub fn find_changed(
+    kafka: &mut Kafka,
+    declared: &Declared,
+    existing: &BTreeMap<String, Credentials>,
+    directory: Option<&Path>,
+    warnings: &mut Vec<String>,
+) -> BTreeSet<String> {
+    let (mut passwords, mut unread) = (Passwords::new(), Vec::new());
+    for (name, (user, _)) in declared.users.iter().filter(|(name, _)| existing.contains_key(*name)) {
+        let has_login = user.mechanisms.as_ref().is_some_and(|mechanisms| !mechanisms.is_empty());
+        if user.password.is_some() || (has_login && directory.is_some_and(|directory| directory.join(name).exists())) {
+            match read_one(name, user.password.as_ref(), directory) {
+                Ok(secret) => drop(passwords.insert(name.clone(), secret)),
+                Err(_) => unread.push(name.as_str()),
+            }
+        }
+    }
+    if !unread.is_empty() {
+        warnings.push(format!("passwords that cannot be read are not compared: {}", excerpt(&unread.join(", "))));
+    }
+    if passwords.is_empty() {
+        return BTreeSet::new();
+    }
+    kafka.reset_deadline();
+    kafka.users_with_other_password(&passwords).unwrap_or_else(|failure| {
+        let names = excerpt(&Vec::from_iter(passwords.into_keys()).join(", "));
+        warnings.push(format!(
+            "the passwords of {names} are not compared, so a changed one needs --reset-password: {failure}"
+        ));
+        BTreeSet::new()
+    })
 }
 
 fn read_one(user: &str, source: Option<&Password>, directory: Option<&Path>) -> Result<Secret, Failure> {

@@ -141,6 +141,16 @@ pub fn settings(
     kind: ResourceKind,
     names: &[String],
 ) -> Result<BTreeMap<String, Settings>, Failure> {
+    settings_unless(kafka, kind, names, ErrorCode::UnknownTopicOrPartition)
+}
+
+/// Leaves out the resources that have the error `skipped`.
+fn settings_unless(
+    kafka: &mut Kafka,
+    kind: ResourceKind,
+    names: &[String],
+    skipped: ErrorCode,
+) -> Result<BTreeMap<String, Settings>, Failure> {
     let mut all = BTreeMap::new();
     for batch in names.chunks(RESOURCES_PER_REQUEST_MAX) {
         kafka.reset_deadline();
@@ -148,7 +158,7 @@ pub fn settings(
         let described = kafka.describe_configs_at(To::Any, &entities, Documented::No)?;
         for ((name, entity), described) in batch.iter().zip(&entities).zip(described) {
             match described {
-                Err(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() => {}
+                Err(failure) if failure.code == skipped.name() => {}
                 described => drop(all.insert(name.clone(), Settings::new(entity, described?))),
             }
         }
@@ -156,14 +166,31 @@ pub fn settings(
     Ok(all)
 }
 
-/// Returns all groups that have settings, or `None` before Kafka 4.1, which cannot list them.
-pub fn groups(kafka: &mut Kafka) -> Result<Option<BTreeMap<String, Settings>>, Failure> {
+/// Returns the selected groups that have settings, or `None` before Kafka 4.1, which cannot list them.
+pub fn groups(
+    kafka: &mut Kafka,
+    is_selected: impl Fn(&str) -> bool,
+) -> Result<Option<BTreeMap<String, Settings>>, Failure> {
+    groups_unless(kafka, is_selected, ErrorCode::None)
+}
+
+/// The groups with settings that the caller may read. Nothing is pruned on this basis.
+pub fn visible_groups(kafka: &mut Kafka) -> Result<BTreeMap<String, Settings>, Failure> {
+    Ok(unless_denied(groups_unless(kafka, |_| true, ErrorCode::GroupAuthorizationFailed))?.unwrap_or_default())
+}
+
+fn groups_unless(
+    kafka: &mut Kafka,
+    is_selected: impl Fn(&str) -> bool,
+    skipped: ErrorCode,
+) -> Result<Option<BTreeMap<String, Settings>>, Failure> {
     kafka.reset_deadline();
     if !kafka.link(To::Any)?.connection().version_of::<ListConfigResources>().is_ok_and(|version| version >= 1) {
         return Ok(None);
     }
-    let names = kafka.list_resources(ResourceKind::Group)?;
-    let mut groups = settings(kafka, ResourceKind::Group, &names)?;
+    let mut names = kafka.list_resources(ResourceKind::Group)?;
+    names.retain(|name| is_selected(name));
+    let mut groups = settings_unless(kafka, ResourceKind::Group, &names, skipped)?;
     groups.retain(|_, settings| !settings.overrides.is_empty());
     Ok(Some(groups))
 }

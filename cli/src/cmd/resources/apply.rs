@@ -10,7 +10,6 @@ use crate::failure::{Failure, Kind};
 use crate::output::{LoggedProgress, Ui};
 use crate::resources::execute::{Run, validate};
 use crate::resources::{passwords, plan};
-use std::path::PathBuf;
 
 /// Create and change topics, users, ACLs, quotas and schemas as files declare them
 #[derive(clap::Args, Debug)]
@@ -22,9 +21,7 @@ pub struct Args {
     /// Allow changes that delete records: pruned topics, a shorter retention, another cleanup policy
     #[arg(long)]
     allow_data_loss: bool,
-    /// A directory with a password file for each user, named after it, where the files supply none
-    #[arg(long, value_name = "DIR")]
-    password_dir: Option<PathBuf>,
+
     /// Set this user's password although the user exists; can be repeated
     #[arg(long, value_name = "NAME")]
     reset_password: Vec<String>,
@@ -54,7 +51,7 @@ fn apply(ui: &mut Ui, args: &Args, planned: &mut Planned, outcomes: &mut Outcome
         let message = format!("the plan deletes records of {}", kq::config::excerpt(&lossy.join(", ")));
         refusals.push(Failure::refusal("DATA_LOSS", message).hint("add --allow-data-loss if that is intended"));
     }
-    let passwords = passwords::read(ui, declared, plan, args.password_dir.as_deref());
+    let passwords = passwords::read(ui, declared, plan, options.password_dir.as_deref());
     let passwords = passwords.map_err(|failures| refusals.extend(failures)).unwrap_or_default();
     refusals.extend(validate(&LoggedProgress(ui), target, plan)?);
     if let Some((last, others)) = refusals.split_last() {

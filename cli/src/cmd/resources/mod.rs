@@ -32,6 +32,15 @@ pub struct PlanArgs {
     /// A regex for the full names that --prune may delete. ACLs and quotas have the name of their user
     #[arg(long, value_name = "RE", value_parser = parse_scope, requires = "prune")]
     scope: Option<Regex>,
+    /// The name of this set of files. The cluster records what they declare, and other files then leave that alone
+    #[arg(long, value_name = "NAME", value_parser = plan::parse_owner)]
+    owner: Option<String>,
+    /// Disregard and end this owner's claims to the resources of the plan; can be repeated
+    #[arg(long, value_name = "OWNER")]
+    take_over: Vec<String>,
+    /// A directory with a password file for each user, named after it, where the files supply none
+    #[arg(long, value_name = "DIR")]
+    password_dir: Option<PathBuf>,
     /// Skip Strimzi's resources whose label strimzi.io/cluster has another value
     #[arg(long, value_name = "NAME")]
     strimzi_cluster: Option<String>,
@@ -57,7 +66,15 @@ impl PlanArgs {
     fn plan(&self, ui: &mut Ui, ctx: &Ctx, reset_passwords: &[String]) -> Result<Planned, Failure> {
         let declared = files::read(&self.files, self.strimzi_cluster.as_deref())?;
         declared.warnings.iter().for_each(|warning| ui.warn(warning));
+        if let Some(((name, at), flag)) =
+            declared.owner.as_ref().zip(self.owner.as_ref()).filter(|(own, flag)| own.0 != **flag)
+        {
+            return Err(at.mistake(format!("the owner is {name}, but --owner names {flag}")).hint("omit the flag"));
+        }
         let options = Options {
+            owner: self.owner.clone().or(declared.owner.as_ref().map(|(name, _)| name.clone())),
+            take_over: self.take_over.clone(),
+            password_dir: self.password_dir.clone(),
             kinds: self.only.clone().unwrap_or(Kind::ALL.to_vec()),
             prune: self.prune.clone().zip(self.scope.clone()),
             reset_passwords: reset_passwords.to_vec(),

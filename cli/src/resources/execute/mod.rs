@@ -9,7 +9,7 @@ use super::passwords::Passwords;
 use super::plan::{self, Options, Plan};
 use super::{Kind, Target};
 use crate::client::Outcomes;
-use crate::client::share::check_wait_settings;
+use crate::client::share::{check_wait_settings, ordering_warnings};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::error::ErrorCode;
@@ -35,6 +35,9 @@ pub fn validate(reporter: &dyn Reporter, target: &mut Target, plan: &Plan) -> Re
         failures.push(Failure::from_error_code(ErrorCode::ClusterAuthorizationFailed, what, None));
     }
     let (progress, mut done) = (reporter.progress("validating changes", plan.changes.len() as u64), 0);
+    for change in plan.changes.iter().filter(|change| change.phase == Phase::Partitions).take(WAIT_CHECKS_MAX) {
+        ordering_warnings(&mut target.kafka, &change.name).iter().for_each(|warning| reporter.warn(warning));
+    }
     for batch in requests::batches(&plan.changes) {
         let outcomes = within_quota(batch, |changes| requests::validate(&mut target.kafka, changes))?;
         failures.extend(outcomes.into_iter().filter_map(Result::err));

@@ -88,6 +88,7 @@ fn send_validatable(kafka: &mut Kafka, batch: &[&Change], validate_only: bool) -
             });
             kafka.alter_many_quotas(Bootstrap::Brokers, &entities, validate_only)?
         }
+        Step::AlterClaims(ref changes) => vec![kafka.alter_claims(changes, validate_only)],
         _ => return Ok(None),
     };
     // A lost response or another client causes this. The final comparison shows whether the topic is as declared.

@@ -76,10 +76,7 @@ fn entry(principal: &str, node: &Node, count: &mut usize) -> Result<Vec<Acl>, Fa
             let failure = node.at.mistake(format!("no operation is given for the {field}"));
             return Err(failure.hint("add a list such as operations = [\"describe\"], or a role that uses it"));
         }
-        *count += names.len() * operations.len();
-        if *count > ACLS_MAX {
-            return Err(node.at.mistake(format!("the files have more than the limit of {ACLS_MAX} ACLs")));
-        }
+        add_to_count(count, names.len() * operations.len(), node)?;
         for (name, &operation) in names.iter().flat_map(|name| operations.iter().map(move |it| (name, it))) {
             let (name, principal, host) = (name.clone(), principal.to_owned(), host.clone());
             let acl = Acl { kind, pattern, name, principal, host, operation, permission };
@@ -96,4 +93,13 @@ fn entry(principal: &str, node: &Node, count: &mut usize) -> Result<Vec<Acl>, Fa
             .hint("add topic, group, transactional_id, or cluster = true"));
     }
     Ok(acls)
+}
+
+pub(super) fn add_to_count(count: &mut usize, acls: usize, node: &Node) -> Result<(), Failure> {
+    *count += acls;
+    if *count > ACLS_MAX {
+        Err(node.at.mistake(format!("the files have more than the limit of {ACLS_MAX} ACLs")))
+    } else {
+        Ok(())
+    }
 }

@@ -1,6 +1,7 @@
 //! Finds and reads the files. All of them are read before anything is compared or changed.
 
 pub mod acls;
+mod kustomize;
 mod native;
 mod node;
 mod schemas;
@@ -37,7 +38,9 @@ pub fn read(paths: &[PathBuf], strimzi_cluster: Option<&str>) -> Result<Declared
             return Err(Failure::usage(format!("{} has no .toml, .yaml or .yml file", path.display())));
         }
     }
+    let mut patches = kustomize::Patches::default();
     for file in &search.files {
+        patches.check_file(file)?;
         reader.add(file, &read_text(file)?)?;
     }
     reader.finish(strimzi_cluster)
@@ -119,6 +122,7 @@ impl Reader {
     }
 
     fn finish(mut self, strimzi_cluster: Option<&str>) -> Result<Declared, Failure> {
+        self.documents.iter().try_for_each(kustomize::check_document)?;
         strimzi::read(&mut self.declared, &self.documents, strimzi_cluster)?;
         if !self.has_section && !Kind::ALL.iter().any(|kind| self.declared.has(*kind)) {
             let failure =

@@ -6,13 +6,15 @@ use crate::client::acls::grant::parse_principal;
 use crate::client::users::{parse_iterations, parse_mechanism};
 use crate::failure::Failure;
 use crate::resources::declared::{Declared, Limits, Password, User, declare};
+use crate::resources::plan::parse_owner;
 use crate::resources::snapshot::client_entity;
 use crate::units::find_setting;
 use kq::config::excerpt;
 use kq::config::nearest::nearest;
 use kq::security::quota_config::{CLIENT_ID, IP, QuotaEntity, QuotaKind, USER};
 
-const SECTIONS: &[&str] = &["cluster_id", "topics", "groups", "users", "principals", "quotas", "registry", "schemas"];
+const SECTIONS: &[&str] =
+    &["owner", "cluster_id", "topics", "groups", "users", "principals", "quotas", "registry", "schemas"];
 const USER_FIELDS: &[&str] = &["mechanisms", "iterations", "password_file", "password_env", "acls", "quotas"];
 /// Each type of a quota's entity, with the fields for a name and for the default.
 const ENTITY_FIELDS: [(&str, &str, &str); 3] =
@@ -25,6 +27,17 @@ pub fn read(reader: &mut Reader, root: &Node) -> Result<(), Failure> {
     }
     root.expect_fields(SECTIONS)?;
     let declared = &mut reader.declared;
+    if let Some(owner) = root.get("owner") {
+        let name = owner.parse(parse_owner)?;
+        if let Some((other, at)) =
+            declared.owner.replace((name.clone(), owner.at.clone())).filter(|(other, _)| *other != name)
+        {
+            return Err(owner
+                .at
+                .mistake(format!("{at} has the owner {other}"))
+                .hint("apply each owner's files on their own"));
+        }
+    }
     if let Some(id) = root.get("cluster_id") {
         declared.cluster_ids.push((id.parse(values::name)?, id.at.clone()));
     }

@@ -1,6 +1,6 @@
 //! Strimzi's `KafkaTopic` and `KafkaUser` resources of every API version, and the Secrets with their passwords.
 
-use super::acls::why_suspect;
+use super::acls::{add_to_count, why_suspect};
 use super::native::declare_quotas;
 use super::node::Node;
 use super::values;
@@ -28,7 +28,11 @@ const OTHER_KINDS: [&str; 9] = [
     "KafkaNodePool",
     "KafkaRebalance",
 ];
+/// An ACL with longer names counts as several.
+const ACL_BYTES: usize = 256;
 const CLUSTER_LABEL: &[&str] = &["metadata", "labels", "strimzi.io/cluster"];
+/// Aliases can repeat one suspect rule many times.
+const WARNINGS_MAX: usize = 1_000;
 const NAMESPACE: &[&str] = &["metadata", "namespace"];
 const QUOTAS: [(&str, QuotaKind); 4] = [
     ("producerByteRate", QuotaKind::ProducerByteRate),
@@ -168,6 +172,8 @@ fn user<'a>(declared: &mut Declared, sorted: &Sorted<'a>, resource: &'a Node) ->
     let (named, spec) = (name_of(resource, "userName")?, resource.require("spec")?);
     spec.expect_fields(&["userName", "authentication", "authorization", "quotas", "template"])?;
     let (mut name, mut user) = (named.parse(values::name)?, User::default());
+    let plain = name.clone();
+    user.mechanisms = Some(BTreeSet::new());
     if let Some(login) = spec.get("authentication") {
         login.expect_fields(&["type", "password", "validityDays", "renewalDays"])?;
         let is_scram = login.require("type")?.parse(|text| match text {
@@ -180,6 +186,7 @@ fn user<'a>(declared: &mut Declared, sorted: &Sorted<'a>, resource: &'a Node) ->
             user.password = login.get("password").map(|source| sorted.password(resource, source)).transpose()?;
         } else {
             name = format!("CN={name}");
+            user.mechanisms = None;
         }
     }
     if is_paused(resource) {
@@ -187,14 +194,24 @@ fn user<'a>(declared: &mut Declared, sorted: &Sorted<'a>, resource: &'a Node) ->
         return declare(&mut declared.users, &format!("user {name}"), name, User::default(), &named.at);
     }
     declare(&mut declared.users, &format!("user {name}"), name.clone(), user, &named.at)?;
+    for principal in [format!("User:{plain}"), format!("User:CN={plain}")] {
+        declared.strimzi_principals.insert(principal, ((), named.at.clone()));
+    }
+    if name != plain {
+        declared.tls_users.insert(plain, ((), named.at.clone()));
+    }
     if let Some(authorization) = spec.get("authorization") {
         authorization.expect_fields(&["type", "acls"])?;
         authorization.field("type", |text| if text == "simple" { Ok(()) } else { Err("expected simple") })?;
         let (principal, mut acls) = (format!("User:{name}"), BTreeMap::new());
         for node in authorization.require("acls")?.items() {
             let rule = rule(&principal, node)?;
+            // Each ACL has a copy of its names.
+            let weight = |acl: &Acl| 1 + (acl.name.len() + acl.principal.len() + acl.host.len()) / ACL_BYTES;
+            add_to_count(&mut declared.acl_count, rule.iter().map(weight).sum(), node)?;
             // Strimzi accepts these, and its files must work unchanged.
-            declared.warnings.extend(rule.iter().find_map(why_suspect).map(|why| format!("{}: {why}", node.at)));
+            let warning = rule.iter().find_map(why_suspect).filter(|_| declared.warnings.len() < WARNINGS_MAX);
+            declared.warnings.extend(warning.map(|why| format!("{}: {why}", node.at)));
             acls.extend(rule.into_iter().map(|acl| (acl, node.at.clone())));
         }
         declare(&mut declared.acls, &format!("the ACL list of {principal}"), principal, acls, &authorization.at)?;

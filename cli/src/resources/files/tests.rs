@@ -172,9 +172,17 @@ fn a_mistake_names_its_line_and_the_fix() {
           check the quotes, and indent with spaces
         the resources belong to several Strimzi clusters
           choose one with --strimzi-cluster
-        f:24: aliases expand beyond the limit of 32 MiB
+        f:19: aliases expand beyond the limit of 32 MiB
         f:64: values are nested deeper than the limit of 64 levels
         f:1: invalid YAML: recursion limit exceeded
           check the quotes, and indent with spaces
     "#]].assert_eq(&cases.map(line).concat());
+}
+
+#[test]
+fn aliases_of_short_values_count_against_the_size_limit() {
+    let config: String = (0..1_000).map(|n| format!("k{n}: 1, ")).collect();
+    let aliases = "*config, ".repeat(1_000);
+    let failure = parse(&format!("kind: Other\na: &config {{{config}}}\nb: [{aliases}]")).unwrap_err();
+    assert!(failure.message.contains("aliases expand beyond the limit"), "{failure}");
 }

@@ -12,6 +12,9 @@ use std::rc::Rc;
 
 const TEMPLATE_HINT: &str = "kq expands no templates; pipe in the output of `helm template` with -f -";
 
+/// What a value that an alias repeats counts besides its text. It may become an entry of a map, or an ACL.
+const NODE_BYTES: u64 = 32;
+
 /// A node, with the size and depth that it has when its aliases are expanded.
 #[derive(Clone)]
 struct Expanded {
@@ -44,7 +47,7 @@ pub fn parse(file: &Rc<Path>, text: &str, bytes_read: &mut u64) -> Result<Vec<No
         let at = locate(span.start.line());
         let (done, anchor) = match event {
             Event::SequenceStart { anchor_id, .. } | Event::MappingStart { anchor_id, .. } => {
-                open.push(Open { at, anchor: anchor_id, children: Vec::new(), bytes: 1, depth: 1 });
+                open.push(Open { at, anchor: anchor_id, children: Vec::new(), bytes: NODE_BYTES, depth: 1 });
                 continue;
             }
             Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
@@ -56,7 +59,7 @@ pub fn parse(file: &Rc<Path>, text: &str, bytes_read: &mut u64) -> Result<Vec<No
             Event::Scalar { value, style, anchor_id, .. } => {
                 let is_null = matches!(style, ScalarStyle::Plain { .. })
                     && matches!(&*value, "" | "~" | "null" | "Null" | "NULL");
-                let bytes = value.len() as u64 + 1;
+                let bytes = value.len() as u64 + NODE_BYTES;
                 let value = if is_null { Value::Null } else { Value::Text(Rc::from(&*value)) };
                 (Expanded { node: Node { value, at }, bytes, depth: 0 }, anchor_id)
             }

@@ -1,19 +1,20 @@
-//! Plans the changes to users, ACLs and quotas.
+//! Plans the changes to ACLs and quotas, and has those to users planned.
 
 use super::lockout::{self, Caller};
-use super::{Options, Plan};
+use super::owners::acl_item;
+use super::{Options, Plan, users};
 use crate::client::Kafka;
 use crate::client::acls::explain::Policy;
-use crate::client::users::Credential;
+use kq::config::excerpt;
+
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field, Phase, Step};
-use crate::resources::declared::{Declared, Limits, Location, User};
-use crate::resources::snapshot::{self, Credentials, client_entity};
-use kq::config::security::{self, Mechanism};
-use kq::meta::SCRAM_MECHANISMS;
+use crate::resources::declared::{Declared, Limits};
+use crate::resources::snapshot::{self, client_entity};
+
 use kq::security::acl::{Acl, Operation, Permission, ResourceKind};
-use kq::security::sasl::scram::ITERATIONS_MIN;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 pub fn plan(kafka: &mut Kafka, declared: &Declared, options: &Options, plan: &mut Plan) -> Result<(), Failure> {
@@ -31,112 +32,14 @@ pub fn plan(kafka: &mut Kafka, declared: &Declared, options: &Options, plan: &mu
         plan_acls(kafka, &policy, declared, options, &why_kept, plan)?;
         lockout::check(&policy, &caller, declared, plan);
     }
-    let has_credentials = declared.users.values().any(|(user, _)| user.mechanisms.is_some() || user.password.is_some());
-    if !options.kinds.contains(&Kind::User)
-        || !(has_credentials || options.prunes_kind(Kind::User) || !options.reset_passwords.is_empty())
-    {
-        return Ok(());
-    }
-    let existing = snapshot::users(kafka)?;
-    let login = kafka.settings().security.config().sasl.clone();
-    for (name, (user, at)) in &declared.users {
-        let is_caller = matches!(&login, Some(security::Credentials::Password { username, .. }) if username == name);
-        let phase = if is_caller { Phase::OwnPassword } else { Phase::Users };
-        let actual = existing.get(name).cloned().unwrap_or_default();
-        let extra = actual.keys().find(|it| user.mechanisms.as_ref().is_some_and(|own| !own.contains(it)));
-        if let Some(extra) = extra.filter(|_| !options.prunes(Kind::User, name)) {
-            plan.warnings.push(format!("{at}: the user also has {}, which only --prune users removes", extra.name()));
-        }
-        plan.changes.extend(set_credentials(phase, name, user, at, &actual, options.reset_passwords.contains(name)));
-    }
-    if options.prunes_kind(Kind::User) {
-        let mechanism = snapshot::broker_setting(kafka, "sasl.mechanism.inter.broker.protocol")?;
-        let brokers_use_scram = mechanism.is_some_and(|name| name.starts_with("SCRAM"));
-        let with_acls: BTreeSet<&str> = policy.acls().map(|acl| acl.principal.as_str()).collect();
-        let needs_no_acls = !policy.has_authorizer() || policy.is_open() != Some(false);
-        let why_kept = |principal: &str| {
-            why_kept(principal).or(match with_acls.contains(principal) {
-                false if policy.is_super_user(principal).is_none() => {
-                    Some("it may be a super user's, which the broker hides")
-                }
-                false if brokers_use_scram && needs_no_acls => Some("the brokers may log in with it"),
-                _ => None,
-            })
-        };
-        prune_users(declared, options, &existing, &why_kept, plan);
+    if options.kinds.contains(&Kind::User) {
+        users::plan(kafka, &policy, declared, options, &why_kept, plan)?;
     }
     Ok(())
 }
 
 /// Returns the reason why a principal's credentials and ACLs are never pruned.
-type Guard<'a> = dyn Fn(&str) -> Option<&'static str> + 'a;
-
-/// A password cannot be compared, so it is set only for a credential that is missing or differs, or on request.
-fn set_credentials(
-    phase: Phase,
-    name: &str,
-    user: &User,
-    at: &Location,
-    actual: &Credentials,
-    is_reset: bool,
-) -> Option<Change> {
-    let mut wanted = user.mechanisms.clone().unwrap_or_default();
-    if user.mechanisms.is_none() && user.password.is_some() {
-        // Both, so that the next run finishes an interrupted creation.
-        wanted.extend(SCRAM_MECHANISMS.map(|(_, mechanism)| mechanism));
-    }
-    if is_reset {
-        // Otherwise the old password would still work with another mechanism.
-        wanted.extend(actual.keys());
-    }
-    let (mut credentials, mut fields) = (Vec::new(), Vec::new());
-    for mechanism in wanted {
-        let before = actual.get(&mechanism).copied();
-        let iterations = user.iterations.or(before).unwrap_or(ITERATIONS_MIN);
-        if before != Some(iterations) {
-            fields.push(credential_field(mechanism, before, Some(iterations)));
-        } else if !is_reset {
-            continue;
-        }
-        credentials.push(Credential { user: name.to_owned(), mechanism, iterations });
-    }
-    let names: Vec<&str> = credentials.iter().map(|credential| credential.mechanism.name()).collect();
-    let action = if actual.is_empty() { Action::Create } else { Action::Update };
-    let mut change = Change::new(phase, Step::SetCredentials(credentials), action, Kind::User, name, Some(at));
-    change.notes.extend((action == Action::Update).then(|| format!("the password is set for {}", names.join(" and "))));
-    (!names.is_empty()).then(|| change.with(fields))
-}
-
-fn credential_field(mechanism: Mechanism, before: Option<i32>, after: Option<i32>) -> Field {
-    let [before, after] = [before, after].map(|count| count.map(|count| format!("{count} iterations")));
-    Field::new(mechanism.name(), before, after)
-}
-
-fn prune_users(
-    declared: &Declared,
-    options: &Options,
-    existing: &BTreeMap<String, Credentials>,
-    why_kept: &Guard<'_>,
-    plan: &mut Plan,
-) {
-    for (name, actual) in existing.iter().filter(|(name, _)| options.prunes(Kind::User, name)) {
-        let user = declared.users.get(name);
-        let is_extra =
-            |it: &Mechanism| user.is_none_or(|(user, _)| user.mechanisms.as_ref().is_some_and(|own| !own.contains(it)));
-        let extra: Vec<Mechanism> = actual.keys().copied().filter(is_extra).collect();
-        if extra.is_empty() {
-            continue;
-        }
-        if let Some(why) = why_kept(&format!("User:{name}")) {
-            plan.keep(&format!("the credential of {name}"), why);
-            continue;
-        }
-        let fields: Vec<Field> = extra.iter().map(|it| credential_field(*it, Some(actual[it]), None)).collect();
-        let action = if extra.len() == actual.len() { Action::Delete } else { Action::Update };
-        let change = Change::new(Phase::UserRemovals, Step::DeleteCredentials(extra), action, Kind::User, name, None);
-        plan.changes.push(change.with(fields));
-    }
-}
+pub type Guard<'a> = dyn Fn(&str) -> Option<&'static str> + 'a;
 
 fn plan_acls(
     kafka: &mut Kafka,
@@ -165,14 +68,25 @@ fn plan_acls(
         let failure = Failure::refusal("SECURITY_DISABLED", "the files have ACLs, but the cluster has no authorizer");
         plan.refusals.push(failure.hint("set authorizer.class.name on all nodes, or name the other kinds with --only"));
     }
-    let mut kept = BTreeMap::new();
+    let (mut kept, mut unmanaged) = (BTreeMap::new(), BTreeMap::new());
     for acl in existing {
         let list = declared.acls.get(&acl.principal);
         let name = acl.principal.strip_prefix("User:").unwrap_or(&acl.principal);
+        let in_strimzi = declared.strimzi_principals.get(&acl.principal).map(|((), at)| at);
+        // These files had the ACL, and still have its user.
+        let is_dropped = || {
+            (in_strimzi.is_some() || declared.users.contains_key(name))
+                && plan.owners.is_own(Kind::Acl, &acl.principal, &acl_item(acl))
+        };
+        if list.map_or(declared.paused_users.contains(name), |(acls, _)| acls.contains_key(acl)) {
+            continue;
+        }
         match (list, why_kept(&acl.principal)) {
-            (Some((acls, _)), _) if acls.contains_key(acl) => {}
-            (None, _) if !options.prunes(Kind::Acl, name) || declared.paused_users.contains(name) => {}
+            (None, _) if !options.prunes(Kind::Acl, name) && !is_dropped() => {
+                unmanaged.extend(in_strimzi.map(|at| (&acl.principal, at)));
+            }
             (None, Some(why)) => drop(kept.insert(&acl.principal, why)),
+            _ if plan.owners.spares(Kind::Acl, &acl.principal, &acl_item(acl)) => {}
             _ => {
                 let phase =
                     if acl.permission == Permission::Deny { Phase::DenialRemovals } else { Phase::GrantRemovals };
@@ -180,6 +94,12 @@ fn plan_acls(
                 plan.changes.push(Change::new(phase, Step::RemoveAcl(acl.clone()), Action::Delete, Kind::Acl, acl, at));
             }
         }
+    }
+    for (principal, at) in unmanaged {
+        let principal = excerpt(principal);
+        plan.warnings.push(format!(
+            "{at}: {principal} has ACLs that its resource lacks; unlike Strimzi, kq removes them only with --prune acls"
+        ));
     }
     kept.into_iter().for_each(|(principal, why)| plan.keep(&format!("the ACL list of {principal}"), why));
     Ok(())
@@ -198,19 +118,20 @@ pub fn plan_quotas(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
         let after = wanted.map_or(&none, |(limits, _)| limits);
         let names: BTreeSet<&String> =
             before.keys().chain(after.keys()).filter(|it| before.get(*it) != after.get(*it)).collect();
+        let (at, fields) = (
+            wanted.map(|(_, at)| at),
+            names.into_iter().map(|name| Field::new(name, before.get(name), after.get(name))),
+        );
+        let fields = plan.without_foreign(Kind::Quota, &shown.to_string(), at, fields.collect());
         let (phase, action) = match (before.is_empty(), after.is_empty()) {
-            _ if names.is_empty() => continue,
+            _ if fields.is_empty() => continue,
             (true, _) => (Phase::Quotas, Action::Create),
             (_, true) => (Phase::QuotaRemovals, Action::Delete),
             _ => (Phase::Quotas, Action::Update),
         };
-        let step = Step::AlterQuotas(
-            entity.clone(),
-            names.iter().map(|&name| (name.clone(), after.get(name).copied())).collect(),
-        );
-        let change = Change::new(phase, step, action, Kind::Quota, &shown, wanted.map(|(_, at)| at));
-        plan.changes
-            .push(change.with(names.into_iter().map(|name| Field::new(name, before.get(name), after.get(name)))));
+        let limits = fields.iter().map(|field| (field.name.clone(), after.get(&field.name).copied()));
+        let step = Step::AlterQuotas(entity.clone(), limits.collect());
+        plan.changes.push(Change::new(phase, step, action, Kind::Quota, &shown, at).with(fields));
     }
     Ok(())
 }

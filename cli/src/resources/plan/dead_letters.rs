@@ -25,7 +25,7 @@ pub fn check(kafka: &mut Kafka, plan: &mut Plan) -> Result<(), Failure> {
     // The dead-letter topic of each group that the plan affects, with the change that does.
     let mut affected: BTreeMap<String, (String, &Change)> = BTreeMap::new();
     if !topics.is_empty() {
-        for (group, settings) in snapshot::unless_denied(snapshot::groups(kafka))?.unwrap_or_default() {
+        for (group, settings) in snapshot::visible_groups(kafka)? {
             let change = settings.overrides.get(DEAD_LETTER_TOPIC).and_then(|topic| topics.get(topic.trim()));
             affected.extend(change.map(|change| (group, (change.name.clone(), *change))));
         }

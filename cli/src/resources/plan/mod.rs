@@ -4,11 +4,15 @@ mod access;
 mod dead_letters;
 mod lockout;
 mod mirrors;
+mod owners;
 mod prune;
 pub(super) mod schema_graph;
 mod schemas;
 mod settings;
 mod topics;
+mod users;
+
+pub use owners::parse_owner;
 
 use super::change::{Action, Change, Field, Phase, Step};
 use super::declared::{Declared, Location};
@@ -16,6 +20,7 @@ use super::{Kind, Target, snapshot};
 use crate::failure::Failure;
 use crate::pattern::Regex;
 use kq::config::excerpt;
+use std::collections::BTreeSet;
 
 #[derive(Clone)]
 pub struct Options {
@@ -27,6 +32,12 @@ pub struct Options {
     pub reset_passwords: Vec<String>,
     /// The caller's principal, where its login does not show it.
     pub principal: Option<String>,
+    /// The name under which the cluster records what the files declare.
+    pub owner: Option<String>,
+    /// The owners whose claims do not hold for this run, and end with it.
+    pub take_over: Vec<String>,
+    /// It has a file for each user whose declaration supplies no password.
+    pub password_dir: Option<std::path::PathBuf>,
 }
 
 impl Options {
@@ -51,6 +62,7 @@ pub struct Plan {
     pub(super) resizing: Vec<String>,
     /// The declared topics with a replication throttle, which an interrupted run may have left.
     pub(super) throttled: Vec<String>,
+    owners: owners::Owners,
 }
 
 impl Plan {
@@ -78,7 +90,7 @@ pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Resu
         let failure = at.mistake(format!("the file is for the cluster {}, but this is {actual}", excerpt(id)));
         return Err(Failure { code: "WRONG_CLUSTER".into(), ..failure }.hint("choose the cluster with -b or -C"));
     }
-    let mut plan = Plan::default();
+    let mut plan = Plan { owners: owners::Owners::read(kafka, options)?, ..Plan::default() };
     let mirrors = snapshot::mirrors(kafka);
     let mirrors = if options.prune.is_some() { mirrors } else { snapshot::unless_denied(mirrors) }?;
     let options = &mirrors::limit_pruning(&mirrors, options, &mut plan);
@@ -93,12 +105,28 @@ pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Resu
     if covers(Kind::Quota) {
         access::plan_quotas(kafka, declared, options, &mut plan)?;
     }
-    if covers(Kind::User) || covers(Kind::Acl) {
+    // A user that has only quotas needs no right to the ACLs.
+    let names_logins = declared.users.iter().any(|(name, (user, _))| {
+        user.mechanisms.is_some()
+            || user.password.is_some()
+            || plan.owners.has_own(Kind::User, name)
+            || plan.owners.has_own(Kind::Acl, &format!("User:{name}"))
+    });
+    let names_access = names_logins || !declared.strimzi_principals.is_empty() || !options.reset_passwords.is_empty();
+    if (names_access && (covers(Kind::User) || options.kinds.contains(&Kind::Acl)))
+        || options.prunes_kind(Kind::User)
+        || covers(Kind::Acl)
+    {
         access::plan(kafka, declared, options, &mut plan)?;
     }
     if covers(Kind::Schema) {
         let is_kqd = kafka.is_kqd();
-        schemas::plan(target.registry()?, is_kqd, declared, options, &mut plan)?;
+        let mut topics = BTreeSet::new();
+        if options.prunes_kind(Kind::Schema) {
+            kafka.refresh_all()?;
+            topics.extend(kafka.cluster.topics.keys().cloned());
+        }
+        schemas::plan(target.registry()?, (is_kqd, topics), declared, options, &mut plan)?;
     }
     let is_set =
         |user: &&String| plan.changes.iter().any(|it| it.name == **user && matches!(it.step, Step::SetCredentials(_)));
@@ -106,7 +134,8 @@ pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Resu
         return Err(Failure::usage(format!("--reset-password {user}: the plan covers no such SCRAM user")));
     }
     mirrors::warn(&mirrors, &mut plan)?;
-    prune::refuse_unrelated_files(declared, &mut plan);
+    prune::refuse_unrelated_files(declared, options, &mut plan);
+    owners::finish(declared, options, &mut plan);
     plan.changes.sort_by_key(|change| change.phase);
     Ok(plan)
 }

@@ -1,6 +1,7 @@
 //! The guards of `--prune`, and the pruning of topics. Absence from a file is weak evidence that a topic is unused.
 
-use super::Plan;
+use super::owners::WHOLE;
+use super::{Options, Plan};
 use crate::client::Kafka;
 use crate::client::mirror::state::Mirror;
 use crate::client::offsets::TopicPartition;
@@ -22,8 +23,8 @@ use std::time::Duration;
 const QUIET_TIME: Duration = Duration::from_secs(1);
 
 /// Files without any resource of a kind were probably not meant for pruning it.
-pub fn refuse_unrelated_files(declared: &Declared, plan: &mut Plan) {
-    for kind in Kind::ALL.into_iter().filter(|kind| !declared.has(*kind)) {
+pub fn refuse_unrelated_files(declared: &Declared, options: &Options, plan: &mut Plan) {
+    for kind in Kind::ALL.into_iter().filter(|kind| options.prunes_kind(*kind) && !declared.has(*kind)) {
         let is_costly = !matches!(kind, Kind::Group | Kind::Quota) || !Kind::ALL.iter().any(|kind| declared.has(*kind));
         if is_costly && plan.changes.iter().any(|change| change.kind == kind) {
             let noun = kind.noun();
@@ -41,15 +42,21 @@ pub fn topics(
     mut undeclared: BTreeMap<String, Topic>,
     plan: &mut Plan,
 ) -> Result<(), Failure> {
+    undeclared.retain(|name, _| !plan.keeps_foreign(Kind::Topic, name));
     if undeclared.is_empty() {
         return Ok(());
     }
-    let uses = uses(kafka, declared, mirrors).map_err(|failure| Failure {
+    let (uses, connect_group) = uses(kafka, declared, mirrors).map_err(|failure| Failure {
         message: format!("cannot check that the topics to prune are unused: {failure}"),
         ..failure
     })?;
     undeclared.retain(|name, topic| {
-        let why = uses.get(name).map(String::as_str).or_else(|| owner_by_name(name, topic));
+        // Connect's workers join no group to read their topics, and those may have any name.
+        let may_be_connects = is_compacted(topic) && !plan.owners.is_own(Kind::Topic, name, WHOLE);
+        let connect = connect_group.as_ref().filter(|_| may_be_connects);
+        let connect = connect
+            .map(|group| format!("it is compacted, so the running Connect cluster {group} may keep its state there"));
+        let why = uses.get(name).map(String::as_str).or_else(|| owner_by_name(name, topic)).or(connect.as_deref());
         why.inspect(|why| plan.keep(&format!("topic {name}"), why)).is_none()
     });
     let earlier = snapshot::written(kafka, undeclared.keys())?;
@@ -95,18 +102,23 @@ fn is_false(value: Option<&str>) -> bool {
     value.is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
 }
 
+fn is_compacted(topic: &Topic) -> bool {
+    topic.settings.effective("cleanup.policy").is_none_or(|policy| policy.contains("compact"))
+}
+
 /// Other programs create these topics, and only the names show it.
 fn owner_by_name(name: &str, topic: &Topic) -> Option<&'static str> {
     let has_ending = |endings: &[&str]| endings.iter().any(|ending| name.ends_with(ending));
-    let is_compacted = topic.settings.effective("cleanup.policy").is_none_or(|policy| policy.contains("compact"));
+    let state = ["config", "configs", "offset", "offsets", "status", "statuses", ".internal", "heartbeats"];
     if name.starts_with('_') {
         Some("a leading underscore marks the topic of a system")
     } else if has_ending(&["-changelog", "-repartition"])
         || (has_ending(&["-topic"]) && name.to_lowercase().contains("-subscription-"))
     {
         Some("it is named like an internal topic of Kafka Streams")
-    } else if is_compacted
-        && has_ending(&["config", "configs", "offset", "offsets", "status", "statuses", ".internal", "heartbeats"])
+    } else if is_compacted(topic)
+        && (has_ending(&state)
+            || (name.contains("connect") && name.split(['-', '.', '_']).any(|word| state.contains(&word))))
     {
         Some("it looks like the state of Kafka Connect or MirrorMaker")
     } else {
@@ -115,8 +127,11 @@ fn owner_by_name(name: &str, topic: &Topic) -> Option<&'static str> {
 }
 
 /// The topics that are in use, each with one of its uses.
-fn uses(kafka: &mut Kafka, declared: &Declared, mirrors: &[Mirror]) -> Result<BTreeMap<String, String>, Failure> {
-    let mut uses = BTreeMap::new();
+type Uses = BTreeMap<String, String>;
+
+/// Also returns the group of a running Connect cluster.
+fn uses(kafka: &mut Kafka, declared: &Declared, mirrors: &[Mirror]) -> Result<(Uses, Option<String>), Failure> {
+    let (mut uses, mut connect_group) = (BTreeMap::new(), None);
     kafka.reset_deadline();
     // Otherwise brokers leave groups out of their listings, without an error.
     if kafka.is_allowed_on_cluster(kq::security::acl::Operation::Describe)? == Some(false) {
@@ -133,6 +148,9 @@ fn uses(kafka: &mut Kafka, declared: &Declared, mirrors: &[Mirror]) -> Result<BT
             Err(failure) if failure.code == ErrorCode::GroupIdNotFound.name() => continue,
             group => group?,
         };
+        if group.protocol_type == "connect" {
+            connect_group = Some(excerpt(&name));
+        }
         let mut topics: Vec<String> = group.topology.into_iter().flat_map(|topology| topology.input_topics).collect();
         for member in group.members {
             topics.extend(member.subscribed.into_iter().chain(member.assigned.into_keys()));
@@ -144,7 +162,7 @@ fn uses(kafka: &mut Kafka, declared: &Declared, mirrors: &[Mirror]) -> Result<BT
         }
         uses.extend(topics.into_iter().map(|topic| (topic, format!("the group {} reads it", excerpt(&name)))));
     }
-    let groups = snapshot::groups(kafka)?.unwrap_or_default();
+    let groups = snapshot::groups(kafka, |_| true)?.unwrap_or_default();
     let current = groups.iter().filter_map(|(group, it)| Some((group, it.overrides.get(DEAD_LETTER_TOPIC)?)));
     let future =
         declared.groups.iter().filter_map(|(group, it)| Some((group, &it.0.as_ref()?.get(DEAD_LETTER_TOPIC)?.0)));
@@ -158,5 +176,5 @@ fn uses(kafka: &mut Kafka, declared: &Declared, mirrors: &[Mirror]) -> Result<BT
     }
     let registry_topic = snapshot::broker_setting(kafka, "schema.registry.topic")?;
     uses.extend(registry_topic.map(|topic| (topic, "it holds the schema registry".to_owned())));
-    Ok(uses)
+    Ok((uses, connect_group))
 }

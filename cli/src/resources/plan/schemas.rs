@@ -18,9 +18,10 @@ const REGISTRY: &str = "(registry)";
 
 type Latest = BTreeMap<String, SubjectVersion>;
 
+/// `topics` are the cluster's, if schemas are pruned.
 pub fn plan(
     registry: &Registry,
-    is_kqd: bool,
+    (is_kqd, mut topics): (bool, BTreeSet<String>),
     declared: &Declared,
     options: &Options,
     plan: &mut Plan,
@@ -89,7 +90,11 @@ pub fn plan(
             Some(format!("{} from {}", version.schema.schema_type.name(), version.at)),
         )]));
     }
-    prune(registry, declared, options, &graph, &latest, plan)?;
+    topics.extend(declared.topics.keys().cloned());
+    for change in plan.changes.iter().filter(|change| change.phase == Phase::TopicRemovals) {
+        topics.remove(&change.name);
+    }
+    prune(registry, declared, options, &graph, (&latest, &topics), plan)?;
     plan.schemas = graph;
     Ok(())
 }
@@ -179,20 +184,26 @@ fn check_new_versions(
     Ok(None)
 }
 
-/// Deletes subjects softly, each after those that reference it, and keeps the ones that stay referenced.
+/// Deletes subjects softly, each after those that reference it, and keeps those that a subject or a topic
+/// still needs.
 fn prune(
     registry: &Registry,
     declared: &Declared,
     options: &Options,
     graph: &Graph,
-    latest: &Latest,
+    (latest, kept_topics): (&Latest, &BTreeSet<String>),
     plan: &mut Plan,
 ) -> Result<(), Failure> {
     let is_pruned =
         |name: &&String| options.prunes(Kind::Schema, name) && !declared.subjects.contains_key(&Some((*name).clone()));
     let mut referrers: BTreeMap<&String, BTreeSet<String>> = BTreeMap::new();
     for name in latest.keys().filter(is_pruned) {
-        referrers.insert(name, registry.referrers(name)?);
+        let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"));
+        if let Some(topic) = topic.filter(|topic| kept_topics.contains(*topic)) {
+            plan.keep(&format!("schema {name}"), &format!("the topic {topic} stays, and its producers need it"));
+        } else if !plan.keeps_foreign(Kind::Schema, name) {
+            referrers.insert(name, registry.referrers(name)?);
+        }
     }
     for version in &graph.versions {
         for reference in &version.schema.references {

@@ -14,6 +14,8 @@ use kq::config::setting::list;
 use kq::config::{self, excerpt};
 use std::collections::BTreeSet;
 
+const WAIT_SETTINGS: [&str; 2] = ["share.delivery.delay.ms", "share.ordering"];
+
 /// The overrides that differ.
 pub fn differences(wanted: &Config, actual: &Settings) -> Vec<Field> {
     let names: BTreeSet<&String> = wanted.keys().chain(actual.overrides.keys()).collect();
@@ -25,7 +27,7 @@ pub fn differences(wanted: &Config, actual: &Settings) -> Vec<Field> {
 }
 
 /// Apache Kafka returns a value in its own spelling, and kqd as it was written.
-fn is_equal(name: &str, a: &str, b: &str) -> bool {
+pub fn is_equal(name: &str, a: &str, b: &str) -> bool {
     use config::Kind::{Boolean, Double, Int, List, Long, Short};
     a == b
         || match find_setting(name).map(|setting| setting.kind) {
@@ -100,21 +102,32 @@ pub fn plan_groups(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
     let names: Vec<String> = declared.groups.keys().cloned().collect();
     for (name, actual) in snapshot::settings(kafka, ResourceKind::Group, &names)? {
         let (Some(wanted), at) = &declared.groups[&name] else { continue };
-        let fields = differences(wanted, &actual);
+        let fields = plan.without_foreign(Kind::Group, &name, Some(at), differences(wanted, &actual));
         check(kafka.is_kqd(), Resource::Group, wanted, &fields, plan)?;
         if !fields.is_empty() {
-            plan.changes.push(change(Phase::Groups, Kind::Group, &name, Some(at), fields));
+            let ends_waits = fields.iter().any(|it| it.after.is_none() && WAIT_SETTINGS.contains(&it.name.as_str()));
+            let mut change = change(Phase::Groups, Kind::Group, &name, Some(at), fields);
+            change
+                .notes
+                .extend(ends_waits.then(|| "the records that wait for this setting are delivered at once".to_owned()));
+            plan.changes.push(change);
         }
     }
     if options.prunes_kind(Kind::Group) {
-        let groups =
-            snapshot::groups(kafka)?.ok_or_else(|| Failure::usage("--prune groups needs Kafka 4.1 or later"))?;
+        let groups = snapshot::groups(kafka, |name| options.prunes(Kind::Group, name))?
+            .ok_or_else(|| Failure::usage("--prune groups needs Kafka 4.1 or later"))?;
+        let active = kafka.list_groups(&[], &[])?.into_iter().filter(|listed| listed.state != "Empty");
+        let active: BTreeSet<String> = active.map(|listed| listed.group).collect();
         for (name, actual) in groups {
-            if options.prunes(Kind::Group, &name) && !declared.groups.contains_key(&name) {
-                let change =
-                    change(Phase::GroupRemovals, Kind::Group, &name, None, differences(&Config::new(), &actual));
-                plan.changes.push(change.note("only the settings are removed; the offsets stay"));
+            if declared.groups.contains_key(&name) || plan.keeps_foreign(Kind::Group, &name) {
+                continue;
             }
+            if active.contains(&name) {
+                plan.keep(&format!("group {name}"), "it has members");
+                continue;
+            }
+            let change = change(Phase::GroupRemovals, Kind::Group, &name, None, differences(&Config::new(), &actual));
+            plan.changes.push(change.note("only the settings are removed; the offsets stay"));
         }
     }
     Ok(())

@@ -1,5 +1,6 @@
 //! Plans the creation and the changes of topics. A topic is never deleted in order to change it.
 
+use super::owners::{PARTITIONS, REPLICATION_FACTOR};
 use super::{Options, Plan, mirrors, prune, settings};
 use crate::client::Kafka;
 use crate::client::mirror::state::Mirror;
@@ -47,6 +48,7 @@ pub fn plan(
         };
         let fields =
             wanted.config.as_ref().map(|config| settings::differences(config, &actual.settings)).unwrap_or_default();
+        let fields = plan.without_foreign(Kind::Topic, name, Some(at), fields);
         settings::check(is_kqd, Resource::Topic, wanted.config.as_ref().unwrap_or(&Config::new()), &fields, plan)?;
         if fields.iter().any(|field| field.name == RETENTION && field.after.is_none()) {
             let default = default_retention.get_or_insert_with(|| snapshot::default_retention_ms(kafka));
@@ -96,8 +98,16 @@ fn update(
 ) {
     let change =
         |phase, step, field| Change::new(phase, step, Action::Update, Kind::Topic, name, Some(at)).with([field]);
-    if let Some(count) = wanted.partitions.filter(|count| *count != actual.partitions) {
-        let field = Field::new("partitions", Some(actual.partitions), Some(count));
+    if let Some(count) = wanted.partitions.filter(|count| *count != actual.partitions)
+        && let Some(field) = plan
+            .without_foreign(
+                Kind::Topic,
+                name,
+                Some(at),
+                vec![Field::new(PARTITIONS, Some(actual.partitions), Some(count))],
+            )
+            .pop()
+    {
         if count < actual.partitions {
             let hint = format!("set partitions to {}, or declare a topic with another name", actual.partitions);
             plan.conflict(Kind::Topic, name, at, field, "partitions cannot be removed", &hint);
@@ -122,7 +132,7 @@ fn update(
     }
     if let Some(factor) = factor {
         let before: Vec<String> = actual.factors.iter().map(usize::to_string).collect();
-        let field = Field::new("replication_factor", Some(before.join(" and ")), Some(factor.to_string()));
+        let field = Field::new(REPLICATION_FACTOR, Some(before.join(" and ")), Some(factor.to_string()));
         if actual.factors.iter().all(|count| *count == factor) {
             if actual.is_resizing {
                 plan.resizing.push(name.to_owned());
@@ -131,6 +141,10 @@ fn update(
                      `kq topic move {name} --cancel -y` and apply again"
                 ));
             }
+        } else if let Some(owner) =
+            plan.owners.other_owner_of(Kind::Topic, name, REPLICATION_FACTOR, field.before.as_deref())
+        {
+            plan.owner_conflict(Kind::Topic, name, at, field, &owner);
         } else if actual.smallest_isr == Some(0) {
             plan.conflict(Kind::Topic, name, at, field, "a partition is offline", "see `kq cluster health`");
         } else if fewest < min_isr.min(factor) {

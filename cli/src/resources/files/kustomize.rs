@@ -1,0 +1,72 @@
+//! Recognizes the patches of kustomize. One looks like a resource, but lacks the fields that it does not change.
+
+use super::node::Node;
+use super::{read_text, yaml};
+use crate::failure::Failure;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+const PATCH_FIELDS: [&str; 3] = ["patches", "patchesStrategicMerge", "patchesJson6902"];
+/// The other fields with which a kustomization changes what its resources mean.
+const TRANSFORMER_FIELDS: [&str; 5] = ["components", "namePrefix", "nameSuffix", "replacements", "transformers"];
+
+#[derive(Default)]
+pub struct Patches {
+    visited: BTreeSet<PathBuf>,
+    /// The resolved path of each patch, and the directory of its kustomization.
+    files: BTreeMap<PathBuf, PathBuf>,
+}
+
+impl Patches {
+    /// Refuses a file that a kustomization in its directory or above lists as a patch.
+    pub fn check_file(&mut self, path: &Path) -> Result<(), Failure> {
+        let Ok(resolved) = path.canonicalize() else { return Ok(()) };
+        for directory in resolved.ancestors().skip(1).take_while(|it| self.visited.insert(it.to_path_buf())) {
+            for file in FILE_NAMES.map(|name| directory.join(name)).into_iter().filter(|file| file.is_file()) {
+                // One that cannot be read may be unrelated. If it is among the files, reading those reports it.
+                let documents =
+                    read_text(&file).and_then(|text| yaml::parse(&Rc::from(file), &text, &mut 0)).unwrap_or_default();
+                let entries = documents
+                    .iter()
+                    .flat_map(|it| PATCH_FIELDS.iter().filter_map(|field| it.get(field)))
+                    .flat_map(Node::items);
+                let paths = entries.filter_map(|entry| {
+                    directory.join(entry.get("path").unwrap_or(entry).text().ok()?).canonicalize().ok()
+                });
+                self.files.extend(paths.map(|patch| (patch, directory.to_owned())));
+            }
+        }
+        match self.files.get(&resolved) {
+            Some(directory) => {
+                Err(Failure::usage(format!("{} is a patch of kustomize, not a whole resource", path.display()))
+                    .hint(hint(directory)))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// Refuses a kustomization among the files that changes its resources, because kq would apply them unchanged.
+pub fn check_document(document: &Node) -> Result<(), Failure> {
+    let name = document.at.file.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    let is_kustomization = FILE_NAMES.contains(&name)
+        || document.text_at(&["apiVersion"]).is_some_and(|api| api.starts_with("kustomize.config.k8s.io/"));
+    let mut fields =
+        PATCH_FIELDS.iter().chain(&TRANSFORMER_FIELDS).filter_map(|field| Some((field, document.get(field)?)));
+    match fields.find(|(_, node)| is_kustomization && !node.items().is_empty()) {
+        Some((field, node)) => Err(node
+            .at
+            .mistake(format!("kq does not apply the {field} of kustomize"))
+            .hint(hint(&node.at.resolve(".")))),
+        None => Ok(()),
+    }
+}
+
+fn hint(directory: &Path) -> String {
+    format!(
+        "pipe in the output of `kubectl kustomize {}` with -f -",
+        crate::shell::quoted(&directory.to_string_lossy())
+    )
+}

@@ -1,0 +1,247 @@
+//! Spares what other owners manage, and plans the claims of the files' own owner, much as Kubernetes' field managers.
+//!
+//! A claim to a value holds while the cluster has that value. Owners that want the same value share it.
+
+use super::settings::is_equal;
+use super::{Options, Plan};
+use crate::client::Kafka;
+use crate::client::owners::{Claims, WORKER_FLAGS};
+use crate::failure::Failure;
+use crate::resources::Kind;
+use crate::resources::change::{Action, Change, Field, Phase, Step};
+use crate::resources::declared::{Config, Declared, Location};
+use crate::resources::snapshot::client_entity;
+use kq::config::excerpt;
+use kq::meta::SCRAM_MECHANISMS;
+use kq::meta::owners::{Claim, check_owner};
+use kq::security::acl::Acl;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The item that stands for a whole resource.
+pub const WHOLE: &str = "";
+pub const PARTITIONS: &str = "partitions";
+pub const REPLICATION_FACTOR: &str = "replication_factor";
+/// A claim has only this much of a long value.
+const VALUE_CHARS_MAX: usize = 200;
+/// The number of released resources that a plan names.
+const NAMES_SHOWN_MAX: usize = 10;
+
+/// # Errors
+/// Describes a valid name.
+pub fn parse_owner(text: &str) -> Result<String, &'static str> {
+    check_owner(text)?;
+    if text == WORKER_FLAGS { Err("this name stands for the flags of workers") } else { Ok(text.to_owned()) }
+}
+
+#[derive(Default)]
+pub struct Owners {
+    /// False for Apache Kafka and for kqd before 0.5.0.
+    is_recorded: bool,
+    own: Claims,
+    /// The claims of the owners that `--take-over` names.
+    taken: Claims,
+    others: Claims,
+    /// The items that stay, by resource and owner.
+    spared: BTreeMap<(Kind, String, String), Vec<String>>,
+}
+
+fn of_resource<'a>(
+    claims: &'a Claims,
+    kind: Kind,
+    name: &'a str,
+    item: &str,
+) -> impl Iterator<Item = (&'a Claim, &'a String)> {
+    let first = Claim { kind, name: name.to_owned(), item: item.to_owned(), owner: String::new() };
+    claims.range(first..).take_while(move |(claim, _)| claim.kind == kind && claim.name == name)
+}
+
+fn of_item<'a>(
+    claims: &'a Claims,
+    kind: Kind,
+    name: &'a str,
+    item: &'a str,
+) -> impl Iterator<Item = (&'a Claim, &'a String)> {
+    of_resource(claims, kind, name, item).take_while(move |(claim, _)| claim.item == item)
+}
+
+fn shortened(value: &str) -> String {
+    value.trim().chars().take(VALUE_CHARS_MAX).collect()
+}
+
+impl Owners {
+    pub fn read(kafka: &mut Kafka, options: &Options) -> Result<Owners, Failure> {
+        let Some(mut others) = kafka.claims(&Kind::ALL)? else { return Ok(Owners::default()) };
+        let own = others.extract_if(.., |claim, _| Some(&claim.owner) == options.owner.as_ref()).collect();
+        let taken = others.extract_if(.., |claim, _| options.take_over.contains(&claim.owner)).collect();
+        Ok(Owners { is_recorded: true, own, taken, others, spared: BTreeMap::new() })
+    }
+
+    /// Another owner of any part of a resource.
+    pub fn other_owner(&self, kind: Kind, name: &str) -> Option<String> {
+        of_resource(&self.others, kind, name, WHOLE).next().map(|(claim, _)| claim.owner.clone())
+    }
+
+    /// Another owner of an item, which has the value `actual` if it has any.
+    pub fn other_owner_of(&self, kind: Kind, name: &str, item: &str, actual: Option<&str>) -> Option<String> {
+        let holds = |claimed: &str| actual.is_none_or(|actual| is_equal(item, &shortened(actual), claimed));
+        of_item(&self.others, kind, name, item).find(|(_, value)| holds(value)).map(|(claim, _)| claim.owner.clone())
+    }
+
+    /// Whether an earlier run of these files has declared an item.
+    pub fn is_own(&self, kind: Kind, name: &str, item: &str) -> bool {
+        of_item(&self.own, kind, name, item).chain(of_item(&self.taken, kind, name, item)).next().is_some()
+    }
+
+    pub fn has_own(&self, kind: Kind, name: &str) -> bool {
+        of_resource(&self.own, kind, name, WHOLE).next().is_some()
+    }
+
+    /// Whether an ACL or a credential that the files lack stays, because another owner has it.
+    pub fn spares(&mut self, kind: Kind, name: &str, item: &str) -> bool {
+        let Some(owner) = self.other_owner_of(kind, name, item, None) else { return false };
+        self.spared.entry((kind, name.to_owned(), owner)).or_default().push(item.to_owned());
+        true
+    }
+}
+
+/// The item of an ACL in the claims to its principal.
+pub fn acl_item(acl: &Acl) -> String {
+    let Acl { kind, pattern, name, host, operation, permission, .. } = acl;
+    format!("{} {} on {}:{}:{name} from {host}", permission.name(), operation.name(), kind.name(), pattern.name())
+}
+
+impl Plan {
+    /// Drops the changes to values that another owner manages. One that wants another value is a conflict.
+    pub(super) fn without_foreign(
+        &mut self,
+        kind: Kind,
+        name: &str,
+        at: Option<&Location>,
+        mut fields: Vec<Field>,
+    ) -> Vec<Field> {
+        fields.retain(|field| {
+            let owner = field
+                .before
+                .as_deref()
+                .and_then(|actual| self.owners.other_owner_of(kind, name, &field.name, Some(actual)));
+            let Some(owner) = owner else { return true };
+            match at.filter(|_| field.after.is_some()) {
+                Some(at) => self.owner_conflict(kind, name, at, field.clone(), &owner),
+                None => self.owners.spared.entry((kind, name.to_owned(), owner)).or_default().push(field.name.clone()),
+            }
+            false
+        });
+        fields
+    }
+
+    pub(super) fn owner_conflict(&mut self, kind: Kind, name: &str, at: &Location, field: Field, owner: &str) {
+        let why = format!("its {} is managed by {owner}", field.name);
+        self.conflict(kind, name, at, field, &why, &format!("declare the same value, or add --take-over {owner}"));
+    }
+
+    /// Whether a resource in the scope of pruning stays, because it has another owner.
+    pub(super) fn keeps_foreign(&mut self, kind: Kind, name: &str) -> bool {
+        let owner = self.owners.other_owner(kind, name);
+        owner
+            .inspect(|owner| self.keep(&format!("{} {name}", kind.noun()), &format!("it is managed by {owner}")))
+            .is_some()
+    }
+}
+
+/// Reports what was spared, and adds the changes to the claims. Call it last.
+pub fn finish(declared: &Declared, options: &Options, plan: &mut Plan) {
+    let Owners { is_recorded, own, taken, spared, .. } = std::mem::take(&mut plan.owners);
+    for ((kind, name, owner), items) in spared {
+        let (noun, name, items) = (kind.noun(), excerpt(&name), excerpt(&items.join(", ")));
+        plan.warnings.push(format!("{noun} {name} keeps what {owner} manages: {items}"));
+    }
+    if !is_recorded {
+        let removes = |it: &Change| it.action == Action::Delete || it.fields.iter().any(|field| field.after.is_none());
+        if options.owner.is_some() || plan.changes.iter().any(removes) {
+            let text = "this cluster records no owners, so kq cannot know whether other files or a worker's flags need what the plan changes";
+            plan.warnings.push(text.to_owned());
+        }
+        return;
+    }
+    let wanted = wanted_claims(declared, options.owner.as_deref().unwrap_or_default());
+    // Only what the run covers is taken over.
+    let deleted = plan.changes.iter().filter(|it| it.action == Action::Delete).map(|it| match &it.step {
+        Step::RemoveAcl(acl) => (it.kind, acl.principal.clone()),
+        _ => (it.kind, it.name.clone()),
+    });
+    let covered: BTreeSet<(Kind, String)> = wanted.keys().map(|it| (it.kind, it.name.clone())).chain(deleted).collect();
+    for &kind in &options.kinds {
+        let new = wanted
+            .iter()
+            .filter(|(claim, value)| claim.kind == kind && options.owner.is_some() && own.get(claim) != Some(value));
+        let new = new.map(|(claim, value)| (claim.clone(), Some(value.clone()))).collect();
+        let dropped = own.keys().filter(|claim| !wanted.contains_key(claim) && !is_paused(declared, claim));
+        let released = dropped.chain(taken.keys().filter(|it| covered.contains(&(it.kind, it.name.clone()))));
+        let released = released.filter(|claim| claim.kind == kind).map(|claim| (claim.clone(), None)).collect();
+        plan.changes
+            .extend([change(Phase::Claims, kind, new), change(Phase::Releases, kind, released)].into_iter().flatten());
+    }
+}
+
+fn is_paused(declared: &Declared, Claim { kind, name, .. }: &Claim) -> bool {
+    match kind {
+        Kind::Topic => declared.topics.get(name).is_some_and(|(topic, _)| topic.is_paused),
+        Kind::User | Kind::Acl => declared.paused_users.contains(name.strip_prefix("User:").unwrap_or(name)),
+        Kind::Group | Kind::Quota | Kind::Schema => false,
+    }
+}
+
+fn change(phase: Phase, kind: Kind, changes: Vec<(Claim, Option<String>)>) -> Option<Change> {
+    let owners: BTreeSet<&str> = changes.iter().map(|(claim, _)| claim.owner.as_str()).collect();
+    let names: BTreeSet<&str> = changes.iter().map(|(claim, _)| claim.name.as_str()).collect();
+    let more =
+        names.len().checked_sub(NAMES_SHOWN_MAX + 1).map(|more| format!(" and {} more", more + 1)).unwrap_or_default();
+    let names = excerpt(&Vec::from_iter(names.into_iter().take(NAMES_SHOWN_MAX)).join(", "));
+    let (owners, verb) =
+        (Vec::from_iter(owners).join(" and "), if phase == Phase::Claims { "records" } else { "releases" });
+    let note = format!("{verb} {} claims of {owners}, in {names}{more}", changes.len());
+    (!changes.is_empty())
+        .then(|| Change::new(phase, Step::AlterClaims(changes), Action::Update, kind, "(owners)", None).note(note))
+}
+
+fn wanted_claims(declared: &Declared, owner: &str) -> Claims {
+    let mut claims = Claims::new();
+    let mut add = |kind, name: &str, item: &str, value: &str| {
+        claims.insert(
+            Claim { kind, name: name.to_owned(), item: item.to_owned(), owner: owner.to_owned() },
+            shortened(value),
+        );
+    };
+    let values = |config: Option<&Config>| {
+        Vec::from_iter(config.into_iter().flatten().map(|(name, (value, _))| (name.clone(), value.clone())))
+    };
+    for (name, (topic, _)) in declared.topics.iter().filter(|(_, (topic, _))| !topic.is_paused) {
+        add(Kind::Topic, name, WHOLE, "");
+        topic.partitions.iter().for_each(|count| add(Kind::Topic, name, PARTITIONS, &count.to_string()));
+        topic
+            .replication_factor
+            .iter()
+            .for_each(|count| add(Kind::Topic, name, REPLICATION_FACTOR, &count.to_string()));
+        values(topic.config.as_ref()).iter().for_each(|(item, value)| add(Kind::Topic, name, item, value));
+    }
+    for (name, (config, _)) in &declared.groups {
+        add(Kind::Group, name, WHOLE, "");
+        values(config.as_ref()).iter().for_each(|(item, value)| add(Kind::Group, name, item, value));
+    }
+    for (name, (user, _)) in &declared.users {
+        let is_wanted = |it: &_| user.mechanisms.as_ref().map_or(user.password.is_some(), |own| own.contains(it));
+        SCRAM_MECHANISMS
+            .iter()
+            .filter(|(_, it)| is_wanted(it))
+            .for_each(|(_, it)| add(Kind::User, name, it.name(), ""));
+    }
+    for (principal, (acls, _)) in &declared.acls {
+        acls.keys().for_each(|acl| add(Kind::Acl, principal, &acl_item(acl), ""));
+    }
+    for (entity, (limits, _)) in &declared.quotas {
+        let name = client_entity(entity).to_string();
+        limits.iter().for_each(|(item, limit)| add(Kind::Quota, &name, item, &limit.to_string()));
+    }
+    declared.subjects.keys().flatten().for_each(|name| add(Kind::Schema, name, WHOLE, ""));
+    claims
+}
