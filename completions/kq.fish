@@ -2764,7 +2764,7 @@ complete -c kq -n "__fish_kq_using_subcommand diff" -l only -d 'Only these kinds
 complete -c kq -n "__fish_kq_using_subcommand diff" -l prune -d 'Plan the deletion of the resources of these kinds that are in --scope, but not in the files' -r
 complete -c kq -n "__fish_kq_using_subcommand diff" -l scope -d 'A regex for the full names that --prune may delete. ACLs and quotas have the name of their user' -r
 complete -c kq -n "__fish_kq_using_subcommand diff" -l owner -d 'The name of this set of files. The cluster records what they declare, and other files then leave that alone' -r
-complete -c kq -n "__fish_kq_using_subcommand diff" -l take-over -d 'Disregard and end this owner\'s claims to the resources of the plan; can be repeated' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l take-over -d 'Take what the files declare from this owner, which keeps the rest; can be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand diff" -l password-dir -d 'A directory with a password file for each user, named after it, where the files supply none' -r -F
 complete -c kq -n "__fish_kq_using_subcommand diff" -l strimzi-cluster -d 'Skip Strimzi\'s resources whose label strimzi.io/cluster has another value' -r
 complete -c kq -n "__fish_kq_using_subcommand diff" -l principal -d 'Your principal, for the lockout check under Kerberos, OAuth or mapped certificates' -r
@@ -2793,7 +2793,7 @@ complete -c kq -n "__fish_kq_using_subcommand apply" -l only -d 'Only these kind
 complete -c kq -n "__fish_kq_using_subcommand apply" -l prune -d 'Plan the deletion of the resources of these kinds that are in --scope, but not in the files' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -l scope -d 'A regex for the full names that --prune may delete. ACLs and quotas have the name of their user' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -l owner -d 'The name of this set of files. The cluster records what they declare, and other files then leave that alone' -r
-complete -c kq -n "__fish_kq_using_subcommand apply" -l take-over -d 'Disregard and end this owner\'s claims to the resources of the plan; can be repeated' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l take-over -d 'Take what the files declare from this owner, which keeps the rest; can be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -l password-dir -d 'A directory with a password file for each user, named after it, where the files supply none' -r -F
 complete -c kq -n "__fish_kq_using_subcommand apply" -l strimzi-cluster -d 'Skip Strimzi\'s resources whose label strimzi.io/cluster has another value' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -l principal -d 'Your principal, for the lockout check under Kerberos, OAuth or mapped certificates' -r

@@ -270,7 +270,7 @@ groups:
             The group stops once its record locks are used up. Search server.log for `cannot write dead letters`.
 
       - alert: KqShareRecordsDropped
-        expr: increase(kqd_share_dropped_records_total[15m]) > 0
+        expr: increase(kqd_share_dropped_records_total{reason!="compacted"}[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "A share group on {{ $labels.instance }} has dropped records without a dead letter ({{ $labels.reason }})."

@@ -29,6 +29,8 @@ message! {
     DescribeOwnersResponse<'a>: key 16034, versions 0..=0, flexible 0;
     struct DescribeOwnersResponse<'a> {
         error_code: i16 [0..],
+        /// Whether every broker keeps the table.
+        can_record: bool [0..],
         resources: Vec<OwnedResource<'a>> [0..],
     }
     struct OwnedResource<'a> {
@@ -55,9 +57,7 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let (image, caller) = (&broker.state.image, broker.security.caller(cx.to.conn, cx.to.slot, cx.peer));
-    if let Err(refusal) = image.check_owners_supported() {
-        return cx.to.reply(&DescribeOwnersResponse { error_code: refusal.code.code(), resources: Vec::new() }, out);
-    }
+    let can_record = image.check_owners_supported().is_ok();
     let access = Access::new(&broker.state, &caller).for_request(DescribeOwners::NAME, cx.peer.listener);
     let kinds = OwnedKind::ALL.map(|kind| request.kinds.iter().any(|noun| **noun == *kind.noun()).then_some(kind));
     let is_visible = |kind: OwnedKind, name: &str| match kind {
@@ -75,5 +75,5 @@ pub(super) fn handle(
             .map(|(owner, item, value)| OwnedItem { owner: owner.into(), item: item.into(), value: value.into() })
             .collect(),
     });
-    cx.to.reply(&DescribeOwnersResponse { error_code: 0, resources: resources.collect() }, out);
+    cx.to.reply(&DescribeOwnersResponse { error_code: 0, can_record, resources: resources.collect() }, out);
 }

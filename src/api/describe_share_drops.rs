@@ -38,6 +38,8 @@ message! {
         rejected: i64 [0..],
         /// Records that have reached the delivery limit.
         exhausted: i64 [0..],
+        /// Offsets that compaction has removed.
+        compacted: i64 [0..],
         /// The time since the last of them.
         age_ms: i64 [0..],
     }
@@ -57,10 +59,10 @@ pub(super) fn handle(
             .image
             .topic_by_id(id)
             .filter(|it| access.permits(Operation::Describe, ResourceKind::Topic, &it.name))?;
-        let [deleted, rejected, exhausted] =
+        let [deleted, rejected, exhausted, compacted] =
             drops.counts.by_reason().map(|(_, count)| count.try_into().unwrap_or(i64::MAX));
         let age_ms = state.now.saturating_sub(drops.last_at);
-        Some(ShareDropsTopic { topic: topic.name.clone().into(), deleted, rejected, exhausted, age_ms })
+        Some(ShareDropsTopic { topic: topic.name.clone().into(), deleted, rejected, exhausted, compacted, age_ms })
     });
     cx.to.reply(&DescribeShareDropsResponse { error_code: 0, topics: topics.collect() }, out);
 }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 /// A broker that registers this keeps the table of owners.
 pub(crate) const OWNERS_FEATURE: &str = "kq.resource.owners";
+/// For each kind, so that the claims of tenants cannot keep out those to ACLs.
 const CLAIMS_MAX: usize = 100_000;
 const CLAIM_BYTES_MAX: usize = 2_000;
 const OWNER_BYTES_MAX: usize = 100;
@@ -111,7 +112,8 @@ impl Image {
     pub(crate) fn owner_records(&self, changes: Vec<(Claim, Option<String>)>) -> Result<Vec<MetadataRecord>, Refusal> {
         self.check_owners_supported()?;
         let (table, mut records) = (&self.tables().owners, Vec::new());
-        let mut count: usize = table.iter().map(|(_, row)| row.claims.len()).sum();
+        let mut counts = BTreeMap::<OwnedKind, usize>::new();
+        self.owned().for_each(|(kind, _, claims)| *counts.entry(kind).or_default() += claims.count());
         for (Claim { kind, name, item, owner }, value) in changes {
             check_owner(&owner)
                 .map_err(|why| Refusal::new(ErrorCode::InvalidRequest, format!("Invalid owner: {why}.")))?;
@@ -121,10 +123,10 @@ impl Image {
             }
             let (key, field) = (format!("{}:{name}", kind.noun()), format!("{owner} {item}"));
             let stored = table.get_or_default(&key).claims.get(&field);
-            count += usize::from(stored.is_none() && value.is_some());
-            if count > CLAIMS_MAX {
-                let message =
-                    format!("The cluster records the owners of at most {CLAIMS_MAX} resources, settings and ACLs.");
+            let count = counts.entry(kind).or_default();
+            *count += usize::from(stored.is_none() && value.is_some());
+            if *count > CLAIMS_MAX {
+                let message = format!("The cluster records at most {CLAIMS_MAX} claims to {}s.", kind.noun());
                 return Err(Refusal::new(ErrorCode::PolicyViolation, message));
             }
             if stored != value.as_ref() {

@@ -74,13 +74,13 @@ fn a_command_decides_by_its_exit_code_and_may_outlast_the_lock() {
     let missing = exec("scripted", 1, "./no-such-command");
     assert_eq!(missing.status.code(), Some(1), "{missing:?}");
     let script = format!(
-        "echo \"$KQ_TOPIC $KQ_PARTITION $KQ_DELIVERY_COUNT $KQ_KEY $(cat)\"; [ $KQ_DELIVERY_COUNT = 2 ] && sleep {}",
+        "echo \"$KQ_TOPIC $KQ_PARTITION $KQ_DELIVERY_COUNT $KQ_KEY $(cat)\"; [ $KQ_DELIVERY_COUNT = 3 ] && sleep {}",
         BEYOND_LOCK.as_secs()
     );
     let output = exec("scripted", 2, &script);
     expect![[r#"
-        scripted 0 1 %24%28k%29 `v`; exit 9
         scripted 0 2 %24%28k%29 `v`; exit 9
+        scripted 0 3 %24%28k%29 `v`; exit 9
         warning: group scripted has no dead-letter topic, so records that are rejected or use up their delivery attempts are dropped; name one in the group config errors.deadletterqueue.topic.name
         warning: scripted-0 at offset 0 will be retried: the command failed (exit status: 1)
         Processed a total of 2 messages
@@ -99,6 +99,14 @@ fn a_command_that_fails_for_every_record_uses_no_attempt() {
     let failed = work("exit 1");
     assert!(String::from_utf8_lossy(&failed.stderr).contains("failed records stay in the queue"), "{failed:?}");
     assert_eq!(work("echo $KQ_DELIVERY_COUNT").stdout, b"1\n".repeat(20));
+}
+
+#[test]
+fn bad_records_that_return_from_their_backoff_do_not_hold_up_the_good_ones() {
+    fill("returning", 1, 300);
+    let line = "console-consumer -t returning --queue returning --from-beginning --retry-backoff 20ms --timeout-ms 2000 --exec";
+    let output = command(broker(), line).arg("[ $((KQ_OFFSET % 10)) != 9 ] && echo").output().expect("run kq");
+    assert_eq!(output.stdout.len(), 270, "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]

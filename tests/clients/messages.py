@@ -92,7 +92,7 @@ OWN_APIS = {
                                                  Epochs="[]Epoch"))],
         [_nested("Results", _fields(TopicId="uuid"), _nested("Partitions", _fields(Partition="int32"), *ERROR))]),
     "DescribeShareDrops": (16033, _fields(GroupId="string"), [ERROR_CODE, *_fields(Topics="[]Topic")]),
-    "DescribeOwners": (16034, _fields(Kinds="[]string"), [ERROR_CODE, *_fields(Resources="[]Resource")]),
+    "DescribeOwners": (16034, _fields(Kinds="[]string"), [ERROR_CODE, *_fields(CanRecord="bool", Resources="[]Resource")]),
     "AlterOwners": (16035, [*_fields(ValidateOnly="bool"), _list(
         "Changes", Kind="string", Name="string", Item="string", Owner="string", Value="string")], ERROR),
     "EraseRecords": (16028, _fields(Step="int8", Topic="string", DeletedId="uuid"), ERROR + _fields(Pending="string")),

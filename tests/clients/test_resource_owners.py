@@ -41,24 +41,31 @@ def test_teams_share_a_principal_and_a_topic(kq):
     assert "its retention.ms is managed by billing" in kq.refuse(longer)
     prune = ("--prune", "topics", "--scope", ".*", "--allow-data-loss")
     assert ("delete", "billing") not in kq.apply(team("shop", "shop"), *prune)
+    kq.apply(team("billing", "billing", more='config."retention.ms" = "9d"'))
     kq.apply(longer, "--take-over", "billing")
+    assert grants(kq) == ["billing", "shop"]
     assert kq.data("diff", text=longer) == []
 
 
-def test_the_delay_of_a_worker_stays_until_another_client_changes_it(kq):
+def test_a_worker_keeps_its_delay_and_its_waiting_jobs(kq):
     text = '[topics.orders]\n[groups.unpaid]\nconfig."share.auto.offset.reset" = "earliest"'
     kq.apply(text)
+    (kq.dir / "jobs").write_text("job\n")
+    kq("produce", "orders", "--file", kq.dir / "jobs")
+    kq("group", "seek", "unpaid", "--share", "--topic", "orders", "--to", "earliest", "-y")
     kq("consume", "orders", "--queue", "unpaid", "--delay", "30m", "-n", 0)
     assert kq.apply(text) == []
     assert "managed by worker-flags" in kq.refuse(text + '\nconfig."share.delivery.delay.ms" = 1')
     kq("config", "set", "group", "unpaid", "share.delivery.delay.ms=1h")
-    assert kq.apply(text) == [("update", "unpaid")]
+    assert kq.apply(text) == []
+    assert kq.apply("[topics.other]", "--prune", "topics", "--scope", ".*", "--allow-data-loss") == [("create", "other")]
 
 
 def strimzi_user(secret, login="scram-sha-512", has_acls=True):
     source = {"password": {"valueFrom": {"secretKeyRef": {"name": "logins", "key": "app"}}}}
     spec = {"authentication": {"type": login} | (source if login != "tls" else {})} if login else {}
     if has_acls:
+        spec["quotas"] = {"producerByteRate": 1000}
         spec["authorization"] = {"type": "simple", "acls": [{"resource": {"type": "topic", "name": "shop"}, "operations": ["Read"]}]}
     return (f"kind: Secret\nmetadata: {{name: logins}}\nstringData: {{app: {secret}}}\n---\n"
             f"apiVersion: kafka.strimzi.io/v1\nkind: KafkaUser\nmetadata: {{name: app}}\nspec: {json.dumps(spec)}\n")
@@ -80,7 +87,9 @@ def test_a_patch_of_kustomize_is_refused(kq):
     overlay = kq.dir / "overlay"
     overlay.mkdir()
     (overlay / "patch.yaml").write_text("apiVersion: kafka.strimzi.io/v1\nkind: KafkaTopic\nmetadata: {name: a}\nspec: {partitions: 2}\n")
-    (overlay / "kustomization.yaml").write_text("resources: [../base]\npatches:\n- path: patch.yaml\n")
+    (kq.dir / "prod").mkdir()
+    (kq.dir / "prod" / "kustomization.yaml").write_text("resources: [../base]\npatches:\n- path: ../overlay/patch.yaml\n")
+    assert "does not apply the patches" in kq.refuse(None, "-f", kq.dir / "prod", code=2)
     for path in (overlay, overlay / "patch.yaml"):
         assert "is a patch of kustomize" in kq.refuse(None, "-f", path, code=2)
 

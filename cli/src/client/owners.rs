@@ -12,21 +12,29 @@ use std::collections::BTreeMap;
 /// The owner of the group settings that `--delay` and its like have set.
 pub const WORKER_FLAGS: &str = "worker-flags";
 
+const PROBE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+
 /// The value that each claim's owner wants.
 pub type Claims = BTreeMap<Claim, String>;
 
 impl Kafka {
-    /// The claims to resources of these kinds that the caller may describe. `None` if the cluster records no owners.
-    pub fn claims(&mut self, kinds: &[OwnedKind]) -> Result<Option<Claims>, Failure> {
-        if self.link(To::Any)?.connection().version_of::<DescribeOwners>().is_err() {
-            return Ok(None);
+    /// The claims to resources of these kinds that the caller may describe. Also returns whether the cluster can
+    /// record more, which needs 0.5.0 on every broker.
+    pub fn claims(&mut self, kinds: &[OwnedKind]) -> Result<(Claims, bool), Failure> {
+        let has_owners = |kafka: &mut Kafka, to| {
+            Ok::<_, Failure>(kafka.link(to)?.connection().version_of::<DescribeOwners>().is_ok())
+        };
+        let mut to = has_owners(self, To::Any)?.then_some(To::Any);
+        // After the rollback of some brokers, the others still have the claims.
+        if to.is_none() && self.is_kqd() {
+            let mut brokers = Vec::from_iter(self.cluster.brokers.keys().map(|id| To::Broker(*id))).into_iter();
+            to = brokers.find(|to| self.with_timeout(PROBE_TIMEOUT, |kafka| has_owners(kafka, *to)).unwrap_or(false));
         }
+        let Some(to) = to else { return Ok((Claims::new(), false)) };
         let request = DescribeOwnersRequest { kinds: kinds.iter().map(|kind| kind.noun().into()).collect() };
-        let answer = self.call::<DescribeOwners>(To::Any, &request)?;
+        let answer = self.call::<DescribeOwners>(to, &request)?;
         let (response, mut claims) = (answer.read()?, Claims::new());
-        if response.error_code == ErrorCode::UnsupportedVersion.code() {
-            return Ok(None);
-        }
+
         check(response.error_code, "the owners of resources", None)?;
         for resource in &response.resources {
             let Some(kind) = OwnedKind::from_noun(&resource.kind) else { continue };
@@ -40,7 +48,7 @@ impl Kafka {
                 claims.insert(claim, it.value.to_string());
             }
         }
-        Ok(Some(claims))
+        Ok((claims, response.can_record))
     }
 
     /// Records claims with these values, and releases those without one.

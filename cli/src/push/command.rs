@@ -22,7 +22,7 @@ impl Receiver for ShellCommand<'_> {
             Ok(status) if status.success() => (Outcome::Accepted, None, String::new()),
             Ok(status) if status.code().is_some_and(|code| CANNOT_RUN.contains(&code)) => {
                 return Err(Failure::new("EXEC", format!("--exec: the shell cannot run the command ({status})"))
-                    .hint("check the command's name and permissions; the record stays in the queue"));
+                    .hint("check the command's name and permissions"));
             }
             Ok(status) => {
                 let code = status.code().or(status.signal().map(|signal| 128 + signal));

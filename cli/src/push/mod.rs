@@ -88,9 +88,7 @@ pub fn run(
     let (sender, responses) = channel::<(Request, Result<Response, Failure>, Instant)>();
     let result = std::thread::scope(|scope| -> Result<(), Failure> {
         while !ending.stop.load(Ordering::Relaxed) && pusher.totals.attempts < attempts_max {
-            responses
-                .try_iter()
-                .try_for_each(|(request, response, at)| response.map(|it| pusher.finish(request, it, at)))?;
+            responses.try_iter().try_for_each(|(request, response, at)| pusher.take(request, response, at))?;
             let now = Instant::now();
             pusher.totals.is_idle = !pusher.scheduler.is_busy()
                 && ending.idle_timeout.is_some_and(|timeout| now >= pusher.active_at + timeout);
@@ -123,8 +121,7 @@ pub fn run(
         // Acquire no more. Records that were not sent are released when the consumer closes.
         consumer.poll(reporter, 0, Duration::ZERO, &mut |_| Ok(()))
     });
-    let rest =
-        responses.try_iter().try_for_each(|(request, response, at)| response.map(|it| pusher.finish(request, it, at)));
+    let rest = responses.try_iter().try_for_each(|(request, response, at)| pusher.take(request, response, at));
     if !ending.stop.load(Ordering::Relaxed) && result.is_ok() && rest.is_ok() {
         pusher.return_failed(limits.backoff_max, ending.stop);
     }
@@ -171,7 +168,7 @@ impl Pusher<'_> {
     /// Returns whether the group has key order.
     fn check_order(&mut self) -> bool {
         let is_ordered = self.group.orders_by_key();
-        self.scheduler.set_ordered(is_ordered);
+        self.scheduler.set_waits(is_ordered, self.group.has_backoff());
         self.consumer.set_ordered(is_ordered);
         is_ordered
     }
@@ -213,6 +210,15 @@ impl Pusher<'_> {
             ));
         }
         self.scheduler.add(Message::new(record, decoded, is_batch));
+    }
+
+    /// A failure that ends delivery uses an attempt. Its cause may be the record, which would stop every restart.
+    fn take(&mut self, request: Request, response: Result<Response, Failure>, now: Instant) -> Result<(), Failure> {
+        let Message { id, delivery_count, .. } = request.messages[0];
+        let Err(mut failure) = response.map(|response| self.finish(request, response, now)) else { return Ok(()) };
+        self.consumer.acknowledge(&[id], AcknowledgeType::Release);
+        let advice = failure.hint.take().unwrap_or_default();
+        Err(failure.hint(format!("{}{id} was {}", self.topic, self.group.describe_release(delivery_count, &advice))))
     }
 
     /// Acknowledges the records of a finished request, unless it is retried.

@@ -41,7 +41,7 @@ pub fn export(
         text += &topics(reporter, kafka, &is_selected)?;
     }
     if covers(Kind::Group) {
-        let groups = snapshot::groups(kafka, &is_selected)?;
+        let groups = snapshot::groups(kafka, is_selected)?;
         if groups.is_none() {
             reporter.note("group settings are left out: brokers before Kafka 4.1 cannot list them");
         }

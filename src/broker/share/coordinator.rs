@@ -243,13 +243,26 @@ impl ShareCoordinator {
             return Err(ShareError::new(ErrorCode::InvalidRequest, "The partition id cannot be a negative number."));
         }
         let partition = ShareCoordinator::partition_of(cx.image, key).ok_or(ErrorCode::NotCoordinator)?;
-        let (_, state_cx) = self.check(cx, replicas, partition, *command != StateCommand::Summary.into())?;
+        let (_, mut state_cx) = self.check(cx, replicas, partition, *command != StateCommand::Summary.into())?;
         // A group must remain deletable after its topics are gone.
         if *command != StateCommand::Delete.into() && cx.image.partition(key.topic_id, key.partition).is_none() {
             return Err(ErrorCode::UnknownTopicOrPartition.into());
         }
         if cx.purgatory.len() >= PARKED_REQUESTS_MAX {
             return Err(ErrorCode::CoordinatorNotAvailable.into());
+        }
+        match command {
+            StateRequest::Command(StateCommand::Initialize { .. })
+                if cx.image.all_brokers_support(feature::RECONCILE_FEATURE) =>
+            {
+                state_cx.partition_epoch =
+                    cx.image.partition(key.topic_id, key.partition).map(|known| known.leader_epoch);
+            }
+            StateRequest::Reconcile(_) => {
+                let topic = cx.image.topic_by_id(key.topic_id);
+                state_cx.is_compacted = topic.is_some_and(|topic| cx.state.topic_settings(&topic.name).compact);
+            }
+            StateRequest::Command(_) => {}
         }
         Ok((partition, state_cx))
     }
@@ -271,7 +284,16 @@ impl ShareCoordinator {
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
         let updates_per_snapshot = cx.settings.share.updates_per_snapshot;
-        Ok((log, state::Cx { now: cx.state.clocks().1, log_end: leader.end(), updates_per_snapshot }))
+        Ok((
+            log,
+            state::Cx {
+                now: cx.state.clocks().1,
+                log_end: leader.end(),
+                updates_per_snapshot,
+                partition_epoch: None,
+                is_compacted: false,
+            },
+        ))
     }
 
     pub fn on_leader_ready(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, log: LogId) {

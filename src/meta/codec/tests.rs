@@ -196,6 +196,7 @@ fn a_backup_has_only_its_kinds() {
         Kind::ProducerIds,
         Kind::Table(Table::BackupState),
         Kind::Table(Table::RemoteTopic),
+        Kind::Table(Table::Owners),
         Kind::Table(Table::RestoredTopic),
         Kind::Config(ResourceType::Broker),
         Kind::Acl,

@@ -107,7 +107,7 @@ pub struct DeadLetterRange {
 pub(crate) struct Drops {
     /// The log start offset has passed them.
     pub deleted: u64,
-    /// A read has found no record there. In a compacted topic, a later record has replaced each.
+    /// A read has found no record there.
     pub missing: u64,
     pub rejected: u64,
     /// They have reached the delivery limit.

@@ -3,7 +3,7 @@
 
 use crate::message;
 use crate::share::{self, RecordState, SharePartitionKey, ShareState};
-use crate::types::{Millis, Uuid};
+use crate::types::{Epoch, Millis, Offset, Uuid};
 use crate::wire::{Message, Str, Writer};
 
 message! {
@@ -50,7 +50,11 @@ mod extended {
             create_timestamp: i64 [0..],
             write_timestamp: i64 [0..],
             state_batches: Vec<StateBatch> [0..],
-            is_reconciled: bool [0.., tag 16000],
+            log_epochs: Vec<EpochStart> [0.., tag 16000],
+        }
+        struct EpochStart {
+            epoch: i32 [0..],
+            start_offset: i64 [0..],
         }
     }
 }
@@ -86,8 +90,9 @@ pub(crate) struct Snapshot {
     pub created_at: Millis,
     /// Later than `created_at` if the snapshot was rewritten only so that the log can be pruned.
     pub written_at: Millis,
-    /// The stored leader epoch is at least that of every record in the state. Earlier releases do not ensure that.
-    pub is_reconciled: bool,
+    /// The latest epochs of the log that the state refers to, each with its first offset. No record in the state has an
+    /// epoch above both the last of these and the leader epoch. Empty if an earlier release has left that unknown.
+    pub log_epochs: Vec<(Epoch, Offset)>,
     pub state: ShareState,
 }
 
@@ -113,9 +118,12 @@ impl Record {
     /// Serializes the key and value.
     pub fn encode(&self) -> (Vec<u8>, Option<Vec<u8>>) {
         let (key_type, value) = match &self.value {
-            Value::Snapshot(Snapshot { epoch, created_at, written_at, is_reconciled, state }) => {
+            Value::Snapshot(Snapshot { epoch, created_at, written_at, log_epochs, state }) => {
                 let value = extended::SnapshotValue {
-                    is_reconciled: *is_reconciled,
+                    log_epochs: log_epochs
+                        .iter()
+                        .map(|&(epoch, start_offset)| extended::EpochStart { epoch, start_offset })
+                        .collect(),
                     snapshot_epoch: *epoch,
                     state_epoch: state.state_epoch,
                     leader_epoch: state.leader_epoch,
@@ -192,7 +200,7 @@ fn decode_value(key_type: i16, value: &[u8]) -> Result<Value, &'static str> {
         epoch: value.snapshot_epoch,
         created_at,
         written_at,
-        is_reconciled: value.is_reconciled,
+        log_epochs: value.log_epochs.iter().map(|start| (start.epoch, start.start_offset)).collect(),
         state,
     }))
 }

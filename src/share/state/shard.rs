@@ -15,6 +15,9 @@ pub(super) const BATCHES_MAX: usize = 40_000;
 /// The longest group id that a record's key can hold.
 const GROUP_ID_BYTES_MAX: usize = i16::MAX as usize;
 
+/// The number of a log's epochs that are stored with the state.
+const LOG_EPOCHS_MAX: usize = 16;
+
 /// The context of one operation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cx {
@@ -22,6 +25,9 @@ pub(crate) struct Cx {
     /// The log end offset: a lower bound on the offsets of the records that the operation produces.
     pub log_end: Offset,
     pub updates_per_snapshot: i32,
+    /// The partition's leader epoch in the metadata, if every broker reconciles the state before it reads it.
+    pub partition_epoch: Option<Epoch>,
+    pub is_compacted: bool,
 }
 
 #[derive(Debug, Default)]
@@ -89,7 +95,7 @@ impl Shard {
                 let is_new_leader = leader_epoch > entry.current.state.leader_epoch;
                 let mut value = entry.write(cx, &no_change(leader_epoch))?;
                 // A leader that has not reconciled first is of an earlier release.
-                if is_new_leader && std::mem::take(&mut entry.current.is_reconciled) {
+                if is_new_leader && !std::mem::take(&mut entry.current.log_epochs).is_empty() {
                     value = entry.snapshot(cx);
                 }
                 reply = entry.current.state.clone();
@@ -112,21 +118,29 @@ impl Shard {
         Ok((Some(Record { key: key.clone(), value }), reply))
     }
 
-    /// Fences earlier leaders, and cuts the state where the epochs after the stored one begin. No member can have seen
-    /// those records, so any state there belongs to others that an unclean election or a power cut has removed.
+    /// Fences earlier leaders, and cuts the state where the log differs from the one that it refers to. Any state there
+    /// belongs to records that an unclean election or a power cut has removed.
     pub fn reconcile(&mut self, cx: Cx, key: &SharePartitionKey, log: &LogEpochs) -> Result<Record, ShareError> {
         let entry = self.entry_for_leader(key, log.leader_epoch, "Read")?;
-        let Snapshot { state, is_reconciled, .. } = &mut entry.current;
-        // A repeated request may arrive after its leader's writes.
-        if *is_reconciled && state.leader_epoch < log.leader_epoch {
-            let later = log.starts.iter().find(|(epoch, _)| *epoch > state.leader_epoch);
-            let end = later.map_or(log.end, |(_, start)| *start).max(0);
+        let Snapshot { state, log_epochs, .. } = &mut entry.current;
+        let start_of = |epoch: Epoch| log.starts.iter().find(|start| start.0 >= epoch).map_or(log.end, |start| start.1);
+        // A repeated request, which may arrive after its leader's writes, has no later epoch.
+        if let Some(covered) =
+            log_epochs.last().map(|last| last.0.max(state.leader_epoch)).filter(|it| *it < log.leader_epoch)
+        {
+            // An earlier leader can return with records that the next one never had. Compaction can also move an epoch's start.
+            let has_older = |epoch: Epoch| !cx.is_compacted && log.starts.first().is_some_and(|first| first.0 < epoch);
+            let replaced = log_epochs.iter().find(|(epoch, start)| has_older(*epoch) && start_of(*epoch) > *start);
+            let end = start_of(covered + 1).min(replaced.map_or(Offset::MAX, |(_, start)| *start)).max(0);
             if state.start_offset > end || state.batches.last().is_some_and(|batch| batch.last_offset >= end) {
                 (state.start_offset, state.batches) = (state.start_offset.min(end), clip(&state.batches, end));
                 state.delivery_complete_count = count_final(&state.batches);
             }
         }
-        (state.leader_epoch, *is_reconciled) = (log.leader_epoch, true);
+        let earlier = &log.starts[..log.starts.partition_point(|start| start.0 < log.leader_epoch)];
+        *log_epochs = earlier[earlier.len().saturating_sub(LOG_EPOCHS_MAX - 1)..].to_vec();
+        log_epochs.push((log.leader_epoch, start_of(log.leader_epoch)));
+        state.leader_epoch = log.leader_epoch;
         Ok(Record { key: key.clone(), value: entry.snapshot(cx) })
     }
 
@@ -184,10 +198,11 @@ impl Shard {
             (epoch, leader_epoch) = (entry.current.epoch.wrapping_add(1), entry.current.state.leader_epoch);
         }
         let delivery_complete_count = if start_offset < 0 { -1 } else { 0 };
+        // The offset at which that epoch begins is not known here.
+        let log_epochs = Vec::from_iter(cx.partition_epoch.map(|epoch| (epoch, Offset::MAX)));
         let state =
             ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches: Vec::new() };
-        let value =
-            Value::Snapshot(Snapshot { epoch, created_at: cx.now, written_at: cx.now, is_reconciled: false, state });
+        let value = Value::Snapshot(Snapshot { epoch, created_at: cx.now, written_at: cx.now, log_epochs, state });
         self.replay(cx.log_end, Record { key: key.clone(), value: value.clone() });
         Ok(value)
     }

@@ -31,7 +31,13 @@ impl Fixture {
     }
 
     fn cx(&self) -> Cx {
-        Cx { now: self.now, log_end: self.log.len() as Offset, updates_per_snapshot: UPDATES_PER_SNAPSHOT }
+        Cx {
+            now: self.now,
+            log_end: self.log.len() as Offset,
+            updates_per_snapshot: UPDATES_PER_SNAPSHOT,
+            partition_epoch: None,
+            is_compacted: false,
+        }
     }
 
     fn run(&mut self, topic: u8, command: StateCommand) -> Result<ShareState, ErrorCode> {
@@ -274,7 +280,7 @@ fn records_have_kafkas_layout() {
     let key_bytes = |key_type: u8| [&[0, key_type, 0, 1, b'g'][..], &[1; 16], &[0, 0, 0, 2]].concat();
     let encode = |value| Record { key: key(1), value }.encode();
 
-    let snapshot = Snapshot { epoch: 1, created_at: 10, written_at: 11, is_reconciled: false, state: change.clone() };
+    let snapshot = Snapshot { epoch: 1, created_at: 10, written_at: 11, log_epochs: Vec::new(), state: change.clone() };
     let epochs: [u8; 14] = [0, 0, 0, 0, 0, 1, 0, 0, 0, 3, 0, 0, 0, 4];
     let bytes = [&epochs[..], &long(5), &long(10), &long(11), &batches[..], &tags].concat();
     assert_eq!(encode(Value::Snapshot(snapshot)), (key_bytes(0), Some(bytes)));
@@ -314,24 +320,35 @@ fn batches_travel_as_text_and_are_clipped_without_their_locks() {
 }
 
 #[test]
-fn only_the_state_that_a_reconciled_leader_has_written_is_cut_to_the_log() {
-    for is_released_leader in [false, true] {
+fn the_state_is_cut_where_the_log_differs_from_the_one_that_it_refers_to() {
+    let reconcile = |f: &mut Fixture, leader_epoch, starts: &[(i32, Offset)], end| {
+        let log = crate::share::LogEpochs { leader_epoch, starts: starts.to_vec(), end };
+        let record = f.shard.reconcile(f.cx(), &key(1), &log).unwrap();
+        f.append(vec![record]);
+        f.summary(1).0
+    };
+    // The leader of epoch 2 begins at offset 3, and its group reaches offset 9.
+    let consumed = |leader_epoch| {
         let mut f = Fixture::initialized(&[1]);
-        let reconcile = |f: &mut Fixture, leader_epoch, end| {
-            let log = crate::share::LogEpochs { leader_epoch, starts: vec![(0, 0), (3, 4)], end };
-            let record = f.shard.reconcile(f.cx(), &key(1), &log).unwrap();
-            f.append(vec![record]);
-        };
-        reconcile(&mut f, 1, 0);
-        let leader_epoch = 1 + i32::from(is_released_leader);
+        reconcile(&mut f, 2, &[(0, 0)], 3);
         f.run(1, StateCommand::Read { leader_epoch }).unwrap();
         let change = ShareState { state_epoch: STATE_EPOCH, leader_epoch, start_offset: 9, ..ShareState::default() };
         f.run(1, StateCommand::Write(change)).unwrap();
-        if !is_released_leader {
-            reconcile(&mut f, leader_epoch, 0);
-            assert_eq!(f.summary(1).0, 9, "a repeated request");
-        }
-        reconcile(&mut f, 3, 20);
-        assert_eq!(f.summary(1).0, if is_released_leader { 9 } else { 4 });
+        f
+    };
+    for (case, leader_epoch, starts, expected) in [
+        ("a repeated request", 2, &[(0, 0)][..], 9),
+        ("a clean election", 5, &[(0, 0), (2, 3), (5, 12)], 9),
+        ("a clean election after retention", 5, &[(2, 7)], 9),
+        ("an unclean election", 5, &[(0, 0), (2, 3), (4, 6)], 6),
+        ("the return of the first leader", 5, &[(0, 0), (5, 15)], 3),
+    ] {
+        assert_eq!(reconcile(&mut consumed(2), leader_epoch, starts, 20), expected, "{case}");
     }
+    assert_eq!(reconcile(&mut consumed(3), 5, &[(0, 0), (4, 6)], 20), 9, "a leader of an earlier release");
+    let mut f = consumed(2);
+    let (record, _) =
+        f.shard.submit(Cx { partition_epoch: Some(3), ..f.cx() }, &key(1), initialize(STATE_EPOCH + 1, 15)).unwrap();
+    f.append(Vec::from_iter(record));
+    assert_eq!(reconcile(&mut f, 5, &[(0, 0), (2, 3), (3, 10), (5, 12)], 20), 12, "an unclean election after a seek");
 }

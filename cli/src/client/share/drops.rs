@@ -16,8 +16,9 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The counts of one topic, in the order of [`REASONS`], and the time of the last record.
-type Drops = ([i64; 3], i64);
-const REASONS: [&str; 3] = ["deleted before they were processed", "rejected", "at the delivery limit"];
+type Drops = ([i64; 4], i64);
+const REASONS: [&str; 4] =
+    ["deleted before they were processed", "rejected", "at the delivery limit", "removed by compaction"];
 
 pub(super) fn warnings(kafka: &mut Kafka, offsets: &GroupOffsets) -> Vec<String> {
     let (group, mut warnings, mut by_topic) = (&offsets.described.group, Vec::new(), BTreeMap::new());
@@ -55,7 +56,7 @@ fn ask(kafka: &mut Kafka, group: &str, broker: NodeId, by_topic: &mut BTreeMap<S
     check(response.error_code, &format!("broker {broker}"), None)?;
     for found in &response.topics {
         let (counts, last_at) = by_topic.entry(found.topic.to_string()).or_default();
-        for (total, count) in counts.iter_mut().zip([found.deleted, found.rejected, found.exhausted]) {
+        for (total, count) in counts.iter_mut().zip([found.deleted, found.rejected, found.exhausted, found.compacted]) {
             *total = total.saturating_add(count);
         }
         *last_at = now_ms().saturating_sub(found.age_ms).max(*last_at);

@@ -97,7 +97,7 @@ impl WaitOptions {
             owner: WORKER_FLAGS.to_owned(),
         };
         let result = kafka.with_timeout(LOOKUP_TIMEOUT, |kafka| {
-            let Some(recorded) = kafka.claims(&[OwnedKind::Group])? else { return Ok(()) };
+            let (recorded, true) = kafka.claims(&[OwnedKind::Group])? else { return Ok(()) };
             let wanted = self
                 .given()
                 .into_iter()

@@ -35,7 +35,7 @@ pub struct PlanArgs {
     /// The name of this set of files. The cluster records what they declare, and other files then leave that alone
     #[arg(long, value_name = "NAME", value_parser = plan::parse_owner)]
     owner: Option<String>,
-    /// Disregard and end this owner's claims to the resources of the plan; can be repeated
+    /// Take what the files declare from this owner, which keeps the rest; can be repeated
     #[arg(long, value_name = "OWNER")]
     take_over: Vec<String>,
     /// A directory with a password file for each user, named after it, where the files supply none

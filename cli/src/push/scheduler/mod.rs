@@ -31,8 +31,8 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 const HELD_BYTES_MAX: usize = 64 << 20;
 /// How many requests may wait for a retry before acquisition stops.
 const RETRIES_MAX: usize = 64;
-/// The same under key order, where each blocks its key and only kqd is the broker.
-const ORDERED_RETRIES_MAX: usize = 1_000;
+/// The same for a group with a back-off or key order. Its broker is kqd, on which holding a record uses no attempt.
+const WAITING_RETRIES_MAX: usize = 1_000;
 /// The number of requests in a row that find the receiver unavailable before acquisition stops.
 const UNAVAILABLE_REQUESTS_MAX: usize = 4;
 /// Beyond those limits, one new request follows this many failed rounds, in case only the held records fail.
@@ -100,6 +100,11 @@ impl Request {
         }
     }
 
+    /// Whether its records have failed in an earlier delivery. Another failure then says little about the receiver.
+    fn has_failed_before(&self) -> bool {
+        self.messages.iter().all(|message| message.delivery_count > 1)
+    }
+
     pub fn failures(&self) -> u32 {
         self.failures
     }
@@ -148,6 +153,7 @@ pub struct Scheduler {
     outage: Outage,
     has_delivered: bool,
     is_ordered: bool,
+    has_backoff: bool,
 }
 
 impl Scheduler {
@@ -169,11 +175,12 @@ impl Scheduler {
             outage: Outage::default(),
             has_delivered: false,
             is_ordered: false,
+            has_backoff: false,
         }
     }
 
-    pub fn set_ordered(&mut self, is_ordered: bool) {
-        self.is_ordered = is_ordered;
+    pub fn set_waits(&mut self, is_ordered: bool, has_backoff: bool) {
+        (self.is_ordered, self.has_backoff) = (is_ordered, has_backoff);
     }
 
     /// Whether a request is in flight.
@@ -192,7 +199,7 @@ impl Scheduler {
     }
 
     fn retries_max(&self) -> usize {
-        if self.is_ordered { ORDERED_RETRIES_MAX } else { RETRIES_MAX }
+        if self.is_ordered || self.has_backoff { WAITING_RETRIES_MAX } else { RETRIES_MAX }
     }
 
     /// Whether the receiver has taken a record, and has not failed since.
@@ -242,7 +249,9 @@ impl Scheduler {
         while self.in_flight < self.concurrency.get() && self.paused_until <= now {
             let oldest = self.retries.iter().enumerate().min_by_key(|(_, request)| request.start_at);
             let due = oldest.filter(|(_, request)| request.start_at <= now).map(|(index, _)| index);
-            let mut request = match due.filter(|_| self.prefers_retry || self.unsent.is_empty()) {
+            // During a pause, a new record is the better test of the receiver.
+            let mut request = match due.filter(|_| (self.prefers_retry && !self.is_paused()) || self.unsent.is_empty())
+            {
                 Some(index) => self.retries.remove(index),
                 None => Request::new(self.take_batch()?, now),
             };
@@ -278,7 +287,7 @@ impl Scheduler {
         self.in_flight_bytes -= request.bytes();
         let (outcome, is_first, is_single) = (response.outcome, request.failures == 0, request.messages.len() == 1);
         let is_refused = outcome == Outcome::Refused;
-        if is_first && !is_refused {
+        if is_first && !is_refused && (outcome == Outcome::Accepted || !request.has_failed_before()) {
             self.history.record_first_attempt(request.sequence, outcome != Outcome::Accepted);
         }
         if outcome == Outcome::Accepted || (is_refused && self.limits.rejects_immediately) {
@@ -367,13 +376,19 @@ impl Scheduler {
             Outcome::Failed if self.history.works_since(request.first_sequence()) => {
                 request.own_failures = request.own_failures.saturating_add(1);
             }
+            // The broker delivers such records before new ones, which a pause would keep from ever being tried.
+            Outcome::Failed
+                if request.has_failed_before()
+                    && !response.is_outage()
+                    && self.retries.len() + 1 < self.retries_max() => {}
             Outcome::Failed => self.slow_down(request.start_at, outcome, now),
             // Such a status is about one key, which must not stop the others.
             Outcome::Unavailable
                 if self.is_ordered
                     && !response.is_outage()
-                    && self.retries.len() < ORDERED_RETRIES_MAX
+                    && self.retries.len() < WAITING_RETRIES_MAX
                     && (matches!(response.status, Some(404 | 410))
+                        || request.has_failed_before()
                         || self.history.works_since(request.first_sequence())) => {}
             // Other records go on at full speed, because one of them must succeed before this one is rejected.
             Outcome::Refused => {

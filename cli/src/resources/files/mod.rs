@@ -76,7 +76,10 @@ impl Search {
             }
             // A broken link may stand for a directory, whose resources must not be pruned.
             let child = entry.path();
-            if child.metadata().map_err(|error| unreadable(&child, error))?.is_dir() || format_of(&child).is_some() {
+            if child.metadata().map_err(|error| unreadable(&child, error))?.is_dir()
+                || format_of(&child).is_some()
+                || kustomize::FILE_NAMES.iter().any(|name| child.ends_with(name))
+            {
                 children.insert(child);
             }
         }

@@ -6,6 +6,7 @@ use super::{Options, Plan, users};
 use crate::client::Kafka;
 use crate::client::acls::explain::Policy;
 use kq::config::excerpt;
+use kq::security::quota_config::QuotaEntity;
 
 use crate::failure::Failure;
 use crate::resources::Kind;
@@ -111,7 +112,11 @@ pub fn plan_quotas(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
         let (shown, wanted) = (client_entity(key), declared.quotas.get(key));
         // The scope applies to the user, or else to the client id or the address.
         let owner = &shown.0[0].1;
-        if wanted.is_none() && (!options.prunes(Kind::Quota, owner) || declared.paused_users.contains(owner)) {
+        let (name, is_pruned) = (shown.to_string(), options.prunes(Kind::Quota, owner));
+        // These files had the quota, and still have its user.
+        let is_dropped = matches!(key, QuotaEntity::User(user) if declared.users.contains_key(user))
+            && plan.owners.has_own(Kind::Quota, &name);
+        if wanted.is_none() && (!(is_pruned || is_dropped) || declared.paused_users.contains(owner)) {
             continue;
         }
         let (entity, before) = existing.get(key).map_or((&shown, &none), |(entity, limits)| (entity, limits));
@@ -122,7 +127,10 @@ pub fn plan_quotas(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
             wanted.map(|(_, at)| at),
             names.into_iter().map(|name| Field::new(name, before.get(name), after.get(name))),
         );
-        let fields = plan.without_foreign(Kind::Quota, &shown.to_string(), at, fields.collect());
+        let is_managed =
+            |field: &Field| wanted.is_some() || is_pruned || plan.owners.is_own(Kind::Quota, &name, &field.name);
+        let fields = fields.filter(is_managed).collect();
+        let fields = plan.without_foreign(Kind::Quota, &name, at, fields);
         let (phase, action) = match (before.is_empty(), after.is_empty()) {
             _ if fields.is_empty() => continue,
             (true, _) => (Phase::Quotas, Action::Create),

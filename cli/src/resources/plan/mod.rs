@@ -20,6 +20,7 @@ use super::{Kind, Target, snapshot};
 use crate::failure::Failure;
 use crate::pattern::Regex;
 use kq::config::excerpt;
+use kq::security::quota_config::QuotaEntity;
 use std::collections::BTreeSet;
 
 #[derive(Clone)]
@@ -34,7 +35,7 @@ pub struct Options {
     pub principal: Option<String>,
     /// The name under which the cluster records what the files declare.
     pub owner: Option<String>,
-    /// The owners whose claims do not hold for this run, and end with it.
+    /// The owners that lose their claims to what the files declare.
     pub take_over: Vec<String>,
     /// It has a file for each user whose declaration supplies no password.
     pub password_dir: Option<std::path::PathBuf>,
@@ -90,7 +91,7 @@ pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Resu
         let failure = at.mistake(format!("the file is for the cluster {}, but this is {actual}", excerpt(id)));
         return Err(Failure { code: "WRONG_CLUSTER".into(), ..failure }.hint("choose the cluster with -b or -C"));
     }
-    let mut plan = Plan { owners: owners::Owners::read(kafka, options)?, ..Plan::default() };
+    let mut plan = Plan { owners: owners::Owners::read(kafka, declared, options)?, ..Plan::default() };
     let mirrors = snapshot::mirrors(kafka);
     let mirrors = if options.prune.is_some() { mirrors } else { snapshot::unless_denied(mirrors) }?;
     let options = &mirrors::limit_pruning(&mirrors, options, &mut plan);
@@ -102,7 +103,10 @@ pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Resu
         settings::plan_groups(kafka, declared, options, &mut plan)?;
     }
     dead_letters::check(kafka, &mut plan)?;
-    if covers(Kind::Quota) {
+    let had_quotas = |name: &String| {
+        plan.owners.has_own(Kind::Quota, &snapshot::client_entity(&QuotaEntity::User(name.clone())).to_string())
+    };
+    if covers(Kind::Quota) || (options.kinds.contains(&Kind::Quota) && declared.users.keys().any(had_quotas)) {
         access::plan_quotas(kafka, declared, options, &mut plan)?;
     }
     // A user that has only quotas needs no right to the ACLs.

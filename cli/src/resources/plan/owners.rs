@@ -1,6 +1,7 @@
 //! Spares what other owners manage, and plans the claims of the files' own owner, much as Kubernetes' field managers.
 //!
-//! A claim to a value holds while the cluster has that value. Owners that want the same value share it.
+//! A claim to a value holds while the cluster has that value. Owners that want the same value share it. The
+//! claim of a worker's flags holds for any value, because the workers rely on the setting.
 
 use super::settings::is_equal;
 use super::{Options, Plan};
@@ -35,10 +36,11 @@ pub fn parse_owner(text: &str) -> Result<String, &'static str> {
 
 #[derive(Default)]
 pub struct Owners {
-    /// False for Apache Kafka and for kqd before 0.5.0.
     is_recorded: bool,
+    /// What the files declare.
+    wanted: Claims,
     own: Claims,
-    /// The claims of the owners that `--take-over` names.
+    /// The claims to that of the owners that `--take-over` names.
     taken: Claims,
     others: Claims,
     /// The items that stay, by resource and owner.
@@ -69,11 +71,16 @@ fn shortened(value: &str) -> String {
 }
 
 impl Owners {
-    pub fn read(kafka: &mut Kafka, options: &Options) -> Result<Owners, Failure> {
-        let Some(mut others) = kafka.claims(&Kind::ALL)? else { return Ok(Owners::default()) };
-        let own = others.extract_if(.., |claim, _| Some(&claim.owner) == options.owner.as_ref()).collect();
-        let taken = others.extract_if(.., |claim, _| options.take_over.contains(&claim.owner)).collect();
-        Ok(Owners { is_recorded: true, own, taken, others, spared: BTreeMap::new() })
+    pub fn read(kafka: &mut Kafka, declared: &Declared, options: &Options) -> Result<Owners, Failure> {
+        let (mut others, is_recorded) = kafka.claims(&Kind::ALL)?;
+        let owner = options.owner.as_deref().unwrap_or_default();
+        let is_needed = options.owner.is_some() || !options.take_over.is_empty();
+        let wanted = if is_needed { wanted_claims(declared, owner) } else { Claims::new() };
+        let own = others.extract_if(.., |claim, _| claim.owner == owner).collect();
+        let is_wanted = |claim: &Claim| of_item(&wanted, claim.kind, &claim.name, &claim.item).next().is_some();
+        let taken =
+            others.extract_if(.., |claim, _| options.take_over.contains(&claim.owner) && is_wanted(claim)).collect();
+        Ok(Owners { is_recorded, wanted, own, taken, others, spared: BTreeMap::new() })
     }
 
     /// Another owner of any part of a resource.
@@ -84,12 +91,14 @@ impl Owners {
     /// Another owner of an item, which has the value `actual` if it has any.
     pub fn other_owner_of(&self, kind: Kind, name: &str, item: &str, actual: Option<&str>) -> Option<String> {
         let holds = |claimed: &str| actual.is_none_or(|actual| is_equal(item, &shortened(actual), claimed));
-        of_item(&self.others, kind, name, item).find(|(_, value)| holds(value)).map(|(claim, _)| claim.owner.clone())
+        of_item(&self.others, kind, name, item)
+            .find(|(claim, value)| claim.owner == WORKER_FLAGS || holds(value))
+            .map(|(claim, _)| claim.owner.clone())
     }
 
     /// Whether an earlier run of these files has declared an item.
     pub fn is_own(&self, kind: Kind, name: &str, item: &str) -> bool {
-        of_item(&self.own, kind, name, item).chain(of_item(&self.taken, kind, name, item)).next().is_some()
+        of_item(&self.own, kind, name, item).next().is_some()
     }
 
     pub fn has_own(&self, kind: Kind, name: &str) -> bool {
@@ -136,7 +145,14 @@ impl Plan {
 
     pub(super) fn owner_conflict(&mut self, kind: Kind, name: &str, at: &Location, field: Field, owner: &str) {
         let why = format!("its {} is managed by {owner}", field.name);
-        self.conflict(kind, name, at, field, &why, &format!("declare the same value, or add --take-over {owner}"));
+        self.conflict(
+            kind,
+            name,
+            at,
+            field,
+            &why,
+            &format!("declare the same value, or take what the files declare with --take-over {owner}"),
+        );
     }
 
     /// Whether a resource in the scope of pruning stays, because it has another owner.
@@ -150,7 +166,7 @@ impl Plan {
 
 /// Reports what was spared, and adds the changes to the claims. Call it last.
 pub fn finish(declared: &Declared, options: &Options, plan: &mut Plan) {
-    let Owners { is_recorded, own, taken, spared, .. } = std::mem::take(&mut plan.owners);
+    let Owners { is_recorded, wanted, own, taken, spared, .. } = std::mem::take(&mut plan.owners);
     for ((kind, name, owner), items) in spared {
         let (noun, name, items) = (kind.noun(), excerpt(&name), excerpt(&items.join(", ")));
         plan.warnings.push(format!("{noun} {name} keeps what {owner} manages: {items}"));
@@ -158,25 +174,20 @@ pub fn finish(declared: &Declared, options: &Options, plan: &mut Plan) {
     if !is_recorded {
         let removes = |it: &Change| it.action == Action::Delete || it.fields.iter().any(|field| field.after.is_none());
         if options.owner.is_some() || plan.changes.iter().any(removes) {
-            let text = "this cluster records no owners, so kq cannot know whether other files or a worker's flags need what the plan changes";
+            let text =
+                "this cluster cannot record owners, so other files or a worker's flags may need what the plan changes";
             plan.warnings.push(text.to_owned());
         }
         return;
     }
-    let wanted = wanted_claims(declared, options.owner.as_deref().unwrap_or_default());
-    // Only what the run covers is taken over.
-    let deleted = plan.changes.iter().filter(|it| it.action == Action::Delete).map(|it| match &it.step {
-        Step::RemoveAcl(acl) => (it.kind, acl.principal.clone()),
-        _ => (it.kind, it.name.clone()),
-    });
-    let covered: BTreeSet<(Kind, String)> = wanted.keys().map(|it| (it.kind, it.name.clone())).chain(deleted).collect();
+
     for &kind in &options.kinds {
         let new = wanted
             .iter()
             .filter(|(claim, value)| claim.kind == kind && options.owner.is_some() && own.get(claim) != Some(value));
         let new = new.map(|(claim, value)| (claim.clone(), Some(value.clone()))).collect();
         let dropped = own.keys().filter(|claim| !wanted.contains_key(claim) && !is_paused(declared, claim));
-        let released = dropped.chain(taken.keys().filter(|it| covered.contains(&(it.kind, it.name.clone()))));
+        let released = dropped.chain(taken.keys());
         let released = released.filter(|claim| claim.kind == kind).map(|claim| (claim.clone(), None)).collect();
         plan.changes
             .extend([change(Phase::Claims, kind, new), change(Phase::Releases, kind, released)].into_iter().flatten());

@@ -3,6 +3,7 @@
 use super::owners::WHOLE;
 use super::{Options, Plan};
 use crate::client::Kafka;
+use crate::client::groups::positions::{GroupOffsets, fetch_group_offsets};
 use crate::client::mirror::state::Mirror;
 use crate::client::offsets::TopicPartition;
 use crate::client::share::DEAD_LETTER_TOPIC;
@@ -46,7 +47,7 @@ pub fn topics(
     if undeclared.is_empty() {
         return Ok(());
     }
-    let (uses, connect_group) = uses(kafka, declared, mirrors).map_err(|failure| Failure {
+    let (uses, connect_group) = uses(kafka, declared, mirrors, plan).map_err(|failure| Failure {
         message: format!("cannot check that the topics to prune are unused: {failure}"),
         ..failure
     })?;
@@ -130,7 +131,12 @@ fn owner_by_name(name: &str, topic: &Topic) -> Option<&'static str> {
 type Uses = BTreeMap<String, String>;
 
 /// Also returns the group of a running Connect cluster.
-fn uses(kafka: &mut Kafka, declared: &Declared, mirrors: &[Mirror]) -> Result<(Uses, Option<String>), Failure> {
+fn uses(
+    kafka: &mut Kafka,
+    declared: &Declared,
+    mirrors: &[Mirror],
+    plan: &Plan,
+) -> Result<(Uses, Option<String>), Failure> {
     let (mut uses, mut connect_group) = (BTreeMap::new(), None);
     kafka.reset_deadline();
     // Otherwise brokers leave groups out of their listings, without an error.
@@ -142,7 +148,21 @@ fn uses(kafka: &mut Kafka, declared: &Declared, mirrors: &[Mirror]) -> Result<(U
             Failure::new("COORDINATOR_NOT_AVAILABLE", "a group coordinator is offline").hint("see `kq cluster health`")
         );
     }
-    let active = kafka.list_groups(&[], &[])?.into_iter().filter(|listed| listed.state != "Empty");
+    let (idle, active): (Vec<_>, Vec<_>) =
+        kafka.list_groups(&[], &[])?.into_iter().partition(|listed| listed.state == "Empty");
+    let is_kept =
+        |group: &String| declared.groups.contains_key(group) || plan.owners.other_owner(Kind::Group, group).is_some();
+    let idle = idle.into_iter().filter(|listed| is_kept(&listed.group) || listed.kind.eq_ignore_ascii_case("share"));
+    let mut failures = Vec::new();
+    for GroupOffsets { described, partitions } in
+        fetch_group_offsets(kafka, &Vec::from_iter(idle.map(|it| it.group)), &mut failures)?
+    {
+        let needed = partitions.into_iter().filter(|row| row.lag().is_none_or(|lag| lag > 0));
+        let why = format!("the group {} has not processed all of its records", excerpt(&described.group));
+        uses.extend(needed.filter_map(|row| Some((row.partition?.0, why.clone()))));
+    }
+    failures.into_iter().find(|failure| failure.code != ErrorCode::GroupIdNotFound.name()).map_or(Ok(()), Err)?;
+    let active = active.into_iter();
     for (name, group) in kafka.describe_any_groups(&active.map(|listed| listed.group).collect::<Vec<_>>())? {
         let group = match group {
             Err(failure) if failure.code == ErrorCode::GroupIdNotFound.name() => continue,

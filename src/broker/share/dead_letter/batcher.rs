@@ -16,6 +16,7 @@ const TIMESTAMP_HEADER: &str = "__dlq.errors.timestamp";
 #[derive(Debug)]
 pub(super) struct Batcher {
     topic: String,
+    topic_id: String,
     partition: String,
     group: String,
     delivery_count: String,
@@ -38,6 +39,7 @@ impl Batcher {
     pub fn new(topic: &str, range: &DeadLetters) -> Batcher {
         Batcher {
             topic: topic.to_owned(),
+            topic_id: range.key.topic_id.to_text(),
             partition: range.key.partition.to_string(),
             group: range.key.group.to_string(),
             delivery_count: range.delivery_count.to_string(),
@@ -147,6 +149,7 @@ impl Batcher {
             ("__dlq.errors.group", self.group.as_str()),
             ("__dlq.errors.delivery.count", self.delivery_count.as_str()),
             ("__dlq.errors.message", message),
+            ("__dlq.errors.topic.id", self.topic_id.as_str()),
         ];
         let headers = headers.into_iter().chain(timestamp.as_deref().map(|text| (TIMESTAMP_HEADER, text)));
         let headers: Vec<HeaderRef<'_>> =
@@ -220,6 +223,7 @@ mod tests {
             "group=g",
             "delivery.count=2",
             "message=Offset rejected by client.",
+            "topic.id=AAAAAAAAAAAAAAAAAAAAAA",
             "timestamp=0",
         ];
         assert_eq!(headers, expected.map(|header| format!("__dlq.errors.{header}")));

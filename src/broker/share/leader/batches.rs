@@ -3,7 +3,7 @@
 use crate::record::{self, RecordError};
 use crate::share::partition::{AcquiredRange, LogBatch};
 use crate::types::{Offset, ProducerId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug)]
 pub(super) struct ReadBatches {
@@ -11,8 +11,8 @@ pub(super) struct ReadBatches {
     batches: Vec<LogBatch>,
     /// The position of each batch in `bytes`, and then the end of the last one.
     positions: Vec<usize>,
-    /// The batches that have an offset without a record, by index.
-    sparse: Vec<usize>,
+    /// The batches that have an offset without a record, by index, and whether each is a transaction marker.
+    sparse: BTreeMap<usize, bool>,
 }
 
 /// Up to this many bytes of other records are cheaper to send than to remove.
@@ -21,7 +21,7 @@ const SURPLUS_BYTES_MAX: usize = 256;
 impl ReadBatches {
     /// `aborted` has the producer and first offset of each aborted transaction that overlaps the read, by first offset.
     pub fn parse(bytes: Vec<u8>, aborted: &[(ProducerId, Offset)]) -> Result<Self, RecordError> {
-        let (mut batches, mut positions, mut sparse, mut end) = (Vec::new(), vec![0], Vec::new(), 0);
+        let (mut batches, mut positions, mut sparse, mut end) = (Vec::new(), vec![0], BTreeMap::new(), 0);
         let (mut upcoming, mut aborting) = (aborted.iter().peekable(), BTreeSet::new());
         for batch in record::batches(&bytes) {
             let (header, content) = batch?;
@@ -33,7 +33,7 @@ impl ReadBatches {
                 aborting.remove(&header.producer_id);
             }
             if header.is_control() || header.count <= header.last_offset_delta {
-                sparse.push(batches.len());
+                sparse.insert(batches.len(), header.is_control());
             }
             let aborted = header.is_transactional() && aborting.contains(&header.producer_id);
             batches.push(LogBatch { first_offset: header.base_offset, last_offset, aborted });
@@ -54,15 +54,15 @@ impl ReadBatches {
     }
 
     /// Whether a worker should remove the other records from the batches in which something was acquired: they are a
-    /// quarter of the bytes, or `finds_gaps` is set and an acquired offset may have no record.
-    pub fn needs_selection(&self, acquired: &[AcquiredRange], finds_gaps: bool) -> bool {
+    /// quarter of the bytes, or an acquired offset may have no record. A marker counts only with `archives_markers`.
+    pub fn needs_selection(&self, acquired: &[AcquiredRange], archives_markers: bool) -> bool {
         let (mut total, mut surplus) = (0, 0);
         for (index, (batch, bounds)) in self.batches.iter().zip(self.positions.windows(2)).enumerate() {
             let (taken, span) = (taken(batch, acquired), batch.last_offset.abs_diff(batch.first_offset) + 1);
             if taken == 0 {
                 continue;
             }
-            if finds_gaps && self.sparse.binary_search(&index).is_ok() {
+            if self.sparse.get(&index).is_some_and(|is_marker| archives_markers || !is_marker) {
                 return true;
             }
             total += bounds[1] - bounds[0];

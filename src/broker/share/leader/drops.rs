@@ -21,18 +21,25 @@ pub(crate) struct DropCounts {
     pub deleted: u64,
     pub rejected: u64,
     pub exhausted: u64,
+    pub compacted: u64,
 }
 
 impl DropCounts {
     /// Each count with the value of its label in the metrics.
-    pub fn by_reason(self) -> [(&'static str, u64); 3] {
-        [("deleted", self.deleted), ("rejected", self.rejected), ("delivery_limit", self.exhausted)]
+    pub fn by_reason(self) -> [(&'static str, u64); 4] {
+        [
+            ("deleted", self.deleted),
+            ("rejected", self.rejected),
+            ("delivery_limit", self.exhausted),
+            ("compacted", self.compacted),
+        ]
     }
 
     fn add(&mut self, other: DropCounts) {
         self.deleted = self.deleted.saturating_add(other.deleted);
         self.rejected += other.rejected;
         self.exhausted += other.exhausted;
+        self.compacted = self.compacted.saturating_add(other.compacted);
     }
 }
 
@@ -62,12 +69,10 @@ impl DropLedger {
 
     pub(super) fn add(&mut self, cx: &mut Cx<'_, '_>, key: &SharePartitionKey, drops: Drops) {
         let Some(topic) = cx.image.topic_by_id(key.topic_id).filter(|_| drops != Drops::default()) else { return };
-        let missing = if cx.state.topic_settings(&topic.name).compact { 0 } else { drops.missing };
-        let counts =
-            DropCounts { deleted: drops.deleted + missing, rejected: drops.rejected, exhausted: drops.exhausted };
-        if counts == DropCounts::default() {
-            return;
-        }
+        let compacted = if cx.state.topic_settings(&topic.name).compact { drops.missing } else { 0 };
+        let Drops { deleted, missing, rejected, exhausted } = drops;
+        let counts = DropCounts { deleted: deleted + missing - compacted, rejected, exhausted, compacted };
+
         self.totals.add(counts);
         let id = (Arc::clone(&key.group), key.topic_id);
         if self.entries.len() >= ENTRIES_MAX && !self.entries.contains_key(&id) {
@@ -79,7 +84,9 @@ impl DropLedger {
         entry.last_at = cx.now;
         if counts.deleted > 0 {
             entry.last_deleted_at = Some(cx.now);
-        } else if entry.logged_at.is_some_and(|at| cx.now.saturating_sub(at) < LOG_INTERVAL_MS) {
+        } else if rejected + exhausted == 0
+            || entry.logged_at.is_some_and(|at| cx.now.saturating_sub(at) < LOG_INTERVAL_MS)
+        {
             return;
         }
         entry.logged_at = Some(cx.now);

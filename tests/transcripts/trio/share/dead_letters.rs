@@ -48,8 +48,10 @@ fn dead_letters(world: &mut World, node: NodeId) -> Vec<String> {
 fn dead_letter(key_and_value: &str, group: Group, offset: i64, delivery_count: i16, message: &str) -> String {
     format!(
         "{key_and_value} __dlq.errors.delivery.count={delivery_count} __dlq.errors.group={} \
-         __dlq.errors.message={message} __dlq.errors.offset={offset} __dlq.errors.partition=0 __dlq.errors.topic=a",
-        group.id
+         __dlq.errors.message={message} __dlq.errors.offset={offset} __dlq.errors.partition=0 \
+         __dlq.errors.topic.id={} __dlq.errors.topic=a",
+        group.id,
+        group.topic_id.to_text()
     )
 }
 

@@ -30,7 +30,7 @@ use crate::shell::quoted;
 use crate::time::now_ms;
 use kq::error::ErrorCode;
 use kq::record::{Builder, Codec, Record};
-use origin::{Fingerprint, Origin, REDRIVEN, Written};
+use origin::{Fingerprint, Identity, Origin, REDRIVEN};
 use reader::{Reader, log_offsets};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -170,8 +170,8 @@ impl Redrive {
     }
 }
 
-/// The origin of a dead letter, its copy of the key and the value, and the timestamps that the original can have.
-type DeadLetter = (Origin, Message<'static>, Written);
+/// The origin of a dead letter, its copy of the key and the value, and what else identifies the original.
+type DeadLetter = (Origin, Message<'static>, Identity);
 
 struct Run<'a> {
     group: &'a str,
@@ -211,7 +211,7 @@ impl Run<'_> {
         self.reader.read(kafka, partition, offsets, &mut |record| {
             if let Some(origin) = Origin::parse(record, DEAD_LETTER, group) {
                 let copy = Message { headers: Vec::new(), ..to_message(record) };
-                by_source.entry(origin.partition.clone()).or_default().push((origin, copy, Written::of(record)));
+                by_source.entry(origin.partition.clone()).or_default().push((origin, copy, Identity::of(record)));
             }
         })?;
         for (source, letters) in by_source {
@@ -230,6 +230,7 @@ impl Run<'_> {
         }
         // A topic that was recreated may have fewer partitions.
         let partitions = i32::try_from(kafka.topic(topic)?.partitions.len()).unwrap_or(i32::MAX);
+        let topic_id = kafka.topic(topic)?.id;
         let target = (topic.clone(), source.1 % partitions.max(1));
         let log = log_offsets(kafka, &target)?;
         let offsets = letters.iter().map(|(origin, ..)| origin.offset);
@@ -238,19 +239,17 @@ impl Run<'_> {
         let summary = self.summaries.entry(topic.clone()).or_default();
         let sent = self.sent.entry(topic.clone()).or_default();
         let mut messages = Vec::new();
-        for (origin, copy, written) in letters {
+        for (origin, copy, identity) in letters {
             // The original is preferred for its headers.
             let has_copy = copy.key.is_some() || copy.value.is_some();
-            let found = match (originals.get(&origin.offset), written) {
-                (Some((timestamp, _)), Written::At(own)) if !has_copy && *timestamp != own => None,
-                (Some((timestamp, _)), Written::Before(end))
-                    if !has_copy && *timestamp > end && !self.judge.is_named(topic) =>
-                {
-                    self.judge.refuse(&origin, Doubt::RecordIsNewer)?;
-                    continue;
-                }
-                (found, _) => found.map(|(_, message)| message),
-            };
+            let found = originals.get(&origin.offset);
+            let is_original =
+                found.filter(|_| !has_copy).map_or(Some(true), |found| identity.matches(topic_id, found.0));
+            if is_original.is_none() && !self.judge.is_named(topic) {
+                self.judge.refuse(&origin, Doubt::RecordMayDiffer)?;
+                continue;
+            }
+            let found = found.filter(|_| is_original != Some(false)).map(|(_, message)| message);
             let original = found.filter(|found| !has_copy || (found.key == copy.key && found.value == copy.value));
             let has_existed = target == *source && (0..log.end).contains(&origin.offset);
             if has_copy && original.is_none() && (found.is_some() || !has_existed) && !self.judge.is_named(topic) {

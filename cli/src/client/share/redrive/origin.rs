@@ -3,6 +3,7 @@
 use crate::client::offsets::TopicPartition;
 use crate::client::producer::message::Message;
 use kq::record::Record;
+use kq::types::TopicId;
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -21,11 +22,7 @@ pub struct Origin {
 impl Origin {
     /// `None` unless the record has valid headers with this prefix that name `group`.
     pub fn parse(record: &Record<'_>, prefix: &str, group: &str) -> Option<Origin> {
-        let text = |field: &str| {
-            let is_field = |name: &[u8]| name.strip_prefix(prefix.as_bytes()) == Some(field.as_bytes());
-            let (_, value) = record.headers.clone().find(|(name, _)| is_field(name))?;
-            std::str::from_utf8(value?).ok()
-        };
+        let text = |field| header(record, prefix, field);
         let index = text("partition")?.parse::<i32>().ok().filter(|index| *index >= 0)?;
         let origin = Origin { partition: (text("topic")?.to_owned(), index), offset: text("offset")?.parse().ok()? };
         (text("group")? == group).then_some(origin)
@@ -53,21 +50,38 @@ impl Origin {
     }
 }
 
-/// What a dead letter shows about its record's timestamp. A recreated or truncated topic has other records at its offsets.
+/// What a dead letter shows about its record. A recreated or truncated topic has other records at the same offsets.
 #[derive(Clone, Copy)]
-pub enum Written {
-    At(i64),
-    /// Kafka and kqd before 0.5.0 add no header, so only the dead letter's own timestamp is known.
-    Before(i64),
+pub struct Identity {
+    /// Kafka and kqd before 0.5.0 write neither of these. The timestamp is also missing if the record was unreadable.
+    topic_id: Option<TopicId>,
+    timestamp: Option<i64>,
+    /// The dead letter's own timestamp.
+    given_up_at: i64,
 }
 
-impl Written {
-    pub fn of(letter: &Record<'_>) -> Written {
-        let header =
-            letter.headers.clone().find(|(name, _)| name.strip_prefix(DEAD_LETTER.as_bytes()) == Some(b"timestamp"));
-        let timestamp = header.and_then(|(_, value)| std::str::from_utf8(value?).ok()?.parse().ok());
-        timestamp.map_or(Written::Before(letter.timestamp), Written::At)
+impl Identity {
+    pub fn of(letter: &Record<'_>) -> Identity {
+        let text = |field| header(letter, DEAD_LETTER, field);
+        let timestamp = text("timestamp").and_then(|text| text.parse().ok());
+        Identity { topic_id: text("topic.id").and_then(TopicId::from_text), timestamp, given_up_at: letter.timestamp }
     }
+
+    /// Whether a record at the dead letter's offset is the original. `None` if it may be a restored copy, or another.
+    pub fn matches(self, topic_id: TopicId, timestamp: i64) -> Option<bool> {
+        match (self.topic_id.map(|own| own == topic_id), self.timestamp.map(|own| own == timestamp)) {
+            (_, Some(false)) | (Some(false), None) => Some(false),
+            (Some(false), Some(true)) => None,
+            (_, Some(true)) => Some(true),
+            (_, None) => (timestamp <= self.given_up_at).then_some(true),
+        }
+    }
+}
+
+fn header<'a>(record: &Record<'a>, prefix: &str, field: &str) -> Option<&'a str> {
+    let is_field = |name: &[u8]| name.strip_prefix(prefix.as_bytes()) == Some(field.as_bytes());
+    let (_, value) = record.headers.clone().find(|(name, _)| is_field(name))?;
+    std::str::from_utf8(value?).ok()
 }
 
 /// A partition index, an offset and a hash that is valid within this process.

@@ -22,7 +22,7 @@ pub struct Trust {
 pub(super) enum Doubt {
     TopicNotRead,
     CopyDiffers,
-    RecordIsNewer,
+    RecordMayDiffer,
 }
 
 /// Applies a [`Trust`] during one run.
@@ -66,7 +66,9 @@ impl<'a> Judge<'a> {
         let (topic, index, offset) = (excerpt(&origin.partition.0), origin.partition.1, origin.offset);
         let why = match doubt {
             Doubt::TopicNotRead => format!("group {} has no start offset in that topic", self.group),
-            Doubt::RecordIsNewer => "the record there is newer, so the topic may have been recreated".to_owned(),
+            Doubt::RecordMayDiffer => {
+                "the record there may be another, because it is newer or the topic was recreated".to_owned()
+            }
             Doubt::CopyDiffers => "its copy does not match the topic, which may have been recreated".to_owned(),
         };
         let message = format!("a dead letter names {topic}-{index} at offset {offset}, but {why}");
