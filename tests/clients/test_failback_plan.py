@@ -103,7 +103,7 @@ def hold_one_job(cluster):
     create_topic(cluster, "jobs")
     run(cluster, "config", "set", "group", "workers", *settings)
     write(cluster, "jobs", "waits")
-    command = ["--queue", "workers", "--exec", "false", "--timeout-ms", "2500"]
+    command = ["--queue", "workers", "--exec", "false", "--max-messages", "1"]
     kq(cluster, "consume", "jobs", *command)
 
 
