@@ -132,7 +132,13 @@ def test_a_repartition_topic_keeps_what_the_last_point_reads_again(start, bucket
     kq(broker, "topic trim app-repartition --to 8 -y")
     assert len(values(broker, "app-repartition")) == 10
     kq(broker, "backup now")
-    kq(broker, "topic trim app-repartition --to 9 -y")
+
+    def trim_again():
+        """The leader learns a moment later that the point is complete. Kafka Streams repeats its request too."""
+        kq(broker, "topic trim app-repartition --to 9 -y")
+        return len(values(broker, "app-repartition")) < 10
+
+    until(trim_again, "the earlier trim takes effect")
     assert values(broker, "app-repartition") == [8, 9]
     await_backup(broker, **{"app-repartition": 2})
     plan = clients.kq(start(store(bucket)), "restore", "--all", "--until", str(then), "-y")

@@ -4,7 +4,9 @@ use crate::broker::{Broker, command, eventually, run_to_exit};
 use crate::client::Client;
 use crate::roles::{start_all, start_together};
 use crate::setup::{ports, scratch};
-use kq::api::create_topics::{CreatableTopic, CreateTopics, CreateTopicsRequest};
+use kq::api::create_topics::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest,
+};
 use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 
@@ -22,11 +24,15 @@ fn leader(client: &mut Client) -> (i32, usize) {
 
 /// Waits until all three replicas are in sync and returns the leader.
 fn wait_for_full_isr(brokers: &[Broker; 3]) -> &Broker {
+    wait_for_isr(brokers, 3)
+}
+
+fn wait_for_isr(brokers: &[Broker; 3], replicas: usize) -> &Broker {
     let mut found = -1;
     eventually("all replicas are in sync", || {
         let leaders = brokers.each_ref().map(|broker| leader(&mut broker.client()));
         found = leaders[0].0;
-        found > 0 && leaders.iter().all(|one| *one == (found, 3))
+        found > 0 && leaders.iter().all(|one| *one == (found, replicas))
     });
     &brokers[found as usize - 1]
 }
@@ -107,11 +113,20 @@ fn a_replica_that_lost_records_gets_them_from_the_others() {
 fn a_follower_replaces_a_leader_that_lacks_committed_records() {
     let (dir, at) = (scratch("rolled-back"), ports());
     let brokers = start_all(&dir, at);
-    assert_eq!(brokers[0].client().create(TOPIC, 1, &[("min.insync.replicas", "2")]), 0);
+    // Node 1 has no replica, so it can complete the quorum in which node 3 is elected again.
+    let topic = CreatableTopic {
+        name: TOPIC.into(),
+        num_partitions: -1,
+        replication_factor: -1,
+        assignments: vec![CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![3, 2] }],
+        configs: vec![CreatableTopicConfig { name: "min.insync.replicas".into(), value: Some("2".into()) }],
+    };
+    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
+    assert_eq!(brokers[0].client().call::<CreateTopics, _>(4, &request, |response| response.topics[0].error_code), 0);
     let (data, mut sizes) = (dir.join("node3/data"), Vec::new());
     let log = data.join(format!("{TOPIC}-0/{:020}.log", 0));
     for value in ["first", "second"] {
-        assert_eq!(wait_for_full_isr(&brokers).client().produce_values(TOPIC, &[value]).0, 0);
+        assert_eq!(wait_for_isr(&brokers, 2).client().produce_values(TOPIC, &[value]).0, 0);
         sizes.push(std::fs::metadata(&log).unwrap().len());
     }
     // The high watermark reaches a follower with its next fetch.
@@ -127,12 +142,13 @@ fn a_follower_replaces_a_leader_that_lacks_committed_records() {
         let text = std::fs::read_to_string(data.join(name)).unwrap();
         std::fs::write(data.join(name), text.replace("kept 0 2", "kept 0 1")).unwrap();
     }
-    let [second, third] = start_together(&dir, at, [2, 3]);
+    let [first, third] = start_together(&dir, at, [1, 3]);
+    eventually("node 3 leads", || leader(&mut third.client()) == (3, 1));
+    let [second] = start_together(&dir, at, [2]);
     second.wait_for_log("its leader 3 lacks the committed offsets 1 to 1");
     eventually("node 3 has the record again", || std::fs::metadata(&log).unwrap().len() == sizes[1]);
-    let [first] = start_together(&dir, at, [1]);
     let brokers = [first, second, third];
-    assert_eq!(wait_for_full_isr(&brokers).client().read_all(TOPIC, 0).len(), 2);
+    assert_eq!(wait_for_isr(&brokers, 2).client().read_all(TOPIC, 0).len(), 2);
 }
 
 #[test]
