@@ -61,7 +61,8 @@ impl<D: Disk> StorageManager<D> {
         for entry in self.entries.iter().flatten().filter(|entry| entry.log.is_some()) {
             let name = entry.name.dir_name();
             for dir in self.dirs.iter_mut().filter(|dir| dir.online && dir.unopened.contains(&name)) {
-                if topic_id_of(&dir.disk, &name).is_ok_and(|id| id != Some(entry.name.topic_id)) {
+                // A crash during its creation leaves a directory without a topic ID, which this topic would adopt too.
+                if topic_id_of(&dir.disk, &name).is_ok_and(|id| id.is_some_and(|id| id != entry.name.topic_id)) {
                     continue;
                 }
                 let path = dir.path.join(&name).display().to_string();

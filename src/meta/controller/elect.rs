@@ -420,8 +420,13 @@ impl Controller {
 
     /// Moves leadership back to the preferred replicas (`auto.leader.rebalance.enable`).
     pub(super) fn elect_preferred_everywhere(&mut self) -> Vec<MetadataRecord> {
-        let is_not_preferred =
-            |_: &TopicImage, p: &PartitionImage| p.leader != NO_LEADER && p.replicas.first() != Some(&p.leader);
+        // A leader with a full disk refuses producers, and hands over each partition only once a minute.
+        let has_full_dir =
+            |id: &NodeId| self.report(*id).is_some_and(|report| report.dirs.iter().any(|dir| dir.is_full));
+        let full: Vec<NodeId> = self.state.brokers().map(|broker| broker.id).filter(has_full_dir).collect();
+        let is_not_preferred = |_: &TopicImage, p: &PartitionImage| {
+            p.leader != NO_LEADER && p.replicas.first().is_some_and(|id| *id != p.leader && !full.contains(id))
+        };
         self.change_where(&is_not_preferred, |change, _| change.mode = ElectionMode::Preferred, None)
     }
 
