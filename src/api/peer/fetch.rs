@@ -90,6 +90,7 @@ pub(crate) fn reply<'a>(
     let Some(sent) = broker.fetch.fetcher.take_sent_fetch(now, node) else {
         return broker.on_invalid_response(node, PeerChannel::Fetch, "no request is in flight", out);
     };
+    broker.fetch.fetcher.note_response_size(now, node, bytes.len());
     let is_verified = verified == Some(VerifiedFetch { correlation_id: sent.correlation_id, frame_bytes: bytes.len() });
     if let Err(reason) = handle_response(broker, now, node, &sent, bytes, is_verified, out) {
         broker.on_invalid_response(node, PeerChannel::Fetch, &reason, out);

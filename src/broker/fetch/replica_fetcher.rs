@@ -2,9 +2,9 @@
 //! again after that fetch is completed.
 //!
 //! One fetch to each leader is always in flight, waiting there for data. The next is sent once the data from the last
-//! one is persisted (written, and flushed if the topic requires it). Partitions that become ready earlier go in a
-//! second fetch, which makes the leader answer the first. A partition with an error backs off without delaying the
-//! others.
+//! one is persisted (written, and flushed if the topic requires it), or after a bounded wait without those partitions.
+//! Partitions that become ready later go in a second fetch, which makes the leader answer the first. A partition with an
+//! error backs off without delaying the others.
 
 use super::contact::LeaderContact;
 use super::next_epoch;
@@ -23,6 +23,10 @@ use std::ops::Bound;
 const FETCHES_MAX: usize = 2;
 /// Maximum time that a partition with unpersisted data delays the next fetch, in milliseconds.
 const PERSIST_WAIT_MS: i64 = 100;
+/// The same after a response below [`SMALL_RESPONSE_BYTES`], so that a slow sync does not add to the latency of the other
+/// partitions. After larger ones, the disk sets the pace.
+const SHORT_PERSIST_WAIT_MS: i64 = 1;
+const SMALL_RESPONSE_BYTES: usize = 64 << 10;
 /// Backoff after a connection failure, in milliseconds.
 const RECONNECT_BACKOFF_MS: i64 = 50;
 /// Interval at which a throttled partition is checked again, in milliseconds.
@@ -210,6 +214,13 @@ impl ReplicaFetcher {
         }
         state.persist_deadline = now.saturating_add(PERSIST_WAIT_MS);
         Some(sent)
+    }
+
+    /// Shortens the wait for the data of the response that was just taken, if there is little of it.
+    pub(crate) fn note_response_size(&mut self, now: Millis, node: NodeId, bytes: usize) {
+        if let Some(state) = self.leaders.get_mut(&node).filter(|_| bytes < SMALL_RESPONSE_BYTES) {
+            state.persist_deadline = now.saturating_add(SHORT_PERSIST_WAIT_MS);
+        }
     }
 
     /// A response that is still arriving shows that its leader works, and does not time out.

@@ -43,6 +43,10 @@ impl Disk {
         self.manager.take().expect("a running node").close().expect("a clean shutdown");
     }
 
+    pub fn has_value(&self, value: &str) -> bool {
+        self.disk.image().into_iter().any(|(_, bytes)| bytes.windows(value.len()).any(|part| part == value.as_bytes()))
+    }
+
     pub fn bytes_of(&mut self, chunks: &[Chunk]) -> Vec<u8> {
         let mut bytes = Vec::new();
         for chunk in chunks {

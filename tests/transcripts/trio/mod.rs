@@ -87,15 +87,7 @@ impl World {
         self.produce_as((-1, -1), at, topic, value)
     }
 
-    /// Produces with a producer id (or -1) and a sequence number.
-    fn produce_as(
-        &mut self,
-        (id, sequence): (ProducerId, i32),
-        at: NodeId,
-        topic: &str,
-        value: &str,
-    ) -> Result<Offset, ErrorCode> {
-        let conn = self.connect(at);
+    fn produce_request(&self, (id, sequence): (ProducerId, i32), topic: &str, value: &str) -> ProduceRequest<'static> {
         let mut builder = Builder::new(Codec::None, None);
         if id >= 0 {
             builder.set_producer(id, 0, sequence);
@@ -107,7 +99,18 @@ impl World {
             partition_data: vec![PartitionProduceData { index: 0, records }],
             ..Default::default()
         };
-        let request = ProduceRequest { acks: -1, timeout_ms: 5_000, topic_data: vec![topic], ..Default::default() };
+        ProduceRequest { acks: -1, timeout_ms: 5_000, topic_data: vec![topic], ..Default::default() }
+    }
+
+    /// Produces with a producer id (or -1) and a sequence number.
+    fn produce_as(
+        &mut self,
+        producer: (ProducerId, i32),
+        at: NodeId,
+        topic: &str,
+        value: &str,
+    ) -> Result<Offset, ErrorCode> {
+        let (conn, request) = (self.connect(at), self.produce_request(producer, topic, value));
         self.ask(conn, 9, &request, |body| {
             let response = ProduceResponse::read(body, 9).expect("a response");
             let part = &response.responses[0].partition_responses[0];

@@ -198,3 +198,23 @@ fn rule_23_tombstones_stay_while_a_replica_is_behind() {
     world.run(300_000, |_| false);
     assert_eq!(world.disk(leader).tombstones, Some(Tombstones::Expire));
 }
+
+#[test]
+fn a_follower_fetches_other_partitions_while_it_persists_one() {
+    let mut world = cluster();
+    for topic in ["a", "b"] {
+        world.create_on(topic, &[1, 2], &[]);
+        world.await_leader(1, topic, 2);
+        assert_eq!(world.produce(1, topic, "first"), Ok(0));
+    }
+    world.hold(world::Hold::Appends(2));
+    let conns = [("a", "waits for the disk"), ("b", "is fetched meanwhile")].map(|(topic, value)| {
+        let (conn, request) = (world.connect(1), world.produce_request((-1, -1), topic, value));
+        world.send(conn, 9, &request);
+        assert!(!world.run(5, |world| world.has_reply(conn)), "the follower has not persisted it");
+        assert!(world.disk(2).has_value(value), "{value}");
+        conn
+    });
+    world.release();
+    assert!(world.run(5, |world| conns.iter().all(|conn| world.has_reply(*conn))));
+}
