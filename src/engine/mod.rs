@@ -69,6 +69,9 @@ impl Engine {
                     broker.connections.set_summary(conn, slot, summary);
                 }
                 api::dispatch_frame(broker, now, api::Frame { conn, slot, peer, bytes }, out);
+                if !is_plain_produce(bytes, &out[earlier..]) {
+                    broker.tick(out);
+                }
                 self.finish_step(now, earlier, out);
                 if summary.is_some() {
                     self.broker.connections.drop_unused_summary(conn, slot);
@@ -86,6 +89,7 @@ impl Engine {
             }
             _ => broker.on_input(input, out),
         }
+        self.broker.tick(out);
         self.finish_step(now, earlier, out);
     }
 
@@ -133,7 +137,6 @@ impl Engine {
 
     /// Runs the work that follows every input. The effects of this step begin at `out[earlier]`.
     fn finish_step(&mut self, now: Millis, earlier: usize, out: &mut Vec<Effect<'_>>) {
-        self.broker.tick(out);
         self.stop_if_due(now, out);
         self.broker.route(out);
         let broker = &mut self.broker;
@@ -163,6 +166,14 @@ impl Engine {
             }
         }
     }
+}
+
+/// Whether a frame was a Produce request that has only appended. The components are then polled in the step that completes
+/// the append, which serves many requests.
+fn is_plain_produce(frame: &[u8], effects: &[Effect<'_>]) -> bool {
+    frame.starts_with(&<api::produce::Produce as api::Api>::KEY.to_be_bytes())
+        && !effects.is_empty()
+        && effects.iter().all(Effect::is_append)
 }
 
 fn mirror_context<'s, 'a>(broker: &'s mut Broker, out: &'s mut Vec<Effect<'a>>) -> mirror::Cx<'s, 'a> {

@@ -228,6 +228,10 @@ pub enum Effect<'a> {
 }
 
 impl Effect<'_> {
+    pub(crate) fn is_append(&self) -> bool {
+        matches!(self, Self::Append { .. })
+    }
+
     /// Closes a connection whose request is malformed, or cannot be answered.
     pub(crate) fn close_invalid(conn: ConnId, reason: String) -> Self {
         Effect::Close { conn, kind: CloseKind::InvalidRequest, reason }

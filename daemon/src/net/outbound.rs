@@ -349,6 +349,8 @@ impl Outbound {
         }
         let sent = match &mut self.transport {
             Transport::Tls(session) => session.encrypt(&slices[..count]),
+            // The kernel has less to copy and check for one buffer.
+            _ if count == 1 => send(&self.socket, &slices[0], flags),
             _ => sendmsg(&self.socket, &slices[..count], &mut SendAncillaryBuffer::default(), flags),
         };
         let n = match sent {
