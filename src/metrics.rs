@@ -126,6 +126,7 @@ metrics! {
     SCRUB_BYTES: Counter "kqd_scrub_bytes_total", "Bytes that were checked for damage.";
     SCRUB_COMPLETED: Gauge "kqd_scrub_completed_timestamp_seconds", "When the last scrub of all logs ended, or 0.";
     WRITE_AHEAD_BYTES: Gauge "kqd_write_ahead_bytes", "Bytes of the write-ahead log that wait for a checkpoint.";
+    WRITE_AHEAD_BYPASSED: Counter "kqd_write_ahead_bypassed_total", "Appends that were synced while the write-ahead log was bypassed.";
     WRITE_AHEAD_OVERFLOWS: Counter "kqd_write_ahead_overflows_total", "Small appends that found no room in the write-ahead log.";
 
     REMOTE_HEALTHY: Gauge "kqd_remote_store_healthy", "Whether the remote store answers and no partition's task fails.";

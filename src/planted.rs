@@ -39,6 +39,8 @@ flaws! {
     CheckpointBeforeSync,
     /// A checkpoint frees entries of the write-ahead log without syncing their segments.
     WriteAheadFreedBeforeSync,
+    /// A round that bypasses the write-ahead log does not sync its segments.
+    BypassNotSynced,
     /// The write-ahead log replays the appends of a log that has since been truncated or replaced.
     TruncatedRecordsReplayed,
     /// A future log replaces the current one before its files are synced.

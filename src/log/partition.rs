@@ -71,8 +71,9 @@ pub struct Log<D: Disk> {
     pub(super) damage: Damage,
     /// `None` until the log has seen a transaction.
     pub(super) transactions: Option<Box<Transactions>>,
-    /// The base offset of the transaction index that is in `dirty`.
-    pub(super) dirty_txn_index: Option<Offset>,
+    /// The transaction index that was extended since the last sync, with its base offset. Recovery replays the aborts
+    /// that its checkpoint does not cover, so it does not keep an append from the write-ahead log.
+    pub(super) dirty_txn_index: Option<(Offset, D::File)>,
     /// The base offset of the transaction index that was last extended, and its entries once `side_writes` are done.
     pub(super) indexed_aborts: Option<(Offset, usize)>,
     /// Writes to the indexes that no thread has taken yet.
@@ -243,7 +244,8 @@ impl<D: Disk> Log<D> {
     /// Takes the files to sync to make all appends so far durable. Pass their `end` to [`Log::synced`] afterwards.
     pub fn take_dirty(&mut self) -> DirtyFiles<D> {
         let mut files = std::mem::take(&mut self.dirty);
-        (self.dirty_txn_index, self.tail_position) = (None, None);
+        files.extend(self.dirty_txn_index.take().map(|(_, file)| file));
+        self.tail_position = None;
         if std::mem::take(&mut self.active_dirty) {
             files.push(self.active.clone());
         }
@@ -266,10 +268,10 @@ impl<D: Disk> Log<D> {
 
     /// Whether [`Log::take_dirty`] would return anything.
     pub fn is_dirty(&self) -> bool {
-        self.active_dirty || self.has_dirty_side_files()
+        self.active_dirty || self.dirty_txn_index.is_some() || self.has_dirty_side_files()
     }
 
-    /// Whether anything other than the active segment needs a sync.
+    /// Whether anything other than the active segment and its transaction index needs a sync.
     pub(super) fn has_dirty_side_files(&self) -> bool {
         self.dir_dirty || self.parent_dirty || self.epochs.is_due() || !self.dirty.is_empty()
     }

@@ -168,12 +168,14 @@ impl<D: Disk> Log<D> {
                 }
                 Change::Dirty(file) => self.dirty.push(file),
                 Change::DirtyTxnIndex(base, file) => {
-                    if self.dirty_txn_index.replace(base) != Some(base) {
-                        self.dirty.push(file);
-                    }
+                    let earlier = self.dirty_txn_index.replace((base, file)).filter(|(other, _)| *other != base);
+                    self.dirty.extend(earlier.map(|(_, file)| file));
                 }
                 Change::Created => self.dir_dirty = true,
-                Change::TxnIndexRemoved => (self.dir_dirty, self.dirty_txn_index) = (true, None),
+                Change::TxnIndexRemoved => {
+                    self.dirty.extend(self.dirty_txn_index.take().map(|(_, file)| file));
+                    self.dir_dirty = true;
+                }
             }
         }
         if done.is_full || done.result.is_err() {

@@ -89,6 +89,11 @@ impl<D: Disk> Log<D> {
         Some(TailAppend { tail, file: self.active.clone(), base, positions, end: self.end })
     }
 
+    /// The bytes that the active segment has gained since its last sync was queued. 0 if that is unknown.
+    pub(crate) fn untaken_bytes(&self) -> u64 {
+        self.tail_position.map_or(0, |position| u64::from(self.active_segment().size.saturating_sub(position)))
+    }
+
     pub(crate) fn unsynced_tail(&self) -> Option<Arc<UnsyncedTail<D::File>>> {
         self.tail.clone()
     }

@@ -184,7 +184,13 @@ impl<D: Disk> Log<D> {
         aborted.retain(|entry| entry.marker_offset < replayed_from);
         aborted.extend_from_slice(found.producers.transactions_mut().aborts_in(replayed_from..self.end));
         self.set_transactions(aborted, &mut found.producers);
-        self.rewrite_txn_indexes()
+        self.rewrite_txn_indexes()?;
+        if found.scanned {
+            // The process that ended may have left the last entries in the page cache.
+            let path = segment_path(&self.dir, self.active_segment().base, TXN_INDEX);
+            self.dirty.extend(open_optional(&self.disk, &path)?);
+        }
+        Ok(())
     }
 
     /// Like `load_transactions` for a log that has been open, whose aborts are in memory.

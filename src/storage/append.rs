@@ -38,9 +38,21 @@ impl<D: Disk> StorageManager<D> {
         self.holds.last_pass = now;
         self.write_appends(now, pass);
         for (log, generation) in pass.syncs.drain(..) {
-            self.run_or_hold(now, log, Held::Sync { generation });
+            let dir = self.entry(log).filter(|_| log != META_LOG).map(|entry| entry.dir);
+            if !dir.is_some_and(|dir| self.dirs[dir].gathering.hold(now, log, generation)) {
+                self.run_or_hold(now, log, Held::Sync { generation });
+            }
         }
+        self.run_gathered_syncs(now);
         self.start_flushes();
+    }
+
+    pub(super) fn run_gathered_syncs(&mut self, now: Millis) {
+        for dir in 0..self.dirs.len() {
+            for (log, generation) in self.dirs[dir].gathering.take_due(now) {
+                self.run_or_hold(now, log, Held::Sync { generation });
+            }
+        }
     }
 
     pub(super) fn write_appends(&mut self, now: Millis, pass: &mut Pass<'_>) {
@@ -49,7 +61,11 @@ impl<D: Disk> StorageManager<D> {
         pass.appends.sort_by_key(|append| append.log);
         for batches in pass.appends.chunk_by_mut(|a, b| a.log == b.log && a.generation == b.generation) {
             let log = batches[0].log;
-            self.count_appended(batches);
+            if let Some(dir) = self.entry(log).map(|entry| entry.dir) {
+                let bytes = batches.iter().map(|append| append.as_batch().bytes.len() as u64).sum();
+                self.count_appended(dir, bytes);
+                self.dirs[dir].gathering.note_append(now, bytes);
+            }
             self.append_or_hold(now, batches, &mut pass.buffers);
             if !self.uses_writers && self.holds.is_over_limit() {
                 self.wait_for_jobs(now, log);
@@ -164,9 +180,10 @@ impl<D: Disk> StorageManager<D> {
 
     fn sync_files(&mut self, log: LogId, generation: u32) {
         let Ok((dir, open)) = self.open_log(log, generation) else { return };
+        let bytes = open.untaken_bytes();
         let ((dirty, staging), tail) = (open.take_dirty_deferred(), open.unsynced_tail());
         self.dirs[dir].tasks.extend(staging.map(Task::Deferred));
-        self.dirs[dir].tasks.push(Task::Sync { log, generation, dirty, tail });
+        self.dirs[dir].tasks.push(Task::Sync { log, generation, dirty, tail, bytes });
     }
 
     /// Preallocates the active segment of the metadata log, so that a topic can still be deleted on a full disk.

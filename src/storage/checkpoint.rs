@@ -41,6 +41,7 @@ impl<D: Disk> StorageManager<D> {
             tasks: std::mem::take(&mut state.tasks),
             jobs: 1,
         };
+        state.gathering.note_job();
         self.watch.flush_started(self.holds.now, dir);
         self.spawn(Worker::Flusher(dir), Work::Flush(job));
     }
@@ -81,6 +82,8 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn flushed(&mut self, now: Millis, mut result: FlushResult<D>) {
         let dir = result.dir;
         self.dirs[dir].is_writing_starts &= result.advanced_starts.is_empty();
+        let is_bypassed = result.wal.as_ref().is_some_and(|report| report.is_bypassed);
+        self.dirs[dir].gathering.note_round(now, result.jobs, is_bypassed);
         self.watch_round(now, &mut result);
         if result.is_watch_only && !self.dirs[dir].online {
             return;

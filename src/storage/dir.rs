@@ -2,6 +2,7 @@
 
 use super::delete::DirRemoval;
 use super::flush::{Flusher, LogOffset, Task};
+use super::gather::Gathering;
 use super::ignore_missing;
 use super::recover::OpenJob;
 use super::reserve::{Purpose, Reserve, make_room, release_file};
@@ -33,6 +34,7 @@ pub struct LogDir<D: Disk> {
     pub(super) broker_epoch: Option<i64>,
     pub(super) replayed: wal::Replayed,
     pub(super) wal: Background<D::File>,
+    pub(super) gathering: Gathering,
     /// As of startup.
     pub(super) recovery_points: Offsets,
     /// As of startup.
@@ -145,6 +147,7 @@ impl<D: Disk> LogDir<D> {
             cordoned: false,
             replayed,
             wal: Background::new(),
+            gathering: Gathering::default(),
             recovery_points,
             log_starts: read_offsets(&disk, LOG_STARTS)?,
             cleaner_offsets: read_offsets(&disk, CLEANED)?,

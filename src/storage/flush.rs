@@ -13,7 +13,7 @@ use super::probe::Probe;
 use super::recover::OpenJob;
 use super::reserve::{Purpose, make_room, release_part};
 use super::truncate::TruncatedLog;
-use super::wal::{Limits, Request, RoundReport, WriteAheadLog};
+use super::wal::{Limits, Load, Request, RoundReport, WriteAheadLog, sync_tails};
 use super::write::WriteJob;
 use crate::log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, write_offsets};
 use crate::log::synced_end;
@@ -21,6 +21,7 @@ use crate::log::{
     DeferredIo, DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs, TailAppend,
     UnsyncedTail,
 };
+use crate::planted::Flaw;
 use crate::types::{LogId, Offset};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -39,6 +40,8 @@ pub(super) enum Task<D: Disk> {
         generation: u32,
         dirty: DirtyFiles<D>,
         tail: Option<Arc<UnsyncedTail<D::File>>>,
+        /// What the active segment has gained since its last sync, if that is known.
+        bytes: u64,
     },
     /// Like [`Task::Sync`], through the write-ahead log if it has room.
     Append {
@@ -205,10 +208,12 @@ impl<D: Disk> FlushJob<D> {
             // Producer snapshots and renames get only one attempt.
             make_room(disk, Purpose::Freeing);
         }
-        let (mut has_probe, mut metadata_end) = (false, None);
+        let (mut has_probe, mut metadata_end, mut load) = (false, None, Load::default());
         for task in self.tasks {
             match task {
-                Task::Sync { log, generation, dirty, tail } => {
+                Task::Sync { log, generation, dirty, tail, bytes } => {
+                    load.appends += u64::from(bytes > 0);
+                    load.bytes += bytes;
                     dirty_set.tails.extend(tail);
                     result.synced.push((log, generation, dirty.end));
                     dirty_set.files.extend(dirty.files);
@@ -217,6 +222,8 @@ impl<D: Disk> FlushJob<D> {
                 }
                 Task::Append { log, generation, append } => {
                     result.synced.push((log, generation, append.end));
+                    load.appends += 1;
+                    load.bytes += append.positions.len() as u64;
                     appends.push(append);
                 }
                 Task::CancelAppends(name) => _ = cancelled.insert(name),
@@ -257,8 +264,10 @@ impl<D: Disk> FlushJob<D> {
         }
         if result.failure.is_none() {
             flusher.wal.limits = self.wal_limits;
+            let bypassing = flusher.wal.take_bypassing(&mut appends, load);
             let has_appends = !appends.is_empty();
-            let synced = dirty_set.sync_with(disk, &mut flusher, appends, &cancelled);
+            let synced = dirty_set.sync_with(disk, &mut flusher, appends, &bypassing, &cancelled);
+            flusher.wal.note_round(started, disk.elapsed_us(), load);
             match synced.and_then(|()| flusher.wal.end_round(disk, requests, has_appends)) {
                 Ok(report) => result.wal = Some(report),
                 Err(error) => result.failure = Some(error),
@@ -366,12 +375,13 @@ struct DirtySet<D: Disk> {
 }
 
 impl<D: Disk> DirtySet<D> {
-    /// Makes this set and `appends` durable.
+    /// Makes this set, `appends` and the segments of `bypassing` durable.
     fn sync_with(
         mut self,
         disk: &D,
         flusher: &mut Flusher<D>,
         mut appends: Vec<TailAppend<D::File>>,
+        bypassing: &[Arc<UnsyncedTail<D::File>>],
         cancelled: &BTreeSet<String>,
     ) -> DiskResult<()> {
         // These may precede the cancellation or follow it.
@@ -380,6 +390,11 @@ impl<D: Disk> DirtySet<D> {
         for append in flusher.wal.append(appends)?.into_iter().chain(unordered) {
             self.files.push(append.file);
             self.tails.push(append.tail);
+        }
+        if !bypassing.is_empty() && !Flaw::BypassNotSynced.is_planted() {
+            // One commit of the file system's journal then covers all files.
+            self.files.iter().for_each(DiskFile::start_writeback);
+            sync_tails(bypassing)?;
         }
         let tails = std::mem::take(&mut self.tails);
         self.sync(disk, &mut flusher.costs)?;
@@ -435,7 +450,7 @@ mod tests {
         let files = vec![dir.disk.create("f").unwrap(); files];
         let dirty =
             DirtyFiles { files, dirs: dirs.iter().map(|dir| (*dir).to_owned()).collect(), epochs: None, end: 7 };
-        let tasks = vec![Task::Sync { log: LogId(1), generation: 2, dirty, tail: None }];
+        let tasks = vec![Task::Sync { log: LogId(1), generation: 2, dirty, tail: None, bytes: 0 }];
         FlushJob {
             dir: 0,
             disk: dir.disk.clone(),

@@ -20,6 +20,7 @@ mod delete;
 mod detach;
 mod dir;
 mod flush;
+mod gather;
 mod hold;
 mod job;
 mod lookup;
@@ -204,7 +205,7 @@ impl<D: Disk> StorageManager<D> {
             loaded: Vec::new(),
             holds: hold::Holds::default(),
             uses_writers: false,
-            wal_limits: wal::Limits { total_bytes: internal.write_ahead_max_bytes },
+            wal_limits: wal::Limits { total_bytes: internal.write_ahead_max_bytes, scales_bulk: false },
             timers: Timers {
                 checkpoint_delay_ms: internal.checkpoint_delay_ms,
                 checkpoint_at: None,
@@ -268,6 +269,12 @@ impl<D: Disk> StorageManager<D> {
     /// Replaces `log.flush.offset.checkpoint.interval.ms`.
     pub fn set_checkpoint_delay(&mut self, delay_ms: Millis) {
         self.timers.checkpoint_delay_ms = delay_ms;
+    }
+
+    /// Lets the small loads of a simulation bypass a small write-ahead log.
+    #[doc(hidden)]
+    pub fn scale_bulk_thresholds(&mut self) {
+        self.wal_limits.scales_bulk = true;
     }
 
     /// Replaces `log.write.ahead.max.bytes`, before the first append.
@@ -426,6 +433,7 @@ impl<D: Disk> StorageManager<D> {
             .chain(self.cleaner.deadline())
             .chain(self.scrubber.wake_at)
             .chain(self.dirs.iter().filter(|dir| dir.online).filter_map(|dir| dir.wal.deadline()))
+            .chain(self.dirs.iter().filter_map(|dir| dir.gathering.deadline()))
             .min()
     }
 
@@ -447,6 +455,7 @@ impl<D: Disk> StorageManager<D> {
         self.run_cleaner(now);
         self.run_scrubber(now);
         self.run_write_ahead_jobs(now);
+        self.run_gathered_syncs(now);
         self.out.log_events.extend(self.changes.take(now));
         self.start_flushes();
     }

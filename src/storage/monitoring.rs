@@ -36,6 +36,7 @@ impl<D: Disk> StorageManager<D> {
             let path = dir.path.to_string_lossy();
             sink.sample(&metrics::WRITE_AHEAD_BYTES, &[("dir", &path)], dir.wal.used_bytes as f64);
             sink.sample(&metrics::WRITE_AHEAD_OVERFLOWS, &[("dir", &path)], dir.wal.overflows as f64);
+            sink.sample(&metrics::WRITE_AHEAD_BYPASSED, &[("dir", &path)], dir.wal.bypassed as f64);
         }
         true
     }

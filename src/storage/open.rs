@@ -285,7 +285,7 @@ impl<D: Disk> StorageManager<D> {
                 (dirty.files, dirty.dirs) = (Vec::new(), Vec::new());
                 state.tasks.push(Task::SyncEverything);
             }
-            state.tasks.push(Task::Sync { log, generation, dirty, tail: None });
+            state.tasks.push(Task::Sync { log, generation, dirty, tail: None, bytes: 0 });
         }
         let Some(entry) = self.entry(log) else { return };
         let recovery_point = entry.recovery_point.take().unwrap_or(0);

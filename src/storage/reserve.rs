@@ -5,7 +5,7 @@
 //! is released early goes to the program that fills the disk.
 
 use super::StorageManager;
-use super::batch::PendingAppend;
+
 use super::job::{Work, Worker};
 use crate::event::Level;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
@@ -163,10 +163,9 @@ impl<D: Disk> StorageManager<D> {
     }
 
     /// Counts batches of one log. Samples become more frequent as the reserve comes closer.
-    pub(super) fn count_appended(&mut self, batches: &[PendingAppend<'_>]) {
-        let Some(dir) = self.entry(batches[0].log).map(|entry| entry.dir) else { return };
+    pub(super) fn count_appended(&mut self, dir: usize, bytes: u64) {
         let Some(budget) = &mut self.dirs[dir].reserve.budget else { return };
-        *budget = budget.saturating_sub(batches.iter().map(|append| append.as_batch().bytes.len() as u64).sum());
+        *budget = budget.saturating_sub(bytes);
         if *budget == 0 {
             self.sample_space(dir);
         }

@@ -79,5 +79,6 @@ flaws! {
     flaw_local_deleted_before_upload: LocalDeletedBeforeUpload, "tiered:7";
     flaw_bucket_ignored_by_unclean_leader: BucketIgnoredByUncleanLeader, "unclean-election:0";
     flaw_write_ahead_freed_before_sync: WriteAheadFreedBeforeSync, "write-ahead:0";
+    flaw_bypass_not_synced: BypassNotSynced, "write-ahead:3";
     flaw_truncated_records_replayed: TruncatedRecordsReplayed, "write-ahead:1";
 }

@@ -25,6 +25,8 @@ const TICK_MS: Millis = 20;
 const COMPACTED: usize = 0;
 const KEYS: usize = 2;
 const SCRIPT_LOGS: usize = 3;
+/// With syncs this slow, a few rounds of large appends make the flusher try to bypass the write-ahead log.
+const BULK_SYNC_US: u64 = 130_000;
 
 static SETTINGS: LazyLock<BrokerSettings> = LazyLock::new(BrokerSettings::default);
 
@@ -66,6 +68,7 @@ struct Driver {
     errors: Vec<String>,
     fault: Fault,
     segment_bytes: u32,
+    is_bulk: bool,
     now: Millis,
     rng: Rng,
 }
@@ -96,8 +99,20 @@ impl Driver {
         let disks = [MemoryDisk::new(), MemoryDisk::new()];
         let mut manager = load(&disks).expect("empty disks");
         manager.limit_write_ahead_log(limit_bytes);
+        manager.scale_bulk_thresholds();
         let (jobs, logs, errors) = (Vec::new(), Vec::new(), Vec::new());
-        Driver { manager, disks, jobs, logs, errors, fault: Fault::None, segment_bytes, now: START, rng }
+        Driver {
+            manager,
+            disks,
+            jobs,
+            logs,
+            errors,
+            fault: Fault::None,
+            segment_bytes,
+            is_bulk: false,
+            now: START,
+            rng,
+        }
     }
 
     /// Creates logs in the first directory, and syncs them until that has a write-ahead log.
@@ -278,7 +293,7 @@ impl Driver {
     fn round(&mut self) {
         let partitions: Vec<usize> = (0..SCRIPT_LOGS).filter(|_| !self.rng.one_in(4)).collect();
         let spread: usize = if self.rng.one_in(8) { 1500 } else { 100 };
-        let bytes = 8 + self.rng.below(spread);
+        let bytes = if self.is_bulk { 1800 } else { 8 + self.rng.below(spread) };
         self.produce(partitions, bytes);
         self.tick();
         while !self.rng.one_in(8) && self.run_job() {}
@@ -437,7 +452,13 @@ fn play(seed: u64, fault: Fault) -> Driver {
     let mut rng = Rng::new(seed);
     let limit_kib: u64 = *rng.pick(&[32, 32, 64, 64, 128, 256]);
     let segment_bytes = 3200 + rng.below(2800_u32);
+    let is_bulk = seed % 4 == 3;
+    let (limit_kib, segment_bytes) = if is_bulk { (32, 1 << 20) } else { (limit_kib, segment_bytes) };
     let mut driver = Driver::new(rng, limit_kib << 10, segment_bytes);
+    if is_bulk {
+        driver.is_bulk = true;
+        driver.disks.iter().for_each(|disk| disk.set_sync_us(BULK_SYNC_US));
+    }
     driver.manager.set_checkpoint_delay(*driver.rng.pick(&[100, 60_000]));
     if driver.rng.one_in(2) {
         driver.manager.use_writers();

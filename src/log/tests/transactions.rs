@@ -387,3 +387,26 @@ fn a_power_cut_at_any_step_of_compaction_keeps_the_index_consistent_with_the_seg
         }
     }
 }
+
+#[test]
+fn an_abort_can_go_through_the_write_ahead_log_and_outlives_its_unsynced_index_entry() {
+    let mut replica = Replica::with(&[data(1, 0, "a"), abort(1, 0)]);
+    replica.append(&[data(2, 0, "b")]).unwrap();
+    replica.model.log.take_dirty_deferred().0.sync(&replica.model.disk).unwrap();
+    replica.append(&[abort(2, 0)]).unwrap();
+    let append = replica.model.log.take_tail(1 << 20).expect("only the segment needs a sync");
+    append.tail.sync().unwrap();
+    assert!(replica.model.log.is_dirty(), "a later sync includes the index");
+    let disk = replica.model.disk.power_cut_all_lost();
+    let found = replica.model.reopen(disk, Opening { recovery_point: append.end, ..Opening::default() });
+    assert_eq!(found.producers.aborted(0, Offset::MAX), [(1, 0), (2, 2)]);
+}
+
+#[test]
+fn recovery_syncs_the_index_entries_that_a_killed_process_has_left() {
+    let mut replica = Replica::with(&[data(1, 0, "a"), abort(1, 0), data(2, 0, "b")]);
+    replica.append(&[abort(2, 0)]).unwrap();
+    let files = replica.index_files();
+    replica.model.reopen(replica.model.disk.clone(), Opening { recovery_point: 4, ..Opening::default() });
+    assert_eq!(replica.model.disk.power_cut_all_lost().image()[&index_path(0)], files[&index_path(0)]);
+}

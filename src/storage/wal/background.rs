@@ -15,7 +15,8 @@ const PAUSE_MS: Millis = 20;
 /// What one job syncs. A segment with this many unsynced bytes does not wait for a checkpoint.
 const JOB_BYTES: u64 = 512 << 10;
 const JOB_FILES: usize = 16;
-/// The factor by which jobs are larger while the write-ahead log is nearly full. They have no pauses then.
+/// The factor by which jobs are larger under a bulk load, or while the write-ahead log is nearly full. They have no
+/// pauses then.
 const HURRY: usize = 16;
 /// The write-ahead log grows only while the file system has this many times its size free.
 const FREE_SPACE_FACTOR: u64 = 16;
@@ -42,7 +43,7 @@ impl<F: DiskFile> NewFile<F> {
     }
 
     /// Returns the request for the flusher once there is nothing more to do.
-    fn fill<D: Disk<File = F>>(&mut self, disk: &D) -> DiskResult<Option<Request<F>>> {
+    fn fill<D: Disk<File = F>>(&mut self, disk: &D, bytes: u64) -> DiskResult<Option<Request<F>>> {
         let wanted = (self.others_bytes + self.bytes) * FREE_SPACE_FACTOR;
         let file = match self.file.take() {
             Some(file) => file,
@@ -51,7 +52,7 @@ impl<F: DiskFile> NewFile<F> {
             }
             None => disk.create(&file_name(self.index))?,
         };
-        let end = self.bytes.min(self.filled + JOB_BYTES);
+        let end = self.bytes.min(self.filled + bytes);
         // The page cache's units follow the size of a write, and some file systems write a whole unit for any change.
         let block = unused_block();
         (self.filled..end).step_by(block.len()).try_for_each(|at| file.write_at(&[&block], at))?;
@@ -70,10 +71,11 @@ pub(in crate::storage) struct Background<F> {
     steps: VecDeque<Step<F>>,
     new_file: Option<NewFile<F>>,
     is_running: bool,
-    is_nearly_full: bool,
+    is_urgent: bool,
     pause_end: Millis,
     pub used_bytes: u64,
     pub overflows: u64,
+    pub bypassed: u64,
 }
 
 impl<F: DiskFile> Background<F> {
@@ -83,10 +85,11 @@ impl<F: DiskFile> Background<F> {
             steps,
             new_file,
             is_running: false,
-            is_nearly_full: false,
+            is_urgent: false,
             pause_end: 0,
             used_bytes: 0,
             overflows: 0,
+            bypassed: 0,
         }
     }
 
@@ -100,13 +103,13 @@ impl<F: DiskFile> Background<F> {
         self.steps.extend(report.steps);
         self.new_file = self.new_file.take().or(report.new_file);
         (self.used_bytes, self.overflows) = (report.used_bytes, report.overflows);
-        self.is_nearly_full = report.is_nearly_full;
+        (self.is_urgent, self.bypassed) = (report.is_urgent, report.bypassed);
     }
 
     /// When the next job is due.
     pub fn deadline(&self) -> Option<Millis> {
         let has_work = !self.steps.is_empty() || self.new_file.is_some();
-        (has_work && !self.is_running).then_some(self.pause_end - if self.is_nearly_full { PAUSE_MS } else { 0 })
+        (has_work && !self.is_running).then_some(self.pause_end - if self.is_urgent { PAUSE_MS } else { 0 })
     }
 }
 
@@ -117,6 +120,7 @@ pub(in crate::storage) struct BackgroundJob<D: Disk> {
     /// For the flusher, if the job succeeds.
     requests: Vec<Request<D::File>>,
     new_file: Option<NewFile<D::File>>,
+    fill_bytes: u64,
 }
 
 pub(in crate::storage) struct BackgroundResult<D: Disk>(BackgroundJob<D>, DiskResult<()>);
@@ -129,7 +133,7 @@ impl<D: Disk> BackgroundJob<D> {
 
     fn fill(&mut self) -> DiskResult<()> {
         let Some(mut new_file) = self.new_file.take() else { return Ok(()) };
-        match new_file.fill(&self.disk) {
+        match new_file.fill(&self.disk, self.fill_bytes) {
             Ok(None) => self.new_file = Some(new_file),
             Ok(Some(request)) => self.requests.push(request),
             Err(error) if error.kind == DiskErrorKind::Full => {
@@ -151,9 +155,9 @@ impl<D: Disk> StorageManager<D> {
                 continue;
             }
             let (disk, wal) = (state.disk.clone(), &mut state.wal);
-            let mut job =
-                BackgroundJob { dir, disk, tails: Vec::new(), requests: Vec::new(), new_file: wal.new_file.take() };
-            let (factor, mut bytes) = (if wal.is_nearly_full { HURRY } else { 1 }, 0);
+            let (factor, mut bytes) = (if wal.is_urgent { HURRY } else { 1 }, 0);
+            let (new_file, fill_bytes) = (wal.new_file.take(), JOB_BYTES * factor as u64);
+            let mut job = BackgroundJob { dir, disk, tails: Vec::new(), requests: Vec::new(), new_file, fill_bytes };
             while job.tails.len() < JOB_FILES * factor && bytes < JOB_BYTES * factor as u64 {
                 match wal.steps.pop_front() {
                     Some(Step::Sync(tail)) => {

@@ -1,10 +1,10 @@
 //! The flusher's side of the write-ahead log: it writes entries, and decides when to grow and when to checkpoint.
 
-use super::Limits;
 use super::background::{NewFile, Step};
 use super::format::unused_block;
 use super::format::{Control, append_bytes, encode_entry, entry_bytes, put_append, put_cancel};
 use super::replay::remove_files;
+use super::{Bypass, Limits, Load};
 use crate::log::checkpoint::add_write_ahead_mark;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, TailAppend, UnsyncedTail};
 use crate::planted::Flaw;
@@ -35,9 +35,13 @@ pub(in crate::storage) struct RoundReport<F> {
     pub used_bytes: u64,
     /// The number of logs that have appends in it.
     pub logs: usize,
-    pub is_nearly_full: bool,
+    /// The background jobs must not pause.
+    pub is_urgent: bool,
     /// The appends since startup that found no room.
     pub overflows: u64,
+    /// The appends since startup that were synced during a bypass.
+    pub bypassed: u64,
+    pub is_bypassed: bool,
 }
 
 struct WalFile<F> {
@@ -60,6 +64,8 @@ pub(in crate::storage) struct WriteAheadLog<F> {
     /// The logs that have appends in the used files, each with the number of its last entry.
     logs: BTreeMap<String, (Arc<UnsyncedTail<F>>, i64)>,
     overflows: u64,
+    bypass: Bypass,
+    bypassed: u64,
     is_growing: bool,
     lacks_space: bool,
     is_checkpointing: bool,
@@ -79,6 +85,8 @@ impl<F> Default for WriteAheadLog<F> {
             next_number: 0,
             logs: BTreeMap::new(),
             overflows: 0,
+            bypass: Bypass::new(),
+            bypassed: 0,
             is_growing: false,
             lacks_space: false,
             is_checkpointing: false,
@@ -89,6 +97,21 @@ impl<F> Default for WriteAheadLog<F> {
 }
 
 impl<F: DiskFile> WriteAheadLog<F> {
+    /// Takes out the appends of a round if they are to sync their segments, because that is faster.
+    pub fn take_bypassing(&mut self, appends: &mut Vec<TailAppend<F>>, load: Load) -> Vec<Arc<UnsyncedTail<F>>> {
+        self.bypassed += if self.bypass.is_on() { load.appends } else { 0 };
+        if !self.bypass.applies_to(load, self.limits) {
+            return Vec::new();
+        }
+
+        appends.drain(..).map(|append| append.tail).collect()
+    }
+
+    /// Records how long a round with this load took.
+    pub fn note_round(&mut self, started_us: u64, ended_us: u64, load: Load) {
+        self.bypass.note_round(started_us, ended_us, load, self.limits);
+    }
+
     /// Makes appends durable, and returns those that have to sync their segments instead.
     pub fn append(&mut self, appends: Vec<TailAppend<F>>) -> DiskResult<Vec<TailAppend<F>>> {
         let (mut refused, mut copied) = (Vec::new(), Vec::with_capacity(appends.len()));
@@ -187,14 +210,16 @@ impl<F: DiskFile> WriteAheadLog<F> {
         let new_file = grows.then(|| NewFile::new(self.control.files, bytes, total));
         let is_checkpoint_due = is_checkpoint_due || (has_appends && used_bytes >= capacity / 2);
         let steps = if is_checkpoint_due { self.start_checkpoint() } else { Vec::new() };
-        let is_nearly_full = used_bytes > capacity / 4 * 3;
+        let is_urgent = self.bypass.is_bulk() || used_bytes > capacity / 4 * 3;
         Ok(RoundReport {
             steps,
             new_file,
             used_bytes,
             logs: self.logs.len(),
-            is_nearly_full,
+            is_urgent,
             overflows: self.overflows,
+            bypassed: self.bypassed,
+            is_bypassed: self.bypass.is_on(),
         })
     }
 
@@ -309,7 +334,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
 }
 
 /// Starts all writes before it waits for one, so that the file system can commit them together.
-pub(super) fn sync_tails<F: DiskFile>(tails: &[Arc<UnsyncedTail<F>>]) -> DiskResult<()> {
+pub(in crate::storage) fn sync_tails<F: DiskFile>(tails: &[Arc<UnsyncedTail<F>>]) -> DiskResult<()> {
     tails.iter().for_each(|tail| tail.start_writeback());
     tails.iter().try_for_each(|tail| tail.sync())
 }

@@ -7,7 +7,7 @@ use kq::log::{DiskFile, DiskResult};
 
 use crate::rng::Rng;
 use crate::scenario::Part;
-use crate::world::host::{DISK_BYTES, StopKind};
+use crate::world::host::{DISK_BYTES, SYNC_US, StopKind};
 use crate::world::storage::StorageEvent;
 use crate::world::{Cluster, Event, FOREVER_MS};
 use kq::log::checkpoint::{RECOVERY_POINTS, WRITE_AHEAD_PREFIX, read_offsets};
@@ -78,7 +78,7 @@ impl Cluster {
 
     pub(super) fn restore_disk(&mut self, condition: &Condition) {
         match *condition {
-            Condition::SlowDisk { host, dir, .. } => self.hosts[host].disks[dir].set_sync_us(0),
+            Condition::SlowDisk { host, dir, .. } => self.hosts[host].disks[dir].set_sync_us(SYNC_US),
             Condition::FullDisk { host, dir } => self.hosts[host].disks[dir].set_capacity(Some(DISK_BYTES)),
             _ => {}
         }

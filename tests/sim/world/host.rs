@@ -30,6 +30,8 @@ pub const DATA_PORT: u16 = 9092;
 pub const CONTROLLER_PORT: u16 = 9093;
 /// The size of a disk that no fault has filled.
 pub const DISK_BYTES: u64 = 1 << 32;
+/// What a sync of a healthy disk takes by the disk's own clock, from which a flusher chooses how to sync.
+pub const SYNC_US: u64 = 10_000;
 /// Time after which a node that has not finished its shutdown is killed, in milliseconds.
 const STOP_MS_MAX: Millis = 3_000;
 /// Time after which the supervisor starts a node that has exited with an error, in milliseconds.
@@ -176,6 +178,7 @@ impl Host {
 
 fn new_disk() -> MemoryDisk {
     let disk = MemoryDisk::new();
+    disk.set_sync_us(SYNC_US);
     disk.set_capacity(Some(DISK_BYTES));
     disk
 }
@@ -267,7 +270,9 @@ impl Cluster {
         config.log_dirs.has_partitions =
             dirs.iter().flat_map(LogDir::partitions).any(|name| !name.starts_with(METADATA_TOPIC));
         let has_spare_cores = self.scenario.has(Part::SpareCores);
-        Ok(assemble(config, Machine { dirs, unusable_dirs, real_paths, has_spare_cores }))
+        let (node, mut manager) = assemble(config, Machine { dirs, unusable_dirs, real_paths, has_spare_cores });
+        manager.scale_bulk_thresholds();
+        Ok((node, manager))
     }
 
     /// Ends a node that has a fatal error. Only a fault of its disks justifies one.

@@ -1,0 +1,144 @@
+//! Lets rounds grow while they [bypass](super::wal) the write-ahead log.
+//!
+//! Such a round costs nearly the same number of writes whatever its size, and an append during it costs another commit
+//! of the file system's journal. So syncs wait until the producers have sent all that they keep in flight.
+
+use crate::types::{LogId, Millis};
+
+/// Syncs wait at most this long for more appends, and at most `QUIET_MS` for the next one.
+const WAIT_MS_MAX: Millis = 40;
+const QUIET_MS: Millis = 10;
+/// A round of this size gains too little from more.
+const ROUND_BYTES_MAX: u64 = 4 << 20;
+
+/// The syncs of one directory that wait for a larger round.
+#[derive(Debug, Default)]
+pub(super) struct Gathering {
+    is_on: bool,
+    /// Logs with their generations.
+    syncs: Vec<(LogId, u32)>,
+    /// The flush jobs that have not ended.
+    jobs: u64,
+    /// The bytes that the producers recently had in flight.
+    window: Option<u64>,
+    /// The bytes of the running round, and those appended since.
+    released: u64,
+    appended: u64,
+    began_at: Millis,
+    appended_at: Millis,
+}
+
+impl Gathering {
+    pub fn note_append(&mut self, now: Millis, bytes: u64) {
+        (self.appended, self.appended_at) = (self.appended + bytes, now);
+    }
+
+    pub fn note_job(&mut self) {
+        self.jobs += 1;
+    }
+
+    /// `is_bypassed`: the next rounds bypass the write-ahead log.
+    pub fn note_round(&mut self, now: Millis, jobs: u64, is_bypassed: bool) {
+        self.jobs -= jobs;
+        if !self.is_on {
+            (self.window, self.released, self.appended) = (None, 0, 0);
+        } else if self.released > 0 {
+            let in_flight = std::mem::take(&mut self.released) + self.appended;
+            self.window = Some(in_flight.max(self.window.map_or(0, nearly)));
+            // Only now can the producers send more. Other rounds, such as the metadata log's, must not prolong the wait.
+            (self.began_at, self.appended_at) = (now, now);
+        }
+        self.is_on = is_bypassed;
+    }
+
+    /// Returns false if the sync is not to wait.
+    pub fn hold(&mut self, now: Millis, log: LogId, generation: u32) -> bool {
+        if self.is_on {
+            if self.syncs.is_empty() {
+                (self.began_at, self.appended_at) = (now, now);
+            }
+            self.syncs.push((log, generation));
+        }
+        self.is_on
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        if self.syncs.is_empty() || (self.is_on && self.released > 0 && self.jobs > 0) {
+            return None;
+        }
+        let is_full = !self.is_on || self.appended >= self.window.map_or(ROUND_BYTES_MAX, nearly).min(ROUND_BYTES_MAX);
+        Some(if is_full { self.began_at } else { (self.began_at + WAIT_MS_MAX).min(self.appended_at + QUIET_MS) })
+    }
+
+    pub fn take_due(&mut self, now: Millis) -> Vec<(LogId, u32)> {
+        if self.deadline().is_none_or(|at| at > now) {
+            return Vec::new();
+        }
+        self.released = std::mem::take(&mut self.appended);
+        std::mem::take(&mut self.syncs)
+    }
+}
+
+/// The size of batches varies, and a window that has shrunk must be forgotten.
+fn nearly(bytes: u64) -> u64 {
+    bytes / 16 * 15
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LOG: LogId = LogId(1);
+
+    /// A gathering at time 100 that has seen one round of five requests.
+    fn after_a_round() -> Gathering {
+        let mut gathering = Gathering::default();
+        assert!(!gathering.hold(0, LOG, 0));
+        gathering.note_round(0, 0, true);
+        gathering.note_append(0, 5_000);
+        assert!(gathering.hold(0, LOG, 0));
+        assert_eq!(gathering.take_due(QUIET_MS), [(LOG, 0)]);
+        gathering.note_job();
+        gathering.note_round(100, 1, true);
+        assert!(gathering.hold(100, LOG, 0));
+        gathering
+    }
+
+    #[test]
+    fn a_round_starts_when_the_producers_have_refilled_their_window() {
+        let mut gathering = after_a_round();
+        gathering.note_append(100, 4_000);
+        assert_eq!(gathering.take_due(100), []);
+        gathering.note_append(101, 1_000);
+        assert_eq!(gathering.take_due(101), [(LOG, 0)]);
+    }
+
+    #[test]
+    fn the_wait_is_bounded() {
+        let mut gathering = after_a_round();
+        assert_eq!(gathering.deadline(), Some(100 + QUIET_MS));
+        (100..200).for_each(|now| gathering.note_append(now, 1));
+        assert_eq!(gathering.deadline(), Some(100 + WAIT_MS_MAX));
+    }
+
+    #[test]
+    fn syncs_wait_for_a_running_round_but_not_after_the_bypass() {
+        let mut gathering = after_a_round();
+        gathering.note_append(100, 5_000);
+        assert_eq!(gathering.take_due(100), [(LOG, 0)]);
+        gathering.note_job();
+        assert!(gathering.hold(100, LOG, 0));
+        assert_eq!(gathering.deadline(), None);
+        gathering.note_round(101, 1, false);
+        assert_eq!(gathering.take_due(101), [(LOG, 0)]);
+    }
+
+    #[test]
+    fn other_rounds_do_not_prolong_the_wait() {
+        let mut gathering = after_a_round();
+        gathering.note_job();
+        gathering.note_round(105, 1, true);
+        gathering.note_job();
+        assert_eq!(gathering.deadline(), Some(100 + QUIET_MS));
+    }
+}
