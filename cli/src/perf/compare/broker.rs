@@ -52,6 +52,8 @@ pub struct BrokerSetup {
     pub address: SocketAddr,
     /// The number of cores that kqd assumes, instead of the machine's.
     pub cores: Option<u32>,
+    /// A program and its arguments, which start the broker if they are given.
+    pub wrapper: Vec<String>,
     dir: PathBuf,
 }
 
@@ -89,8 +91,14 @@ impl BrokerSetup {
         let ports = all_ports[at];
         let dir = bench.data_dirs().get(at).unwrap_or(&bench.work).join(format!("{kind}-{name}-{}", ports.id));
         recreate_dir(&dir)?;
-        let site =
-            BrokerSetup { kind, id: ports.id, address: (Ipv4Addr::LOCALHOST, ports.port).into(), cores: None, dir };
+        let site = BrokerSetup {
+            kind,
+            id: ports.id,
+            address: (Ipv4Addr::LOCALHOST, ports.port).into(),
+            cores: None,
+            wrapper: Vec::new(),
+            dir,
+        };
         let text = properties(kind, all_ports, at, &site.data(), durability);
         std::fs::write(site.config(), text).map_err(cannot_write(&site.config()))?;
         if kind == Kind::Kafka {
@@ -145,6 +153,10 @@ impl BrokerSetup {
                 command
             }
         };
+        if let Some((program, words)) = self.wrapper.split_first() {
+            let broker = std::mem::replace(&mut command, Command::new(program));
+            command.args(words).arg(broker.get_program()).args(broker.get_args());
+        }
         if self.kind == Kind::Kqd {
             command.arg("--config").arg(self.config()).args(["--quiet", "--exit-with-parent"]);
             command.envs(self.cores.map(|cores| ("KQD_CORES", cores.to_string())));

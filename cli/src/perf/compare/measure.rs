@@ -103,12 +103,24 @@ pub enum Measure {
     ShareOfUnordered,
     /// Bytes of batches in ShareFetch responses for each byte of the acquired records.
     SentBytesPerByte,
+    /// Values per second until all are on disk, in percent of the volume's rate for large writes.
+    ShareOfVolume,
+    /// The syncs in series that a write to an idle cluster waits for.
+    IdleWriteSyncs,
+    /// The same beside light traffic, as are the next three.
+    WriteSyncs,
+    /// An offset commit.
+    CommitSyncs,
+    /// A transaction with offsets that follows another at once.
+    TransactionSyncs,
+    /// A transaction over 30 partitions that is aborted, and three writes.
+    AbortSyncs,
 }
 
 use Measure::*;
 
 /// All metrics, in output order.
-pub const MEASURES: [Measure; 50] = [
+pub const MEASURES: [Measure; 56] = [
     RequestsPerSec,
     RecordsPerSec,
     CommitsPerSec,
@@ -159,6 +171,12 @@ pub const MEASURES: [Measure; 50] = [
     DiskBytesPerByte,
     ShareOfUnordered,
     SentBytesPerByte,
+    ShareOfVolume,
+    IdleWriteSyncs,
+    WriteSyncs,
+    CommitSyncs,
+    TransactionSyncs,
+    AbortSyncs,
 ];
 
 impl Measure {
@@ -215,6 +233,12 @@ impl Measure {
             DiskBytesPerByte => "disk_bytes_per_byte",
             ShareOfUnordered => "share_of_unordered_percent",
             SentBytesPerByte => "sent_bytes_per_byte",
+            ShareOfVolume => "share_of_volume_percent",
+            IdleWriteSyncs => "idle_write_syncs",
+            WriteSyncs => "write_syncs",
+            CommitSyncs => "commit_syncs",
+            TransactionSyncs => "transaction_syncs",
+            AbortSyncs => "abort_syncs",
         }
     }
 
@@ -271,6 +295,12 @@ impl Measure {
             DiskBytesPerByte => ("disk bytes per byte", ""),
             ShareOfUnordered => ("share of the unordered rate", "%"),
             SentBytesPerByte => ("bytes sent per byte delivered", ""),
+            ShareOfVolume => ("share of the volume", "%"),
+            IdleWriteSyncs => ("write to an idle cluster", "syncs"),
+            WriteSyncs => ("write", "syncs"),
+            CommitSyncs => ("offset commit", "syncs"),
+            TransactionSyncs => ("transaction", "syncs"),
+            AbortSyncs => ("abort and three writes", "syncs"),
         }
     }
 

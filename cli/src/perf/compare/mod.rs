@@ -33,5 +33,6 @@ pub mod throughput;
 pub mod tools;
 pub mod transactions;
 pub mod trio;
+mod volume;
 pub mod warm_up;
 pub mod work;

@@ -91,6 +91,15 @@ pub enum MirrorLoad {
     Idle(u32),
 }
 
+/// What fills a volume.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum VolumeLoad {
+    /// Kafka's `ProducerPerformance` with its defaults.
+    ProducerTool,
+    /// Pipelined batches of 16 KB on many connections.
+    Batches,
+}
+
 /// The workload of a row.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Workload {
@@ -128,6 +137,8 @@ pub enum Workload {
     KilledAfterAppends(u32),
     /// Keyed records at a fixed rate through librdkafka, over the given number of partitions.
     Steady(u32),
+    /// Full load on the given number of partitions, until all records are on disk.
+    Volume(VolumeLoad, u32),
     /// The given number of members join one group.
     GroupJoin(u32),
     /// Offset commits: group count, total commits per second.
@@ -168,7 +179,9 @@ impl Workload {
                 &[Preset::Synced]
             }
             Workload::SecureProduce(_) | Workload::SecureFetch(..) => &[Preset::Tls],
-            Workload::Produce(_, Durability::Defaults) | Workload::Steady(_) => &[Preset::Defaults],
+            Workload::Produce(_, Durability::Defaults) | Workload::Steady(_) | Workload::Volume(..) => {
+                &[Preset::Defaults]
+            }
             Workload::Compaction(_) => &[Preset::Cleaner],
             Workload::Mirror(_) => &[Preset::MirrorSource],
             Workload::Acls(..)
@@ -194,6 +207,8 @@ pub enum ClusterWorkload {
     Serial(Produce),
     /// Like [`Workload::Steady`].
     Steady(u32),
+    /// The syncs in series that librdkafka's operations wait for.
+    Syncs,
     /// A producer's partition leader is killed in one run and shut down cleanly in another.
     LeaderFailover,
     /// The coordinator of a group with the given number of members is killed.

@@ -1,7 +1,9 @@
 //! The single-broker rows of the comparison, each with its workload and targets.
 
 use super::measure::Measure::{self, *};
-use super::plan::{Baseline, Durability, MirrorLoad, Produce, SerialLoad, ShareConsumers, Transactions, Workload};
+use super::plan::{
+    Baseline, Durability, MirrorLoad, Produce, SerialLoad, ShareConsumers, Transactions, VolumeLoad, Workload,
+};
 use super::target::Goal::{self, AtLeast, AtMost, AtMostPlus, Minimum, Within};
 use kq::record::Codec;
 
@@ -111,6 +113,11 @@ pub(crate) const fn steady_row(
     Row { headline: &[P99, DiskWritesPerSec, DiskBytesPerByte], ..row(name, about, work, targets) }
 }
 
+/// A row that compares the brokers' defaults under full load.
+const fn full_row(name: &'static str, about: &'static str, work: Workload, targets: &'static [(Measure, Goal)]) -> Row {
+    Row { headline: &[MbPerSec, DiskBytesPerByte], ..row(name, about, work, targets) }
+}
+
 /// All rows, in output order.
 pub const ROWS: &[Row] = &[
     steady_row(
@@ -130,6 +137,36 @@ pub const ROWS: &[Row] = &[
         "default settings, librdkafka end to end, 3,000 keyed 1 KB records/s, 1,000 partitions",
         Workload::Steady(MANY),
         STEADY_TARGETS,
+    ),
+    full_row(
+        "full-tool-3",
+        "default settings, Kafka's ProducerPerformance, 1 KB records, 3 partitions",
+        Workload::Volume(VolumeLoad::ProducerTool, 3),
+        &[(ShareOfVolume, Minimum(75.0))],
+    ),
+    full_row(
+        "full-tool-30",
+        "default settings, Kafka's ProducerPerformance, 1 KB records, 30 partitions",
+        Workload::Volume(VolumeLoad::ProducerTool, 30),
+        &[(ShareOfVolume, Minimum(75.0))],
+    ),
+    full_row(
+        "full-16k-1",
+        "default settings, 16 KB batches, 16 connections × 5 in flight, 1 partition",
+        Workload::Volume(VolumeLoad::Batches, 1),
+        &[(ShareOfVolume, Minimum(94.0))],
+    ),
+    full_row(
+        "full-16k-30",
+        "default settings, 16 KB batches, 16 connections × 5 in flight, 30 partitions",
+        Workload::Volume(VolumeLoad::Batches, 30),
+        &[(ShareOfVolume, Minimum(45.0))],
+    ),
+    full_row(
+        "full-16k-300",
+        "default settings, 16 KB batches, 16 connections × 5 in flight, 300 partitions",
+        Workload::Volume(VolumeLoad::Batches, 300),
+        &[(ShareOfVolume, Minimum(45.0))],
     ),
     Row {
         baseline: Some((

@@ -36,7 +36,7 @@ pub(crate) fn require_client(bench: &Bench<'_>) -> Result<(), Failure> {
         Err(failure) => [failure.message].into_iter().chain(failure.causes).collect(),
     };
     check_interrupt(&bench.stop)?;
-    let mut failure = Failure::new("PYTHON", "the steady rows need Python with the confluent_kafka package")
+    let mut failure = Failure::new("PYTHON", "this row needs Python with the confluent_kafka package")
         .hint("run `pip install confluent-kafka`, or name a Python that has it with --python FILE (or KQ_PYTHON)");
     failure.causes.extend(causes);
     Err(failure)

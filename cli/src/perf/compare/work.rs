@@ -10,7 +10,7 @@ use super::load::{Length, consume, produce};
 use super::measure::Measure;
 use super::measure::Measure::*;
 use super::mirror;
-use super::plan::{Durability, Preset, Produce, Workload};
+use super::plan::{ClusterWorkload, Durability, Preset, Produce, Workload};
 use super::readiness::{client, end_offsets, make_topic};
 use super::rows::{MEMORY_LOADS, ONE as FILL, Row};
 use super::scaling;
@@ -28,6 +28,7 @@ use super::throughput::{
 use super::tools::whole_process;
 use super::transactions;
 use super::trio::{self, WarmCluster};
+use super::volume;
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::report::Reporter;
@@ -105,6 +106,7 @@ pub fn sample(
         Workload::Steady(partitions) => {
             turn(&|broker| steady::sample(bench, broker, partitions, broker.previous.is_some()).map(Some))
         }
+        Workload::Volume(load, partitions) => turn(&|broker| volume::sample(bench, broker, load, partitions).map(Some)),
         Workload::ColdRead(plan) => turn(&|broker| measure_cold_read(bench, broker, &plan).map(Some)),
         Workload::Compaction(keys) => turn(&|broker| compaction::sample(reporter, bench, broker, keys).map(Some)),
         Workload::ProducerTool(records, bytes, partitions) => {
@@ -129,6 +131,7 @@ pub fn sample(
             let site = || BrokerSetup::new(bench, kind, Durability::PageCache, row.name);
             groups::load(bench, (row.name, kind), site, groups, kept)
         }
+        Workload::Cluster(ClusterWorkload::Syncs) if kind == Kind::Kafka => Ok(None),
         Workload::Cluster(work) => trio::sample(bench, kind, work, &mut running.cluster, &mut running.notes).map(Some),
     }
 }

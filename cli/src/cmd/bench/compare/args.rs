@@ -33,7 +33,7 @@ pub struct Args {
     /// With --brokers 3, the directory for one broker's data; give it three times for a disk each [default: --data-dir]
     #[arg(long = "broker-dir", value_name = "DIR", value_parser = existing_file)]
     pub broker_dirs: Vec<PathBuf>,
-    /// Python with the confluent-kafka package, for the steady rows [env: KQ_PYTHON] [default: python3]
+    /// Python with the confluent-kafka package, for the steady and syncs rows [env: KQ_PYTHON] [default: python3]
     #[arg(long, value_name = "FILE")]
     pub python: Option<PathBuf>,
     /// Directory with the Apache Kafka jars [env: KAFKA_JARS] [default: the cache directory of tests/run]

@@ -115,18 +115,21 @@ fn run_row(
     running.shared.begin_row(row.work.presets());
     let (mut kqd, mut kafka): (Vec<Sample>, Vec<Sample>) = (Vec::new(), Vec::new());
     let mut notes: Vec<String> = Vec::new();
-    if matches!(row.work, Workload::Steady(_) | Workload::Cluster(ClusterWorkload::Steady(_))) {
-        if let Err(failure) = steady::require_client(bench) {
-            notes.push(format!("failed: {failure}"));
-            return (Outcome { row, findings: Vec::new(), limit: None, notes }, Some(failure));
-        }
+    let is_steady = matches!(row.work, Workload::Steady(_) | Workload::Cluster(ClusterWorkload::Steady(_)));
+    if (is_steady || row.work == Workload::Cluster(ClusterWorkload::Syncs))
+        && let Err(failure) = steady::require_client(bench)
+    {
+        notes.push(format!("failed: {failure}"));
+        return (Outcome { row, findings: Vec::new(), limit: None, notes }, Some(failure));
+    }
+    if is_steady {
         notes.push(format!("each run lasts {} s", bench.steady_seconds));
     }
     let mut failed = None;
     let mut kept = ReusedSetups::new();
     let kinds = [Kind::Kqd, Kind::Kafka].into_iter().filter(|kind| args.only.is_none_or(|only| only == *kind));
     let mut kinds: Vec<Kind> = kinds.collect();
-    // Kafka can run every three-broker row. Those that leave it out only save time.
+    // Kafka can run every three-broker row but `syncs`. Those that leave it out only save time.
     let kafka_rounds = row.kafka_rounds_max.max(u32::from(args.brokers > 1 && args.only == Some(Kind::Kafka)));
     'rounds: for round in 0..args.rounds {
         for kind in [Kind::Kqd, Kind::Kafka] {
@@ -142,6 +145,7 @@ fn run_row(
                     let feature = match row.work {
                         Workload::Transactions(_) => "the second transaction protocol (KIP-890)",
                         Workload::Share(_) => "share groups",
+                        Workload::Cluster(_) => "synced writes with its default settings",
                         _ => "consumer groups",
                     };
                     let note = format!("skipped on {kind}, which does not support {feature}");

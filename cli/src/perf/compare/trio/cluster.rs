@@ -74,12 +74,19 @@ impl LocalCluster {
         durability: Durability,
         cores: Option<u32>,
     ) -> Result<LocalCluster, Failure> {
+        LocalCluster::start_with(bench, kind, durability, |setup| setup.cores = cores)
+    }
+
+    pub(super) fn start_with(
+        bench: &Bench<'_>,
+        kind: Kind,
+        durability: Durability,
+        adjust: impl Fn(&mut BrokerSetup),
+    ) -> Result<LocalCluster, Failure> {
         let all_ports = allocate_ports(BROKERS)?;
         let site = |at| BrokerSetup::in_cluster(bench, kind, durability, "fleet", (&all_ports, at));
         let mut sites = (0..all_ports.len()).map(site).collect::<Result<Vec<BrokerSetup>, Failure>>()?;
-        for setup in &mut sites {
-            setup.cores = cores;
-        }
+        sites.iter_mut().for_each(adjust);
         if kind == Kind::Kafka {
             sites.iter().try_for_each(|setup| setup.add_settings(KAFKA_SETTINGS))?;
         }

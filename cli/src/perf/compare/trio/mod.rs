@@ -6,10 +6,11 @@ mod coordinator_failover;
 mod kcat;
 mod many_partitions;
 pub mod rows;
+mod syncs;
 
 pub use cluster::{BROKERS, LocalCluster};
 
-use super::broker::{Broker, Kind};
+use super::broker::{Broker, BrokerSetup, Kind};
 use super::child::pause;
 use super::load::{Length, produce};
 use super::measure::Measure::*;
@@ -93,6 +94,11 @@ pub fn sample(
                 *jvms = Some(WarmCluster { cluster, plan: None, sample: sample.clone() });
             }
             Ok(sample)
+        }
+        ClusterWorkload::Syncs => {
+            syncs::require_strace(bench)?;
+            let delay = |setup: &mut BrokerSetup| setup.wrapper = syncs::wrapper();
+            syncs::measure(bench, &LocalCluster::start_with(bench, kind, Durability::Defaults, delay)?)
         }
         ClusterWorkload::LeaderFailover => {
             let warm = jvms.take_if(|_| kind == Kind::Kafka).map(|warm| warm.cluster);

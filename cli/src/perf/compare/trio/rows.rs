@@ -59,6 +59,21 @@ pub const ROWS: &[Row] = &[
         &[(P50, AtMostPlus(1.0, 4.0))],
     ),
     Row {
+        kafka_rounds_max: 0,
+        ..row(
+            "syncs",
+            "3 replicas: default settings, syncs in series for librdkafka's operations",
+            Workload::Cluster(ClusterWorkload::Syncs),
+            &[
+                (IdleWriteSyncs, Within(1.2)),
+                (WriteSyncs, Within(2.0)),
+                (CommitSyncs, Within(2.0)),
+                (TransactionSyncs, Within(10.0)),
+                (AbortSyncs, Within(18.0)),
+            ],
+        )
+    },
+    Row {
         kafka_rounds_max: 1,
         ..row(
             "leader",
