@@ -34,6 +34,9 @@ _kq() {
             kq,broker)
                 cmd="kq__subcmd__broker"
                 ;;
+            kq,client)
+                cmd="kq__subcmd__client"
+                ;;
             kq,cluster)
                 cmd="kq__subcmd__cluster"
                 ;;
@@ -207,6 +210,9 @@ _kq() {
                 ;;
             kq__subcmd__broker,promote)
                 cmd="kq__subcmd__broker__subcmd__promote"
+                ;;
+            kq__subcmd__client,list)
+                cmd="kq__subcmd__client__subcmd__list"
                 ;;
             kq__subcmd__cluster,apply)
                 cmd="kq__subcmd__cluster__subcmd__apply"
@@ -527,7 +533,7 @@ _kq() {
 
     case "${cmd}" in
         kq)
-            opts="-h -V --help --version topic console-producer console-consumer push schema dump-log group txn cluster broker mirror backup set-aside quorum feature config user token acl quota export diff apply playground ui install uninstall releases release ps resume audit dist xcall top logs restore doctor bench profile completion generate version"
+            opts="-h -V --help --version topic console-producer console-consumer push schema dump-log group txn cluster broker mirror backup set-aside quorum feature config user token acl client quota export diff apply playground ui install uninstall releases release ps resume audit dist xcall top logs restore doctor bench profile completion generate version"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2127,6 +2133,90 @@ _kq() {
                 return 0
             fi
             case "${prev}" in
+                --bootstrap-server)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --command-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --output)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        kq__subcmd__client)
+            opts="-h --help list"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        kq__subcmd__client__subcmd__list)
+            opts="-t -b -C -X -o -v -q -h --topic --user --broker --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --topic)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -t)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --user)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --broker)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --bootstrap-server)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -5825,7 +5915,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__group__subcmd__lag)
-            opts="-b -C -X -o -v -q -h --by --max-lag --watch --interval --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-b -C -X -o -v -q -h --by --max-lag --max-age --watch --interval --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5836,6 +5926,10 @@ _kq() {
                     return 0
                     ;;
                 --max-lag)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --max-age)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -9506,7 +9600,7 @@ _kq() {
                     return 0
                     ;;
                 --section)
-                    COMPREPLY=($(compgen -W "summary partitions configs offsets size remote" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "summary partitions configs offsets size remote clients" -- "${cur}"))
                     return 0
                     ;;
                 --bootstrap-server)
@@ -9677,7 +9771,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__topic__subcmd__list)
-            opts="-d -i -r -b -C -X -o -v -q -h --detailed --internal --regex --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-d -i -r -b -C -X -o -v -q -h --detailed --internal --regex --unused --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -9688,6 +9782,10 @@ _kq() {
                     return 0
                     ;;
                 -r)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --unused)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

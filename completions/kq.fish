@@ -45,6 +45,7 @@ complete -c kq -n "__fish_kq_needs_command" -f -a "config" -d 'Get, set, unset a
 complete -c kq -n "__fish_kq_needs_command" -f -a "user" -d 'List, create and delete SCRAM users, and change their passwords'
 complete -c kq -n "__fish_kq_needs_command" -f -a "token" -d 'List, create, renew and expire delegation tokens'
 complete -c kq -n "__fish_kq_needs_command" -f -a "acl" -d 'List, add and remove ACLs, and explain access decisions'
+complete -c kq -n "__fish_kq_needs_command" -f -a "client" -d 'List the clients of the cluster'
 complete -c kq -n "__fish_kq_needs_command" -f -a "quota" -d 'List, set and delete client quotas'
 complete -c kq -n "__fish_kq_needs_command" -f -a "export" -d 'Print the topics, group settings, users, ACLs, quotas and schemas as TOML for `kq apply`'
 complete -c kq -n "__fish_kq_needs_command" -f -a "diff" -d 'Show how the cluster\'s topics, users, ACLs, quotas and schemas differ from files'
@@ -105,6 +106,7 @@ complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from create" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s r -l regex -d 'Only topics whose full name matches this regex' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -l unused -d 'Only topics that no client has written or read for this long, and those for which that is unknown' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -125,12 +127,13 @@ complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -s r -l regex -d 'Describe the topics whose full name matches this regex' -r
-complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -l section -d 'Only these sections: summary, partitions, configs, offsets, size, remote' -r -f -a "summary\t'One row per topic, with its durability guarantee'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -l section -d 'Only these sections: summary, partitions, configs, offsets, size, remote, clients' -r -f -a "summary\t'One row per topic, with its durability guarantee'
 partitions\t'One row per partition'
 configs\t'Settings that differ from the default'
 offsets\t'Start and end offset of each partition'
 size\t'Size of each replica'
-remote\t'Local and remote size of each partition that is tiered or backed up'"
+remote\t'Local and remote size of each partition that is tiered or backed up'
+clients\t'The applications that write or read each topic'"
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from describe" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -628,7 +631,7 @@ complete -c kq -n "__fish_kq_using_subcommand dump-log" -s h -l help -d 'Print h
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "list" -d 'List groups'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "describe" -d 'Show the offsets, lag, members, tasks or state of groups'
-complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "lag" -d 'Show the lag of groups; exit with 10 if it exceeds --max-lag'
+complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "lag" -d 'Show the lag of groups in records and seconds; exit with 10 if it exceeds a limit'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "seek" -d 'Reset a group\'s offsets. Shows the changes; -y applies them'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "delete" -d 'Delete groups and their offsets'
 complete -c kq -n "__fish_kq_using_subcommand group; and not __fish_seen_subcommand_from list describe lag seek delete delete-offsets copy redrive" -f -a "delete-offsets" -d 'Delete a group\'s offsets for some topics or partitions'
@@ -681,6 +684,7 @@ complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_
 topic\t'One row per group and topic'
 partition\t'One row per group and partition'"
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -l max-lag -d 'Exit with 10 if the lag in any row exceeds N' -r
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -l max-age -d 'Exit with 10 if the oldest unprocessed record in any row is older than this' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -l interval -d 'Refresh interval for --watch' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
@@ -696,7 +700,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
-complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -l watch -d 'Repeat until interrupted or until --max-lag is exceeded'
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -l watch -d 'Repeat until interrupted or until a limit is exceeded'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -s h -l help -d 'Print help'
@@ -2668,6 +2672,28 @@ complete -c kq -n "__fish_kq_using_subcommand acl; and __fish_seen_subcommand_fr
 complete -c kq -n "__fish_kq_using_subcommand acl; and __fish_seen_subcommand_from check" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand acl; and __fish_seen_subcommand_from check" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand acl; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand client; and not __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand client; and not __fish_seen_subcommand_from list" -f -a "list" -d 'List the connected applications, busiest first, and the clients that were refused'
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -s t -l topic -d 'Only the connections that write or read this topic' -r
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -l user -d 'Only the clients of this user' -r
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -l broker -d 'Only the connections to this broker' -r
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand client; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand quota; and not __fish_seen_subcommand_from list set delete" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand quota; and not __fish_seen_subcommand_from list set delete" -f -a "list" -d 'List quotas'
 complete -c kq -n "__fish_kq_using_subcommand quota; and not __fish_seen_subcommand_from list set delete" -f -a "set" -d 'Set quotas of a user, a client.id or an IP address'

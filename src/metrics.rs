@@ -79,6 +79,8 @@ metrics! {
     GROUPS: Gauge "kqd_groups", "Groups coordinated here, by state.";
     GROUP_MEMBERS: Gauge "kqd_group_members", "Members of a group coordinated here.";
     GROUP_LAG: Gauge "kqd_group_lag", "Records that a group has not committed, summed over a topic.";
+    GROUP_LAG_TIME: Gauge "kqd_group_lag_seconds", "Age of the oldest record of a topic that a group has not processed.";
+    GROUP_RETENTION: Gauge "kqd_group_retention_ratio", "How close retention is to that record; at 1 it may be deleted.";
     GROUP_REBALANCES: Counter "kqd_group_rebalances_total", "Rebalances of the groups coordinated here.";
 
     STREAMS_GROUP_TASKS: Gauge "kqd_streams_group_tasks", "Tasks of a streams group coordinated here, by state.";
@@ -115,6 +117,7 @@ metrics! {
     ADOPTED_TOPICS: Gauge "kqd_adopted_topics", "Tiered topics of another cluster that were restored in place.";
     TABLE_ROWS: Gauge "kqd_table_rows", "Entries of mirrors, tiered storage and delegation tokens in the metadata.";
 
+    GUARD_RAILS: Gauge "kqd_guard_rails", "Topic policy settings, and topics with deletion.protection.enable.";
     FAILED_LOGINS: Counter "kqd_failed_logins_total", "Failed SASL logins.";
     DENIALS: Counter "kqd_authorization_denials_total", "Operations denied by the authorizer.";
     THROTTLED_REQUESTS: Counter "kqd_throttled_requests_total", "Requests throttled by a client quota, by API.";

@@ -260,6 +260,27 @@ groups:
             Group {{ $labels.group }} is {{ $value }} records behind on {{ $labels.topic }}, and the lag is growing.
           description: "`kq group describe` shows its members and the lag of each partition."
 
+      - alert: KqGroupBehind
+        # A group without members is stopped on purpose more often than not. KqGroupNearRetention covers it.
+        expr: >-
+          max by (cluster, group, topic) (kqd_group_lag_seconds) > 900
+          and on (cluster, group) max by (cluster, group) (kqd_group_members) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}.
+          description: "`kq group lag --by partition` shows the age of each partition's oldest unprocessed record."
+
+      - alert: KqGroupNearRetention
+        expr: max by (cluster, group, topic) (kqd_group_retention_ratio) >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Retention is about to delete records of {{ $labels.topic }} that group {{ $labels.group }} has not processed.
+          description: Start or speed up its consumers, raise the topic's retention, or delete a group that is obsolete.
+
       - alert: KqDeadLettersFailing
         expr: increase(kqd_share_dead_letter_failures_total[5m]) > 0
         for: 10m

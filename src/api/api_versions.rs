@@ -90,6 +90,7 @@ pub(super) fn handle(
     if code == ErrorCode::None {
         let (name, version) = (&request.client_software_name, &request.client_software_version);
         broker.telemetry.set_software(&broker.state, cx.to.conn, name, version);
+        broker.clients.set_software(cx.to.conn, name, version);
     }
     let key_max = match &*request.client_software_name {
         "kafka-python" => KAFKA_PYTHON_KEY_MAX,

@@ -27,7 +27,12 @@ pub(super) fn authenticate(
     let listener = state.settings.security.listeners.get(frame.peer.listener);
     let Some(sasl) = listener.and_then(|listener| listener.sasl.as_ref()) else { return Ok(ControlFlow::Continue(())) };
     let attempt = Attempt { state, sasl, conn: frame.conn, peer: frame.peer };
-    check_frame(sessions, attempt, now, frame, out).map_err(|reason| {
+    let checked = check_frame(sessions, attempt, now, frame, out);
+    if let Some((user, reason)) = state.audit.borrow_mut().failed_login.take() {
+        let principal = if user.is_empty() { user } else { format!("User:{user}") };
+        broker.clients.refuse(now, frame.conn, &principal, &reason);
+    }
+    checked.map_err(|reason| {
         // Frames that were pipelined behind this one still arrive.
         sessions.close(frame.conn);
         format!("on listener {}: {reason}", attempt.listener_name())

@@ -5,8 +5,10 @@
 use super::{Api, Context};
 use crate::broker::{Broker, Delayed, ReplyTo, WaitFor, cx};
 use crate::broker::{PartitionStatus, wait_ms};
+use crate::config::guard_rails::is_protected;
 use crate::error::ErrorCode;
 use crate::message;
+use crate::meta::ResourceType;
 use crate::removal::Deletion;
 use crate::step::Effect;
 use crate::types::{LogId, Offset};
@@ -129,7 +131,8 @@ impl Delayed<Vec<PartitionStatus>> for DelayedDeleteRecords {
 fn check(broker: &Broker, topic: &str, wanted: &DeleteRecordsPartition) -> Result<(LogId, Offset), ErrorCode> {
     let log = broker.cache().log_of_name(topic, wanted.partition_index)?;
     let hosted = broker.replicas.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    if (hosted.settings.compact && !hosted.settings.delete) || hosted.is_read_only() {
+    let is_protected = is_protected(broker.state.image.overrides(ResourceType::Topic, topic));
+    if (hosted.settings.compact && !hosted.settings.delete) || hosted.is_read_only() || is_protected {
         return Err(ErrorCode::PolicyViolation);
     }
     let leader = hosted.leader()?;

@@ -126,6 +126,9 @@ fn try_dispatch<'a>(
     frame: Frame<'a>,
     out: &mut Vec<Effect<'a>>,
 ) -> Result<(), String> {
+    if frame.slot == 0 {
+        broker.clients.identify(frame.conn, frame.bytes);
+    }
     let is_secured = broker.security.is_enabled();
     if is_secured && require_login(broker, now, frame, out)?.is_break() {
         return Ok(());

@@ -17,6 +17,7 @@ mod session;
 pub use follower::completes_fetch;
 
 use super::{Api, Context};
+use crate::broker::clients::{Measure, Role};
 use crate::broker::{Access, Caller, WAIT_MS_MAX, WakeReason};
 use crate::broker::{Broker, Delayed, LeadershipChecks, LiveBroker, ReplyTo, SessionKey, SessionPart, cx};
 use crate::error::ErrorCode;
@@ -253,6 +254,9 @@ fn attempt(broker: &mut Broker, fetch: DelayedFetch, out: &mut Vec<Effect<'_>>) 
     let mut plans: Vec<PartitionPlan> = Vec::with_capacity(fetch.parts.len());
     for parts in fetch.parts.chunk_by(|(a, _), (b, _)| is_of_topic(a, b.topic_id, &b.topic)) {
         let topic = topic_of(broker, &fetch, &parts[0].0);
+        if let Ok(id) = topic {
+            broker.on_topic_request(fetch.to.conn, Role::Reader, id, 0);
+        }
         plans.extend(parts.iter().map(|(key, part)| check(broker, &fetch, topic, key.partition, part)));
     }
     let unconfirmed: Vec<LogId> = plans.iter().filter(|c| c.needs_leader_check).filter_map(|c| c.log).collect();
@@ -473,10 +477,12 @@ fn send_response(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionP
     if let SessionMode::Continue(id) = fetch.session {
         response.session_id = id;
     }
-    if broker.security.quotas.throttles_fetch(now, fetch.to, plans.iter().map(|plan| bytes_of(&plan.data)).sum()) {
+    let bytes = plans.iter().map(|plan| bytes_of(&plan.data)).sum();
+    if broker.security.quotas.throttles_fetch(now, fetch.to, bytes) {
         // The session records nothing as sent, so the next fetch returns all of this. A full fetch opens no session.
         return fetch.to.reply(&response, out);
     }
+    broker.clients.count(now, fetch.to.conn, Measure::BytesOut, bytes);
     if let SessionMode::Open = fetch.session {
         let parts = || fetch.parts.iter().cloned().collect();
         response.session_id = broker.fetch.sessions.open(now, fetch.to.conn, parts).unwrap_or(0);

@@ -7,6 +7,7 @@ use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
 use crate::config::change::{Layer, Resource, check_cleaner_buffer};
 use crate::config::cordon::{self, CORDONED_LOG_DIRS};
+use crate::config::guard_rails::PROTECTION;
 use crate::config::{
     Op, TopicSettings, apply_op, client_metrics, describe_broker, describe_group, describe_topic, group_config,
 };
@@ -248,10 +249,17 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
         let inherited = described.iter().find(|setting| setting.name == name.as_str()).and_then(|s| s.value.as_deref());
         apply_op(resource, &mut after, inherited, name, op, value.as_deref()).map_err(|e| invalid(e.to_string()))?;
     }
+    let image = broker.cache().latest_image();
+    let is_changed = |name: &&String| before.get(*name) != after.get(*name);
+    image.check_guard_rail_support(broker.state.node, after.keys().filter(is_changed))?;
     match resource {
         Resource::Topic => {
             TopicSettings::resolve(&broker.state.settings, &after).map_err(|e| invalid(e.to_string()))?;
             check_tiering(&change.name, before, &after).map_err(|e| invalid(e.to_string()))?;
+            if change.replace_all && !after.contains_key(PROTECTION) {
+                image.check_unprotected(&change.name, "an AlterConfigs request that leaves this config out")?;
+            }
+            image.check_topic_change(&broker.state.settings, &change.name, &after)?;
         }
         Resource::Group => group_config::check(&broker.state.settings, &after).map_err(|e| invalid(e.to_string()))?,
         Resource::ClientMetrics => {}
@@ -275,6 +283,13 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
             for name in named.iter().filter(|name| after.contains_key(**name)) {
                 check_cleaner_buffer(name, &settings)
                     .map_err(|e| Refusal::new(ErrorCode::InvalidRequest, e.to_string()))?;
+            }
+            let (cluster, own) = if layer == Layer::Cluster { (before, own) } else { (cluster, before) };
+            if let Ok(current) = broker.state.file_settings.with_dynamic(cluster, own) {
+                image.check_default_change(
+                    (&current, &settings),
+                    before.keys().chain(after.keys()).filter(is_changed),
+                )?;
             }
         }
     }

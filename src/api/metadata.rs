@@ -7,6 +7,7 @@
 
 use super::{Api, Context};
 use crate::broker::{Access, Broker, Caller, LiveBroker, respond};
+use crate::change_log::Change;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::message;
@@ -159,7 +160,13 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
             for (name, refusal) in results.into_iter().filter_map(|(name, result)| Some((name, result.err()?))) {
                 // Some clients treat any other error as permanent and drop their records, even if the cause is
                 // temporary, such as too few brokers.
-                if refusal.code == ErrorCode::InvalidTopicException {
+                let is_limited = !broker.state.internal.topic_limits.is_off();
+                if refusal.code == ErrorCode::PolicyViolation && is_limited {
+                    // The response has no room for the message.
+                    let change = Change::info("cannot auto-create a topic", &name, &refusal.message);
+                    broker.state.log_change(change, |line| line.field("topic", &name));
+                    refused.push((name, refusal.code));
+                } else if refusal.code == ErrorCode::InvalidTopicException {
                     refused.push((name, refusal.code));
                 } else if refusal.code != ErrorCode::TopicAlreadyExists {
                     let message = format!("cannot auto-create topic {name}: {}", refusal.message);

@@ -52,6 +52,8 @@ pub mod describe_acls;
 #[doc(hidden)]
 pub mod describe_backup;
 pub mod describe_client_quotas;
+#[doc(hidden)]
+pub mod describe_clients;
 pub mod describe_cluster;
 pub mod describe_configs;
 pub mod describe_delegation_token;
@@ -60,6 +62,8 @@ pub mod describe_demotions;
 pub mod describe_groups;
 #[doc(hidden)]
 pub mod describe_health;
+#[doc(hidden)]
+pub mod describe_lag_times;
 pub mod describe_log_dirs;
 pub mod describe_mirrors;
 #[doc(hidden)]
@@ -73,6 +77,8 @@ pub mod describe_share_group_offsets;
 #[doc(hidden)]
 pub mod describe_share_waits;
 pub mod describe_topic_partitions;
+#[doc(hidden)]
+pub mod describe_topic_usage;
 pub mod describe_transactions;
 pub mod describe_user_scram_credentials;
 mod dispatch;
@@ -480,6 +486,9 @@ table! {
     describe_share_drops::DescribeShareDrops,
     describe_owners::DescribeOwners,
     alter_owners::AlterOwners,
+    describe_clients::DescribeClients,
+    describe_topic_usage::DescribeTopicUsage,
+    describe_lag_times::DescribeLagTimes,
 }
 
 /// The row of `key`, if the API is supported.

@@ -13,6 +13,7 @@ pub use summarize::summarize;
 
 use super::metadata::is_internal;
 use super::{Api, Context};
+use crate::broker::clients::Role;
 use crate::broker::{
     AppendInfo, BatchRejection, Broker, Callback, Delayed, LiveBroker, ReplyTo, SequenceRange, TopicRef, WaitFor, cx,
 };
@@ -171,6 +172,10 @@ fn append_and_respond<'a>(
     let mut waits = Vec::new();
     for (t, topic) in request.topic_data.into_iter().enumerate() {
         let known = checks.topic_of(broker, to.version, t, &topic);
+        if let Ok(id) = known {
+            let records = topic.partition_data.iter().filter_map(|data| data.records.as_ref());
+            broker.on_topic_request(to.conn, Role::Writer, id, records.map(|it| it.bytes().len()).sum());
+        }
         let name = known.ok().and_then(|id| broker.state.image.topic_by_id(id)).map(|known| known.name.as_str());
         let is_refused = name.is_some_and(is_internal) && !sender.is_admin;
         let mut partition_responses = Vec::with_capacity(capacity(topic.partition_data.len()));
@@ -280,7 +285,7 @@ fn finish_without_ack(to: ReplyTo, response: &ProduceResponse<'_>, out: &mut Vec
     match parts.map(|part| part.error_code).find(|code| *code != 0) {
         Some(code) => {
             let code = ErrorCode::from_code(code);
-            out.push(Effect::RequestFailed { api: Produce::NAME, code, count: 1 });
+            out.push(Effect::RequestFailed { conn: to.conn, api: Produce::NAME, code, count: 1 });
             out.push(Effect::close(to.conn, CloseKind::FailedProduce, code));
         }
         None => out.push(Effect::Reply { conn: to.conn, slot: to.slot, chunks: Vec::new(), throttle_ms: 0 }),

@@ -2,12 +2,15 @@
 //!
 //! v2 adds the acquire mode (KIP-1206) and the renewal of locks (KIP-1222).
 
+use super::share_groups::then;
 use super::{Api, Context};
+use crate::broker::clients::{Measure, Role};
+use crate::broker::{Access, ReplyTo, WAIT_MS_MAX, cx};
 use crate::broker::{Broker, FetchLimits, LiveBroker, PartitionResult, Requester, ShareRequest, ShareResult};
-use crate::broker::{ReplyTo, WAIT_MS_MAX, cx, respond};
 use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::feature;
+use crate::security::acl::{Operation, ResourceKind};
 use crate::share::ShareError;
 use crate::share::partition::{self, AcquireLimits, AcquireMode, AcquiredRange};
 use crate::share::session::{ShareSessionKey, TopicPartition};
@@ -129,7 +132,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ShareFetchRe
     for topic in &request.forgotten_topics_data {
         forgotten.extend(topic.partitions.iter().map(|index| (topic.topic_id, *index)));
     }
-    let group = Arc::clone(&session.group);
+    let key = session.clone();
     let request = ShareRequest {
         session,
         epoch: request.share_session_epoch,
@@ -139,9 +142,21 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ShareFetchRe
         forgotten,
         fetch: Some(limits),
     };
-    let operation =
-        respond(move |broker, result: ShareResult, out| send(to, response(broker, listener, &group, result), out));
+    let (group, caller) = (Arc::clone(&key.group), request.requester.caller.clone());
+    let operation = then(move |broker, result: ShareResult, out| {
+        let bytes = result.iter().flatten().map(|(_, result)| result.records.len() as u64).sum();
+        broker.clients.count(broker.state.now, to.conn, Measure::BytesOut, bytes);
+        send(to, response(broker, listener, &group, result), out);
+    });
     broker.share_partitions.submit(cx!(broker, out), &mut broker.replicas, request, operation);
+    for id in broker.share_partitions.topics_of(&key) {
+        let Some(topic) = broker.state.image.topic_by_id(id) else { continue };
+        let may_read =
+            |caller| Access::new(&broker.state, caller).permits(Operation::Read, ResourceKind::Topic, &topic.name);
+        if caller.as_ref().is_none_or(may_read) {
+            broker.on_topic_request(to.conn, Role::Reader, id, 0);
+        }
+    }
 }
 
 /// Checks that share groups are enabled and that a request names its session properly.

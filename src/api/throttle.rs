@@ -24,6 +24,7 @@ use super::share_fetch::ShareFetch;
 use super::write_share_group_state::WriteShareGroupState;
 use super::write_txn_markers::WriteTxnMarkers;
 use super::{Api, Context, Row, ServedBy};
+use crate::broker::clients::Measure;
 use crate::broker::security::quotas::{ClientRequest, Throttle, Usage};
 use crate::broker::{Access, Broker};
 use crate::security::acl::Operation;
@@ -81,6 +82,7 @@ pub(crate) fn on_replies(broker: &mut Broker, earlier: usize, out: &mut [Effect<
                 && let Some(row) = super::find(throttle.api_key)
             {
                 broker.counters.count_throttled(row.name, throttle.delay_ms);
+                broker.clients.count(now, *conn, Measure::ThrottledMs, throttle.delay_ms.unsigned_abs());
             }
             *throttle_ms = report(throttle, chunks).unsigned_abs();
         }

@@ -288,6 +288,8 @@ pub(crate) enum Event {
     /// Startup cannot finish unless retention frees disk space.
     SpaceNeeded,
 
+    /// The broker itself has written to a topic for a client.
+    TopicUsed(Uuid),
     /// The controller should get a heartbeat at once.
     HeartbeatDue,
     /// This node has closed a channel. Its requests in flight get no response.

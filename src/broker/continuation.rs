@@ -3,7 +3,8 @@
 use super::backup::BackupResult;
 use super::cluster::{ControllerRequest, NodeView};
 use super::coordinator::ShardRead;
-use super::purgatory::{Callback, Delayed, PartitionStatus, Token};
+use super::lag::LagResult;
+use super::purgatory::{Callback, Delayed, PartitionStatus, Token, WakeReason};
 use super::remote::RemoteLogManager;
 use super::repair::{Repairs, ReplicaResult};
 use super::replica_manager::ReplicaManager;
@@ -12,7 +13,7 @@ use super::share::{Attempt, CallResult, SharePartitionCall};
 use super::txn::MarkerDelivery;
 use super::{Broker, Cx, MirrorInput, cx};
 use crate::error::ErrorCode;
-use crate::event::{CloseKind, Level, QueryResult};
+use crate::event::{CloseKind, Level, PeerChannel, QueryResult};
 use crate::meta::Reply;
 use crate::record::job::RecordJobResult;
 use crate::replica::IsrChange;
@@ -239,4 +240,37 @@ pub fn to_mirrors<T>(convert: impl FnOnce(T) -> MirrorInput + Send + 'static) ->
         }
     }
     Box::new(ToMirrors(convert))
+}
+
+/// The timeout of the request for lag times with this id.
+pub(super) struct SearchTimeout(pub u64);
+
+impl Delayed<WakeReason> for SearchTimeout {
+    fn complete(self: Box<Self>, broker: &mut Broker, _: WakeReason, out: &mut Vec<Effect<'_>>) {
+        broker.lag_searches.finish(cx!(broker, out), self.0);
+    }
+}
+
+/// A scrape has queued requests for lag times. This broker's own run one after the other.
+pub(super) struct LagTimesDue;
+
+impl Delayed<WakeReason> for LagTimesDue {
+    fn complete(self: Box<Self>, broker: &mut Broker, _: WakeReason, out: &mut Vec<Effect<'_>>) {
+        let (now, own_id) = (broker.state.now, broker.state.node);
+        for node in broker.lag_times.on_due(now, own_id) {
+            broker.reset_channel(node, PeerChannel::DeadLetters, out);
+        }
+        if let Some((_, positions)) = broker.lag_times.next_request(now, |node| node == own_id) {
+            let sources = (&broker.replicas, &broker.share_partitions);
+            broker.lag_searches.submit(cx!(broker, out), sources, positions, self);
+        }
+    }
+}
+
+impl Delayed<Vec<LagResult>> for LagTimesDue {
+    fn complete(self: Box<Self>, broker: &mut Broker, results: Vec<LagResult>, _: &mut Vec<Effect<'_>>) {
+        broker.lag_times.on_response(broker.state.now, broker.state.node, results);
+        // The next request is left to a later step.
+        broker.lag_times.schedule(broker.state.now + 1, &mut broker.purgatory);
+    }
 }

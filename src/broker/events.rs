@@ -120,6 +120,7 @@ impl Broker {
             }
             Event::BrokerGone(id) => self.report_broker_disconnect(id, DisconnectReason::Broken, out),
             Event::SpaceNeeded => self.replicas.begin_retention(cx!(self, out)),
+            Event::TopicUsed(topic) => self.on_topic_used(topic),
             Event::HeartbeatDue => self.cluster.lifecycle.expedite_heartbeat(self.state.now),
             Event::ChannelClosed(node, channel) => {
                 self.on_channel_closed(node, channel, DisconnectReason::Unreached, out)
@@ -180,7 +181,7 @@ impl Broker {
     ) {
         if matches!(command, Command::Heartbeat(_)) {
             let cx = cx!(self, out);
-            self.cluster.reporter.renew(cx, &self.replicas, &self.fetch, &self.repairs);
+            self.cluster.reporter.renew(cx, &self.replicas, &self.fetch, &self.repairs, self.usage.report(cx.image));
         }
         if !self.state.settings.cluster.is_cluster() {
             return self.command(command, operation, out);
@@ -245,6 +246,7 @@ impl Broker {
                 let cx = cx!(self, out);
                 self.dead_letters.peers().on_disconnect(cx, node);
                 self.repairs.peers_mut().on_disconnect(cx, node);
+                self.lag_times.on_disconnect(node);
             }
             PeerChannel::Markers => {
                 self.end_offsets.on_disconnect(node);

@@ -141,6 +141,7 @@ fn earlier(a: Option<Millis>, b: Option<Millis>) -> Option<Millis> {
 impl Broker {
     /// Starts the broker by opening the metadata log, which drives the rest of startup.
     pub(crate) fn begin(&mut self, out: &mut Vec<Effect<'_>>) {
+        self.usage.start(self.state.now);
         self.metadata.poll_voters(cx!(self, out));
         self.route(out);
         self.metadata.open_metadata(cx!(self, out));
@@ -180,6 +181,9 @@ impl Broker {
                     operation.complete(self, *result, out);
                 }
             }
+            Input::FoundRecord { token, result } => {
+                self.lag_searches.on_found(cx, (replicas, &self.share_partitions), token, result);
+            }
             Input::Ensemble(event) => metadata.on_zookeeper_event(cx, event),
             Input::Stop => cluster.lifecycle.begin_shutdown(cx, NodeView { replicas, metadata }),
             Input::Disconnected { conn } => self.on_disconnect(conn, out),
@@ -196,6 +200,7 @@ impl Broker {
             Input::Start
             | Input::WallClock(_)
             | Input::Accepted { .. }
+            | Input::Refused { .. }
             | Input::Connection { .. }
             | Input::Frame { .. }
             | Input::PeerReply { .. }
@@ -211,6 +216,9 @@ impl Broker {
             ConnectionFact::CertificateUser(name) => {
                 security.sessions.set_certificate_principal(conn, Principal::user(name))
             }
+            ConnectionFact::Refused(reason) => {
+                self.clients.refuse(self.state.now, conn, security.sessions.principal(conn).as_str(), reason);
+            }
             ConnectionFact::Trusted => security.sessions.trust(conn),
             ConnectionFact::RequestMicros(micros) => security.quotas.record_request_time(conn, micros),
         }
@@ -221,6 +229,7 @@ impl Broker {
         self.fetch.sessions.disconnected(conn);
         self.fetch.followers.disconnected(conn);
         self.telemetry.disconnected(conn);
+        self.clients.disconnected(conn);
         self.step_aside.disconnected(conn);
         self.share_partitions.disconnected(cx!(self, out), &mut self.replicas, conn);
         self.metadata.disconnected(conn);

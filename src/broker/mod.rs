@@ -5,6 +5,7 @@
 //! in `events`, and committed metadata in `publish`.
 
 pub(crate) mod backup;
+pub(crate) mod clients;
 mod cluster;
 mod connection;
 mod context;
@@ -15,6 +16,7 @@ mod fetch;
 pub(crate) mod health;
 mod health_of_shares;
 mod inputs;
+pub(crate) mod lag;
 mod metadata_changes;
 mod metadata_log;
 mod metrics;
@@ -114,7 +116,7 @@ impl ReplyTo {
         out.push(Effect::Reply { conn: self.conn, slot: self.slot, chunks: writer.into_chunks(), throttle_ms: 0 });
         for (code, count) in errors {
             let (api, code) = (M::NAME.trim_end_matches("Response"), ErrorCode::from_code(code));
-            out.push(Effect::RequestFailed { api, code, count });
+            out.push(Effect::RequestFailed { conn: self.conn, api, code, count });
         }
     }
 
@@ -147,6 +149,10 @@ pub struct Broker {
     pub(crate) purgatory: Purgatory,
     pub(crate) events: VecDeque<Event>,
     pub(crate) connections: Connections,
+    pub(crate) clients: clients::Clients,
+    pub(crate) usage: clients::UsageReporter,
+    pub(crate) lag_searches: lag::LagSearches,
+    pub(crate) lag_times: lag::LagTimes,
     pub(crate) replicas: ReplicaManager,
     pub(crate) remote: remote::RemoteLogManager,
     pub(crate) backups: backup::Backups,
@@ -182,6 +188,10 @@ impl Broker {
             purgatory: Purgatory::default(),
             events: VecDeque::new(),
             connections: Connections::default(),
+            clients: clients::Clients::default(),
+            usage: clients::UsageReporter::default(),
+            lag_searches: lag::LagSearches::default(),
+            lag_times: lag::LagTimes::default(),
             replicas: ReplicaManager::new(),
             remote: remote::RemoteLogManager::new(settings.clone(), seed[0].rotate_left(13) ^ seed[1]),
             backups: backup::Backups::default(),
@@ -271,8 +281,12 @@ impl Broker {
             remote: &self.remote,
             backups: &self.backups,
             repairs: &self.repairs,
+            share_coordinator: &self.share_coordinator,
+            lag_times: &mut self.lag_times,
         };
-        cursor.collect(&mut sources, sink)
+        let next = cursor.collect(&mut sources, sink);
+        self.lag_times.schedule(self.state.now, &mut self.purgatory);
+        next
     }
 
     pub(crate) fn health_view(&self) -> health::HealthView<'_> {
@@ -289,6 +303,21 @@ impl Broker {
             set_aside: &self.set_aside,
             repairs: &self.repairs,
             share_partitions: &self.share_partitions,
+        }
+    }
+
+    /// Counts a client's request for a topic, with the bytes that it writes.
+    #[inline]
+    pub(crate) fn on_topic_request(&mut self, conn: ConnId, role: clients::Role, topic: Uuid, bytes: usize) {
+        if self.clients.on_use(self.state.now, conn, role, topic, bytes) {
+            self.on_topic_used(topic);
+        }
+    }
+
+    #[cold]
+    fn on_topic_used(&mut self, topic: Uuid) {
+        if self.usage.note(&self.state, topic) {
+            self.cluster.lifecycle.expedite_heartbeat(self.state.now);
         }
     }
 

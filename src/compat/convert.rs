@@ -108,7 +108,7 @@ conversions! {
         step::Effect::Restart { log, generation, start, seed: None, .. } => Effect::Restart { log, generation, start },
         step::Effect::Peer { node, channel, address } => Effect::Peer { node, lane: channel, address },
         step::Effect::Send { node, channel, frame } => Effect::Send { node, lane: channel, frame },
-        step::Effect::RequestFailed { api, code, count } => {
+        step::Effect::RequestFailed { api, code, count, .. } => {
             return Effect::from_internal(request_failure_note(api, code, count));
         }
         // The released node returns these from methods of their own.
@@ -118,6 +118,7 @@ conversions! {
         | step::Effect::Remote(_)
         | step::Effect::Scrub(_)
         | step::Effect::SetAside(_)
+| step::Effect::FindRecord { .. }
         | step::Effect::Source(_)
         | step::Effect::Telemetry(_)
         | step::Effect::Admit { .. } => return None,

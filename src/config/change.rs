@@ -3,7 +3,7 @@
 use super::error::ConfigError;
 use super::nearest::nearest;
 use super::setting::{Dynamic, Kind, Setting, list};
-use super::{BrokerSettings, client_metrics, group_config, table, topic};
+use super::{BrokerSettings, client_metrics, group_config, guard_rails, table, topic};
 use std::collections::BTreeMap;
 
 /// An IncrementalAlterConfigs operation. The discriminants are the wire codes.
@@ -155,6 +155,9 @@ pub(super) fn check_dynamic(layer: Layer, name: &str, value: &str) -> Result<(),
             "Broker-level log.flush.interval.messages cannot be altered because leader eligibility depends on it.",
         )
         .hint("set it for the whole cluster, or flush.messages for a topic")),
+        (_, Layer::Broker) if guard_rails::LIMITS.contains(&name) => {
+            Err(ConfigError::new(format!("{name} cannot be set for one broker.")).hint("set it for the whole cluster"))
+        }
         _ if name == "log.cleaner.threads" && value.trim().parse::<i32>() == Ok(0) => {
             Err(ConfigError::new("Log cleaner threads should be at least 1"))
         }

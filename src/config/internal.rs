@@ -3,6 +3,7 @@
 //!
 //! Reading cannot fail, because each value was checked against its row in [`table`](super::table) when it was set.
 
+use super::guard_rails::TopicLimits;
 use super::remote::TopicRemoteSettings;
 use super::security::TokenSettings;
 use super::setting::{list, parse_bool};
@@ -35,6 +36,7 @@ pub(crate) struct InternalSettings {
     /// `None` if delegation tokens are disabled.
     pub tokens: Option<TokenSettings>,
     pub healing: HealingSettings,
+    pub topic_limits: TopicLimits,
     /// Defaults for groups without overrides.
     pub group: InternalGroupSettings,
 }
@@ -117,6 +119,7 @@ impl InternalSettings {
             registry_topic: text("schema.registry.topic").to_owned(),
             tokens: TokenSettings::of(broker),
             healing: HealingSettings::of(broker),
+            topic_limits: TopicLimits::read(|name| broker.value(name)),
             group: InternalGroupSettings::in_force(broker, &BTreeMap::new()),
         }
     }

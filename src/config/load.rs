@@ -2,6 +2,7 @@
 
 use super::broker::BrokerSettings;
 use super::error::{ConfigError, excerpt, name_excerpt};
+use super::guard_rails;
 use super::listener::{is_loopback, split_host_port};
 use super::nearest::nearest;
 use super::parse::Entry;
@@ -202,7 +203,11 @@ fn check_entry(entry: &Entry, known: KnownName, providers: &str) -> Result<Optio
     let shown = if table::is_sensitive(&entry.key) { "[hidden]" } else { entry.value.as_str() };
     let invalid = |why| ConfigError::invalid(&excerpt(&entry.key), shown, why);
     if let Some((_, why)) = GUARDS.iter().find(|(name, _)| *name == entry.key && !entry.value.trim().is_empty()) {
-        return Err(invalid(*why).hint("remove the line if you can do without this restriction"));
+        return Err(invalid(*why).hint(format!(
+            "remove the line, and use {} or the topic config {} instead",
+            guard_rails::LIMITS.join(", "),
+            guard_rails::PROTECTION
+        )));
     }
     let is_reference =
         || entry.value.contains("${") && list(providers).any(|name| entry.value.contains(&format!("${{{name}:")));

@@ -15,6 +15,8 @@ pub mod duration;
 mod error;
 pub mod group;
 pub mod group_config;
+#[doc(hidden)]
+pub mod guard_rails;
 mod http;
 pub(crate) mod internal;
 pub mod jaas;

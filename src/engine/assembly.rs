@@ -24,6 +24,7 @@ pub fn assemble<D: Disk>(mut config: EngineConfig, machine: Machine<D>) -> (Engi
     config.log_dirs.real_paths = real_paths.iter().map(|path| path.display().to_string()).collect();
     let mut storage = StorageManager::new(dirs, unusable_dirs, real_paths, &config.settings);
     config.log_dirs.stopped_epoch = storage.stopped_broker_epoch();
+    config.log_dirs.has_lost_usage = storage.has_lost_usage();
     storage.watch_dirs();
     if !has_peers(&config.settings) {
         storage.guard_metadata(config.accepts_damaged_metadata);

@@ -55,6 +55,8 @@ pub struct LogDirFacts {
     pub is_incomplete: bool,
     /// The broker epoch in which they were last closed cleanly.
     pub stopped_epoch: Option<i64>,
+    /// The previous process stopped with uses of topics that it could not report.
+    pub has_lost_usage: bool,
 }
 
 impl EngineConfig {
@@ -116,6 +118,7 @@ impl EngineConfig {
             replicas.accept_lost_logs();
         }
         broker.metadata.set_stopped_epoch(self.log_dirs.stopped_epoch);
+        broker.cluster.lifecycle.set_lost_usage(self.log_dirs.has_lost_usage);
         broker
     }
 }

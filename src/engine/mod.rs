@@ -53,7 +53,9 @@ impl Engine {
             Input::Start => return broker.begin(out),
             Input::WallClock(wall) => return broker.state.wall_clock = wall,
             Input::Connection { conn, fact } => return broker.on_connection_fact(conn, fact),
+            Input::Refused { ip, reason } => return broker.clients.refuse_address(now, ip, reason),
             Input::Accepted { conn, listener, ip } => {
+                broker.clients.connected(now, conn, ip);
                 let delay_ms = broker.security.quotas.connection_delay_ms(&broker.state, listener, ip);
                 return out.push(Effect::Admit { conn, delay_ms });
             }
@@ -128,6 +130,7 @@ impl Engine {
         self.mirrors.check_invariants(&broker.replicas);
         broker.remote.check_invariants(&broker.replicas);
         broker.backups.check_invariants();
+        broker.clients.check_invariants();
         broker.groups.check_invariants();
         broker.replicas.check_invariants();
         broker.repairs.check_invariants();
@@ -155,7 +158,8 @@ impl Engine {
         broker.remote.start_jobs(out);
         broker.connections.release_completed(earlier, out);
         api::finish_replies(broker, earlier, out);
-        broker.counters.count_errors(broker.state.log_level, earlier, out);
+        let on_failure = |effect: &Effect<'_>| broker.clients.on_failure(now, &broker.security.sessions, effect);
+        broker.counters.count_errors(broker.state.log_level, earlier, out, on_failure);
         broker.state.flush_changes(now, out);
         if broker.security.is_enabled() {
             broker.security.finish_step(&broker.connections, &out[earlier..]);

@@ -75,6 +75,11 @@ impl<'e> Status<'e> {
         Some(self.broker.cluster.lifecycle.broker_epoch()).filter(|epoch| *epoch >= 0)
     }
 
+    /// Whether clients have used topics, and the metadata does not show that yet.
+    pub fn has_unrecorded_usage(&self) -> bool {
+        self.broker.cluster.lifecycle.has_lost_usage() || self.broker.usage.has_unrecorded(&self.broker.state.image)
+    }
+
     /// Number of delayed requests, for metrics.
     pub fn parked(&self) -> usize {
         self.broker.purgatory.len()

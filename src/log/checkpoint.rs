@@ -146,18 +146,31 @@ pub fn remove_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<bool> {
 /// # Errors
 /// Any disk error.
 pub fn write_clean_shutdown<D: Disk>(disk: &D) -> DiskResult<()> {
-    write_clean_shutdown_of(disk, -1)
+    write_clean_shutdown_of(disk, LastRun::default())
 }
 
-/// Like [`write_clean_shutdown`], with the broker epoch that ends.
-pub(crate) fn write_clean_shutdown_of<D: Disk>(disk: &D, broker_epoch: i64) -> DiskResult<()> {
-    replace_file(disk, "", CLEAN_SHUTDOWN, format!("{{\"version\":0,\"brokerEpoch\":{broker_epoch}}}").as_bytes())
+/// What the clean shutdown marker says of the process that wrote it. Release 0.4.0 records nothing.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LastRun {
+    pub broker_epoch: Option<i64>,
+    /// Clients have used topics, and the controller has not recorded that.
+    pub has_lost_usage: bool,
 }
 
-/// The broker epoch in the clean shutdown marker. Release 0.4.0 records none.
-pub(crate) fn clean_shutdown_epoch<D: Disk>(disk: &D) -> Option<i64> {
-    let text = String::from_utf8(read_optional(disk, CLEAN_SHUTDOWN, META_BYTES_MAX).ok()??).ok()?;
-    text.split_once("\"brokerEpoch\":")?.1.trim_end().strip_suffix('}')?.parse().ok().filter(|epoch| *epoch >= 0)
+const LOST_USAGE_FIELD: &str = "\"kqLostUsage\":true,";
+
+/// Like [`write_clean_shutdown`], for the process that ends.
+pub(crate) fn write_clean_shutdown_of<D: Disk>(disk: &D, run: LastRun) -> DiskResult<()> {
+    let (usage, epoch) = (if run.has_lost_usage { LOST_USAGE_FIELD } else { "" }, run.broker_epoch.unwrap_or(-1));
+    replace_file(disk, "", CLEAN_SHUTDOWN, format!("{{\"version\":0,{usage}\"brokerEpoch\":{epoch}}}").as_bytes())
+}
+
+pub(crate) fn read_last_run<D: Disk>(disk: &D) -> LastRun {
+    let bytes = read_optional(disk, CLEAN_SHUTDOWN, META_BYTES_MAX).ok().flatten().unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes);
+    let epoch =
+        text.split_once("\"brokerEpoch\":").and_then(|(_, rest)| rest.trim_end().strip_suffix('}')?.parse().ok());
+    LastRun { broker_epoch: epoch.filter(|epoch| *epoch >= 0), has_lost_usage: text.contains(LOST_USAGE_FIELD) }
 }
 
 /// The contents of `meta.properties`, which identifies a log directory and its owner.

@@ -101,6 +101,7 @@ mod deferred;
 mod disk;
 mod epochs;
 mod export;
+mod first_record;
 mod index;
 pub mod memory;
 mod names;
@@ -142,6 +143,8 @@ pub(crate) use disk::read_or_zeros;
 pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 pub use epochs::{SavedEpochs, StagedEpochs};
 pub(crate) use export::{BatchSource, LocalLog};
+#[doc(hidden)]
+pub use first_record::{FoundRecord, RecordSearch};
 pub use names::{
     EPOCHS_FILE, METADATA_FILE, aside_dir_name, is_aside_dir, is_deleted_dir, is_stray_dir, parse_dir_name,
     replace_file, stray_dir_name, stray_of_aside, topic_id_of,

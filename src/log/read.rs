@@ -10,7 +10,7 @@ use crate::record::records;
 use crate::types::{FileRange, Millis, Offset};
 
 /// Maximum decompressed size of a batch in a timestamp lookup.
-const DECODED_BYTES_MAX: usize = 256 << 20;
+pub(super) const DECODED_BYTES_MAX: usize = 256 << 20;
 /// Maximum size of a read by [`Log::load`].
 const LOADED_BYTES_MAX: u32 = 64 << 10;
 /// Maximum number of empty batches that one read skips, which bounds how long it blocks other requests.

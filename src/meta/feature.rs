@@ -47,6 +47,8 @@ pub(crate) const SWITCH_FEATURE: &str = "kq.mirror.switch";
 
 /// A broker that registers this serves the ReconcileShareState API.
 pub(crate) const RECONCILE_FEATURE: &str = "kq.share.reconcile";
+/// A broker that registers this serves the DescribeLagTimes API.
+pub(crate) const LAG_TIMES_FEATURE: &str = "kq.lag.times";
 
 impl super::Image {
     pub(crate) fn all_brokers_support(&self, feature: &str) -> bool {

@@ -62,6 +62,8 @@ pub(crate) struct HealthReport {
     pub sizes: BTreeMap<(TopicId, Partition), u64>,
     /// No other replica is larger. `None` if the sizes are unknown.
     pub other_bytes_max: Option<u64>,
+    /// The topics whose use is yet to be recorded.
+    pub used_topics: Vec<TopicId>,
 }
 
 impl HealthReport {

@@ -4,6 +4,7 @@ use super::directory;
 use super::record::{BrokerFeature, PartitionChangeRecord, PartitionRecord};
 use super::security::SecurityImage;
 use super::tables::Tables;
+use super::topic_usage::USAGE_FEATURE;
 use super::{MetadataRecord, NO_LEADER};
 use crate::config::security::Mechanism;
 use crate::security::authorizer::Acls;
@@ -298,6 +299,10 @@ impl Image {
         self.topics.get(&topic)?.partitions.get(usize::try_from(partition).ok()?)
     }
 
+    pub(crate) fn topic_count(&self) -> usize {
+        self.topics.len()
+    }
+
     /// The total number of partitions.
     pub fn partition_count(&self) -> usize {
         self.partition_count
@@ -323,6 +328,7 @@ impl Image {
             MetadataRecord::RemoveTopic(r) => {
                 if let Some(topic) = self.topics.remove(&r.topic_id) {
                     self.names.remove(&topic.name);
+                    self.tables.topic_usage.forget(&topic.id);
                     self.partition_count -= topic.partitions.len();
                     self.configs.remove(&(ResourceType::Topic, topic.name));
                 }
@@ -366,6 +372,10 @@ impl Image {
                     log_dirs: r.log_dirs.clone(),
                     features,
                 };
+                // This needs no record, so it also holds if the controller is of that broker's release.
+                if !r.features.iter().any(|feature| feature.name == USAGE_FEATURE) {
+                    self.tables.topic_usage = Default::default();
+                }
                 self.last_broker_epoch = self.last_broker_epoch.max(r.broker_epoch);
                 self.brokers.insert(r.broker_id, broker);
             }

@@ -11,6 +11,7 @@ pub(crate) mod delegation_token;
 pub mod directory;
 pub mod feature;
 mod first_use;
+pub(crate) mod guard_rails;
 pub(crate) mod healing;
 pub(crate) mod healing_move;
 mod image;
@@ -29,6 +30,7 @@ mod security;
 mod snapshot;
 pub(crate) mod tables;
 pub(crate) mod topic_history;
+pub(crate) mod topic_usage;
 pub mod zookeeper;
 
 pub use crate::compat::meta::Committed;

@@ -89,6 +89,11 @@ impl<K: Text + Ord, R: TableRow<Key = K>> Rows<K, R> {
         self.difference(&key.into(), Vec::new())
     }
 
+    /// Drops a row without a record. Every node does so at the same point of the log.
+    pub(super) fn forget(&mut self, key: &K) {
+        self.rows.remove(key);
+    }
+
     pub(super) fn apply(&mut self, key: &K, field: &R::Field) {
         let stored = self.rows.entry(key.clone()).or_insert_with(StoredRow::empty);
         stored.apply(field);

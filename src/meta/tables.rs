@@ -19,6 +19,7 @@ use super::owners::Owners;
 use super::record::{BadRecord, ConfigRecord};
 use super::rows::{Rows, TableRow};
 use super::topic_history::TopicHistory;
+use super::topic_usage::TopicUsage;
 use crate::types::{NodeId, TopicId};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -147,6 +148,8 @@ tables! {
     topic_history: TopicHistory(TopicId, TopicHistory) = 104, secret: false;
     /// Who manages a resource and its settings.
     owners: Owners(String, Owners) = 105, secret: false;
+    /// When topics were last used.
+    topic_usage: TopicUsage(TopicId, TopicUsage) = 106, secret: false;
 }
 
 impl Tables {

@@ -82,6 +82,13 @@ impl ShareSessions {
         self.sessions.get_mut(key)
     }
 
+    pub fn topics_of(&self, key: &ShareSessionKey) -> Vec<TopicId> {
+        let partitions = self.sessions.get(key).into_iter().flat_map(|session| session.partitions.keys());
+        let mut topics: Vec<TopicId> = partitions.map(|(topic, _)| *topic).collect();
+        topics.dedup();
+        topics
+    }
+
     pub fn has_group(&self, group: &Arc<str>) -> bool {
         let first = ShareSessionKey { group: Arc::clone(group), member: Arc::default() };
         self.sessions.range(first..).next().is_some_and(|(key, _)| key.group == *group)

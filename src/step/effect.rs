@@ -185,6 +185,12 @@ pub enum Effect<'a> {
         /// The query.
         question: StorageQuery,
     },
+    /// Find the first record that a consumer gets from an offset on. Completed by `Input::FoundRecord`.
+    FindRecord {
+        token: u64,
+        log: LogId,
+        search: Box<crate::log::RecordSearch>,
+    },
     /// Run a job on a worker thread. Completed by `Input::Processed` with the same token.
     Process {
         token: u64,
@@ -205,6 +211,7 @@ pub enum Effect<'a> {
     },
     /// A response has an error code `count` times. The step counts and removes these, so no driver sees one.
     RequestFailed {
+        conn: ConnId,
         api: &'static str,
         code: ErrorCode,
         count: u64,

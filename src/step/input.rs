@@ -22,6 +22,11 @@ pub enum Input<'a> {
         listener: usize,
         ip: IpAddr,
     },
+    /// A connection was closed as soon as it was accepted. Has no effects.
+    Refused {
+        ip: IpAddr,
+        reason: &'a str,
+    },
     /// Has no effects.
     Connection {
         conn: ConnId,
@@ -72,6 +77,11 @@ pub enum Input<'a> {
         /// The token from the effect.
         token: u64,
         answer: QueryResult,
+    },
+    /// Completes `Effect::FindRecord`.
+    FoundRecord {
+        token: u64,
+        result: Result<Option<crate::log::FoundRecord>, StorageError>,
     },
     /// Completes `Effect::Process`.
     Processed {
@@ -168,6 +178,8 @@ pub enum ConnectionFact<'a> {
     Trusted,
     /// How long the step for the last frame took, if a request time quota is configured.
     RequestMicros(u64),
+    /// The driver closes the connection for this reason.
+    Refused(&'a str),
 }
 
 /// A failed login on an HTTP port.

@@ -10,8 +10,8 @@ use super::set_aside::Strays;
 use super::wal::{self, Background};
 use crate::event::StorageError;
 use crate::log::checkpoint::{
-    CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, MetaProperties, Offsets, RECOVERY_POINTS,
-    clean_shutdown_epoch, read_offsets, remove_clean_shutdown, write_clean_shutdown_of, write_offsets,
+    CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LastRun, MetaProperties, Offsets, RECOVERY_POINTS,
+    read_last_run, read_offsets, remove_clean_shutdown, write_clean_shutdown_of, write_offsets,
 };
 use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, is_deleted_dir, parse_dir_name};
 use crate::types::Partition;
@@ -30,8 +30,8 @@ pub struct LogDir<D: Disk> {
     pub(super) cordoned: bool,
     /// The last shutdown was clean.
     pub(super) was_clean: bool,
-    /// The broker epoch of that shutdown, or of this process once it has one.
-    pub(super) broker_epoch: Option<i64>,
+    /// From the clean-shutdown file that was found, and then for the next one.
+    pub(super) last_run: LastRun,
     pub(super) replayed: wal::Replayed,
     pub(super) wal: Background<D::File>,
     pub(super) gathering: Gathering,
@@ -165,7 +165,7 @@ impl<D: Disk> LogDir<D> {
             failed: DueCheckpoints::default(),
             in_use: Arc::new(InUseMark { meta: new_meta, result: OnceLock::new() }),
             flusher: Arc::new(Mutex::new(Flusher::new())),
-            broker_epoch: clean_shutdown_epoch(&disk),
+            last_run: read_last_run(&disk),
             // Last, because from here on the next startup sees a crash.
             was_clean: remove_clean_shutdown(&disk)?,
             disk,
@@ -190,7 +190,7 @@ impl<D: Disk> LogDir<D> {
     pub fn abandon(&self) {
         if self.was_clean {
             // If this fails, the next startup only recovers logs that did not need it.
-            let _ = write_clean_shutdown_of(&self.disk, self.broker_epoch.unwrap_or(-1));
+            let _ = write_clean_shutdown_of(&self.disk, self.last_run);
         }
     }
 

@@ -5,8 +5,8 @@ use super::job::{Outcome, Work, Worker};
 use super::query::LocateQuery;
 use super::{StorageManager, storage_error};
 use crate::event::{DirUse, QueryResult, Read, StorageError, StorageQuery, Tombstones};
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log};
-use crate::step::Effect;
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, FoundRecord, Log, RecordSearch};
+use crate::step::{Effect, Input};
 use crate::types::{LogId, Millis, Offset};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -34,6 +34,8 @@ pub(super) enum Lookup<D: Disk> {
     Content { token: u64, read: Read, snapshot: Snapshot<D>, ahead_bytes: u64 },
     /// Searches a log by time, and sets `found`.
     Time { query: TimeQuery, snapshot: Snapshot<D>, found: DiskResult<Option<(Offset, Millis)>> },
+    /// Performs an [`Effect::FindRecord`], and sets `found`.
+    Record { token: u64, search: RecordSearch, snapshot: Snapshot<D>, found: DiskResult<Option<FoundRecord>> },
     /// Loads the indexes that an [`Effect::Retain`] needs.
     Cleanup { snapshot: Snapshot<D>, clock: Millis, upto: Offset, tombstones: Tombstones },
     /// Fills in the size of the file system of each of the first directories.
@@ -48,6 +50,7 @@ impl<D: Disk> Lookup<D> {
             Lookup::Locate { query, .. } => query.reads.iter().any(overlaps),
             Lookup::Content { read, .. } => overlaps(read),
             Lookup::Time { snapshot, .. } => snapshot.id == log && end > 0,
+            Lookup::Record { search, snapshot, .. } => snapshot.id == log && search.offsets.start < end,
             // The indexes of a compacted segment are loaded already.
             Lookup::Cleanup { .. } | Lookup::Space { .. } => false,
         }
@@ -76,7 +79,15 @@ impl<D: Disk> Lookup<D> {
             Lookup::Content { read, snapshot, ahead_bytes, .. } => {
                 let _ = snapshot.log.prefetch(read, *ahead_bytes);
             }
-            Lookup::Time { query, snapshot, found } => *found = search(&mut snapshot.log, *query),
+            Lookup::Time { query, snapshot, found } => {
+                *found = guarded(&mut snapshot.log, |log| match query.timestamp {
+                    Some(timestamp) => log.find_time(timestamp, query.upto),
+                    None => log.max_timestamp(query.upto),
+                })
+            }
+            Lookup::Record { search, snapshot, found, .. } => {
+                *found = guarded(&mut snapshot.log, |log| log.first_record(search))
+            }
             Lookup::Cleanup { snapshot, clock, .. } => {
                 let _ = snapshot.log.index_for_cleanup(*clock);
             }
@@ -98,12 +109,8 @@ impl<D: Disk> Lookup<D> {
 }
 
 /// The request is answered even if a codec panics, because its connection and shutdown wait for it.
-fn search<D: Disk>(log: &mut Log<D>, query: TimeQuery) -> DiskResult<Option<(Offset, Millis)>> {
-    let found = catch_unwind(AssertUnwindSafe(|| match query.timestamp {
-        Some(timestamp) => log.find_time(timestamp, query.upto),
-        None => log.max_timestamp(query.upto),
-    }));
-    found.unwrap_or_else(|_| {
+fn guarded<D: Disk, T>(log: &mut Log<D>, search: impl FnOnce(&mut Log<D>) -> DiskResult<T>) -> DiskResult<T> {
+    catch_unwind(AssertUnwindSafe(|| search(log))).unwrap_or_else(|_| {
         let message = format!("log {}: decompression failed in a lookup by time", log.name().dir_name());
         Err(DiskError { kind: DiskErrorKind::Damaged, what: message })
     })
@@ -120,7 +127,7 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn start_lookup(&mut self, lookup: Lookup<D>) {
         let Some(lookup) = self.cleaner.hold_lookup(lookup) else { return };
         let worker = match &lookup {
-            Lookup::Time { snapshot, .. } => Worker::TimeLookup(snapshot.dir),
+            Lookup::Time { snapshot, .. } | Lookup::Record { snapshot, .. } => Worker::TimeLookup(snapshot.dir),
             _ => Worker::Reader,
         };
         self.spawn(worker, Work::Lookup(Box::new(lookup)));
@@ -130,6 +137,13 @@ impl<D: Disk> StorageManager<D> {
         match self.read_snapshot(log, 0) {
             Ok(snapshot) => self.start_lookup(Lookup::Time { query, snapshot, found: Ok(None) }),
             Err(error) => self.answer(query.token, QueryResult::Found(Err(error))),
+        }
+    }
+
+    pub(super) fn find_record(&mut self, token: u64, log: LogId, search: RecordSearch) {
+        match self.read_snapshot(log, search.offsets.start) {
+            Ok(snapshot) => self.start_lookup(Lookup::Record { token, search, snapshot, found: Ok(None) }),
+            Err(error) => self.out.inputs.push(Input::FoundRecord { token, result: Err(error) }),
         }
     }
 
@@ -178,6 +192,16 @@ impl<D: Disk> StorageManager<D> {
                 Err(error) => self.answer(token, QueryResult::Content(Err(error))),
             },
             Lookup::Time { query, snapshot, found } => self.found_time(query, &snapshot, found),
+            Lookup::Record { token, search, snapshot, found } => {
+                let adopted = self.adopt_indexes(&snapshot);
+                if adopted.is_ok()
+                    && self.log_mut(snapshot.id).is_some_and(|open| open.was_rewritten_since(&snapshot.log))
+                {
+                    return self.find_record(token, snapshot.id, search);
+                }
+                let result = adopted.and_then(|()| found.map_err(|error| storage_error(&error)));
+                self.out.inputs.push(Input::FoundRecord { token, result });
+            }
             Lookup::Cleanup { snapshot, upto, tombstones, .. } => {
                 if self.adopt_indexes(&snapshot).is_ok() {
                     let (log, generation) = (snapshot.id, snapshot.generation);

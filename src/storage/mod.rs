@@ -299,6 +299,7 @@ impl<D: Disk> StorageManager<D> {
             Effect::SetAside(command) => self.on_set_aside_command(*command),
             Effect::Process { token, job } => self.spawn(Worker::Validator, job::Work::Process { token, job }),
             Effect::Ask { token, question } => self.query(now, token, question),
+            Effect::FindRecord { token, log, search } => self.find_record(token, log, *search),
             Effect::Retain { log, generation, upto, tombstones }
                 if self.postpone_cleanup(log, generation, upto, tombstones) => {}
             Effect::Settings { ref settings } => {

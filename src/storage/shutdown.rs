@@ -20,12 +20,22 @@ impl<D: Disk> StorageManager<D> {
 
     /// The oldest broker epoch in the clean-shutdown files that were found.
     pub(crate) fn stopped_broker_epoch(&self) -> Option<i64> {
-        self.dirs.iter().filter_map(|dir| dir.broker_epoch).min()
+        self.dirs.iter().filter_map(|dir| dir.last_run.broker_epoch).min()
+    }
+
+    pub(crate) fn has_lost_usage(&self) -> bool {
+        self.dirs.iter().any(|dir| dir.last_run.has_lost_usage)
+    }
+
+    /// Notes in the clean-shutdown files whether uses of topics are unrecorded.
+    #[doc(hidden)]
+    pub fn set_lost_usage(&mut self, has_lost_usage: bool) {
+        self.dirs.iter_mut().for_each(|dir| dir.last_run.has_lost_usage = has_lost_usage);
     }
 
     /// Sets the epoch for the clean-shutdown files. A broker that has not registered keeps the previous one.
     pub fn set_broker_epoch(&mut self, epoch: Option<i64>) {
-        self.dirs.iter_mut().for_each(|dir| dir.broker_epoch = epoch.or(dir.broker_epoch));
+        self.dirs.iter_mut().for_each(|dir| dir.last_run.broker_epoch = epoch.or(dir.last_run.broker_epoch));
     }
 
     /// Closes every log. Blocks. Every job whose worker [blocks shutdown](super::Worker::blocks_shutdown) must have
@@ -94,6 +104,6 @@ impl<D: Disk> StorageManager<D> {
         write_offsets(&disk, RECOVERY_POINTS, &points)?;
         write_offsets(&disk, LOG_STARTS, &starts)?;
         // A log that was not open was not closed either, so the next startup has to recover it.
-        if all_closed { write_clean_shutdown_of(&disk, self.dirs[dir].broker_epoch.unwrap_or(-1)) } else { Ok(()) }
+        if all_closed { write_clean_shutdown_of(&disk, self.dirs[dir].last_run) } else { Ok(()) }
     }
 }

@@ -1,15 +1,18 @@
 """The longest turn of kqd's event loop at scale, as its CPU time while the controller listener owes a response.
 
-Usage: python3 longest_turn.py BIN_DIR [partitions|groups|joins|producers]... [--scale 0.1]
+Usage: python3 longest_turn.py BIN_DIR [partitions|groups|joins|producers|connections]... [--scale 0.1]
 KAFKA_JARS must name Kafka's jars, which define the messages. Put TMPDIR on a tmpfs, or the setup takes long.
 """
 
 import argparse
 import contextlib
 import importlib
+import json
 import os
 import resource
+import socket
 import struct
+import subprocess
 import sys
 import tempfile
 import threading
@@ -236,8 +239,28 @@ def producers(node: Node) -> None:
         time.sleep(7)
 
 
+def connections(node: Node) -> None:
+    create(node, ["orders"], 1)
+    count, batch = scaled(50_000), raw.batch([(None, b"")])
+    body = bytes(raw.produce_body(7, "orders", batch, acks=1))
+    with contextlib.ExitStack() as stack:
+        with node.measure("50,000 clients connect and write"):
+            for number in range(count):
+                # One source address has too few ports.
+                source = (f"127.0.1.{number % 8 + 1}", 0)
+                client = socket.create_connection(("127.0.0.1", PORT), 600, source)
+                stack.enter_context(client)
+                frame = struct.pack(">hhih6s", 0, 7, 0, 6, b"%06d" % number) + body
+                client.sendall(struct.pack(">i", len(frame)) + frame)
+                assert client.recv(4096)
+        command = [brokers.BIN / "kq", "client", "list", "-o", "json"]
+        with node.measure("list them"):
+            listed = subprocess.check_output([*command, "-b", node.broker.bootstrap])
+        assert len(json.loads(listed)["data"]["clients"]) >= count
+
+
 ROWS: dict[str, Callable[[Node], None]] = {
-    row.__name__: row for row in [partitions, groups, joins, producers]
+    row.__name__: row for row in [partitions, groups, joins, producers, connections]
 }
 
 resource.setrlimit(

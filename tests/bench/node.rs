@@ -47,6 +47,7 @@ impl Bench {
         let mut effects = Vec::new();
         bench.node.step(NOW, Input::Start, &mut effects);
         bench.perform(effects);
+        bench.step(Input::Accepted { conn: CONN, listener: 0, ip: [127, 0, 0, 1].into() });
         let topic = CreatableTopic {
             name: "orders".into(),
             num_partitions: partitions,

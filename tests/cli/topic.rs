@@ -257,7 +257,7 @@ fn alter_and_trim() {
             PARTITION  START  RESULT
             0          -      POLICY_VIOLATION
             ! error: topic change, partition 0: the request violates a policy (POLICY_VIOLATION)
-            !   hint:  only topics whose cleanup.policy includes delete can be trimmed
+            !   hint:  only topics whose cleanup.policy includes delete can be trimmed, unless they have deletion.protection.enable
             exit 1
             $ kq topic alter change --append cleanup.policy=delete
             TOPIC   RESULT

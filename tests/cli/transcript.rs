@@ -68,7 +68,12 @@ fn normalize(text: &str, broker: Option<&Broker>) -> String {
 /// The transcript of one command: command line, stdout, stderr (prefixed with `!`) and exit code.
 pub fn transcript(line: &str, output: &Output, broker: Option<&Broker>) -> String {
     let mut text = format!("$ kq {line}\n");
-    text.push_str(&String::from_utf8_lossy(&output.stdout));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    // That last column depends on the machine's speed. The clients stage checks it, with fixed timestamps.
+    match stdout.lines().next().and_then(|header| header.strip_suffix("LAG-SECONDS")) {
+        Some(kept) => stdout.lines().for_each(|row| text.push_str(&format!("{}\n", row[..kept.len()].trim_end()))),
+        None => text.push_str(&stdout),
+    }
     // Whether a wait lasts long enough to be explained depends on the machine's load.
     for stderr_line in
         String::from_utf8_lossy(&output.stderr).lines().filter(|line| !line.starts_with("still waiting: "))

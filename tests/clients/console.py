@@ -124,7 +124,7 @@ class Playground:
         """Each record holds the arguments of Producer.produce. With a transactional.id, the transaction stays open."""
         producer = Producer({"bootstrap.servers": self.address, "enable.idempotence": True,
                              "queue.buffering.max.messages": 0, **(settings or {})})
-        if settings:
+        if "transactional.id" in (settings or {}):
             producer.init_transactions(60)
             producer.begin_transaction()
         for record in records:

@@ -95,6 +95,12 @@ OWN_APIS = {
     "DescribeOwners": (16034, _fields(Kinds="[]string"), [ERROR_CODE, *_fields(CanRecord="bool", Resources="[]Resource")]),
     "AlterOwners": (16035, [*_fields(ValidateOnly="bool"), _list(
         "Changes", Kind="string", Name="string", Item="string", Owner="string", Value="string")], ERROR),
+    "DescribeClients": (16036, _fields(Cursor="int64", Topics="[]uuid"),
+                        [ERROR_CODE, *_fields(NextCursor="int64", Connections="[]Connection", Refusals="[]Refusal")]),
+    "DescribeTopicUsage": (16037, _fields(Topics="[]uuid"), [ERROR_CODE, *_fields(Topics="[]Topic")]),
+    "DescribeLagTimes": (16038, [_list("Positions", TopicId="uuid", PartitionIndex="int32", Offset="int64", ShareGroup="string")],
+                         [ERROR_CODE, _list("Times", ErrorCode="int16", AgeMs="int64", RetentionRatio="float64",
+                                            IsEstimate="bool")]),
     "EraseRecords": (16028, _fields(Step="int8", Topic="string", DeletedId="uuid"), ERROR + _fields(Pending="string")),
 }
 

@@ -134,11 +134,13 @@ def test_groups(browser, playground):
         consumer.subscribe(["orders"])
         until(lambda: (consumer.poll(0.1), consumer.assignment())[1])
         consumer.commit(offsets=[TopicPartition("orders", p, o) for p, o in enumerate((40, 30, 5))], asynchronous=False)
-        until(lambda: browser.open("groups").texts("td.num") == ["1", "3", "45"])
+        until(lambda: browser.open("groups").texts("td.num")[:3] == ["1", "3", "45"])
         assert browser.capture("groups").click(MARKUP).capture("group").texts("td.lag") == ["0", "10", "35"]
         assert browser.texts("h1") == [MARKUP] and len(browser.texts("svg.bar rect:not(.track)")) == 2
-        assert Page.get(browser.root, "topic-consumers", name="orders").rows == [
-            [MARKUP, "Stable", "Classic", "1", "3", "45", ""]]
+        caught_up, *behind = browser.texts("td.age")
+        assert caught_up.startswith("0") and len(behind) == 2 and all("min" in age for age in behind)
+        (row,) = Page.get(browser.root, "topic-consumers", name="orders").rows
+        assert row[:-1] == [MARKUP, "Stable", "Classic", "1", "3", "45", ""] and "min" in row[-1]
         assert [row[2] for row in Page.get(browser.root, "group", name=MARKUP, sort="lag").rows] == ["35", "10", "0"]
         assert browser.click("Members").capture("group-members").texts("td.name")[0] == MARKUP
         browser.click("Reset offsets").submit("group-reset", to="earliest")
@@ -151,6 +153,31 @@ def test_groups(browser, playground):
     history = browser.script("return document.querySelector('.chart .line').getAttribute('d')")
     assert len(set(re.findall(r" (\d+)", history))) >= 2, f"the lag was 45 and is 70: {history}"
     assert MARKUP not in browser.confirm("group-delete", MARKUP).text("tbody")
+
+
+def test_clients_and_guard_rails(browser, playground):
+    playground.kq("topic", "create", "vault", "-p", "1", "-c", "retention.ms=1h", "--wait")
+    writer = playground.produce("vault", [{"value": "a", "timestamp": int(time.time() - 3300) * 1000}], {"client.id": MARKUP})
+    assert MARKUP in browser.open("clients").capture("clients").texts("#clients td.name")
+    assert browser.click("vault").texts("#clients td.name") == [MARKUP]
+    assert "No client matches" in browser.open("clients", q="absent").text()
+    del writer
+    playground.kq("group", "seek", "slow", "--to", "0", "--topic", "vault", "-y")
+    assert "may soon miss records" in browser.open("group", name="slow").text(".alert.warn")
+    playground.kq("group", "delete", "slow", "-y")
+
+    browser.open("topic-settings", name="vault").submit("topic-configure")
+    until(lambda: browser.open("topic-settings", name="vault").texts("#protection"))
+    assert not browser.capture("topic-protected").texts("form[action=topic-delete]")
+    browser.open("topic-settings", name="vault", edit="retention.ms").submit("topic-configure", confirm="vault", value="1m")
+    assert "deletion.protection.enable" in browser.text("#failure")
+    browser.open("topic-settings", name="vault").click("Change").submit("topic-configure", value="false")
+    playground.kq("topic", "delete", "vault", "-y")
+
+    playground.kq("config", "set", "cluster", "topic.policy.max.partitions=4")
+    until(lambda: "topic.policy.max.partitions=4" in browser.open("topic-new").text("#limits"))
+    assert "topic.policy.max.partitions" in browser.submit("topic-create", name="wide", partitions="5").text("#failure")
+    playground.kq("config", "unset", "cluster", "topic.policy.max.partitions")
 
 
 def test_share_groups(browser, playground):

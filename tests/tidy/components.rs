@@ -10,10 +10,11 @@ const ROUTING: [&str; 4] =
 /// Files that define how a delayed operation continues, which it does with the whole broker.
 const CONTINUATIONS: [&str; 2] = ["src/broker/continuation.rs", "src/broker/purgatory.rs"];
 
-const COMPONENTS: [&str; 27] = [
+const COMPONENTS: [&str; 31] = [
     "Backups",
     "BrokerLifecycle",
     "ClientMetricsManager",
+    "Clients",
     "Connection",
     "Connections",
     "ControllerChannel",
@@ -23,6 +24,8 @@ const COMPONENTS: [&str; 27] = [
     "FollowerFetchSessions",
     "GroupCoordinator",
     "HealthReporter",
+    "LagSearches",
+    "LagTimes",
     "LeadershipChecks",
     "MetadataLog",
     "Mirrors",
@@ -38,6 +41,7 @@ const COMPONENTS: [&str; 27] = [
     "StepAside",
     "TxnCoordinator",
     "TxnPeers",
+    "UsageReporter",
 ];
 
 /// The core's files, without comments, strings and unit tests.

@@ -32,6 +32,8 @@ fn acks_all_waits_for_the_disk() {
             > produce t acks=all
             epochs t-0 [(0, 0)]
             append t-0 at 0
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > appended t
             sync t-0
             > synced t
@@ -61,6 +63,8 @@ fn acks_one_waits_for_the_page_cache() {
             > produce t acks=1
             epochs t-0 [(0, 0)]
             append t-0 at 0
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > appended t
             sync t-0
             reply 1: t-0 at 0
@@ -82,6 +86,8 @@ fn one_setting_selects_page_cache_mode() {
             > produce t acks=all
             epochs t-0 [(0, 0)]
             append t-0 at 0
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > appended t
             reply 1: t-0 at 0
         "#]],
@@ -102,6 +108,8 @@ fn a_duplicate_gets_the_original_offset_and_waits_for_the_same_sync() {
             > produce t acks=all pid=7 seq=0
             epochs t-0 [(0, 0)]
             append t-0 at 0
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > produce t acks=all pid=7 seq=0
             > appended t
             sync t-0
@@ -130,6 +138,8 @@ fn producer_state_is_snapshotted_when_records_are_deleted() {
             > produce t pid=7 seq=0
             epochs t-0 [(0, 0)]
             append t-0 at 0
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > produce t pid=7 seq=1
             append t-0 at 1
             > appended t
@@ -163,6 +173,8 @@ fn a_failed_append_voids_the_offsets_assigned_after_it() {
             > produce t acks=all pid=7 seq=0
             epochs t-0 [(0, 0)]
             append t-0 at 0
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > produce t acks=1
             append t-0 at 1
             > append-failed t
@@ -193,6 +205,8 @@ fn a_fetch_does_not_read_a_topic_that_is_deleted_during_its_lookup() {
             > produce t acks=all
             epochs t-0 [(0, 0)]
             append t-0 at 0
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > appended t
             sync t-0
             > synced t
@@ -200,7 +214,7 @@ fn a_fetch_does_not_read_a_topic_that_is_deleted_during_its_lookup() {
             > fetch t from=0
             ask where is t-0 from 0 below 1
             > delete t
-            append __cluster_metadata-0 at 8
+            append __cluster_metadata-0 at 10
             sync __cluster_metadata-0
             delete t-0
             reply 3: deleted, ok
@@ -223,6 +237,8 @@ fn a_failed_sync_takes_the_partition_offline() {
             > produce t acks=all
             epochs t-0 [(0, 0)]
             append t-0 at 0
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > appended t
             sync t-0
             > sync-failed t
@@ -247,6 +263,8 @@ fn a_fetch_waits_for_data_and_never_sees_what_is_not_synced() {
             open t-0
             reply 0: t ok
             > fetch t from=0 wait=500
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > produce t acks=all
             epochs t-0 [(0, 0)]
             append t-0 at 0
@@ -272,6 +290,8 @@ fn a_fetch_returns_at_its_deadline() {
             open t-0
             reply 0: t ok
             > fetch t from=0 wait=500
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > time 499
             > time 501
             reply 1: fetched nothing, ok, high watermark 0
@@ -291,6 +311,8 @@ fn a_fetch_below_the_start_or_above_the_end_is_out_of_range() {
             reply 0: t ok
             > fetch t from=1
             reply 1: fetched nothing, OFFSET_OUT_OF_RANGE (1), high watermark -1
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
         "#]],
     );
 }
@@ -308,8 +330,10 @@ fn deleting_a_topic_fails_its_delayed_requests() {
             > produce t acks=all
             epochs t-0 [(0, 0)]
             append t-0 at 0
-            > delete t
             append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
+            > delete t
+            append __cluster_metadata-0 at 10
             sync __cluster_metadata-0
             delete t-0
             reply 1: t-0 UNKNOWN_TOPIC_OR_PARTITION (3)
@@ -334,6 +358,8 @@ fn a_fetch_session_returns_only_changed_partitions() {
             reply 0: t ok
             > fetch t from=0 epoch=0
             reply 1: fetched nothing in a session, ok, high watermark 0
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > fetch - epoch=1
             reply 2: fetched nothing to tell in a session, ok
             > fetch - epoch=1
@@ -370,6 +396,8 @@ fn a_fetch_session_reports_a_new_high_watermark_without_data() {
             reply 0: t ok
             > fetch t from=0 epoch=0
             reply 1: fetched nothing in a session, ok, high watermark 0
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > produce t acks=all
             epochs t-0 [(0, 0)]
             append t-0 at 0
@@ -402,6 +430,8 @@ fn a_produce_that_the_disk_does_not_finish_times_out() {
             > produce t acks=all
             epochs t-0 [(0, 0)]
             append t-0 at 0
+            append __cluster_metadata-0 at 8
+            sync __cluster_metadata-0
             > appended t
             sync t-0
             > time 9999

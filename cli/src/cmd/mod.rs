@@ -9,6 +9,7 @@ mod audit;
 mod backup;
 mod bench;
 mod broker;
+mod client;
 mod cluster;
 mod completion;
 mod config;
@@ -85,6 +86,7 @@ Groups and transactions
 Cluster
   cluster           init, list, deploy, start, stop, upgrade and scale: `kq cluster start prod`
   broker            list, describe, logdirs, demote, promote, decommission, api-versions
+  client            list: who is connected, which topics they use, and who was refused
   mirror            copy another cluster with the same offsets: create, status, verify, promote
   top               live throughput and lag of brokers, topics and groups
   quorum            status, add, remove, transfer: voters and leader of the metadata quorum
@@ -246,6 +248,12 @@ enum Command {
         #[command(subcommand)]
         verb: acl::Verb,
     },
+    /// List the clients of the cluster
+    #[command(alias = "clients", subcommand_required = true, arg_required_else_help = true)]
+    Client {
+        #[command(subcommand)]
+        verb: client::Verb,
+    },
     /// List, set and delete client quotas
     #[command(alias = "quotas", subcommand_required = true, arg_required_else_help = true)]
     Quota {
@@ -341,6 +349,7 @@ impl Cli {
             Command::Token { verb } => verb.run(ctx),
             Command::Acl { verb } => verb.run(ctx),
             Command::Quota { verb } => verb.run(ctx),
+            Command::Client { verb } => verb.run(ctx),
             Command::Export(args) => {
                 perform("export", args.verbosity.settings(Format::Table), |ui| resources::export::run(ui, ctx, &args))
             }

@@ -139,6 +139,12 @@ fn refusal(feature: StoredFeature, version: &str, cluster: &str) -> Failure {
             "would deliver records early; or unset share.retry.backoff.ms, share.retry.backoff.max.ms, \
              share.delivery.delay.ms and share.ordering on every group",
         ),
+        StoredFeature::GuardRails => (
+            "GUARD_RAILS_CONFIGURED",
+            "guard rails",
+            "configured",
+            "would ignore them; or unset the topic.policy settings, and deletion.protection.enable on every topic",
+        ),
         StoredFeature::AdoptedTopics => (
             "TOPICS_ADOPTED",
             "tiered topics of another cluster",

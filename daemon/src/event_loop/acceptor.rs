@@ -7,7 +7,7 @@ use crate::net::listener::begin_listening;
 use crate::net::peers::configure_peer_socket;
 use crate::net::processor::Connection;
 use kq::config::BrokerSettings;
-use kq::engine::ConnectionFact;
+use kq::engine::{ConnectionFact, Input};
 use kq::event::Level;
 use kq::types::ConnId;
 use rustix::event::epoll::{self, EventData, EventFlags};
@@ -131,7 +131,7 @@ impl EventLoop {
             executor.metrics.connections_refused += 1;
             let message = format!("refused a connection from {ip}: max.connections.per.ip reached");
             tracing::debug!("{message}");
-            return;
+            return self.step(Input::Refused { ip, reason: "max.connections.per.ip is reached" });
         }
         // Both are best effort: TCP_NODELAY lowers latency, and keepalive detects dead clients.
         let _ = (set_tcp_nodelay(&client, true), set_socket_keepalive(&client, true));

@@ -84,6 +84,7 @@ impl EventLoop {
             Ok(None) => {}
             Err(why) => {
                 UNMAPPED_SUBJECTS.log(Level::Warn, &format!("closed a connection from {ip}: {why}"));
+                self.set_fact(id, ConnectionFact::Refused(&why));
                 return self.disconnected.push(id);
             }
         }
@@ -120,7 +121,9 @@ impl EventLoop {
             Admission::Handshake => "its TLS handshake",
             Admission::Delayed => "its wait for the connection rate quota",
         };
-        tracing::debug!("closed a connection from {ip}: {phase} exceeded connection.authentication.timeout.ms");
+        let reason = format!("{phase} exceeded connection.authentication.timeout.ms");
+        tracing::debug!("closed a connection from {ip}: {reason}");
+        self.set_fact(id, ConnectionFact::Refused(&reason));
         self.executor.metrics.connections_refused += 1;
         self.disconnected.push(id);
     }
@@ -153,6 +156,7 @@ impl EventLoop {
     fn evict(&mut self, id: Option<ConnId>) {
         if let Some(id) = id {
             EVICTIONS.log(Level::Warn, "closed a connection: too many on its listener have not logged in");
+            self.set_fact(id, ConnectionFact::Refused("too many connections on its listener have not logged in"));
             self.executor.metrics.connections_refused += 1;
             self.disconnected.push(id);
         }

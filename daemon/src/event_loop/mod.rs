@@ -205,6 +205,7 @@ impl EventLoop {
     /// Returns the executor, so that the caller can close the logs.
     pub fn into_executor(mut self) -> EffectExecutor {
         self.executor.storage.set_broker_epoch(self.node.status().broker_epoch());
+        self.executor.storage.set_lost_usage(self.node.status().has_unrecorded_usage());
         self.executor
     }
 

@@ -106,6 +106,9 @@ impl EventLoop {
 
     /// The connection is removed at the end of the pass, after the requests that it has already sent.
     fn handle_close(&mut self, id: ConnId, reason: CloseReason) {
+        if let CloseReason::Invalid(why) | CloseReason::Limit(why) = &reason {
+            self.set_fact(id, ConnectionFact::Refused(why));
+        }
         let Some(client) = self.executor.connections.get(id) else { return };
         match reason {
             CloseReason::Ended => {}

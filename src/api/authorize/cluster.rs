@@ -28,13 +28,16 @@ use crate::api::delete_acls::{DeleteAcls, DeleteAclsFilterResult, DeleteAclsResp
 use crate::api::describe_acls::{DescribeAcls, DescribeAclsResponse};
 use crate::api::describe_backup::{DescribeBackup, DescribeBackupResponse};
 use crate::api::describe_client_quotas::{DescribeClientQuotas, DescribeClientQuotasResponse};
+use crate::api::describe_clients::{DescribeClients, DescribeClientsResponse};
 use crate::api::describe_cluster::{DescribeCluster, DescribeClusterResponse};
 use crate::api::describe_delegation_token::DescribeDelegationToken;
 use crate::api::describe_demotions::{DescribeDemotions, DescribeDemotionsResponse};
 use crate::api::describe_health::{DescribeHealth, DescribeHealthResponse};
+use crate::api::describe_lag_times::DescribeLagTimes;
 use crate::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsResponse};
 use crate::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsResponse};
 use crate::api::describe_quorum::{DescribeQuorum, DescribeQuorumResponse};
+use crate::api::describe_topic_usage::{DescribeTopicUsage, DescribeTopicUsageResponse};
 use crate::api::describe_user_scram_credentials::{
     DescribeUserScramCredentials, DescribeUserScramCredentialsResponse, DescribeUserScramCredentialsResult,
 };
@@ -90,6 +93,8 @@ macro_rules! open_to_all {
 }
 
 open_to_all!(SaslHandshake, ApiVersionsV5, SaslAuthenticate, GetTelemetrySubscriptions, PushTelemetry);
+// Its handler decides for each position.
+open_to_all!(DescribeLagTimes);
 // Their handlers decide for each token.
 open_to_all!(RenewDelegationToken, ExpireDelegationToken, DescribeDelegationToken);
 
@@ -206,6 +211,8 @@ requires! {
     Envelope: ClusterAction, _ => EnvelopeResponse { response_data: None, error_code: DENIED };
     BrokerRegistration: ClusterAction, _ => BrokerRegistrationResponse { error_code: DENIED, ..Default::default() };
     AlterDemotion: Alter, _ => AlterDemotionResponse { error_code: DENIED, error_message: denial() };
+    DescribeClients: Describe, _ => DescribeClientsResponse { error_code: DENIED, ..Default::default() };
+    DescribeTopicUsage: Describe, _ => DescribeTopicUsageResponse { error_code: DENIED, ..Default::default() };
     DescribeDemotions: Describe, _ => DescribeDemotionsResponse { error_code: DENIED, ..Default::default() };
     ReportingHeartbeat: ClusterAction, _ => BrokerHeartbeatResponse { error_code: DENIED, ..Default::default() };
     UnregisterBroker: Alter, _ => {

@@ -88,6 +88,9 @@ pub(super) fn check<A: Authorize>(
         true => A::authorize(&access, to.version, request),
         false => Verdict::Allow,
     };
+    if access.has_denied() {
+        broker.clients.on_error(cx.now, to.conn, A::NAME, "AUTHORIZATION_FAILED");
+    }
     let amendment = match verdict {
         Verdict::Allow => None,
         Verdict::Amend(amendment) => Some(amendment),

@@ -4,6 +4,7 @@ use super::LogEnd;
 use crate::log::DiskSpace;
 use crate::message;
 use crate::meta::healing::{DirReport, HealthReport, REPORTED_REPLICAS_MAX};
+use crate::meta::topic_usage::REPORTED_TOPICS_MAX;
 use crate::types::Uuid;
 use crate::wire::Str;
 
@@ -29,6 +30,7 @@ message! {
         // -1 if this report has no sizes.
         other_bytes_max: i64 [0.., default -1],
         round_trips: Vec<RoundTrip> [0.., tag 0],
+        used_topics: Vec<Uuid> [0.., tag 1],
     }
     struct RoundTrip {
         follower_id: i32 [0..],
@@ -92,6 +94,7 @@ impl<'a> Health<'a> {
                 .map(|(&follower_id, &ms)| RoundTrip { follower_id, ms })
                 .collect(),
             other_bytes_max: report.other_bytes_max.map_or(-1, signed),
+            used_topics: report.used_topics.clone(),
         }
     }
 
@@ -121,6 +124,7 @@ impl<'a> Health<'a> {
             damaged: damaged.take(REPORTED_REPLICAS_MAX).collect(),
             sizes: sizes.take(REPORTED_REPLICAS_MAX).collect(),
             other_bytes_max: known(self.other_bytes_max),
+            used_topics: self.used_topics.into_iter().take(REPORTED_TOPICS_MAX).collect(),
         }
     }
 }

@@ -7,6 +7,7 @@ mod control;
 mod dead_letters;
 mod end_offsets;
 pub(crate) mod fetch;
+mod lag_times;
 mod repair;
 mod share;
 mod txn;
@@ -38,6 +39,7 @@ pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     dead_letters::pump(broker, out);
     end_offsets::pump(broker, out);
     repair::pump(broker, out);
+    lag_times::pump(broker, out);
 }
 
 /// Handles the next response on a channel.
@@ -56,6 +58,7 @@ pub(crate) fn on_response<'a>(
         PeerChannel::Control => control::reply(broker, now, node, bytes, out),
         PeerChannel::Fetch => fetch::reply(broker, now, node, bytes, verified, out),
         PeerChannel::Share => share::reply(broker, node, bytes, out),
+        PeerChannel::DeadLetters if lag_times::is_response(bytes) => lag_times::reply(broker, node, bytes, out),
         PeerChannel::DeadLetters if repair::is_response(bytes) => repair::reply(broker, node, bytes, out),
         PeerChannel::DeadLetters => dead_letters::reply(broker, node, bytes, out),
         PeerChannel::Markers if end_offsets::is_response(bytes) => end_offsets::reply(broker, node, bytes, out),

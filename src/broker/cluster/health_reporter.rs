@@ -22,10 +22,18 @@ impl HealthReporter {
     }
 
     /// Renews the report for a heartbeat.
-    pub(crate) fn renew(&mut self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, fetch: &Fetch, repairs: &Repairs) {
+    pub(crate) fn renew(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        replicas: &ReplicaManager,
+        fetch: &Fetch,
+        repairs: &Repairs,
+        used_topics: Vec<TopicId>,
+    ) {
         if !cx.state.dir_health.is_empty() {
             self.report = self.build(cx, replicas, fetch, repairs);
         }
+        self.report.used_topics = used_topics;
     }
 
     /// Whether a directory has stalled, filled or recovered since the last heartbeat.

@@ -13,6 +13,7 @@ use crate::event::Level;
 use crate::meta::controller::cordon::log_dir_features;
 use crate::meta::controller::security::security_features;
 use crate::meta::feature::SUPPORTED;
+use crate::meta::topic_usage::LOST_USAGE_FEATURE;
 use crate::meta::{BrokerImage, Command, Heartbeat, Registration, Reply, static_config_features};
 use crate::step::Effect;
 use crate::types::{ConnId, Millis, NodeId};
@@ -41,6 +42,8 @@ pub struct BrokerLifecycle {
     epoch: i64,
     /// The previous broker epoch, if all its data is known to be on disk; otherwise -1.
     previous_epoch: i64,
+    /// The previous process stopped with uses of topics that it could not report, and the controller has yet to know.
+    has_lost_usage: bool,
     /// A registration or heartbeat is in flight.
     request_in_flight: bool,
     /// When the next one is due.
@@ -110,6 +113,7 @@ impl BrokerLifecycle {
             start: StartupState::Metadata,
             epoch: -1,
             previous_epoch: -1,
+            has_lost_usage: false,
             request_in_flight: false,
             due: 0,
             unfence_requested: false,
@@ -141,6 +145,14 @@ impl BrokerLifecycle {
     /// This broker's epoch; -1 before registration.
     pub fn broker_epoch(&self) -> i64 {
         self.epoch
+    }
+
+    pub(crate) fn set_lost_usage(&mut self, has_lost_usage: bool) {
+        self.has_lost_usage = has_lost_usage;
+    }
+
+    pub(crate) fn has_lost_usage(&self) -> bool {
+        self.has_lost_usage
     }
 
     /// When the controller last accepted a heartbeat. Only the brokers of a cluster keep sending them.
@@ -358,6 +370,7 @@ impl BrokerLifecycle {
                 .chain(static_config_features(&cx.state.file_settings))
                 .chain(log_dir_features(&cx.state.file_settings))
                 .chain(security_features(&cx.state.file_settings))
+                .chain(self.has_lost_usage.then(|| (LOST_USAGE_FEATURE.to_owned(), 1, 1)))
                 .collect(),
         };
         self.request_in_flight = true;
@@ -371,7 +384,7 @@ impl BrokerLifecycle {
         self.request_in_flight = false;
         match reply {
             Some(Reply::Registered { epoch }) => {
-                self.epoch = epoch;
+                (self.epoch, self.has_lost_usage) = (epoch, false);
                 self.unfence_requested = false;
                 // A running broker sends a heartbeat immediately. A starting one does so once it has replayed the
                 // registration.

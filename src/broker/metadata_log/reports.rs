@@ -13,7 +13,14 @@ impl MetadataLog {
     }
 
     /// A broker that does not watch its directories, as in older releases, has an empty report.
-    pub(crate) fn on_health_report(&mut self, cx: &mut Cx<'_, '_>, id: NodeId, epoch: i64, report: HealthReport) {
+    pub(crate) fn on_health_report(&mut self, cx: &mut Cx<'_, '_>, id: NodeId, epoch: i64, mut report: HealthReport) {
+        let used_topics = std::mem::take(&mut report.used_topics);
+        // A standalone node keeps the rest of a full disk for the deletions that free it.
+        let is_full = !cx.settings.cluster.is_cluster() && report.dirs.iter().any(|dir| dir.is_full);
+        if self.is_controller_active() && !is_full {
+            self.controller.record_usage(cx.now, &used_topics);
+            cx.emit(Event::DriveQuorum);
+        }
         if self.is_controller_active() && !report.dirs.is_empty() {
             self.controller.on_health_report(cx.now, id, epoch, report);
             cx.emit(Event::DriveQuorum);

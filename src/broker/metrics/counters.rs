@@ -28,10 +28,22 @@ pub(crate) fn request_failure_note(api: &str, code: ErrorCode, count: u64) -> Ef
 
 impl Counters {
     /// Counts each [`Effect::RequestFailed`] in `out[earlier..]`, and removes it or turns it into a debug message.
+    /// `on_failure` sees each of those, and each [`Effect::Close`].
     #[inline]
-    pub fn count_errors(&mut self, log_level: Level, earlier: usize, out: &mut Vec<Effect<'_>>) {
+    pub fn count_errors(
+        &mut self,
+        log_level: Level,
+        earlier: usize,
+        out: &mut Vec<Effect<'_>>,
+        mut on_failure: impl FnMut(&Effect<'_>),
+    ) {
+        let is_failure = |effect: &Effect<'_>| matches!(effect, Effect::RequestFailed { .. } | Effect::Close { .. });
+        if !out[earlier..].iter().any(is_failure) {
+            return;
+        }
         let is_removed = |effect: &mut Effect<'_>| {
-            let Effect::RequestFailed { api, code, count } = *effect else { return false };
+            on_failure(effect);
+            let Effect::RequestFailed { api, code, count, .. } = *effect else { return false };
             *self.errors.entry((api, code.name())).or_default() += count;
             if log_level == Level::Debug {
                 *effect = request_failure_note(api, code, count);

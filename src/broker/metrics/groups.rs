@@ -6,7 +6,9 @@
 //! A partition without a committed offset counts from its log start offset, if the group has one for another partition
 //! of the topic. Leaders do not report that offset to each other, so a remote partition counts from 0.
 
+use super::lag_times::LagTimeScan;
 use super::{SERIES_MAX, Slice, Sources};
+use crate::broker::lag::Position;
 use crate::broker::{HostedPartition, State};
 use crate::group::offsets::Stored;
 use crate::group::{GroupId, Shard};
@@ -67,7 +69,7 @@ impl GroupScan {
     }
 
     /// Returns whether the scan is complete.
-    pub fn scan(&mut self, sources: &mut Sources<'_>, slice: &mut Slice<'_>) -> bool {
+    pub fn scan(&mut self, sources: &mut Sources<'_>, times: &mut LagTimeScan, slice: &mut Slice<'_>) -> bool {
         let ((first, first_id), mut resumed) = (std::mem::take(&mut self.next), self.next_offset.take());
         let groups = sources.groups;
         for (partition, shard) in groups.loaded_shards(first) {
@@ -80,7 +82,7 @@ impl GroupScan {
                 if from.is_none() && !self.add_group(shard, id, state, members, slice) {
                     continue;
                 }
-                if !self.scan_offsets(sources, (shard, id), from.unwrap_or_default(), slice) {
+                if !self.scan_offsets(sources, times, (shard, id), from.unwrap_or_default(), slice) {
                     self.next = (partition, id.to_string());
                     return false;
                 }
@@ -123,6 +125,7 @@ impl GroupScan {
     fn scan_offsets(
         &mut self,
         sources: &mut Sources<'_>,
+        times: &mut LagTimeScan,
         (shard, group): (&Shard, &GroupId),
         (first, first_partition): (String, Partition),
         slice: &mut Slice<'_>,
@@ -143,23 +146,32 @@ impl GroupScan {
                 }
                 slice.work += 1;
                 let stored = offsets.get(&partition).filter(|stored| is_valid(stored, topic));
-                self.add_partition(sources, (group, topic), (partition, known), stored.map(|stored| stored.offset));
+                let committed = stored.map(|stored| stored.offset);
+                let is_at_end = self.add_partition(sources, (group, topic), (partition, known), committed);
+                let (offset, group) = (committed.unwrap_or(-1), group.clone());
+                times.add(
+                    sources,
+                    Position { topic: topic.id, partition, offset, group, is_share_group: false },
+                    is_at_end,
+                );
+                slice.work += usize::from(!is_at_end);
             }
         }
         true
     }
 
+    /// Returns whether the group is known to be at the end of the partition.
     fn add_partition(
         &mut self,
         sources: &mut Sources<'_>,
         (group, topic): (&GroupId, &TopicImage),
         (partition, known): (Partition, &PartitionImage),
         committed: Option<Offset>,
-    ) {
+    ) -> bool {
         if self.lags.last().is_none_or(|lag| lag.topic != topic.id || lag.group != *group) {
             if self.lags.len() >= SERIES_MAX {
                 self.omitted += u64::from(!std::mem::replace(&mut self.is_truncated, true));
-                return;
+                return false;
             }
             self.lags.push(Lag { group: group.clone(), topic: topic.id, records: Some(0) });
         }
@@ -169,10 +181,12 @@ impl GroupScan {
         let committed = committed.or(start).unwrap_or(0);
         let is_remote = sources.state.settings.cluster.is_cluster() && known.leader >= 0 && known.leader != node;
         if end.is_some() || !is_remote {
-            return self.lags[lag].add(committed, end);
+            self.lags[lag].add(committed, end);
+            return end.is_some_and(|end| committed >= end);
         }
         sources.end_offsets.request(known.leader, (topic.id, partition), self.started_at);
         self.remote.push(RemoteOffset { lag, partition, committed });
+        false
     }
 
     /// Adds the lag on other brokers' partitions, and reports the sums. Returns whether all are reported.

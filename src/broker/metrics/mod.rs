@@ -6,6 +6,7 @@
 mod counters;
 mod end_offsets;
 mod groups;
+mod lag_times;
 mod partitions;
 mod share;
 
@@ -22,6 +23,7 @@ use crate::meta::feature;
 use crate::metrics::{self, Metric, Sink};
 use crate::types::{Millis, Partition};
 use groups::GroupScan;
+use lag_times::LagTimeScan;
 use partitions::PartitionScan;
 use share::ShareScan;
 
@@ -29,7 +31,7 @@ use share::ShareScan;
 const SLICE_WORK_MAX: usize = 500;
 /// Maximum number of series of one metric whose labels are names that clients choose.
 const SERIES_MAX: usize = 10_000;
-/// Maximum time that a scrape waits for the end offsets of partitions on other brokers.
+/// Maximum time that a scrape waits for the end offsets of partitions on other brokers, and for lag times.
 const END_OFFSETS_WAIT_MS: Millis = 250;
 /// Interval between checks for their arrival.
 const END_OFFSETS_POLL_MS: Millis = 5;
@@ -41,6 +43,7 @@ pub struct MetricsCursor {
     partitions: PartitionScan,
     groups: GroupScan,
     share: ShareScan,
+    lag_times: LagTimeScan,
     transactions: TransactionScan,
 }
 
@@ -49,6 +52,7 @@ enum Phase {
     #[default]
     Start,
     Groups,
+    ShareStates,
     Partitions,
     Share,
     Transactions,
@@ -56,6 +60,7 @@ enum Phase {
         until: Millis,
     },
     Lag,
+    LagTimes,
     Done,
 }
 
@@ -74,6 +79,8 @@ pub(super) struct Sources<'a> {
     pub backups: &'a Backups,
     pub repairs: &'a super::repair::Repairs,
     pub end_offsets: &'a mut EndOffsets,
+    pub share_coordinator: &'a super::ShareCoordinator,
+    pub lag_times: &'a mut super::lag::LagTimes,
 }
 
 /// The sink, and the work that this slice has done.
@@ -106,24 +113,35 @@ impl MetricsCursor {
                 Phase::Start => {
                     collect_totals(sources, slice);
                     sources.end_offsets.expire(now);
+                    sources.lag_times.begin_scrape(now);
                     self.partitions = PartitionScan::new(sources.is_controller);
                     self.groups = GroupScan::new(now);
                     Phase::Groups
                 }
                 // Groups come first, so that the other brokers answer while the rest is collected.
-                Phase::Groups if self.groups.scan(sources, slice) => Phase::Partitions,
+                Phase::Groups if self.groups.scan(sources, &mut self.lag_times, slice) => Phase::ShareStates,
+                Phase::ShareStates if self.lag_times.scan_share_states(sources, slice) => Phase::Partitions,
                 Phase::Partitions if self.partitions.scan(sources, slice) => Phase::Share,
                 Phase::Share if self.share.scan(sources, slice) => Phase::Transactions,
                 Phase::Transactions if self.transactions.scan(sources, slice) => {
                     Phase::EndOffsets { until: now.saturating_add(END_OFFSETS_WAIT_MS) }
                 }
-                Phase::EndOffsets { until } if now < until && sources.end_offsets.is_waiting() => {
+                Phase::EndOffsets { until }
+                    if now < until && (sources.end_offsets.is_waiting() || sources.lag_times.is_waiting()) =>
+                {
                     return Some(now.saturating_add(END_OFFSETS_POLL_MS));
                 }
                 Phase::EndOffsets { .. } => Phase::Lag,
-                Phase::Lag if self.groups.report_lag(sources, slice) => Phase::Done,
+                Phase::Lag if self.groups.report_lag(sources, slice) => Phase::LagTimes,
+                Phase::LagTimes if self.lag_times.report(sources, slice) => Phase::Done,
                 Phase::Done => return None,
-                Phase::Groups | Phase::Partitions | Phase::Share | Phase::Transactions | Phase::Lag => break,
+                Phase::Groups
+                | Phase::ShareStates
+                | Phase::LagTimes
+                | Phase::Partitions
+                | Phase::Share
+                | Phase::Transactions
+                | Phase::Lag => break,
             };
         }
         Some(now)
@@ -150,6 +168,7 @@ fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
         (&metrics::REVERSED_TOPICS, state.image.reversed_topics() as u64),
         (&metrics::ADOPTED_TOPICS, state.image.adopted_topics() as u64),
         (&metrics::SHARE_GROUPS_WITH_WAITS, state.image.groups_with_waits().count() as u64),
+        (&metrics::GUARD_RAILS, state.image.guard_rail_count() as u64),
         (&metrics::TABLE_ROWS, state.image.tables().row_count() as u64),
     ] {
         slice.count(metric, value);

@@ -114,6 +114,10 @@ impl<'a> Access<'a> {
         allowed.fold(0, |bits, operation| bits | (1 << operation.code()))
     }
 
+    pub fn has_denied(&self) -> bool {
+        self.denials.get() > 0
+    }
+
     /// Writes an admin change to the audit log, with the number of denials so far.
     pub fn record_change(&self, change: &str) {
         let line = || format!("audit: change {} denials={} {change}", self.origin(), self.denials.get());

@@ -31,6 +31,8 @@ pub(crate) struct AuditLog {
     pub(super) logins: Entries,
     pub(super) denials: Entries,
     pub(super) changes: Entries,
+    /// The user and the reason of the SASL login that has failed in this step.
+    pub(crate) failed_login: Option<(String, String)>,
 }
 
 impl Default for AuditLog {
@@ -40,6 +42,7 @@ impl Default for AuditLog {
             logins: Entries { logged: Some(BTreeSet::new()), ..Entries::new("failed_logins", DENIALS_MAX) },
             denials: Entries { logged: Some(BTreeSet::new()), ..Entries::new("denials", DENIALS_MAX) },
             changes: Entries::new("changes", CHANGES_MAX),
+            failed_login: None,
         }
     }
 }

@@ -53,6 +53,7 @@ impl Attempt<'_> {
         let (user, host) = (failure.user.as_deref().unwrap_or_default(), &self.peer.host);
         let mut audit = self.state.audit.borrow_mut();
         audit.record_failed_login(self.state.now, user, host, self.listener_name(), mechanism, &failure.reason);
+        audit.failed_login = Some((user.to_owned(), format!("{mechanism:.20} login failed: {}", failure.reason)));
     }
 
     fn wall_clock(&self) -> Millis {

@@ -59,6 +59,9 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("telemetry.max.bytes", Kind::Int, Some("1048576"), Rule::AtLeast(1), "Maximum size of a client metrics push, before decompression."),
     Setting::new("telemetry.otlp.authorization", Kind::Password, None, Rule::Any, "Authorization header for telemetry.otlp.endpoint, such as Bearer TOKEN (kq only)."),
     Setting::new("telemetry.otlp.endpoint", Kind::String, Some(""), Rule::Any, "URL of the OTLP/HTTP collector that receives client metrics. The default path is /v1/metrics. If empty, clients push no metrics (kq only)."),
+    Setting::new("topic.policy.max.partitions", Kind::Int, Some("0"), Rule::AtLeast(0), "The most partitions that a client may give a topic; 0 for no limit (kq only).").cluster_wide(),
+    Setting::new("topic.policy.min.insync.replicas", Kind::Int, Some("0"), Rule::AtLeast(0), "The lowest min.insync.replicas that a client may give a topic; 0 for no limit (kq only).").cluster_wide(),
+    Setting::new("topic.policy.min.replication.factor", Kind::Int, Some("0"), Rule::AtLeast(0), "The lowest replication factor that a client may give a topic; 0 for no limit (kq only).").cluster_wide(),
     Setting::new("unstable.api.versions.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether API versions that are still in development are accepted. The only one is InitProducerId 6.").unlisted(),
     Setting::new("unstable.feature.versions.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether feature versions that are still in development are enabled.").unlisted().ignored("kq serves released versions only"),
 ];

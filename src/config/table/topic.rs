@@ -15,6 +15,7 @@ pub const TOPIC: &[Setting] = &[
     Setting::new("compression.type", Kind::String, Some("producer"), Rule::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), "Compression of stored batches. producer keeps the producer's codec; any other value converts batches to that codec.").cluster_wide(),
     Setting::new("compression.zstd.level", Kind::Int, Some("3"), Rule::Between(-131072, 22), "Compression level for zstd.").cluster_wide(),
     Setting::new("delete.retention.ms", Kind::Long, Some("86400000"), Rule::AtLeast(0), "How long compaction retains a tombstone, so that lagging consumers can still read it.").cluster_wide(),
+    Setting::new("deletion.protection.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether requests to delete the topic, trim it or lower its retention are refused (kq only).").cluster_wide().unlisted(),
     Setting::new("errors.deadletterqueue.group.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether share groups may use the topic as their dead-letter topic.").cluster_wide(),
     Setting::new("file.delete.delay.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "Delay before the files of a deleted segment are removed from disk.").cluster_wide(),
     Setting::new("flush.messages", Kind::Long, Some("1"), Rule::AtLeast(1), "Number of records after which a partition is flushed to disk. With 1, records are flushed before they are acknowledged, and concurrent writes share one fsync (Kafka's default: never flush, and rely on the page cache).").cluster_wide(),

@@ -18,6 +18,7 @@ use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, Level};
 use crate::log_message::LogMessage;
 use crate::meta::image::{BrokerImage, PartitionImage, TopicImage};
+use crate::meta::topic_usage::LOST_USAGE_FEATURE;
 use crate::meta::{MetadataRecord, NO_LEADER, directory};
 use crate::planted::Flaw;
 use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
@@ -208,6 +209,7 @@ impl Controller {
             }
         }
         let supported = self.check_feature_support(&registration).and_then(|()| self.check_wait_support(&registration));
+        let supported = supported.and_then(|()| self.check_guard_rails_of(&registration));
         if let Err(refusal) = supported.and_then(|()| self.check_security_support(&registration)) {
             return (Vec::new(), Reply::Refused(refusal));
         }
@@ -221,6 +223,9 @@ impl Controller {
         let mut records =
             if Flaw::OldEpochResumed.is_planted() { Vec::new() } else { self.remove_from_partitions(id, leave) };
         records.insert(0, MetadataRecord::register(&registration, epoch));
+        if !clean || registration.features.iter().any(|(name, ..)| name == LOST_USAGE_FEATURE) {
+            records.extend(self.usage_gaps_of(id));
+        }
         let session = Session {
             epoch,
             last_contact: now,
@@ -317,6 +322,7 @@ impl Controller {
         };
         let mut records = self.remove_from_partitions(id, RemovalReason::Fenced);
         records.push(MetadataRecord::unregister(id, epoch));
+        records.extend(self.usage_gaps_of(id));
         records.extend(self.state.tables().demotions.delete(id));
         self.sessions.remove(&id);
         (records, Reply::Done)

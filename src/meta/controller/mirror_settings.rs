@@ -3,6 +3,7 @@
 use super::mirror_sync::SourceTopic;
 use super::{ConfigChange, Controller, Reply};
 use crate::config::describe_topic;
+use crate::config::guard_rails::{PROTECTION, is_protected, keeps_fewer};
 use crate::meta::MetadataRecord;
 use crate::meta::image::{Image, Overrides, ResourceType};
 use crate::meta::mirror::{MirroredTopic, State};
@@ -43,7 +44,7 @@ pub(crate) fn is_local_setting(name: &str) -> bool {
 impl MirroredTopic {
     /// Whether the source's deletions must not follow. An adopted topic may turn out to have its own retention.
     pub(crate) fn keeps_own_retention(&self) -> bool {
-        self.is_adopted || self.own_settings.iter().any(|name| RETENTION.contains(&name.as_str()))
+        self.is_adopted || self.own_settings.iter().any(|name| RETENTION.contains(&name.as_str()) || name == PROTECTION)
     }
 
     /// The source's skipped overrides and the own settings, sorted.
@@ -125,6 +126,16 @@ impl Controller {
             row.own_settings.sort();
             row.own_settings.dedup();
             row.copied_settings = stored.keys().filter(|name| !is_local_setting(name)).cloned().collect();
+        }
+        if is_protected(stored) && row.own_settings.iter().any(|name| name == PROTECTION) {
+            // A copy with its own protection follows only the changes that keep more records.
+            for here in describe_topic(&self.settings, stored) {
+                let values = here.value.as_deref().zip(source.effective_settings.get(here.name));
+                if values.is_some_and(|(value, there)| keeps_fewer(here.name, value, there)) {
+                    followed.remove(here.name);
+                    followed.extend(stored.get(here.name).map(|value| (here.name.to_owned(), value.clone())));
+                }
+            }
         }
         followed.retain(|name, _| !row.own_settings.contains(name));
         let dropped =

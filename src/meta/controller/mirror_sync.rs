@@ -2,7 +2,7 @@
 //! metadata, so each checks the latest state again.
 
 use super::mirror::cancel_promotion;
-use super::{ConfigChange, Controller, DryRun, MorePartitions, NewTopic, Reply};
+use super::{ConfigChange, Controller, MorePartitions, NewTopic, Reply};
 use crate::meta::image::{Overrides, ResourceType, TopicImage};
 use crate::meta::kind::Kind;
 use crate::meta::mirror::{Mirror, MirroredTopic, State};
@@ -90,12 +90,11 @@ impl Controller {
             configs: settings.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect(),
             ..NewTopic::default()
         };
-        let (created, Reply::Topics(mut results)) = self.decide_create(vec![topic], DryRun::No) else {
-            unreachable!("topics are answered one by one")
-        };
+        let mut created = Vec::new();
+        let id = self.decide_one_topic(topic, &mut Default::default(), &mut created)?.id;
         let row = MirroredTopic {
             mirror: mirror.to_owned(),
-            id: results.remove(0).1?.id,
+            id,
             source_id: source.id,
             attempt_at: at,
             copied_settings: settings.into_keys().collect(),

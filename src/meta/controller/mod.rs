@@ -17,6 +17,7 @@ mod demotion;
 mod dirs;
 mod elect;
 mod features;
+mod guard_rails;
 pub(crate) mod heal;
 mod history;
 mod leader_rank;
@@ -38,6 +39,7 @@ mod share_waits;
 mod slowness;
 mod tables;
 mod token_expiry;
+mod topic_usage;
 mod topics;
 mod unclean;
 
@@ -50,6 +52,7 @@ pub use command::{
     PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
 };
 pub use replication_policy::static_config_features;
+pub(crate) use replication_policy::static_min_isr;
 pub(crate) use tables::broker_without_tables;
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 
@@ -310,7 +313,7 @@ impl Controller {
 
     fn apply(&mut self, records: Vec<MetadataRecord>) {
         for record in records {
-            let history = self.history_of(&record);
+            let history = [self.history_of(&record), self.usage_of(&record)].concat();
             for record in std::iter::once(record).chain(history) {
                 self.state.apply(&record);
                 self.pending_records.push(record);

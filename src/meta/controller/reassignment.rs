@@ -9,6 +9,7 @@ use super::elect::{ElectionMode, PartitionChangeBuilder};
 use super::limits::ReplicaBudget;
 use crate::error::ErrorCode;
 use crate::meta::MetadataRecord;
+use crate::meta::guard_rails::violation;
 use crate::meta::image::PartitionImage;
 use crate::types::{NodeId, Partition};
 use std::collections::BTreeSet;
@@ -85,6 +86,12 @@ impl Controller {
                     let message =
                         format!("The replication factor is changed from {} to {}", original.len(), target.len());
                     return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message));
+                }
+                if target.len() < original.len() {
+                    self.state
+                        .limits_for(&self.settings, &name)
+                        .check_replication_factor(target.len())
+                        .map_err(violation)?;
                 }
                 target
             }

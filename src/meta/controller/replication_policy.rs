@@ -39,6 +39,11 @@ fn feature_level(features: &Features, feature: &str) -> Option<usize> {
     usize::try_from(*level).ok()
 }
 
+/// The `min.insync.replicas` in a broker's config file.
+pub(crate) fn static_min_isr(broker: &BrokerImage) -> Option<usize> {
+    feature_level(&broker.features, MIN_ISR_FEATURE)
+}
+
 /// The replication policy of one topic.
 #[derive(Clone, Debug)]
 pub(super) struct ReplicationPolicy {
@@ -81,7 +86,7 @@ impl Controller {
         let (own, all) =
             (self.state.overrides(ResourceType::Topic, topic), self.state.overrides(ResourceType::Broker, ""));
         let by_file = |names: &[&str]| !names.iter().any(|name| own.contains_key(*name) || all.contains_key(*name));
-        let in_sync = |broker: &BrokerImage| Some((broker.id, feature_level(&broker.features, MIN_ISR_FEATURE)?));
+        let in_sync = |broker: &BrokerImage| Some((broker.id, static_min_isr(broker)?));
         let static_min_isr =
             if by_file(&[MIN_ISR]) { self.state.brokers().filter_map(in_sync).collect() } else { Vec::new() };
         ReplicationPolicy {

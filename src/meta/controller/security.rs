@@ -14,12 +14,15 @@ use crate::config::security::{InitialUser, Mechanism};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
+use crate::meta::feature::LAG_TIMES_FEATURE;
 use crate::meta::feature::{
     IDENTITY_FEATURE, RECONCILE_FEATURE, REPAIR_FEATURE, SLOW_REPLICAS_FEATURE, SWITCH_FEATURE,
 };
+use crate::meta::guard_rails::GUARD_RAILS_FEATURE;
 use crate::meta::image::BrokerImage;
 use crate::meta::owners::OWNERS_FEATURE;
 use crate::meta::security::{InitialCredential, SCRAM_USER_BYTES_MAX, SecurityChange};
+use crate::meta::topic_usage::USAGE_FEATURE;
 use crate::security::sasl::scram::{self, ScramCredential, salted_password};
 use crate::types::Millis;
 use aws_lc_rs::hmac;
@@ -61,6 +64,9 @@ pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (
         SWITCH_FEATURE,
         RECONCILE_FEATURE,
         OWNERS_FEATURE,
+        GUARD_RAILS_FEATURE,
+        USAGE_FEATURE,
+        LAG_TIMES_FEATURE,
     ];
     protocols.chain(own.map(|name| (name.to_owned(), 1, 1)))
 }

@@ -9,6 +9,7 @@ use crate::config::{TopicSettings, check_length};
 use crate::error::ErrorCode;
 use crate::meta::MetadataRecord;
 use crate::meta::backup::check_tiering;
+use crate::meta::guard_rails::violation;
 use crate::meta::image::{Overrides, PartitionImage, ResourceType};
 use crate::meta::mirror::read_only_message;
 use crate::types::{NodeId, Partition, TopicId, Uuid};
@@ -42,7 +43,7 @@ impl Controller {
                 let message = "Excessively large number of topics per request.".to_owned();
                 Err(Refusal::new(ErrorCode::PolicyViolation, message))
             } else {
-                self.decide_one_topic(topic, &mut budget, &mut records)
+                self.check_new_topic(&topic).and_then(|()| self.decide_one_topic(topic, &mut budget, &mut records))
             };
             results.push((name, result));
         }
@@ -263,17 +264,14 @@ impl Controller {
         let mut records = Vec::new();
         let mut results = Vec::new();
         for id in ids {
-            match self.state.topic_by_id(id) {
-                Some(topic) => {
-                    records.extend(self.records_of_deletion(topic));
-                    records.push(MetadataRecord::remove_topic(id));
-                    results.push((id, Ok(topic.name.clone())));
-                }
-                None => {
-                    let refusal = Refusal::new(ErrorCode::UnknownTopicId, "This server does not host this topic ID.");
-                    results.push((id, Err(refusal)));
-                }
-            }
+            let unknown = || Refusal::new(ErrorCode::UnknownTopicId, "This server does not host this topic ID.");
+            let result = self.state.topic_by_id(id).ok_or_else(unknown).and_then(|topic| {
+                self.state.check_unprotected(&topic.name, "deleting it")?;
+                records.extend(self.records_of_deletion(topic));
+                records.push(MetadataRecord::remove_topic(id));
+                Ok(topic.name.clone())
+            });
+            results.push((id, result));
         }
         (records, Reply::Deleted(results))
     }
@@ -293,7 +291,16 @@ impl Controller {
                 true if self.state.is_mirrored(&name) => {
                     Err(Refusal::new(ErrorCode::PolicyViolation, read_only_message(&name)))
                 }
-                true => self.decide_more_partitions(more, &mut budget, &mut records),
+                true => {
+                    // A total that is no increase gets Kafka's error.
+                    let total = usize::try_from(more.total).unwrap_or(0);
+                    let grows = self.state.topic(&name).is_some_and(|topic| total > topic.partitions.len());
+                    let allowed =
+                        self.state.limits_for(&self.settings, &name).check_partitions(if grows { total } else { 0 });
+                    allowed
+                        .map_err(violation)
+                        .and_then(|()| self.decide_more_partitions(more, &mut budget, &mut records))
+                }
                 false => {
                     let message = format!("Topic '{name}' appears more than once in this request.");
                     Err(Refusal::new(ErrorCode::InvalidRequest, message))

@@ -89,6 +89,12 @@ impl SharePartition {
         self.ranges.index().is_some()
     }
 
+    /// The first offset that is not complete, and waits neither for a retry nor for its key.
+    pub(crate) fn first_due_offset(&self) -> Offset {
+        let Some(index) = self.ranges.index() else { return self.ranges.start() };
+        index.ready.values().take(1).chain(index.locks.values()).copied().fold(self.ranges.end(), Offset::min)
+    }
+
     pub(crate) fn orders_by_key(&self) -> bool {
         self.waits.orders_by_key
     }

@@ -9,6 +9,7 @@ use crate::error::ErrorCode;
 use crate::share::{LogEpochs, ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand};
 use crate::types::{Epoch, Millis, Offset, TopicId};
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 /// Maximum number of stored batches per share-partition. A snapshot of this size fits the default `max.message.bytes`.
 pub(super) const BATCHES_MAX: usize = 40_000;
@@ -53,8 +54,17 @@ impl Shard {
 
     /// The share-partitions in the order of their keys, beginning with those of `group`.
     pub fn states_from(&self, group: &str) -> impl Iterator<Item = (&SharePartitionKey, &ShareState)> {
-        let first = SharePartitionKey { group: group.into(), topic_id: TopicId::ZERO, partition: 0 };
-        self.entries.range(first..).map(|(key, entry)| (key, &entry.current.state))
+        self.states_at(Some(SharePartitionKey { group: group.into(), topic_id: TopicId::ZERO, partition: 0 }))
+    }
+
+    /// The same, beginning with the share-partition `first`.
+    pub fn states_at(
+        &self,
+        first: Option<SharePartitionKey>,
+    ) -> impl Iterator<Item = (&SharePartitionKey, &ShareState)> {
+        self.entries
+            .range((first.map_or(Bound::Unbounded, Bound::Included), Bound::Unbounded))
+            .map(|(key, entry)| (key, &entry.current.state))
     }
 
     /// Applies a record whose offset is at least `offset`.

@@ -11,6 +11,7 @@ use kq::engine::{Effect, Input};
 use kq::event::{Peer, PeerChannel, StorageQuery};
 use kq::log::memory::MemoryDisk;
 use kq::types::{ConnId, LogId, Millis, NodeId};
+use std::net::Ipv4Addr;
 
 /// The longest pause between two moves of a replica to another log directory.
 const MOVE_PAUSE_MS: Millis = 150;
@@ -220,6 +221,12 @@ impl Cluster {
         let (host, slot, peer) = (known.server, known.next_slot, known.peer.clone());
         known.next_slot += 1;
         self.trace(|| format!("n{} frame {slot} of {}, {conn}: key {:?}", host + 1, peer.host, &bytes[..2]));
+        if slot == 0 {
+            self.step(
+                host,
+                Input::Accepted { conn: ConnId(conn), listener: peer.listener, ip: Ipv4Addr::LOCALHOST.into() },
+            );
+        }
         self.step(host, Input::Frame { conn: ConnId(conn), slot, peer: &peer, bytes, summary: None });
     }
 }

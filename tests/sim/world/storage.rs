@@ -201,6 +201,7 @@ impl Storage {
     /// A clean shutdown.
     pub fn close(mut self, now: Millis, node: &Engine) -> Result<(), String> {
         self.manager.set_broker_epoch(node.status().broker_epoch());
+        self.manager.set_lost_usage(node.status().has_unrecorded_usage());
         if !self.manager.may_close_cleanly(node.status().logs_loaded()) {
             return Ok(());
         }

@@ -1,6 +1,7 @@
 //! Sums a group's lag, and finds partitions whose lag is unknown.
 
 use super::GroupDescription;
+use super::lag_time::LagTime;
 use super::positions::{GroupOffsets, PartitionLag};
 use crate::client::Kafka;
 use crate::client::offsets::TopicPartition;
@@ -8,7 +9,7 @@ use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
 /// Lag totals over some of a group's partitions.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq)]
 pub struct LagSummary {
     pub group: String,
     pub topic: Option<String>,
@@ -18,6 +19,8 @@ pub struct LagSummary {
     pub uncommitted: usize,
     pub lag: i64,
     pub max_lag: i64,
+    /// The largest of the partitions. `None` if one of them is unknown.
+    pub time: Option<LagTime>,
 }
 
 impl LagSummary {
@@ -31,12 +34,14 @@ impl LagSummary {
             uncommitted: 0,
             lag: 0,
             max_lag: 0,
+            time: Some(LagTime::NONE),
         }
     }
 
     fn add(&mut self, line: &PartitionLag) {
         let lag = line.lag();
         self.partitions += 1;
+        self.time = self.time.zip(line.time).map(|(most, one)| most.max(one));
         self.uncommitted += usize::from(line.committed.is_none() || lag.is_none());
         self.lag = self.lag.saturating_add(lag.unwrap_or(0));
         self.max_lag = self.max_lag.max(lag.unwrap_or(0));

@@ -6,6 +6,7 @@
 
 mod describe;
 pub mod lag;
+pub mod lag_time;
 pub mod offset_deletion;
 mod offsets;
 pub mod overwrite;

@@ -1,6 +1,7 @@
 //! Joins a group's committed or start offsets with the log end offsets and the member assignments.
 
 use crate::client::Kafka;
+use crate::client::groups::lag_time::LagTime;
 use crate::client::groups::{Committed, GroupDescription, Member, Offsets};
 use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::failure::Failure;
@@ -23,6 +24,8 @@ pub struct PartitionLag {
     /// The member that the partition is assigned to. It is shared, because it lists all of its partitions.
     /// `None` in a share group, where a partition can have many members.
     pub member: Option<Arc<Member>>,
+    /// The lag in seconds, once [`add_times`](super::lag_time::add_times) has found it.
+    pub time: Option<LagTime>,
 }
 
 impl PartitionLag {
@@ -35,6 +38,7 @@ impl PartitionLag {
             start: None,
             end: None,
             member: None,
+            time: None,
         }
     }
 
@@ -219,6 +223,7 @@ fn lines(
         start: None,
         end: ends.get(partition).copied(),
         member: owners.get(partition).filter(|_| !described.is_share()).cloned(),
+        time: None,
     };
     let idle = described
         .members

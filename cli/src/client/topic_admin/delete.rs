@@ -5,7 +5,7 @@
 
 use super::controller::{TopicResult, change_topics, first_error, outcomes};
 use super::select::sort_as_named;
-use crate::client::configs::{Documented, Entity};
+
 use crate::client::{DISCONNECTED, Kafka, Outcomes, To};
 use crate::failure::Failure;
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
@@ -127,9 +127,5 @@ pub fn delete_failure(code: ErrorCode, topic: &str) -> Failure {
 
 /// Whether the first broker has `delete.topic.enable=false`. Returns false if its settings cannot be read.
 pub fn is_deletion_disabled(kafka: &mut Kafka) -> bool {
-    let brokers: Vec<Entity> = kafka.cluster.brokers.keys().take(1).map(|id| Entity::Broker(*id)).collect();
-    let mut settings = kafka.describe_configs(&brokers, Documented::No).into_iter().flatten().flatten().flatten();
-    settings.any(|setting| {
-        setting.name == "delete.topic.enable" && setting.value.is_some_and(|value| value.eq_ignore_ascii_case("false"))
-    })
+    kafka.broker_values().get("delete.topic.enable").is_some_and(|value| value.eq_ignore_ascii_case("false"))
 }

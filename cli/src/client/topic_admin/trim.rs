@@ -2,10 +2,12 @@
 
 use super::lookup::split;
 use crate::client::configs::{Documented, Entity};
+use crate::client::guard_rails::{protection_failure, values};
 use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use kq::config::guard_rails::is_protected;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
@@ -81,16 +83,23 @@ pub fn delete_records(
     targets: &BTreeMap<TopicPartition, i64>,
     failures: &mut Vec<Failure>,
 ) -> Result<Vec<Row>, Failure> {
+    let results = delete_below(kafka, targets)?;
+    // The response has no message that could name the setting.
+    let is_refused = results.values().any(|start| *start == Err(ErrorCode::PolicyViolation));
+    let is_protected = is_refused && !kafka.protected_topics(&[name.to_owned()]).is_empty();
     let row = |((_, partition), start): (TopicPartition, Result<i64, ErrorCode>)| {
-        failures.extend(start.err().map(|code| trim_failure(code, name, partition)));
+        failures.extend(start.err().map(|code| trim_failure(code, name, partition, is_protected)));
         Row { partition, start: start.ok(), result: start.map_or_else(ErrorCode::name, |_| "trimmed") }
     };
-    Ok(delete_below(kafka, targets)?.into_iter().map(row).collect())
+    Ok(results.into_iter().map(row).collect())
 }
 
-fn trim_failure(code: ErrorCode, topic: &str, partition: i32) -> Failure {
+fn trim_failure(code: ErrorCode, topic: &str, partition: i32, is_protected: bool) -> Failure {
+    if is_protected {
+        return protection_failure(topic, &format!("trimming its partition {partition}"));
+    }
     Failure::from_error_code(code, format!("topic {topic}, partition {partition}"), None).hint(match code {
-        ErrorCode::PolicyViolation => "only topics whose cleanup.policy includes delete can be trimmed",
+        ErrorCode::PolicyViolation => "only topics whose cleanup.policy includes delete can be trimmed, unless they have deletion.protection.enable",
         _ => "run `kq topic offsets` to see the valid offsets",
     })
 }
@@ -103,18 +112,19 @@ pub fn dry_run_rows(
     failures: &mut Vec<Failure>,
 ) -> Result<Vec<Row>, Failure> {
     let configs = kafka.describe_configs(&[Entity::Topic(topic.into())], Documented::No)?.remove(0)?;
+    let is_protected = is_protected(&values(&configs));
     let policy = configs.into_iter().find(|config| config.name == "cleanup.policy").and_then(|config| config.value);
     let only_compacts = policy.is_some_and(|policy| policy.contains("compact") && !policy.contains("delete"));
     let partitions: Vec<TopicPartition> = targets.keys().cloned().collect();
     let (starts, ends) = (kafka.list_offsets(&partitions, EARLIEST)?, kafka.list_offsets(&partitions, LATEST)?);
     let row = |(partition, &offset): (&TopicPartition, &i64)| {
         let start = match (starts.get(partition), ends.get(partition)) {
-            _ if only_compacts => Err(ErrorCode::PolicyViolation),
+            _ if only_compacts || is_protected => Err(ErrorCode::PolicyViolation),
             (Some(Ok((start, _))), Some(Ok((end, _)))) if offset <= *end => Ok(offset.max(*start)),
             (Some(Err(code)), _) | (_, Some(Err(code))) => Err(*code),
             _ => Err(ErrorCode::OffsetOutOfRange),
         };
-        failures.extend(start.err().map(|code| trim_failure(code, topic, partition.1)));
+        failures.extend(start.err().map(|code| trim_failure(code, topic, partition.1, is_protected)));
         Row { partition: partition.1, start: start.ok(), result: start.map_or_else(ErrorCode::name, |_| "valid") }
     };
     Ok(targets.iter().map(row).collect())

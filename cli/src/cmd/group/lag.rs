@@ -3,12 +3,13 @@
 use crate::args::CommonArgs;
 use crate::client::Kafka;
 use crate::client::groups::lag::{LagSummary, by_topic, first_unknown_lag, sum, uncommitted_notice};
+use crate::client::groups::lag_time::{LagTime, add_times, retention_warnings};
 use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui};
 use crate::signal::stop_flag_on;
-use crate::time::parse_duration;
+use crate::time::{format_age, parse_duration};
 use clap::ValueEnum;
 use serde_json::json;
 use signal_hook::consts::SIGINT;
@@ -27,12 +28,13 @@ enum By {
     Partition,
 }
 
-/// Show the lag of groups; exit with 10 if it exceeds --max-lag
+/// Show the lag of groups in records and seconds; exit with 10 if it exceeds a limit
 #[derive(clap::Args, Debug)]
 #[command(after_help = "A partition of the group's topics that has no committed offset counts with all of its \
          records. The lag of a share group is the number of records that are neither acknowledged nor \
-         archived.\n\nExamples:\n  kq group lag\n  kq group lag billing --by partition\n  kq group lag billing \
-         --max-lag 1000 || page-someone\n  kq group lag --watch")]
+         archived. The lag in seconds is the age of the oldest record that a group has not processed, by \
+                        that record's timestamp.\n\nExamples:\n  kq group lag\n  kq group lag billing --by partition\n  kq group lag billing \
+         --max-lag 1000 || page-someone\n  kq group lag --max-age 10m\n  kq group lag --watch")]
 pub struct Args {
     /// Group ids [default: all groups]
     #[arg(value_name = "GROUP")]
@@ -43,7 +45,10 @@ pub struct Args {
     /// Exit with 10 if the lag in any row exceeds N
     #[arg(long, value_name = "N")]
     max_lag: Option<i64>,
-    /// Repeat until interrupted or until --max-lag is exceeded
+    /// Exit with 10 if the oldest unprocessed record in any row is older than this
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    max_age: Option<Duration>,
+    /// Repeat until interrupted or until a limit is exceeded
     #[arg(long)]
     watch: bool,
     /// Refresh interval for --watch
@@ -52,6 +57,12 @@ pub struct Args {
     #[command(flatten)]
     pub common: CommonArgs,
 }
+
+/// How long the lag in seconds may delay the output.
+const TIMES_TIMEOUT: Duration = Duration::from_secs(15);
+
+const SECONDS: &str = "integer or null: age of the oldest record that is not processed";
+const RETENTION: &str = "integer or null: how close retention is to that record; at 100 it may be deleted";
 
 const GROUPS: &[Column<LagSummary>] = &[
     Column::new("group", "string: group id", |s| json!(s.group)),
@@ -65,6 +76,8 @@ const GROUPS: &[Column<LagSummary>] = &[
     Column::wide("uncommitted", "integer: partitions without a committed offset or a known log end offset", |s| {
         json!(s.uncommitted)
     }),
+    Column::new("lag_seconds", SECONDS, |s| seconds(s.time)),
+    Column::wide("retention_percent", RETENTION, |s| json!(s.time.map(LagTime::retention_percent))),
 ];
 
 const TOPICS: &[Column<LagSummary>] = &[
@@ -79,6 +92,8 @@ const TOPICS: &[Column<LagSummary>] = &[
     Column::wide("uncommitted", "integer: partitions without a committed offset or a known log end offset", |s| {
         json!(s.uncommitted)
     }),
+    Column::new("lag_seconds", SECONDS, |s| seconds(s.time)),
+    Column::wide("retention_percent", RETENTION, |s| json!(s.time.map(LagTime::retention_percent))),
 ];
 
 const PARTITIONS: &[Column<PartitionLag>] = &[
@@ -90,7 +105,18 @@ const PARTITIONS: &[Column<PartitionLag>] = &[
     }),
     Column::new("log_end_offset", "integer or null: the offset after the last record", |l| json!(l.end)),
     Column::new("lag", "integer or null: records left to read", |l| json!(l.lag())),
+    Column::new("lag_seconds", SECONDS, |l| seconds(l.time)),
+    Column::wide("retention_percent", RETENTION, |l| json!(l.time.map(LagTime::retention_percent))),
 ];
+
+/// TSV is read by position, so it has the two columns of the lag in seconds only with `--max-age`.
+fn columns<T>(ui: &Ui, args: &Args, all: &'static [Column<T>]) -> &'static [Column<T>] {
+    if ui.format() == Format::Tsv && args.max_age.is_none() { &all[..all.len() - 2] } else { all }
+}
+
+fn seconds(time: Option<LagTime>) -> serde_json::Value {
+    json!(time.and_then(|time| time.age_ms).map(|ms| ms / 1000))
+}
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
@@ -127,7 +153,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     let groups = named_or_all(kafka, &args.groups)?;
     let mut failures = Vec::new();
-    let group_offsets = fetch_group_offsets(kafka, &groups, &mut failures)?;
+    let mut group_offsets = fetch_group_offsets(kafka, &groups, &mut failures)?;
+    let unknown_time = add_times(kafka, &mut group_offsets, TIMES_TIMEOUT.min(kafka.settings().timeout));
+    let warnings: Vec<String> = group_offsets.iter().flat_map(retention_warnings).collect();
+    let times = || group_offsets.iter().map(|offsets| sum(offsets).time);
+    let is_estimate = times().any(|time| time.is_some_and(|time| time.is_estimate));
+    let lacks_age = times().any(|time| time.is_none_or(|time| time.age_ms.is_none()));
     let unknown = first_unknown_lag(kafka, &group_offsets);
     let notice = uncommitted_notice(group_offsets.iter().flat_map(|offsets| &offsets.partitions));
     let none = group_offsets.is_empty() && !args.groups.is_empty() && ui.is_for_people();
@@ -135,6 +166,11 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     if let Some(notice) = notice.filter(|_| ui.is_for_people()) {
         ui.note(notice);
     }
+    if is_estimate && ui.is_for_people() {
+        ui.note("the age of records that are only in the remote store is an estimate");
+    }
+    warnings.iter().for_each(|warning| ui.warn(warning));
+    unknown_time.iter().for_each(|failure| ui.warn(format!("some lag in seconds is unknown: {}", failure.message)));
     Failure::of_many(failures, groups.len())?;
     match over.first() {
         None => match unknown {
@@ -144,19 +180,22 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
                          unavailable"
                 );
                 // A partition with unknown lag must not pass the --max-lag check.
-                if args.watch || args.max_lag.is_none() {
+                if args.watch || (args.max_lag.is_none() && args.max_age.is_none()) {
                     ui.warn(message);
                     return Ok(());
                 }
                 Err(Failure::new("LEADER_NOT_AVAILABLE", message)
                     .hint("run `kq cluster health` to see which brokers are down"))
             }
+            None if lacks_age && args.max_age.is_some() && !args.watch => {
+                Err(Failure::new("LAG_UNKNOWN", "--max-age cannot be checked, because some lag in seconds is unknown")
+                    .hint("`kq group lag --by partition` shows where"))
+            }
             None => Ok(()),
         },
-        Some((what, lag)) => {
+        Some((what, excess)) => {
             let more = if over.len() > 1 { format!(", and {} more", over.len() - 1) } else { String::new() };
-            let limit = args.max_lag.unwrap_or(0);
-            let message = format!("{what} is {lag} records behind (limit {limit}){more}");
+            let message = format!("{what} is {excess}{more}");
             Err(Failure { kind: Kind::OverLimit, ..Failure::new("MAX_LAG_EXCEEDED", message) }
                 .hint("run `kq group describe --only-lag` to see which partitions lag"))
         }
@@ -164,35 +203,44 @@ fn once(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
 }
 
 /// Prints the rows and returns those that exceed the limit.
-fn show(ui: &mut Ui, args: &Args, group_offsets: Vec<GroupOffsets>) -> Result<Vec<(String, i64)>, Failure> {
-    let mut over: BTreeMap<String, i64> = BTreeMap::new();
-    let mut check = |what: String, lag: i64| {
-        if args.max_lag.is_some_and(|limit| lag > limit) {
-            over.insert(what, lag);
+fn show(ui: &mut Ui, args: &Args, group_offsets: Vec<GroupOffsets>) -> Result<Vec<(String, String)>, Failure> {
+    let mut over: BTreeMap<String, String> = BTreeMap::new();
+    let mut check = |what: String, lag: i64, time: Option<LagTime>| {
+        let age_limit_ms = args.max_age.map(|age| i64::try_from(age.as_millis()).unwrap_or(i64::MAX));
+        if let Some(limit) = args.max_lag.filter(|limit| lag > *limit) {
+            over.insert(what, format!("{lag} records behind (limit {limit})"));
+        } else if let Some((age, limit)) =
+            time.and_then(|time| time.age_ms).zip(age_limit_ms).filter(|(age, limit)| age > limit)
+        {
+            over.insert(what, format!("{} behind (limit {})", format_age(age), format_age(limit)));
         }
     };
     match args.by {
         By::Group => {
             let sums: Vec<LagSummary> = group_offsets.iter().map(sum).collect();
-            sums.iter().for_each(|sum| check(format!("group {}", sum.group), sum.lag));
-            ui.rows(GROUPS, &sums)?;
+            sums.iter().for_each(|sum| check(format!("group {}", sum.group), sum.lag, sum.time));
+            ui.rows(columns(ui, args, GROUPS), &sums)?;
         }
         By::Topic => {
             let sums: Vec<LagSummary> = group_offsets.iter().flat_map(by_topic).collect();
             for sum in &sums {
-                check(format!("group {} in topic {}", sum.group, sum.topic.as_deref().unwrap_or_default()), sum.lag);
+                check(
+                    format!("group {} in topic {}", sum.group, sum.topic.as_deref().unwrap_or_default()),
+                    sum.lag,
+                    sum.time,
+                );
             }
-            ui.rows(TOPICS, &sums)?;
+            ui.rows(columns(ui, args, TOPICS), &sums)?;
         }
         By::Partition => {
             let lines = group_offsets.into_iter().flat_map(|offsets| offsets.partitions);
             let lines: Vec<PartitionLag> = lines.filter(|line| line.partition.is_some()).collect();
             for line in &lines {
                 if let (Some((topic, partition)), Some(lag)) = (&line.partition, line.lag()) {
-                    check(format!("group {} in topic {topic}, partition {partition}", line.group), lag);
+                    check(format!("group {} in topic {topic}, partition {partition}", line.group), lag, line.time);
                 }
             }
-            ui.rows(PARTITIONS, &lines)?;
+            ui.rows(columns(ui, args, PARTITIONS), &lines)?;
         }
     }
     Ok(over.into_iter().collect())

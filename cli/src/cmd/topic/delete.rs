@@ -1,6 +1,8 @@
 //! `kq topic delete`.
 
 use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::Kafka;
+use crate::client::guard_rails::protection_failure;
 use crate::client::topic_admin::delete::{Row, delete, delete_failure, is_deletion_disabled};
 use crate::client::topic_admin::select::matching;
 use crate::cmd::Ctx;
@@ -54,6 +56,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     kafka.refresh(&names)?;
+    warn_of_clients(ui, &mut kafka, &names);
     if args.change.dry_run {
         let row = |name: &String| Row {
             topic: name.clone(),
@@ -61,8 +64,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         };
         ui.rows(COLUMNS, &names.iter().map(row).collect::<Vec<_>>())?;
         let is_disabled = is_deletion_disabled(&mut kafka);
+        let protected = kafka.protected_topics(&names);
         let failure = |name: &String| match kafka.topic(name).is_ok() {
             _ if is_disabled => Some(delete_failure(ErrorCode::TopicDeletionDisabled, name)),
+            true if protected.contains(name) => Some(protection_failure(name, "deleting it")),
             false if !args.if_exists => Some(delete_failure(ErrorCode::UnknownTopicOrPartition, name)),
             _ => None,
         };
@@ -76,4 +81,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (rows, failures) = delete(&mut kafka, &names, args.if_exists)?;
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, names.len())
+}
+
+fn warn_of_clients(ui: &Ui, kafka: &mut Kafka, names: &[String]) {
+    let Some(clients) = kafka.clients_of(names) else { return };
+    let mentions = clients.mentions();
+    for (name, mention) in names.iter().filter_map(|name| Some((name, mentions.get(name.as_str())?))) {
+        ui.warn(format!("topic {name} is still used by {mention}"));
+    }
+    crate::cmd::client::warn_if_incomplete(ui, &clients);
 }

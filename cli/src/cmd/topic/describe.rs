@@ -2,6 +2,7 @@
 
 use super::list::replication_factor;
 use crate::args::CommonArgs;
+use crate::client::applications::{Clients, Identity, Selection};
 use crate::client::configs::Setting;
 use crate::client::moves::Reassignments;
 use crate::client::offsets::TopicPartition;
@@ -9,12 +10,13 @@ use crate::client::remote_logs::RemoteLog;
 use crate::client::topic_admin::describe::{
     Offsets, PartitionRow, Size, TopicDescription, describe, offsets, partition_rows, sizes,
 };
+use crate::cmd::client::warn_if_incomplete;
 use crate::cmd::{Ctx, quorum};
 use crate::failure::Failure;
 use crate::output::{Column, Format, Ui, printable_field, section};
 use clap::ValueEnum;
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A section of the output.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -31,6 +33,8 @@ enum Part {
     Size,
     /// Local and remote size of each partition that is tiered or backed up
     Remote,
+    /// The applications that write or read each topic
+    Clients,
 }
 
 /// Show the partitions, settings and durability guarantee of topics
@@ -47,7 +51,7 @@ pub struct Args {
     /// Describe the topics whose full name matches this regex
     #[arg(short = 'r', long, value_name = "RE", conflicts_with = "names")]
     regex: Option<String>,
-    /// Only these sections: summary, partitions, configs, offsets, size, remote
+    /// Only these sections: summary, partitions, configs, offsets, size, remote, clients
     #[arg(long = "section", value_name = "PART", value_enum, value_delimiter = ',', hide_possible_values = true)]
     sections: Vec<Part>,
     /// Only partitions with out-of-sync replicas
@@ -159,13 +163,22 @@ const REMOTE: &[Column<RemoteLog>] = &[
     Column::new("error", "string or null: why uploads or reads fail", |r| json!(r.error)),
 ];
 
+const CLIENTS: &[Column<(String, &'static str, Identity)>] = &[
+    Column::new("topic", "string: topic name", |r| json!(r.0)),
+    Column::new("role", "string: writer, reader, or writer and reader", |r| json!(r.1)),
+    Column::new("client_id", "string: client.id", |r| json!(r.2.client_id)),
+    Column::new("principal", "string: who has logged in, or User:ANONYMOUS", |r| json!(r.2.principal)),
+    Column::new("address", "string: IP address", |r| json!(r.2.address)),
+    Column::new("library", "string: name and version of the library, if it sends them", |r| json!(r.2.software)),
+];
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let parts = if !args.sections.is_empty() {
         args.sections.clone()
     } else if args.filters() {
         vec![Part::Partitions]
     } else {
-        vec![Part::Summary, Part::Partitions, Part::Configs, Part::Remote]
+        vec![Part::Summary, Part::Partitions, Part::Configs, Part::Remote, Part::Clients]
     };
     let mut described = Vec::new();
     let mut kafka = None;
@@ -232,10 +245,36 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 }
                 section("remote", REMOTE, &rows)
             }
+            Part::Clients => {
+                let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
+                let clients = match &mut kafka {
+                    Some(kafka) if args.sections.is_empty() => kafka.clients_of(&names).unwrap_or_default(),
+                    Some(kafka) => kafka.clients(Selection { topics: Some(&names), ..Selection::default() })?,
+                    None => Clients::default(),
+                };
+                warn_if_incomplete(ui, &clients);
+                let rows = client_rows(&names, &clients);
+                if rows.is_empty() && args.sections.is_empty() && !ui.wants_schema() {
+                    continue;
+                }
+                section("clients", CLIENTS, &rows)
+            }
         });
     }
     ui.sections(&sections)?;
     Failure::of_many(failures, keys.len())
+}
+
+fn client_rows(topics: &[String], clients: &Clients) -> Vec<(String, &'static str, Identity)> {
+    let (topics, mut rows) = (BTreeSet::from_iter(topics), Vec::new());
+    for application in &clients.applications {
+        let used = application.writes.union(&application.reads).filter(|topic| topics.contains(topic));
+        rows.extend(
+            used.filter_map(|topic| Some((topic.clone(), application.role(topic)?, application.identity.clone()))),
+        );
+    }
+    rows.sort();
+    rows
 }
 
 fn matches_filters(args: &Args, line: &PartitionRow) -> bool {

@@ -3,16 +3,20 @@
 use crate::args::CommonArgs;
 use crate::client::moves::{Reassignments, under_replicated};
 use crate::client::topic_admin::select::full_match_regex;
+use crate::client::unused::Unused;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Format, Ui};
+use crate::time::{format_time, now_ms, parse_duration};
 use kq::client::Topic;
 use serde_json::json;
+use std::time::Duration;
 
 /// List topics
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq topic list\n  kq topic list -d -r 'orders-.*'\n  kq topic list -o tsv | cut -f1"
+    after_help = "Examples:\n  kq topic list\n  kq topic list -d -r 'orders-.*'\n  kq topic list --unused 30d\n  \
+        kq topic list -o tsv | cut -f1"
 )]
 pub struct Args {
     /// Also show replica health and topic ids
@@ -24,6 +28,9 @@ pub struct Args {
     /// Only topics whose full name matches this regex
     #[arg(short = 'r', long, value_name = "RE")]
     regex: Option<String>,
+    /// Only topics that no client has written or read for this long, and those for which that is unknown
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with_all = ["detailed", "internal"])]
+    unused: Option<Duration>,
     #[command(flatten)]
     pub common: CommonArgs,
 }
@@ -47,6 +54,21 @@ const COLUMNS: &[Column<Row>] = &[
     Column::wide("id", "string: topic id, which never changes", |r| json!(r.topic.id.to_text())),
 ];
 
+// The verdict comes first, so that a script cannot take an unknown topic for an unused one without reading it.
+const UNUSED: &[Column<Unused>] = &[
+    Column::new("usage", "string: unused, or unknown", |r| {
+        json!(if r.why_unknown.is_some() { "unknown" } else { "unused" })
+    }),
+    Column::new("topic", "string: topic name", |r| json!(r.topic)),
+    Column::new("last_used", "string or null: the last known write or read", |r| {
+        json!(r.used_ms_ago.map(|ms| format_time(now_ms() - ms)))
+    }),
+    Column::new("idle_seconds", "integer: the time for which it has certainly not been used", |r| {
+        json!(r.idle_ms / 1000)
+    }),
+    Column::new("reason", "string or null: why its use is unknown", |r| json!(r.why_unknown)),
+];
+
 /// Returns the replica count of the first partition.
 pub fn replication_factor(topic: &Topic) -> usize {
     topic.partitions.first().map_or(0, |partition| partition.replicas.len())
@@ -57,7 +79,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.widen();
     }
     if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
+        return if args.unused.is_some() { ui.rows(UNUSED, &[]) } else { ui.rows(COLUMNS, &[]) };
     }
     let regex = args.regex.as_deref().map(full_match_regex).transpose()?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
@@ -65,6 +87,15 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let shown = |topic: &&Topic| {
         (args.internal || !topic.internal) && regex.as_ref().is_none_or(|regex| regex.is_match(&topic.name))
     };
+    if let Some(period) = args.unused {
+        let topics: Vec<Topic> = kafka.cluster.topics.values().filter(shown).cloned().collect();
+        let rows = kafka.unused_topics(&topics, period)?;
+        ui.rows(UNUSED, &rows)?;
+        if rows.is_empty() && ui.is_for_people() {
+            ui.note("no topic has been unused for that long");
+        }
+        return Ok(());
+    }
     // Reassignments only affect the `under_replicated` column, which the default table omits.
     let moves = if ui.format() == Format::Table { Reassignments::new() } else { kafka.moves_if_under_replicated() };
     let row = |topic: &Topic| Row { topic: topic.clone(), under_replicated: under_replicated(topic, &moves) };

@@ -73,6 +73,7 @@ fn evidence(feature: StoredFeature, metrics: &str, data_dirs: &[String]) -> Opti
         StoredFeature::ShareGroups => (format!("the feature {} is recorded", SHARE.name), Some(SHARE_STATE_TOPIC)),
         StoredFeature::StreamsGroups => (format!("the feature {} is recorded", STREAMS.name), None),
         StoredFeature::ShareWaits => ("a group has such a config".to_owned(), None),
+        StoredFeature::GuardRails => ("the cluster or a topic has such a config".to_owned(), None),
         StoredFeature::AdoptedTopics => ("the metadata has such a topic".to_owned(), None),
         StoredFeature::SecurityRecords | StoredFeature::TableRecords | StoredFeature::ReversedMirrors => {
             ("the metadata contains such entries".to_owned(), None)

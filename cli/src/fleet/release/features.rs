@@ -26,10 +26,12 @@ pub enum StoredFeature {
     AdoptedTopics,
     /// In use only while a kqd that did not stop cleanly is down.
     WriteAheadLog,
+    /// The limits for topics, and their protection from deletion.
+    GuardRails,
 }
 
 impl StoredFeature {
-    const ALL: [StoredFeature; 9] = [
+    const ALL: [StoredFeature; 10] = [
         StoredFeature::Transactions,
         StoredFeature::ShareGroups,
         StoredFeature::SecurityRecords,
@@ -39,6 +41,7 @@ impl StoredFeature {
         StoredFeature::ShareWaits,
         StoredFeature::AdoptedTopics,
         StoredFeature::WriteAheadLog,
+        StoredFeature::GuardRails,
     ];
 
     /// The gauge of kqd that is not 0 once the cluster uses the feature. ApiVersions lists features even before that.
@@ -53,6 +56,7 @@ impl StoredFeature {
             StoredFeature::ShareWaits => "kqd_share_groups_with_waits",
             StoredFeature::AdoptedTopics => "kqd_adopted_topics",
             StoredFeature::WriteAheadLog => "kqd_write_ahead_bytes",
+            StoredFeature::GuardRails => "kqd_guard_rails",
         }
     }
 
@@ -62,9 +66,10 @@ impl StoredFeature {
             StoredFeature::Transactions => contains(program, TRANSACTION.name),
             StoredFeature::ShareGroups => contains(program, SHARE.name),
             StoredFeature::StreamsGroups => contains(program, STREAMS.name),
-            StoredFeature::ReversedMirrors | StoredFeature::ShareWaits | StoredFeature::WriteAheadLog => {
-                contains(program, self.gauge())
-            }
+            StoredFeature::ReversedMirrors
+            | StoredFeature::ShareWaits
+            | StoredFeature::WriteAheadLog
+            | StoredFeature::GuardRails => contains(program, self.gauge()),
             // Release 0.4.0 added both, but had no gauge for this one.
             StoredFeature::AdoptedTopics => StoredFeature::ReversedMirrors.is_supported_by(program),
             // This name is not in a table, so the optimizer may split it into instruction operands.

@@ -2,6 +2,7 @@
 
 mod access;
 mod dead_letters;
+mod guard_rails;
 mod lockout;
 mod mirrors;
 mod owners;

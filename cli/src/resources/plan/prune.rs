@@ -16,6 +16,7 @@ use crate::resources::declared::Declared;
 use crate::resources::snapshot::{self, Topic};
 use crate::units::format_size;
 use kq::config::excerpt;
+use kq::config::guard_rails::{PROTECTION, is_protected};
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,15 +52,25 @@ pub fn topics(
         message: format!("cannot check that the topics to prune are unused: {failure}"),
         ..failure
     })?;
+    let clients = kafka.clients_of(&Vec::from_iter(undeclared.keys().cloned())).unwrap_or_default();
+    let mentions = clients.mentions();
     undeclared.retain(|name, topic| {
+        let used = mentions.get(name.as_str()).map(|clients| format!("it is still used by {clients}"));
+        let protected = is_protected(&topic.settings.overrides).then(|| format!("it has {PROTECTION}=true"));
         // Connect's workers join no group to read their topics, and those may have any name.
         let may_be_connects = is_compacted(topic) && !plan.owners.is_own(Kind::Topic, name, WHOLE);
         let connect = connect_group.as_ref().filter(|_| may_be_connects);
         let connect = connect
             .map(|group| format!("it is compacted, so the running Connect cluster {group} may keep its state there"));
         let why = uses.get(name).map(String::as_str).or_else(|| owner_by_name(name, topic)).or(connect.as_deref());
-        why.inspect(|why| plan.keep(&format!("topic {name}"), why)).is_none()
+        let reasons: Vec<&str> = [protected.as_deref(), why, used.as_deref()].into_iter().flatten().collect();
+        if !reasons.is_empty() {
+            plan.keep(&format!("topic {name}"), &reasons.join(", and "));
+        }
+        reasons.is_empty()
     });
+    plan.warnings
+        .extend(clients.failures.iter().map(|failure| format!("not all clients are known: {}", failure.message)));
     let earlier = snapshot::written(kafka, undeclared.keys())?;
     std::thread::sleep(if undeclared.is_empty() { Duration::ZERO } else { QUIET_TIME });
     let written = snapshot::written(kafka, undeclared.keys())?;

@@ -10,6 +10,7 @@ use crate::resources::declared::{Config, Declared, Location};
 use crate::resources::snapshot::{self, Settings};
 use crate::units::find_setting;
 use kq::config::change::{Resource, check_change};
+use kq::config::guard_rails::PROTECTION;
 use kq::config::setting::list;
 use kq::config::{self, excerpt};
 use std::collections::BTreeSet;
@@ -77,7 +78,7 @@ pub fn losses(actual: &Settings, fields: &[Field]) -> Vec<String> {
     // A negative limit is none.
     let limit = |text: Option<&str>| text?.trim().parse::<i64>().ok().map(|n| if n < 0 { i64::MAX } else { n });
     let is_true = |text: Option<&str>| text.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
-    let loss = |Field { name, .. }: &Field| {
+    let loss = |Field { name, after: wanted, .. }: &Field| {
         let (before, after) = (actual.effective(name), after(name));
         let shrinks = limit(after).unwrap_or(0) < limit(before).unwrap_or(i64::MAX);
         let is_new = |policy: &str| will(policy) && !before.is_some_and(|before| has(before, policy));
@@ -89,6 +90,9 @@ pub fn losses(actual: &Settings, fields: &[Field]) -> Vec<String> {
             "cleanup.policy" if is_new("delete") => "records expire",
             "remote.storage.enable" if is_true(before) && !is_true(after) => {
                 return Some("without tiering, the records that are only in the remote store go".to_owned());
+            }
+            PROTECTION if is_true(before) && wanted.is_none() => {
+                return Some(format!("the files lack {PROTECTION}, so the topic loses its protection"));
             }
             _ => return None,
         };

@@ -1,7 +1,7 @@
 //! Plans the creation and the changes of topics. A topic is never deleted in order to change it.
 
 use super::owners::{PARTITIONS, REPLICATION_FACTOR};
-use super::{Options, Plan, mirrors, prune, settings};
+use super::{Options, Plan, guard_rails, mirrors, prune, settings};
 use crate::client::Kafka;
 use crate::client::mirror::state::Mirror;
 use crate::failure::Failure;
@@ -32,11 +32,13 @@ pub fn plan(
     kafka.refresh(&unlisted)?;
     let mirrored = mirrors::topics(mirrors);
     let (is_kqd, mut default_retention) = (kafka.is_kqd(), None);
+    let broker = if is_kqd { kafka.broker_values() } else { Default::default() };
     for (name, (wanted, at)) in declared.topics.iter().filter(|(_, (topic, _))| !topic.is_paused) {
         if snapshot::is_internal(kafka, name) {
             plan.warnings.push(format!("{at}: the internal topic {name} is left to the brokers"));
             continue;
         }
+        let first_change = plan.changes.len();
         let Some(mut actual) = existing.remove(name) else {
             match kafka.topic(name) {
                 Err(failure) if failure.code != ErrorCode::UnknownTopicOrPartition.name() => {
@@ -44,6 +46,7 @@ pub fn plan(
                 }
                 _ => create(is_kqd, name, wanted, at, plan)?,
             }
+            guard_rails::check(&broker, None, plan, first_change);
             continue;
         };
         let fields =
@@ -57,6 +60,7 @@ pub fn plan(
         let brokers = kafka.cluster.brokers.len();
         let Some(mirror) = mirrored.get(name.as_str()) else {
             update(name, wanted, at, &actual, fields, brokers, plan);
+            guard_rails::check(&broker, Some(&actual), plan, first_change);
             continue;
         };
         let mut skipped = Plan::default();

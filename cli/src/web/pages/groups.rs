@@ -2,7 +2,8 @@
 
 use super::{DETAILS_TIMEOUT, SORTING_TIMEOUT, matches_search};
 use crate::client::Kafka;
-use crate::client::groups::lag::{sum, uncommitted_notice};
+use crate::client::groups::lag::{LagSummary, sum, uncommitted_notice};
+use crate::client::groups::lag_time::{add_times, retention_warnings};
 use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, offsets_of};
 use crate::client::groups::streams::{missing_topics_notice, task_rows};
 use crate::client::groups::{GroupDescription, GroupListing, Member, explain};
@@ -22,6 +23,8 @@ use std::time::Duration;
 const MEMBER_PARTITIONS_MAX: usize = 100;
 /// Maximum number of partitions in the table of waiting records.
 const WAITING_ROWS_MAX: usize = 50;
+/// Maximum number of warnings above the list of groups.
+const RETENTION_WARNINGS_MAX: usize = 5;
 
 /// # Errors
 /// If the group does not exist or its coordinator is unreachable.
@@ -57,25 +60,28 @@ fn fetch_offsets(kafka: &mut Kafka, name: &str) -> Result<GroupOffsets, Failure>
 /// The members, partitions and lag of some groups. A lookup that fails leaves its groups out.
 #[derive(Default)]
 struct Details {
-    groups: BTreeMap<String, (usize, usize, Option<i64>)>,
+    groups: BTreeMap<String, (LagSummary, Option<i64>)>,
+    retention_warnings: Vec<String>,
     warning: Option<String>,
 }
 
 impl Details {
     fn fetch(kafka: &mut Kafka, groups: &[GroupListing], timeout: Duration) -> Details {
         let names: Vec<String> = groups.iter().map(|group| group.group.clone()).collect();
-        let (mut groups, mut failures) = (BTreeMap::new(), Vec::new());
+        let (mut groups, mut failures, mut near_retention) = (BTreeMap::new(), Vec::new(), Vec::new());
         let fetched = kafka.with_timeout(timeout, |kafka| fetch_group_offsets(kafka, &names, &mut failures));
         match fetched {
-            Ok(all) => {
+            Ok(mut all) => {
+                add_times(kafka, &mut all, DETAILS_TIMEOUT);
                 for offsets in &all {
-                    let summary = sum(offsets);
-                    groups.insert(summary.group, (summary.members, summary.partitions, total_lag(kafka, offsets)));
+                    near_retention.extend(retention_warnings(offsets));
+                    groups.insert(offsets.described.group.clone(), (sum(offsets), total_lag(kafka, offsets)));
                 }
             }
             Err(failure) => failures.push(failure),
         }
-        Details { groups, warning: failures.pop().map(|failure| failure.message) }
+        near_retention.truncate(RETENTION_WARNINGS_MAX);
+        Details { groups, retention_warnings: near_retention, warning: failures.pop().map(|failure| failure.message) }
     }
 
     fn row(&self, group: &GroupListing) -> Value {
@@ -84,9 +90,10 @@ impl Details {
             name => group.group,
             state => group.state,
             kind => group.kind,
-            members => found.map(|found| found.0),
-            partitions => found.map(|found| found.1),
-            lag => found.and_then(|found| found.2),
+            members => found.map(|found| found.0.members),
+            partitions => found.map(|found| found.0.partitions),
+            lag => found.and_then(|found| found.1),
+            age => found.and_then(|found| found.0.time?.age_ms),
         }
     }
 }
@@ -103,13 +110,15 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         details = Details::fetch(kafka, &groups, DETAILS_TIMEOUT);
     }
     let rows: Vec<Value> = groups.iter().map(|group| details.row(group)).collect();
-    let lag_max = details.groups.values().filter_map(|found| found.2).max();
-    Ok(Reply::page("groups.html", context! { rows, pager, group_count, lag_max, warning => details.warning }))
+    let lag_max = details.groups.values().filter_map(|found| found.1).max();
+    let Details { retention_warnings, warning, .. } = details;
+    Ok(Reply::page("groups.html", context! { rows, pager, group_count, lag_max, retention_warnings, warning }))
 }
 
 pub fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
-    let offsets = fetch_offsets(kafka, name)?;
+    let mut offsets = fetch_offsets(kafka, name)?;
+    add_times(kafka, std::slice::from_mut(&mut offsets), DETAILS_TIMEOUT);
     let (summary, lag) = (sum(&offsets), total_lag(kafka, &offsets));
     if let Some(lag) = lag {
         request.lag_history.record(name, lag);
@@ -122,6 +131,7 @@ pub fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
             committed => row.committed.as_ref().map(|committed| committed.offset),
             end => row.end,
             lag => row.lag(),
+            age => row.time.and_then(|time| time.age_ms),
             client_id => row.member.as_ref().map(|member| &member.client_id),
         }
     })?;
@@ -139,6 +149,8 @@ pub fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         waiting_notice => waits.notice,
         waiting_warnings => waits.warnings,
         lag_max => summary.max_lag,
+        age => summary.time.and_then(|time| time.age_ms),
+        retention_warnings => retention_warnings(&offsets),
         lag_notice => uncommitted_notice(offsets.partitions.iter()),
         partition_count => summary.partitions,
     };

@@ -2,6 +2,7 @@
 
 mod acls;
 mod brokers;
+mod clients;
 mod dead_letters;
 mod group_reset;
 mod groups;
@@ -49,6 +50,7 @@ pub const ROUTES: &[Route] = &[
     Route::post("topic-trim", topic_trim::trim),
     Route::post("topic-delete", topics::delete),
     Route::get("topic-consumers", topic_consumers::list),
+    Route::get("topic-clients", clients::of_topic),
     Route::get("topic-settings", topic_settings::list),
     Route::post("topic-configure", topic_settings::change),
     Route::get("records", records::browse),
@@ -88,6 +90,7 @@ pub const ROUTES: &[Route] = &[
     Route::get("acl", acls::show),
     Route::post("acl-add", acls::add),
     Route::post("acl-remove", acls::remove),
+    Route::get("clients", clients::list),
     Route::get("quotas", quotas::list),
     Route::post("quota-set", quotas::set),
     Route::post("quota-remove", quotas::remove),
@@ -102,6 +105,7 @@ pub const TEMPLATES: &[(&str, &str)] = templates![
     "acls.html",
     "broker.html",
     "broker_settings.html",
+    "clients.html",
     "dead_letters.html",
     "group.html",
     "group_members.html",

@@ -2,6 +2,8 @@
 
 use crate::client::Kafka;
 use crate::client::groups::Member;
+use crate::client::groups::lag::sum;
+use crate::client::groups::lag_time::add_times;
 use crate::client::groups::positions::{GroupOffsets, fetch_group_offsets, named_or_all};
 use crate::failure::Failure;
 use crate::web::lag_history::total_lag;
@@ -26,6 +28,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut groups = fetch_group_offsets(kafka, &names, &mut failures)?;
     groups.iter_mut().for_each(|group| restrict(group, name));
     groups.retain(|group| !group.partitions.is_empty() || !group.described.members.is_empty());
+    add_times(kafka, &mut groups, super::DETAILS_TIMEOUT);
     let lag_max = groups.iter().filter_map(|group| total_lag(kafka, group)).max();
     let (rows, pager) = table(request, groups, |group| {
         context! {
@@ -35,6 +38,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
             members => group.described.members.len(),
             partitions => group.partitions.len(),
             lag => total_lag(kafka, group),
+            age => sum(group).time.and_then(|time| time.age_ms),
         }
     })?;
     let warning = failures.pop().map(|failure| failure.message);

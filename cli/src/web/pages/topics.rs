@@ -207,7 +207,12 @@ pub fn partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure
 }
 
 pub fn creation_form(_: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    Ok(Reply::page("topic_new.html", context! { broker_count => kafka.cluster.brokers.len() }))
+    let values = kafka.broker_values();
+    let set = kq::config::guard_rails::LIMITS
+        .into_iter()
+        .filter_map(|name| Some((name, values.get(name).filter(|value| *value != "0")?)));
+    let limits: Vec<String> = set.map(|(name, value)| format!("{name}={value}")).collect();
+    Ok(Reply::page("topic_new.html", context! { limits, broker_count => kafka.cluster.brokers.len() }))
 }
 
 pub fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {

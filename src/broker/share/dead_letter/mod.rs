@@ -7,6 +7,7 @@
 
 mod batcher;
 
+use crate::broker::NodeState;
 use crate::broker::context::Event;
 use crate::broker::continuation::{ControllerCall, StorageCall};
 use crate::broker::peer_queue::{PeerCall, PeerQueue};
@@ -267,7 +268,7 @@ impl DeadLetterWriter {
         }
         let Some(topic) = state.image.topic(&name) else {
             if state.settings.share.dead_letter_auto_create {
-                return cx.send_to_controller(create_topic(name), ControllerCall::DeadLetterTopic(job));
+                return cx.send_to_controller(create_topic(state, name), ControllerCall::DeadLetterTopic(job));
             }
             let message = format!("{name} does not exist; create it with {DEAD_LETTERS_ENABLE}=true");
             return self.fail(cx, *job, ShareError::new(ErrorCode::UnknownTopicOrPartition, message));
@@ -341,6 +342,7 @@ impl DeadLetterWriter {
         let (topic_id, partition) = job.destination;
         // The rest of the range holds no record.
         let Some(bytes) = job.batcher.take_batch() else { return self.succeed(cx, *job) };
+        cx.emit(Event::TopicUsed(topic_id));
         let leader = cx.image.partition(topic_id, partition).map_or(-1, |known| known.leader);
         if leader >= 0 && leader != cx.node {
             return self.peers.push(leader, DeadLetterBatch { topic_id, partition, bytes }, job);
@@ -393,11 +395,21 @@ impl DeadLetterWriter {
     }
 }
 
-/// The command that creates a dead-letter topic, with the broker's defaults for its partitions and replicas.
-fn create_topic(name: String) -> Command {
+/// The command that creates a dead-letter topic, with the broker's defaults as far as the guard rails allow them.
+fn create_topic(state: &NodeState, name: String) -> Command {
     let configs =
         [(DEAD_LETTERS_ENABLE, "true"), ("cleanup.policy", "delete"), ("message.timestamp.type", "CreateTime")];
     let configs = configs.map(|(config, value)| (config.to_owned(), Some(value.to_owned()))).into();
-    let topic = NewTopic { name, partitions: -1, replication_factor: -1, assignments: Vec::new(), configs };
+    let mut topic = NewTopic { name, partitions: -1, replication_factor: -1, assignments: Vec::new(), configs };
+    let (limits, defaults) = (state.internal.topic_limits, &state.settings);
+    if !limits.is_off() {
+        let factor = limits.fewest_replicas().max(defaults.default_replication_factor as usize);
+        topic.replication_factor = i16::try_from(factor).unwrap_or(i16::MAX);
+        let is_allowed = limits.check_partitions(defaults.num_partitions as usize).is_ok();
+        topic.partitions = if is_allowed { defaults.num_partitions } else { limits.max_partitions as i32 };
+    }
+    if limits.check_min_isr(state.image.lowest_min_isr(defaults, &Default::default())).is_err() {
+        topic.configs.push(("min.insync.replicas".to_owned(), Some(limits.min_insync_replicas.to_string())));
+    }
     Command::CreateTopics { topics: vec![topic], dry_run: DryRun::No }
 }

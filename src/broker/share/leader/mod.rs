@@ -220,6 +220,16 @@ impl SharePartitionManager {
         Some(ShareWaits { is_paused: cached.window.is_paused, ..cached.partition()?.waits()? })
     }
 
+    /// The topics that a session fetches from.
+    pub(crate) fn topics_of(&self, session: &ShareSessionKey) -> Vec<Uuid> {
+        self.sessions.topics_of(session)
+    }
+
+    /// The first offset of a loaded share-partition that is not complete, and waits neither for a retry nor for its key.
+    pub(crate) fn first_due_offset(&self, key: &SharePartitionKey) -> Option<Offset> {
+        Some(self.cache.get(self.by_key.get(key)?)?.partition()?.first_due_offset())
+    }
+
     /// Whether a share-partition is at the limit of waiting records. Unlike `waits_of`, it scans no keys.
     pub(crate) fn is_paused(&self, key: &SharePartitionKey) -> bool {
         self.by_key.get(key).and_then(|id| self.cache.get(id)).is_some_and(|cached| cached.window.is_paused)

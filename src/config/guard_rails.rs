@@ -1,0 +1,199 @@
+//! Guard rails: the cluster's limits for topics, and a topic's protection from losing records.
+//!
+//! The controller enforces them, and `kq diff` applies the same rules to the values that DescribeConfigs returns. Each
+//! error is the message of a POLICY_VIOLATION, and names the setting.
+
+use super::setting::{list, parse_bool};
+use super::{BrokerSettings, table, topic};
+use std::collections::BTreeMap;
+
+pub const MIN_REPLICATION_FACTOR: &str = "topic.policy.min.replication.factor";
+pub const MIN_INSYNC_REPLICAS: &str = "topic.policy.min.insync.replicas";
+pub const MAX_PARTITIONS: &str = "topic.policy.max.partitions";
+/// The broker settings.
+pub const LIMITS: [&str; 3] = [MAX_PARTITIONS, MIN_INSYNC_REPLICAS, MIN_REPLICATION_FACTOR];
+/// The topic config.
+pub const PROTECTION: &str = "deletion.protection.enable";
+
+/// The topic configs that decide how long records are kept.
+pub const RETENTION: [&str; 7] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "min.compaction.lag.ms",
+    "remote.log.delete.on.disable",
+    "remote.storage.enable",
+    "retention.bytes",
+    "retention.ms",
+];
+
+/// Config values by name.
+pub type Configs = BTreeMap<String, String>;
+
+/// The limits for topics. 0 means that there is none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TopicLimits {
+    pub min_replication_factor: usize,
+    pub min_insync_replicas: usize,
+    pub max_partitions: usize,
+}
+
+impl TopicLimits {
+    /// Reads the limits through `value`, which looks up a broker setting.
+    pub fn read<'a>(value: impl Fn(&str) -> Option<&'a str>) -> TopicLimits {
+        let [max_partitions, min_insync_replicas, min_replication_factor] =
+            LIMITS.map(|name| value(name).and_then(|text| text.trim().parse().ok()).unwrap_or(0));
+        TopicLimits { min_replication_factor, min_insync_replicas, max_partitions }
+    }
+
+    pub fn is_off(&self) -> bool {
+        *self == TopicLimits::default()
+    }
+
+    /// The fewest replicas that satisfy both minimums. A partition's minimum ISR never exceeds its replicas.
+    pub fn fewest_replicas(&self) -> usize {
+        self.min_replication_factor.max(self.min_insync_replicas)
+    }
+
+    /// # Errors
+    /// The replication factor is too low.
+    pub fn check_replication_factor(&self, factor: usize) -> Result<(), String> {
+        let limit = self.fewest_replicas();
+        let name = if factor < self.min_replication_factor { MIN_REPLICATION_FACTOR } else { MIN_INSYNC_REPLICAS };
+        let value = if factor < self.min_replication_factor { self.min_replication_factor } else { limit };
+        if factor >= limit {
+            return Ok(());
+        }
+        Err(format!("A replication factor of {factor} is below {name}={value}. Use {limit} or more replicas."))
+    }
+
+    /// # Errors
+    /// `min.insync.replicas` is too low.
+    pub fn check_min_isr(&self, min_isr: usize) -> Result<(), String> {
+        let limit = self.min_insync_replicas;
+        if min_isr >= limit {
+            return Ok(());
+        }
+        Err(format!("min.insync.replicas={min_isr} is below {MIN_INSYNC_REPLICAS}={limit}. Set it to {limit} or more."))
+    }
+
+    /// # Errors
+    /// There are too many partitions.
+    pub fn check_partitions(&self, partitions: usize) -> Result<(), String> {
+        let limit = self.max_partitions;
+        if limit == 0 || partitions <= limit {
+            return Ok(());
+        }
+        Err(format!("{partitions} partitions are more than {MAX_PARTITIONS}={limit} allows for a topic."))
+    }
+}
+
+/// Whether a topic with these configs is protected.
+pub fn is_protected(configs: &Configs) -> bool {
+    configs.get(PROTECTION).is_some_and(|value| parse_bool(value.trim()) == Some(true))
+}
+
+/// The message for an action that a topic's protection forbids.
+pub fn protection_message(topic: &str, action: &str) -> String {
+    format!("Topic '{topic}' has {PROTECTION}=true, which forbids {action}. Switch that off first, in a separate step.")
+}
+
+/// Checks a change of a protected topic's effective configs. A value that is missing on one side is unknown there.
+///
+/// # Errors
+/// The topic would keep fewer records, or may.
+pub fn check_retention(topic: &str, before: &Configs, after: &Configs) -> Result<(), String> {
+    let has_policy =
+        |item: &str| after.get("cleanup.policy").is_none_or(|policy| list(policy).any(|other| other == item));
+    for name in RETENTION {
+        let applies = match name {
+            "retention.bytes" | "retention.ms" => has_policy("delete"),
+            "delete.retention.ms" | "min.compaction.lag.ms" => has_policy("compact"),
+            _ => true,
+        };
+        let action = match (before.get(name), after.get(name)) {
+            _ if !applies => continue,
+            (Some(old), Some(new)) if keeps_fewer(name, old, new) => format!("changing {name} from {old} to {new}"),
+            (None, Some(new)) if keeps_fewer(name, "", new) => format!("replacing the brokers' {name} with {new}"),
+            (Some(old), None) => format!("replacing {name}={old} with the brokers' default"),
+            _ => continue,
+        };
+        return Err(protection_message(topic, &action));
+    }
+    Ok(())
+}
+
+/// Whether a topic keeps fewer records with the value `new` than with `old`. An empty `old` keeps all.
+pub(crate) fn keeps_fewer(name: &str, old: &str, new: &str) -> bool {
+    let limit =
+        |value: &str| value.trim().parse::<i64>().map_or(u64::MAX, |limit| limit.try_into().unwrap_or(u64::MAX));
+    let is_on = |value: &str| parse_bool(value.trim()) == Some(true);
+    match name {
+        "cleanup.policy" => list(new).any(|item| !list(old).any(|other| other == item)),
+        "remote.log.delete.on.disable" => is_on(new) && !is_on(old),
+        "remote.storage.enable" => is_on(old) && !is_on(new),
+        _ => RETENTION.contains(&name) && limit(new) < limit(old),
+    }
+}
+
+/// The values for [`check_retention`]. A dedicated controller omits those that come from the brokers' files.
+pub(crate) fn retention_of(settings: &BrokerSettings, overrides: &Configs) -> Configs {
+    let [own, cluster, _] = settings.layers();
+    let is_known = |name: &&str| {
+        let defaults = table::topic::synonyms(name);
+        settings.cluster.roles.broker
+            || overrides.contains_key(*name)
+            || defaults.is_empty()
+            || defaults.iter().any(|(default, _)| own.get(default).or(cluster.get(default)).is_some())
+    };
+    let known = RETENTION.into_iter().filter(is_known);
+    known.map(|name| (name.to_owned(), topic::value(settings, overrides, name))).collect()
+}
+
+/// `settings` as a broker with these dynamic configs has them, as far as retention is concerned.
+pub(crate) fn with_retention_of_broker(settings: &BrokerSettings, own: &Configs) -> Option<BrokerSettings> {
+    let [_, cluster, _] = settings.layers();
+    let defaults = RETENTION.iter().flat_map(|name| table::topic::synonyms(name));
+    let cluster = defaults.filter_map(|(name, _)| Some(((*name).to_owned(), cluster.get(name)?.to_owned())));
+    settings.with_dynamic(&cluster.collect(), own).ok()
+}
+
+/// Whether a broker setting is the default of one of the topic configs for retention.
+pub(crate) fn is_retention_default(setting: &str) -> bool {
+    RETENTION.iter().flat_map(|name| table::topic::synonyms(name)).any(|(default, _)| *default == setting)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_changes_that_keep_fewer_records_are_refused() {
+        let configs = |text: &str| -> Configs {
+            let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
+            pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+        };
+        for (before, after, is_allowed) in [
+            ("retention.ms=10", "retention.ms=9", false),
+            ("retention.ms=10", "retention.ms=11", true),
+            ("retention.ms=10", "retention.ms=-0", false),
+            ("remote.storage.enable=true", "remote.storage.enable=false", false),
+            ("remote.storage.enable=false", "remote.storage.enable=true", true),
+            ("retention.ms=10", "retention.ms=-1", true),
+            ("retention.bytes=-1", "retention.bytes=9223372036854775807", false),
+            ("cleanup.policy=compact retention.ms=10", "cleanup.policy=compact retention.ms=1", true),
+            ("cleanup.policy=compact", "cleanup.policy=compact,delete", false),
+            ("cleanup.policy=delete", "cleanup.policy=compact", false),
+            ("cleanup.policy=compact,delete", "cleanup.policy=compact", true),
+            ("cleanup.policy=compact min.compaction.lag.ms=5", "cleanup.policy=compact min.compaction.lag.ms=0", false),
+            ("remote.log.delete.on.disable=false", "remote.log.delete.on.disable=true", false),
+            // A dedicated controller does not know what the topic inherits.
+            ("", "retention.ms=10", false),
+            ("", "retention.ms=-1", true),
+            ("retention.ms=10", "", false),
+            ("", "", true),
+        ] {
+            let result = check_retention("t", &configs(before), &configs(after));
+            assert_eq!(result.is_ok(), is_allowed, "{before} to {after}: {result:?}");
+        }
+    }
+}

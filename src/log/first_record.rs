@@ -1,0 +1,86 @@
+//! Finds the first record that a consumer gets from an offset on, for a group's lag in seconds.
+
+use super::disk::{Disk, DiskResult};
+use super::partition::Log;
+use super::read::DECODED_BYTES_MAX;
+use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
+use crate::record::{BatchHeader, TimestampType, records};
+use crate::types::{Millis, Offset, ProducerId};
+use std::ops::Range;
+
+/// After this many batches without such a record, the last one's time is taken.
+const SKIPPED_BATCHES_MAX: usize = 10_000;
+
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordSearch {
+    pub offsets: Range<Offset>,
+    /// The aborted transactions near the start of `offsets`, sorted by producer and offset.
+    pub aborted: Vec<(ProducerId, Range<Offset>)>,
+}
+
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FoundRecord {
+    /// Negative if the record has none.
+    pub timestamp: Millis,
+    /// The size of the log from its batch on.
+    pub remaining_bytes: u64,
+}
+
+impl RecordSearch {
+    fn is_aborted(&self, producer: ProducerId, offset: Offset) -> bool {
+        let after = self.aborted.partition_point(|(id, offsets)| (*id, offsets.start) <= (producer, offset));
+        self.aborted[..after].last().is_some_and(|(id, offsets)| *id == producer && offsets.contains(&offset))
+    }
+}
+
+impl<D: Disk> Log<D> {
+    /// Passes over transaction markers, aborted records and what compaction has removed. A batch is read only if its
+    /// header does not have the answer.
+    pub(crate) fn first_record(&mut self, search: &RecordSearch) -> DiskResult<Option<FoundRecord>> {
+        let (from, upto, mut skipped) = (search.offsets.start.max(self.start), search.offsets.end, 0);
+        for i in self.segment_floor(from)..self.segments.len() {
+            let Some((position, _)) = self.first_batch(i, from)? else { continue };
+            let (base, size) = (self.segments[i].base, u64::from(self.segments[i].size));
+            let from_segment: u64 = self.segments[i..].iter().map(|segment| u64::from(segment.size)).sum();
+            let file = self.segment_file(base)?;
+            let mut walk = BatchScanner::new(&file, position, size, HEADER_SCAN_BYTES).skipping(self.marks_of(base));
+            while let Some((at, head)) = walk.next()? {
+                if head.base_offset >= upto {
+                    return Ok(None);
+                }
+                let found = |timestamp| Ok(Some(FoundRecord { timestamp, remaining_bytes: from_segment - at }));
+                let is_aborted = head.is_transactional() && search.is_aborted(head.producer_id, head.base_offset);
+                if !(head.is_control() || head.is_empty() || is_aborted) {
+                    let header = walk.header(at).and_then(|bytes| BatchHeader::peek(bytes).ok());
+                    if let Some(timestamp) = header.and_then(|header| first_timestamp(&header, from)) {
+                        return found(timestamp);
+                    }
+                    let batch = walk.batch(at, &head)?.unwrap_or(&[]);
+                    match records::find_time(batch, Millis::MIN, from, DECODED_BYTES_MAX) {
+                        Ok(Some((_, timestamp))) => return found(timestamp),
+                        Ok(None) => {}
+                        // Readers and the scrub report the damage.
+                        Err(_) => return found(head.max_timestamp),
+                    }
+                }
+                skipped += 1;
+                if skipped >= SKIPPED_BATCHES_MAX {
+                    return found(head.max_timestamp);
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The timestamp of a batch's first record at or after `from`, if the header shows it.
+fn first_timestamp(header: &BatchHeader, from: Offset) -> Option<Millis> {
+    let is_whole = i64::from(header.count) == header.next_offset() - header.base_offset && !header.has_delete_horizon();
+    match header.timestamp_type() {
+        TimestampType::LogAppendTime if is_whole => Some(header.max_timestamp),
+        TimestampType::CreateTime if is_whole && from <= header.base_offset => Some(header.base_timestamp),
+        _ => None,
+    }
+}

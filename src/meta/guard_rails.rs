@@ -1,0 +1,127 @@
+//! Applies the [guard rails](crate::config::guard_rails) to clients' changes. Restores, mirrors and self-healing do not
+//! come this way.
+
+use super::{Image, Overrides, Refusal, ResourceType};
+use crate::config::guard_rails::{
+    LIMITS, PROTECTION, TopicLimits, check_retention, is_protected, is_retention_default, protection_message,
+    retention_of, with_retention_of_broker,
+};
+use crate::config::{BrokerSettings, TopicSettings};
+use crate::error::ErrorCode;
+use crate::security::authorizer::SAVED_TOPIC_SUFFIX;
+use crate::types::NodeId;
+use std::collections::BTreeSet;
+
+/// A broker that registers this enforces the guard rails.
+pub(crate) const GUARD_RAILS_FEATURE: &str = "kq.guard.rails";
+
+pub(crate) fn violation(message: String) -> Refusal {
+    Refusal::new(ErrorCode::PolicyViolation, message)
+}
+
+impl Image {
+    /// The limits that apply to a topic. The topics that kq creates for itself have none.
+    pub(crate) fn limits_for(&self, settings: &BrokerSettings, topic: &str) -> TopicLimits {
+        let is_own = matches!(topic, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
+            || settings.value("schema.registry.topic").is_some_and(|name| name.trim() == topic)
+            || topic.strip_suffix(SAVED_TOPIC_SUFFIX).is_some_and(|copied| self.mirrored_row(copied).is_some());
+        if is_own { TopicLimits::default() } else { TopicLimits::read(|name| settings.value(name)) }
+    }
+
+    /// Refuses `action` if the topic is protected.
+    pub(crate) fn check_unprotected(&self, topic: &str, action: &str) -> Result<(), Refusal> {
+        match is_protected(self.overrides(ResourceType::Topic, topic)) {
+            true => Err(violation(protection_message(topic, action))),
+            false => Ok(()),
+        }
+    }
+
+    /// The number of stored settings that an older release would ignore or not accept.
+    pub(crate) fn guard_rail_count(&self) -> usize {
+        let limits = LIMITS.iter().filter(|name| self.overrides(ResourceType::Broker, "").contains_key(**name));
+        let topics =
+            self.configs().filter(|(kind, _, own)| *kind == ResourceType::Topic && own.contains_key(PROTECTION));
+        limits.count() + topics.count()
+    }
+
+    /// Refuses to set a guard rail while a broker would ignore it. The registration of the `controller` itself may be
+    /// from before its upgrade.
+    pub(crate) fn check_guard_rail_support<'a>(
+        &self,
+        controller: NodeId,
+        mut names: impl Iterator<Item = &'a String>,
+    ) -> Result<(), Refusal> {
+        let Some(name) = names.find(|name| *name == PROTECTION || LIMITS.contains(&name.as_str())) else {
+            return Ok(());
+        };
+        let mut others = self.brokers().filter(|broker| broker.id != controller);
+        let Some(old) = others.find(|broker| !broker.features.iter().any(|(name, ..)| name == GUARD_RAILS_FEATURE))
+        else {
+            return Ok(());
+        };
+        let message = format!("Broker {} runs a release that ignores {name}. Upgrade or unregister it first.", old.id);
+        Err(Refusal::new(ErrorCode::InvalidConfig, message))
+    }
+
+    /// Checks that a topic's overrides may become `after`. A topic that is below a limit may move towards it.
+    pub(crate) fn check_topic_change(
+        &self,
+        settings: &BrokerSettings,
+        topic: &str,
+        after: &Overrides,
+    ) -> Result<(), Refusal> {
+        let before = self.overrides(ResourceType::Topic, topic);
+        if is_protected(before) {
+            let of_brokers =
+                self.retention_overrides().into_iter().filter_map(|own| with_retention_of_broker(settings, &own));
+            for settings in of_brokers.chain([settings.clone()]) {
+                check_retention(topic, &retention_of(&settings, before), &retention_of(&settings, after))
+                    .map_err(violation)?;
+            }
+        }
+        let [old, new] = [before, after].map(|own| self.lowest_min_isr(settings, own));
+        if new < old { self.limits_for(settings, topic).check_min_isr(new).map_err(violation) } else { Ok(()) }
+    }
+
+    /// Checks a change of the brokers' defaults against the topics that inherit them.
+    pub(crate) fn check_default_change<'a>(
+        &self,
+        (before, after): (&BrokerSettings, &BrokerSettings),
+        mut names: impl Iterator<Item = &'a String>,
+    ) -> Result<(), Refusal> {
+        let min_isr = after.topic.min_insync_replicas;
+        if min_isr < before.topic.min_insync_replicas {
+            TopicLimits::read(|name| after.value(name)).check_min_isr(min_isr as usize).map_err(violation)?;
+        }
+        if !names.any(|name| is_retention_default(name)) {
+            return Ok(());
+        }
+        let for_broker = |own| with_retention_of_broker(before, &own).zip(with_retention_of_broker(after, &own));
+        let mut views: Vec<_> = self.retention_overrides().into_iter().filter_map(for_broker).collect();
+        views.push((before.clone(), after.clone()));
+        let mut protected = self.configs().filter(|(kind, _, own)| *kind == ResourceType::Topic && is_protected(own));
+        protected.try_for_each(|(_, topic, own)| {
+            views.iter().try_for_each(|(before, after)| {
+                check_retention(topic, &retention_of(before, own), &retention_of(after, own)).map_err(violation)
+            })
+        })
+    }
+
+    /// The different defaults for retention that single brokers have as dynamic configs.
+    fn retention_overrides(&self) -> BTreeSet<Overrides> {
+        let of_broker = |id: NodeId| {
+            let mut own = self.overrides(ResourceType::Broker, &id.to_string()).clone();
+            own.retain(|name, _| is_retention_default(name));
+            own
+        };
+        self.brokers().map(|broker| of_broker(broker.id)).collect()
+    }
+
+    /// The lowest `min.insync.replicas` that a broker applies to a topic with these overrides.
+    pub(crate) fn lowest_min_isr(&self, settings: &BrokerSettings, own: &Overrides) -> usize {
+        const NAME: &str = "min.insync.replicas";
+        let is_from_files = !own.contains_key(NAME) && !self.overrides(ResourceType::Broker, "").contains_key(NAME);
+        let in_files = self.brokers().filter(|_| is_from_files).filter_map(super::controller::static_min_isr).min();
+        in_files.unwrap_or_else(|| TopicSettings::in_force(settings, own).min_insync_replicas as usize)
+    }
+}
