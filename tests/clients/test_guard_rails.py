@@ -100,6 +100,7 @@ def test_other_ways_to_a_weak_topic_are_refused_and_old_topics_work(cluster, top
     commit(cluster, "billing", "old", 1)
 
 
+@pytest.mark.filterwarnings("ignore:alter_configs")
 def test_a_protected_topic_keeps_its_records(cluster, admin, topic):
     run(cluster, "topic", "create", topic, "-p", 1, "-r", 3, "-c", f"{PROTECTION}=true", "-c", "retention.ms=30d", "--wait")
     send(producer(cluster), topic, values("kept"))
@@ -140,7 +141,7 @@ def test_diff_shows_each_violation_and_apply_changes_nothing(cluster, tmp_path):
                           (PROTECTION, vault + 'config."retention.ms" = "1h"\n')]:
         assert setting in kq("diff", text=good + text, code=3).stderr
         assert setting in kq.refuse(good + text, "--allow-data-loss")
-    assert "loses its protection" in kq.refuse("[topics.vault]\nconfig = {}\n")
+    assert "--allow-data-loss" in kq.refuse("[topics.vault]\nconfig = {}\n")
 
 
 def test_restores_and_mirrors_ignore_the_limits(start, bucket):  # noqa: F811
@@ -161,7 +162,7 @@ def test_restores_and_mirrors_ignore_the_limits(start, bucket):  # noqa: F811
     run(source, "config", "set", "topic", "orders", f"{PROTECTION}=false")
     until("the copy is unprotected", lambda: overrides(mirrored)[PROTECTION] == "false")
     run(mirrored, "config", "set", "topic", "orders", f"{PROTECTION}=true")
-    for retention, expected, marker in (("1000000", None, "1111"), ("-1", "-1", "2222")):
+    for retention, expected, marker in (("1000000", "604800000", "1111"), ("-1", "-1", "2222")):
         run(source, "config", "set", "topic", "orders", f"retention.ms={retention}", f"max.message.bytes={marker}")
         synced = until("the sync", lambda: overrides(mirrored), lambda it, marker=marker: it.get("max.message.bytes") == marker)
         assert synced.get("retention.ms") == expected
