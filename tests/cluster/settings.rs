@@ -339,6 +339,12 @@ fn queued_max_requests_limits_the_requests_per_write() {
         let broker = Broker::start_with_cores(dir.path(), settings, INLINE);
         assert_eq!(broker.client().create("t", 1, &[]), 0);
         let batch = batch(&["v"]);
+        // A topic's first use is recorded in the metadata log, which would count as a write.
+        let mut first = broker.client();
+        for _ in 0..2 {
+            first.send::<Produce>(7, &produce("t", 0, -1, &batch)).unwrap();
+            first.receive().unwrap();
+        }
         let frames = (1..=FRAMES).flat_map(|id| frame::<Produce>(7, &produce("t", 0, -1, &batch), id));
         let before = broker.metric("kqd_append_writes_total").unwrap();
         let mut stream = TcpStream::connect(broker.address).unwrap();
