@@ -53,17 +53,17 @@ macro_rules! flaws {
 }
 
 flaws! {
-    flaw_old_epoch_resumed: OldEpochResumed, "replication:36";
-    flaw_earlier_fetch_counted: EarlierFetchCounted, "earlier-fetch:5";
+    flaw_old_epoch_resumed: OldEpochResumed, "replication:27";
+    flaw_earlier_fetch_counted: EarlierFetchCounted, "earlier-fetch:9";
     flaw_joining_not_counted: JoiningNotCounted, "joining-follower:1";
-    flaw_late_answer_taken: LateAnswerTaken, "late-answer:98";
+    flaw_late_answer_taken: LateAnswerTaken, "late-answer:78";
     flaw_cut_at_high_watermark: CutAtHighWatermark, "replication:5";
-    flaw_too_few_commit: TooFewCommit, "replication:9";
-    flaw_damage_untold: DamageUntold, "lost-synced-data:22";
-    flaw_unclean_stop_trusted: UncleanStopTrusted, "lost-page-cache:99";
-    flaw_checkpoint_before_sync: CheckpointBeforeSync, "storage:656";
-    flaw_future_log_not_synced: FutureLogNotSynced, "storage:42";
-    flaw_sync_overtakes_write: SyncOvertakesWrite, "storage:633";
+    flaw_too_few_commit: TooFewCommit, "replication:5";
+    flaw_damage_untold: DamageUntold, "lost-synced-data:136";
+    flaw_unclean_stop_trusted: UncleanStopTrusted, "lost-page-cache:653";
+    flaw_checkpoint_before_sync: CheckpointBeforeSync, "storage:337";
+    flaw_future_log_not_synced: FutureLogNotSynced, "storage:21";
+    flaw_sync_overtakes_write: SyncOvertakesWrite, "storage:86";
     flaw_verification_skipped: VerificationSkipped, "transactions:10";
     flaw_markers_not_resent: MarkersNotResent, "transactions:2";
     flaw_marker_not_retried: MarkerNotRetried, "transactions:0";
@@ -71,12 +71,12 @@ flaws! {
     flaw_unstored_offsets_skipped: UnstoredOffsetsSkipped, "queue:3";
     flaw_backoff_forgotten: BackoffForgotten, "queue:200";
     flaw_key_freed_early: KeyFreedEarly, "queue:3";
-    flaw_share_state_ahead_of_log: ShareStateAheadOfLog, "lazy-queue:220";
+    flaw_share_state_ahead_of_log: ShareStateAheadOfLog, "lazy-queue:7";
     flaw_task_assigned_before_release: TaskAssignedBeforeRelease, "11";
     flaw_source_producers_kept: SourceProducersKept, "mirror:0";
     flaw_open_transactions_kept: OpenTransactionsKept, "mirror:2";
-    flaw_manifest_overwritten: ManifestOverwritten, "tiered:29";
-    flaw_local_deleted_before_upload: LocalDeletedBeforeUpload, "tiered:5";
+    flaw_manifest_overwritten: ManifestOverwritten, "tiered:9";
+    flaw_local_deleted_before_upload: LocalDeletedBeforeUpload, "tiered:7";
     flaw_bucket_ignored_by_unclean_leader: BucketIgnoredByUncleanLeader, "unclean-election:0";
     flaw_write_ahead_freed_before_sync: WriteAheadFreedBeforeSync, "write-ahead:0";
     flaw_bypass_not_synced: BypassNotSynced, "write-ahead:3";
