@@ -299,7 +299,8 @@ def test_kq_names_the_topics_that_a_group_waits_for(server, topic):
 def test_console(server, topic, tmp_path):
     client = Playground(None, server.open.bootstrap, {**os.environ, "KQ_CONFIG_HOME": str(tmp_path)})
     with stable_group(server, MARKUP, topic), client.console() as (_, root):
-        assert Page.get(root, "topic-consumers", name=topic).rows == [[MARKUP, "Stable", "Streams", "2", "2", "4", ""]]
+        ((*cells, age),) = Page.get(root, "topic-consumers", name=topic).rows
+        assert cells == [MARKUP, "Stable", "Streams", "2", "2", "4", ""] and age[0].isdigit()
         assert any(link.startswith("group?") for link in Page.get(root, "groups", q="injected").attributes("href"))
         assert any(link.startswith("group-tasks?") for link in Page.get(root, "group", name=MARKUP).attributes("href"))
         assert len(Page.get(root, "group-members", name=MARKUP).rows) == 2
