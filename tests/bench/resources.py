@@ -3,6 +3,7 @@
 There are two ACLs for each topic, and a user for each ten. The default is 500 and 5,000 topics.
 """
 
+import contextlib
 import pathlib
 import re
 import statistics
@@ -11,9 +12,12 @@ import sys
 import tempfile
 import time
 
+sys.path.append(str(pathlib.Path(__file__).parents[1] / "clients"))
+from server import Server
+
 DIFF_RUNS = 9
-SETTINGS = ["listeners=PLAINTEXT://127.0.0.1:0", "http.listener=", "super.users=User:ANONYMOUS",
-            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"]
+SETTINGS = {"listeners": "PLAINTEXT://127.0.0.1:0", "http.listener": "", "super.users": "User:ANONYMOUS",
+            "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 
 
 def resources(count):
@@ -28,25 +32,20 @@ def measure(programs, directory, count):
     """The seconds of an apply, of an export, and of the median diff."""
     file = directory / "resources.toml"
     file.write_text(resources(count))
-    command = [programs / "kqd", "--ready", "--quiet", "--exit-with-parent", "--data-dir", directory / "data"]
-    command += [word for setting in SETTINGS for word in ("--override", setting)]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as broker:
-        try:
-            address = re.search(r"://([\d.:]+)", broker.stdout.readline())[1]
+    with contextlib.closing(Server(programs, directory, SETTINGS | {"log.dirs": directory / "data"})) as broker:
+        address = re.search(r"://([\d.:]+)", broker.start("--quiet").ready_line())[1]
 
-            def seconds(*args):
-                start = time.monotonic()
-                subprocess.run([programs / "kq", *args, "-b", address], stdout=subprocess.DEVNULL, check=True,
-                               env={"KQ_CONFIG_HOME": str(directory)})
-                return time.monotonic() - start
+        def seconds(*args):
+            start = time.monotonic()
+            subprocess.run([programs / "kq", *args, "-b", address], stdout=subprocess.DEVNULL, check=True,
+                           env={"KQ_CONFIG_HOME": str(directory)})
+            return time.monotonic() - start
 
-            applied = seconds("apply", "-y", "-f", file)
-            # The broker opens the new logs in the background, in the order of their names.
-            seconds("topic", "offsets", max(f"t{n}" for n in range(count)), "--timeout", "10m")
-            diff = statistics.median(seconds("diff", "-q", "-f", file) for _ in range(DIFF_RUNS))
-            return applied, seconds("export", "-q"), diff
-        finally:
-            broker.kill()
+        applied = seconds("apply", "-y", "-f", file)
+        # The broker opens the new logs in the background, in the order of their names.
+        seconds("topic", "offsets", max(f"t{n}" for n in range(count)), "--timeout", "10m")
+        diff = statistics.median(seconds("diff", "-q", "-f", file) for _ in range(DIFF_RUNS))
+        return applied, seconds("export", "-q"), diff
 
 
 def main():

@@ -17,10 +17,14 @@ import selectors
 import socket
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.parse
 import urllib.request
+
+sys.path.append(str(pathlib.Path(__file__).parents[1] / "clients"))
+from server import Server
 
 SCHEMAS = 100
 VERSIONS_PER_SUBJECT = 10
@@ -91,15 +95,16 @@ def lookups(args):
 @contextlib.contextmanager
 def broker(programs, directory, registry):
     """Yields the process ID, the broker's address and the registry's URL."""
-    settings = ["listeners=PLAINTEXT://127.0.0.1:0", "http.listener=127.0.0.1:0", f"log.dirs={directory}/data",
-                *["schema.registry.listener=127.0.0.1:0"] * registry]
-    command = [programs / "kqd", "--ready", "--quiet", *(word for it in settings for word in ("--override", it))]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            ready = process.stdout.readline()
-            yield process.pid, re.search(r"://(\S+)", ready)[1], ready.partition(" registry=")[2].strip()
-        finally:
-            process.terminate()
+    server = Server(programs, directory, {
+        "listeners": "PLAINTEXT://127.0.0.1:0", "http.listener": "127.0.0.1:0", "log.dirs": f"{directory}/data",
+        "schema.registry.listener": "127.0.0.1:0" if registry else None})
+    try:
+        server.launch("--quiet")
+        # The pause is part of the measured start time.
+        ready = server.wait_ready(pause_s=0.001).ready_line()
+        yield server.process.pid, re.search(r"://(\S+)", ready)[1], ready.partition(" registry=")[2]
+    finally:
+        server.stop()
 
 
 def memory_mib(pid):

@@ -60,7 +60,8 @@ def client_verdicts(directory: pathlib.Path, shapes: list[Shape]) -> list[str]:
         "ssl.truststore.type": "PEM",
         "ssl.truststore.location": directory / "trusted.pem",
     })
-    kafka.config.write_text(kafka.config.read_text().replace("listeners=", f"listeners=SSL://127.0.0.1:{port},"))
+    for name in ("listeners", "advertised.listeners"):
+        kafka.settings[name] = f"SSL://127.0.0.1:{port},{kafka.settings[name]}"
     verdicts = []
     try:
         kafka.start()

@@ -3,18 +3,15 @@ import base64
 import os
 import pathlib
 import random
-import signal
 import socket
-import subprocess
-import time
 import uuid
 
 import raw
+from server import Server
 
 KAFKA_LIB = os.environ["KAFKA_JARS"]
 BIN = pathlib.Path(os.environ.get("KQ_BIN", pathlib.Path(__file__).parents[2] / "target/ci"))
 HERE = pathlib.Path(__file__).parent
-READY_SECONDS = 180
 # These processes are short-lived, so start-up dominates: no optimizing compiler, no bytecode verification, and no full
 # collections while classes load.
 JVM_FLAGS = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-XX:MetaspaceSize=128m",
@@ -63,17 +60,17 @@ def cores(node_id):
     return os.environ.get("KQD_CORES") or ("8" if parity == os.environ.get("KQ_THREADED_NODES", "even") else "2")
 
 
-class Broker:
+class Broker(Server):
     """`kind` is kqd or kafka; `settings` are extra lines of server.properties; `host` is listened on and advertised."""
 
     heap = "1g"
+    kqd_options = ()
+    startup_errors = (*Server.startup_errors, raw.Closed)
 
     def __init__(self, kind, directory, settings=None, host="127.0.0.1", port=None, cluster_id=None):
-        self.kind, self.dir = kind, pathlib.Path(directory)
-        self.dir.mkdir(parents=True, exist_ok=True)
-        self.host, self.port, self.process = host, port or free_port(), None
+        self.kind, self.data = kind, pathlib.Path(directory) / "data"
+        self.host, self.port = host, port or free_port()
         self.cluster_id = cluster_id or new_cluster_id()
-        self.data, self.output = self.dir / "data", self.dir / "output.log"
         controller = free_port()
         lines = {
             "process.roles": "broker,controller",
@@ -102,67 +99,24 @@ class Broker:
         if kind == "kqd":
             lines["http.listener"] = f"127.0.0.1:{free_port()}"
         lines.update(settings or {})
-        self.environment = os.environ | {"KQD_CORES": cores(int(lines["node.id"]))}
-        self.config = self.dir / "server.properties"
-        self.config.write_text("".join(f"{k}={v}\n" for k, v in lines.items()))
+        super().__init__(BIN, directory, lines)
+        self.environment["KQD_CORES"] = cores(int(lines["node.id"]))
 
     @property
     def bootstrap(self):
         return f"{self.host}:{self.port}"
 
-    def start(self):
-        self.launch()
-        return self.wait_ready()
+    def command(self):
+        return self.kafka_command() if self.kind == "kafka" else super().command()
 
-    def launch(self):
-        with open(self.output, "ab") as out:
-            if self.kind == "kafka":
-                if not self.data.exists():
-                    from scripts import shared_jvm  # It imports this module.
-                    shared_jvm().run("kafka.tools.StorageTool", "format", "-t", self.cluster_id, "-c", self.config).ok()
-                command = java(self.heap, "kafka.Kafka", self.config)
-            else:
-                command = [str(BIN / "kqd"), "--config", str(self.config)]
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.dir,
-                                            env=self.environment)
-
-    def wait_ready(self):
-        deadline = time.monotonic() + READY_SECONDS
-        while not self.answers():
-            if self.process.poll() is not None or time.monotonic() > deadline:
-                raise RuntimeError(f"{self.kind} does not answer on {self.bootstrap}:\n{self.tail()}")
-            time.sleep(0.05)
-        return self
+    def kafka_command(self):
+        """Also formats the storage before the first start."""
+        if not self.data.exists():
+            from scripts import shared_jvm  # It imports this module.
+            shared_jvm().run("kafka.tools.StorageTool", "format", "-t", self.cluster_id, "-c", self.config).ok()
+        return java(self.heap, "kafka.Kafka", self.config)
 
     def answers(self):
         """Whether it lists itself as a broker: Kafka accepts connections before it is unfenced."""
-        try:
-            with raw.Conn(self, 2) as c:
-                return len(raw.metadata(c, [])[0]) == 1
-        except (OSError, raw.Closed, AssertionError):
-            return False
-
-    def signal(self, number):
-        self.process.send_signal(number)
-        status = self.process.wait(READY_SECONDS)
-        self.process = None
-        return status
-
-    def stop(self):
-        """SIGTERM; the exit status."""
-        return self.signal(signal.SIGTERM)
-
-    def kill(self):
-        """kill -9"""
-        return self.signal(signal.SIGKILL)
-
-    def close(self):
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-            self.process = None
-
-    def tail(self, lines=12):
-        text = self.output.read_text(errors="replace").splitlines() if self.output.exists() else []
-        text = [line[:300] for line in text if not line.startswith("\tat ") and "is accepted and not used" not in line]
-        return "\n".join(text[-lines:])
+        with raw.Conn(self, 2) as c:
+            return len(raw.metadata(c, [])[0]) == 1

@@ -33,11 +33,8 @@ class Seat(Broker):
 
     def answers(self):
         """Whether it lists all that are up, itself among them."""
-        try:
-            with raw.Conn(self, 2) as c:
-                return any(b[0] == self.number for b in raw.metadata(c, [])[0])
-        except (OSError, raw.Closed, AssertionError):
-            return False
+        with raw.Conn(self, 2) as c:
+            return any(b[0] == self.number for b in raw.metadata(c, [])[0])
 
 
 class Cluster:

@@ -147,7 +147,7 @@ class Group:
         self.members.append(m)
         return m
 
-    def set_patience(self, ms):
+    def set_session_timeout(self, ms):
         """How long a silent member counts in the new protocol; those of the classic one say it themselves."""
         if self.protocol == "consumer":
             kq(self.broker, "config", "set", "group", self.id, f"consumer.session.timeout.ms={ms}").check_returncode()

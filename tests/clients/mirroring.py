@@ -3,7 +3,6 @@ import contextlib
 import json
 import pathlib
 import socket
-import subprocess
 import time
 
 import zookeeper
@@ -180,11 +179,10 @@ def plain_zookeeper(directory):
 
 def use_zookeeper(broker, address):
     """Rewrites the broker's configuration, which is for a Raft quorum."""
-    raft = ("process.roles=", "controller.", "listeners=", "listener.security.")
-    lines = [line for line in broker.config.read_text().splitlines() if not line.startswith(raft)]
-    lines += [f"listeners=PLAINTEXT://{broker.bootstrap}", f"zookeeper.connect={address}/cluster",
-              "zookeeper.session.timeout.ms=3000", f"zookeeper.connection.timeout.ms={TIMEOUT_S}000"]
-    broker.config.write_text("\n".join(lines) + "\n")
+    raft = ("process.roles", "controller.", "listener.security.")
+    broker.settings = {name: value for name, value in broker.settings.items() if not name.startswith(raft)} | {
+        "listeners": f"PLAINTEXT://{broker.bootstrap}", "zookeeper.connect": f"{address}/cluster",
+        "zookeeper.session.timeout.ms": 3000, "zookeeper.connection.timeout.ms": TIMEOUT_S * 1000}
 
 
 class OlderKafka(Broker):
@@ -194,16 +192,14 @@ class OlderKafka(Broker):
         super().__init__("kafka", directory, SMALL | {"broker.id": 1, "log.cleaner.dedupe.buffer.size": 4_000_000})
         self.jars = pathlib.Path(KAFKA_LIB).parents[1] / f"kafka-{version}/lib"
         use_zookeeper(self, zookeeper_address)
-        self.config.write_text(self.config.read_text() + "zookeeper.session.timeout.ms=10000\n")
+        self.settings["zookeeper.session.timeout.ms"] = 10000
 
-    def launch(self):
+    def kafka_command(self):
         logging = self.dir / "log4j.properties"
         logging.write_text("log4j.rootLogger=WARN,out\nlog4j.appender.out=org.apache.log4j.ConsoleAppender\n"
                            "log4j.appender.out.layout=org.apache.log4j.SimpleLayout\n")
-        command = ["java", "-Xmx512m", *JVM_FLAGS, f"-Dlog4j.configuration=file:{logging}", "-cp", f"{self.jars}/*",
-                   "kafka.Kafka", self.config]
-        with open(self.output, "ab") as out:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.dir)
+        return ["java", "-Xmx512m", *JVM_FLAGS, f"-Dlog4j.configuration=file:{logging}", "-cp", f"{self.jars}/*",
+                "kafka.Kafka", self.config]
 
     def answers(self):
         return is_listening(self.port) and bool(run(self, "broker", "list", "--timeout", "2s", code=None).get("data"))

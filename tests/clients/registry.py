@@ -50,8 +50,8 @@ class RegistryBroker(Broker):
         self.registry = Registry()
         super().__init__("kqd", directory, {"schema.registry.listener": self.registry.address} | (settings or {}))
         if standalone:
-            self.config.write_text(f"listeners=PLAINTEXT://{self.bootstrap}\nlog.dirs={self.data}\nhttp.listener=\n"
-                                   f"schema.registry.listener={self.registry.address}\n")
+            self.settings = {"listeners": f"PLAINTEXT://{self.bootstrap}", "log.dirs": self.data, "http.listener": "",
+                             "schema.registry.listener": self.registry.address}
         self.kq_environment = {"KQ_CONFIG_HOME": str(self.dir / "kq"), "PATH": "/usr/bin:/bin"}
 
     def kq_command(self, *args):

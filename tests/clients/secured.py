@@ -14,7 +14,7 @@ import messages
 import raw
 import stores
 
-from broker import BIN, READY_SECONDS, Broker, free_port, java
+from broker import Broker, free_port, java
 
 # The limit for every wait. Apache Kafka needs longer while its JVM is cold.
 TIMEOUT_S = 60 if os.environ.get("KQ_BROKER") == "kafka" else 15
@@ -48,7 +48,7 @@ def properties(settings):
     def escape(value):
         value = str(value).strip().replace("\\", "\\\\").replace("\n", " \\\n  ")
         return "".join(c if c.isascii() else f"\\u{ord(c):04x}" for c in value)
-    return {name: escape(value) for name, value in settings.items()}
+    return {name: None if value is None else escape(value) for name, value in settings.items()}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -200,6 +200,7 @@ class SecuredBroker(Broker):
     # kqd logs at DEBUG, so that a search for secrets covers every level.
     kqd_options = ("--debug",)
     format_options = ()
+    startup_errors = (*Broker.startup_errors, LoginRefused)
 
     def __init__(self, kind, directory, protocols=None, settings=None, ports=None, cluster_id=None):
         protocols = {"INTERNAL": "SASL_PLAINTEXT", "CONTROLLER": "SASL_PLAINTEXT"} | (protocols or {})
@@ -224,29 +225,22 @@ class SecuredBroker(Broker):
         }
         settings = defaults | (settings or {})
         super().__init__(kind, directory, properties(settings), port=self.ports["INTERNAL"], cluster_id=cluster_id)
-        # A setting whose value is None is left out of the file.
-        self.config.write_text("".join(line for line in self.config.read_text().splitlines(keepends=True)
-                                       if not line.endswith("=None\n")))
 
-    def launch(self):
-        with open(self.output, "ab") as out:
-            command = [BIN / "kqd", "--config", self.config, *self.kqd_options]
-            if self.kind == "kafka":
-                if not self.data.exists():
-                    subprocess.run(java("256m", "kafka.tools.StorageTool", "format", "-t", self.cluster_id, "-c",
-                                        self.config, *self.format_options), check=True, stdout=out, stderr=out)
-                command = java(self.heap, "kafka.Kafka", self.config)
-                command.insert(1, f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={identity_provider.url('jwks')}")
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.dir,
-                                            env=self.environment)
+    def kafka_command(self):
+        if not self.data.exists():
+            with open(self.output, "ab") as out:
+                subprocess.run(java("256m", "kafka.tools.StorageTool", "format", "-t", self.cluster_id, "-c",
+                                    self.config, *self.format_options), check=True, stdout=out, stderr=out)
+        command = java(self.heap, "kafka.Kafka", self.config)
+        command.insert(1, f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={identity_provider.url('jwks')}")
+        return command
 
     @property
     def start_timeout_s(self):
-        return READY_SECONDS if self.kind == "kafka" else 2 * TIMEOUT_S
+        return Broker.start_timeout_s if self.kind == "kafka" else 2 * TIMEOUT_S
 
-    def wait_ready(self):
-        eventually([self], "the broker serves admin", self.live_brokers, self.start_timeout_s)
-        return self
+    def answers(self):
+        return bool(self.live_brokers())
 
     def live_brokers(self):
         with self.connect() as admin:

@@ -194,13 +194,12 @@ def test_health_has_the_problems_of_a_standby_controller(tmp_path):
         standby = trio.seats[3]
         standby.stop()
         kq(trio.seats[1], "broker decommission 3 --yes")
-        lines = [
-            "process.roles=controller",
-            f"listeners=CONTROLLER://127.0.0.1:{trio.ports[3][1]}",
-            "advertised.listeners=",
-            f"log.dir.reserve.bytes={10**15}",
-        ]
-        standby.config.write_text(standby.config.read_text() + "\n".join(lines))
+        standby.settings |= {
+            "process.roles": "controller",
+            "listeners": f"CONTROLLER://127.0.0.1:{trio.ports[3][1]}",
+            "advertised.listeners": "",
+            "log.dir.reserve.bytes": 10**15,
+        }
         standby.launch()
 
         def reasons():

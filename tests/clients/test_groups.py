@@ -57,7 +57,7 @@ def come_and_go(group):
 
     # The static member goes and comes back: it has what it had, and nobody else has noticed.
     mine, changes = set(s.assigned), a.changes
-    group.set_patience(STATIC_SESSION_MS)
+    group.set_session_timeout(STATIC_SESSION_MS)
     s.close()
     # At once: on a busy machine its session may end while somebody writes.
     again.go()
@@ -68,7 +68,7 @@ def come_and_go(group):
     assert not group.twice, f"seen twice after the static member's return: {sorted(group.twice)[:5]}"
 
     # One dies in the middle of its work.
-    group.set_patience(SESSION_MS)
+    group.set_session_timeout(SESSION_MS)
     before = sum(map(len, a.seen.values()))
     producing = threading.Thread(target=group.produce, args=[COUNT // 4])
     producing.start()

@@ -50,8 +50,9 @@ class KerberosBroker(SecuredBroker):
 
     def __init__(self, kdc, kind, directory, protocols, settings, *args):
         super().__init__(kind, directory, protocols, {"sasl.kerberos.service.name": "kafka"} | settings, *args)
-        self.config.write_text(re.sub(r"(?m)^(advertised.listeners|controller.quorum.voters|zookeeper.connect)=.*",
-                                      lambda line: line[0].replace("127.0.0.1", "localhost"), self.config.read_text()))
+        for name in ("advertised.listeners", "controller.quorum.voters", "zookeeper.connect"):
+            if self.settings.get(name):
+                self.settings[name] = self.settings[name].replace("127.0.0.1", "localhost")
         # Kafka runs without its start script here, so nothing would read KAFKA_OPTS.
         self.options = "KAFKA_OPTS" if kind == "kqd" else "JAVA_TOOL_OPTIONS"
         self.environment |= {self.options: f"-Djava.security.krb5.conf={kdc.config}", "KRB5_CONFIG": "/nonexistent"}

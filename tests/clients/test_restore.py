@@ -63,13 +63,12 @@ def test_a_lost_cluster_is_restored_into_a_smaller_one_on_zookeeper(bucket, zook
         records = {topic: consume(old, topic) for topic in topics}
 
     new = Broker("kqd", tmp_path / "new")
-    lines = store(bucket) | {
+    new.settings = store(bucket) | {
         "broker.id": 0, "listeners": f"PLAINTEXT://{new.bootstrap}", "log.dirs": new.data,
         "http.listener": f"127.0.0.1:{free_port()}", "zookeeper.connect": zookeeper,
         "zookeeper.connection.timeout.ms": 120000, "offsets.topic.replication.factor": 1,
         "share.coordinator.state.topic.replication.factor": 1, "share.coordinator.state.topic.min.isr": 1,
     }
-    new.config.write_text("".join(f"{name}={value}\n" for name, value in lines.items()))
     with contextlib.closing(new.start()):
         assert "-y" in kq(new, "restore --all", code=2)
         kq(new, "restore --all --dry-run")

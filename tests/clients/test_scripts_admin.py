@@ -263,9 +263,9 @@ def zookeeper(tmp_path):
 
 def test_the_forms_of_older_releases(zookeeper, tmp_path):
     broker = Broker("kqd", tmp_path / "broker")
-    broker.config.write_text(f"broker.id=0\nlisteners=PLAINTEXT://{broker.bootstrap}\nlog.dirs={broker.data}\n"
-                             f"http.listener=127.0.0.1:{free_port()}\nzookeeper.connect={zookeeper}/kafka\n"
-                             "zookeeper.connection.timeout.ms=120000\n")
+    broker.settings = {"broker.id": 0, "listeners": f"PLAINTEXT://{broker.bootstrap}", "log.dirs": broker.data,
+                       "http.listener": f"127.0.0.1:{free_port()}", "zookeeper.connect": f"{zookeeper}/kafka",
+                       "zookeeper.connection.timeout.ms": 120000}
     # The first server is down.
     connect = f"127.0.0.1:{free_port()},{zookeeper}/kafka"
 

@@ -22,8 +22,7 @@ def cluster(tmp_path_factory):
     directory = tmp_path_factory.mktemp("scripts-operations")
     settings = {"log.dirs": lambda number: f"{directory}/{number}a,{directory}/{number}b"}
     brokers = Cluster("kqd", directory, settings)
-    with brokers.seats[3].config.open("a") as config:
-        config.write("broker.rack=east\n")
+    brokers.seats[3].settings["broker.rack"] = "east"
     try:
         yield brokers.start()
     finally:

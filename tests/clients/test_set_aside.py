@@ -3,7 +3,6 @@
 import contextlib
 import shutil
 import signal
-import subprocess
 import uuid
 
 import backups
@@ -36,7 +35,7 @@ from mirroring import (
 from secured import CLUSTER, READ, TOPIC, WRITE, Login, SecuredBroker, plain_jaas
 from secured_clients import client_properties
 
-from broker import BIN, new_cluster_id
+from broker import new_cluster_id
 
 pytestmark = pytest.mark.skipif(KIND != "kqd", reason="Kafka sets nothing aside")
 bucket, start = backups.bucket, backups.start
@@ -365,12 +364,7 @@ def damage_and_restart(broker, position):
         assert "--accept-damaged-metadata" in broker.output.read_text()
         assert segment.read_bytes() == damaged
 
-    command = [BIN / "kqd", "--config", broker.config, "--accept-damaged-metadata"]
-    with broker.output.open("ab") as out:
-        broker.process = subprocess.Popen(
-            command, stdout=out, stderr=out, cwd=broker.dir, env=broker.environment
-        )
-    broker.wait_ready()
+    broker.start("--accept-damaged-metadata")
 
 
 def test_damage_in_the_newest_metadata_batch_is_no_torn_write(start):

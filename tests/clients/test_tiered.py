@@ -180,7 +180,7 @@ def test_an_outage_stops_only_remote_reads_and_is_reported(cluster, proxy, topic
     assert consume(cluster, topic) == lines(range(20))
     kq(cluster, "cluster", "health", "--exit-when-healthy", "--timeout", "60s")
 
-    logs = [(seat.dir / name).read_text() for seat in cluster.up() for name in ("output.log", "data-logs/server.log")]
+    logs = [(seat.dir / name).read_text() for seat in cluster.up() for name in (seat.output.name, "data-logs/server.log")]
     configs = kq(cluster, "config", "get", "broker", 1, "--all", "-o", "json")
     assert "remote.log.storage.secret.access.key" in configs
     assert not [text for text in [*logs, configs, report, metrics(cluster)] if SECRET in text or KEY_ID in text]

@@ -21,8 +21,8 @@ def broker(kind, tmp_path_factory):
         "offsets.topic.num.partitions": "3",
     })
     if kind == "kqd":
-        lines = [line for line in node.config.read_text().splitlines() if line.startswith(("log.dirs", "http.", "group."))]
-        node.config.write_text("\n".join([f"listeners=PLAINTEXT://{node.bootstrap}", *lines, ""]))
+        kept = {name: value for name, value in node.settings.items() if name.startswith(("log.dirs", "http.", "group."))}
+        node.settings = {"listeners": f"PLAINTEXT://{node.bootstrap}"} | kept
     with contextlib.closing(node):
         yield node.start()
 

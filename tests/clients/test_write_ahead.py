@@ -131,7 +131,7 @@ def test_a_limit_of_0_replays_it_and_turns_it_off(own_broker, topic):
     b.kill()
     for path in b.data.glob(f"{topic}-*/*.log"):
         os.truncate(path, path.stat().st_size - 1)
-    b.config.write_text(b.config.read_text() + "log.write.ahead.max.bytes=0\n")
+    b.settings["log.write.ahead.max.bytes"] = 0
     b.start()
     for _ in range(10):
         load.round()

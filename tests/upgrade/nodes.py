@@ -2,14 +2,17 @@
 
 import os
 import random
-import signal
 import socket
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Self, TypeVar
+
+sys.path.append(str(Path(__file__).parents[1] / "clients"))
+from server import Process, Server
 
 CURRENT = Path(os.environ.get("KQ_BIN", Path(__file__).parents[2] / "target/ci")).resolve()
 LAYOUTS = ("single", "raft", "zookeeper")
@@ -54,73 +57,29 @@ def free_ports(count: int) -> list[int]:
     return [port for port in random.sample(range(12000, 32768), 20 * count) if is_free("127.0.0.1", port)][:count]
 
 
-class Process:
-    """A server that runs in `directory` and appends its output to `<name>.out` there."""
-
-    def __init__(self, directory: Path, name: str) -> None:
-        self.directory, self.name = directory, name
-        self.output = directory / f"{name}.out"
-        self.child: subprocess.Popen[bytes] | None = None
-        self.environment = dict(os.environ)
-
-    def spawn(self, command: list[str]) -> None:
-        assert self.child is None, f"{self.name} is already running"
-        with self.output.open("ab") as out:
-            self.child = subprocess.Popen(
-                command, cwd=self.directory, env=self.environment, stdin=subprocess.DEVNULL, stdout=out, stderr=out
-            )
-
-    def check_alive(self) -> None:
-        if self.child and self.child.poll() is not None:
-            raise RuntimeError(f"{self.name} exited with status {self.child.returncode}")
-
-    def stop(self, number: int = signal.SIGTERM) -> int | None:
-        """Returns the exit status, or None if the process was not started."""
-        if self.child is None:
-            return None
-        self.child.send_signal(number)
-        status = self.child.wait(TIMEOUT_S)
-        self.child = None
-        return status
-
-    def kill(self) -> None:
-        self.stop(signal.SIGKILL)
-
-    def lines(self) -> list[str]:
-        return self.output.read_text(errors="replace").splitlines() if self.output.exists() else []
-
-
 class ZooKeeper(Process):
+    start_timeout_s = stop_timeout_s = TIMEOUT_S
+
     def __init__(self, directory: Path) -> None:
         super().__init__(directory, "zookeeper")
         (self.port,) = free_ports(1)
 
-    def start(self) -> None:
-        self.spawn([str(ZOOKEEPER_SCRIPT), ".", f"clientPort={self.port}", "clientPortAddress=127.0.0.1"])
-        eventually("ZooKeeper responds", self.responds)
+    def command(self) -> list[str]:
+        return [str(ZOOKEEPER_SCRIPT), ".", f"clientPort={self.port}", "clientPortAddress=127.0.0.1"]
 
-    def responds(self) -> bool:
-        self.check_alive()
+    def answers(self) -> bool:
         with socket.create_connection(("127.0.0.1", self.port), 0.3) as connection:
             connection.sendall(b"srvr")
             return b"Mode:" in connection.makefile("rb").read()
 
 
-class Node(Process):
+class Node(Server):
+    start_timeout_s = stop_timeout_s = TIMEOUT_S
+
     def __init__(self, directory: Path, node_id: int, host: str, port: int, settings: dict[str, str]) -> None:
-        super().__init__(directory, f"node-{node_id}")
-        self.id, self.host, self.port, self.settings = node_id, host, port, settings
+        super().__init__(CURRENT, directory, settings, f"node-{node_id}")
+        self.id, self.host, self.port = node_id, host, port
         self.sasl_port: int | None = None
-        self.starts = 0
-
-    def start(self, binaries: Path) -> None:
-        config = self.directory / f"{self.name}.properties"
-        config.write_text("".join(f"{key}={value}\n" for key, value in self.settings.items()))
-        self.spawn([str(binaries / "kqd"), "--ready", "--exit-with-parent", "--config", config.name])
-        self.starts += 1
-
-    def is_ready(self) -> bool:
-        return sum(line.startswith("READY ") for line in self.lines()) == self.starts
 
 
 class Cluster:
@@ -171,21 +130,18 @@ class Cluster:
         return ",".join(f"{node.host}:{node.port}" for node in self.running())
 
     def running(self) -> list[Node]:
-        return [node for node in self.nodes.values() if node.child]
+        return [node for node in self.nodes.values() if node.process]
 
     def start(self, binaries: Path) -> None:
         """Starts every process that is not running, and waits until all nodes accept clients."""
-        if self.zookeeper and not self.zookeeper.child:
+        if self.zookeeper and not self.zookeeper.process:
             self.zookeeper.start()
         for node in self.nodes.values():
-            if not node.child:
-                node.start(binaries)
-        eventually("all nodes are ready", self.is_ready)
-
-    def is_ready(self) -> bool:
+            if not node.process:
+                node.binaries = binaries
+                node.launch()
         for node in self.running():
-            node.check_alive()
-        return all(node.is_ready() for node in self.running())
+            node.wait_ready()
 
     def stop(self) -> None:
         """Shuts the nodes down cleanly. ZooKeeper keeps running."""
