@@ -1,8 +1,7 @@
 //! The brokers that the tests run against.
 
-use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+
 use std::sync::OnceLock;
 use std::sync::mpsc::channel;
 use std::time::Duration;
@@ -28,26 +27,6 @@ pub fn fresh_dir(name: &str) -> PathBuf {
     dir
 }
 
-/// Starts `command` and waits for a stdout line that satisfies `is_ready`. The spawning thread never exits, because the
-/// parent-death signal fires when that thread ends, not the process.
-fn start(mut command: Command, is_ready: fn(&str) -> bool) -> (Child, String) {
-    let (sender, receiver) = channel();
-    std::thread::spawn(move || {
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("spawn the broker");
-        let stdout = child.stdout.take().expect("piped stdout");
-        let mut child = Some(child);
-        for line in BufReader::new(stdout).lines().map_while(Result::ok) {
-            if let Some(child) = child.take_if(|_| is_ready(&line)) {
-                let _ = sender.send((child, line));
-            }
-        }
-        loop {
-            std::thread::park();
-        }
-    });
-    receiver.recv_timeout(STARTUP_TIMEOUT).expect("the broker should become ready")
-}
-
 /// The shared kqd. It starts on first use and exits with the test process.
 pub fn kqd() -> &'static Broker {
     static KQD: OnceLock<Broker> = OnceLock::new();
@@ -62,15 +41,17 @@ pub fn kqd() -> &'static Broker {
 /// Starts a kqd with additional `NAME=VALUE` settings in the directory `name`. It exits with the test process.
 pub fn start_kqd(name: &str, settings: &[&str]) -> Broker {
     let dir = fresh_dir(name);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kq"));
-    command
-        .args(["--daemon", "--ready", "--quiet", "--exit-with-parent", "--data-dir"])
-        .arg(dir.join("data"))
-        .args(["--override", "listeners=PLAINTEXT://127.0.0.1:0", "--override", "http.listener=127.0.0.1:0"])
-        .args(["--override", "log.segment.bytes=1048576"]);
-    command.args(settings.iter().copied().flat_map(|setting| ["--override", setting]));
-    let (_child, line) = start(command, |line| line.starts_with("READY"));
-    let address = line.split_once("://").and_then(|(_, rest)| rest.split([' ', ',']).next());
-    let address = address.expect("READY NAME://HOST:PORT").to_string();
+    let settings = crate::kqd::local_settings(&dir, &[&["log.segment.bytes=1048576"], settings].concat());
+    let mut command =
+        crate::kqd::command(&[env!("CARGO_BIN_EXE_kq"), "--daemon", "--quiet", "--exit-with-parent"], &settings);
+    let (sender, receiver) = channel();
+    // This thread never exits, because the parent-death signal fires when it does, and not when the process does.
+    std::thread::spawn(move || {
+        let _ = sender.send(crate::kqd::start(&mut command).address.to_string());
+        loop {
+            std::thread::park();
+        }
+    });
+    let address = receiver.recv_timeout(STARTUP_TIMEOUT).expect("the broker should become ready");
     Broker { name: "kqd", address, data: dir.join("data").display().to_string() }
 }

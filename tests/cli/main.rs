@@ -5,6 +5,9 @@
 
 #![allow(clippy::disallowed_methods, reason = "the tests start processes and read files")]
 
+#[path = "../support/kqd.rs"]
+pub mod kqd;
+
 mod access;
 mod bench;
 mod broker;

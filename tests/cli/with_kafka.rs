@@ -5,6 +5,8 @@
 
 #[path = "../support/installed.rs"]
 pub mod installed;
+#[path = "../support/kqd.rs"]
+pub mod kqd;
 
 pub mod access;
 pub mod bench;

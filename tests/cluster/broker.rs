@@ -1,13 +1,15 @@
 //! A kqd process that is killed when the test ends.
 
 use crate::client::Client;
+use crate::kqd::{self, Started};
 use rustix::process::{Pid, Signal, kill_process};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+pub const KQD: &str = env!("CARGO_BIN_EXE_kqd");
 /// Timeout for any operation, long enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Overrides the number of cores that kqd detects.
@@ -30,19 +32,12 @@ pub struct Broker {
 
 /// Builds a kqd command that uses a data directory under `dir` and free ports.
 pub fn command(dir: &Path, settings: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kqd"));
-    command.args(arguments(dir, settings)).stdin(Stdio::null());
-    command
+    wrapped(&[], dir, settings)
 }
 
-fn arguments(dir: &Path, settings: &[&str]) -> Vec<String> {
-    let mut arguments: Vec<String> = ["--ready", "--quiet"].map(String::from).into();
-    let data = format!("log.dirs={}", dir.join("data").display());
-    let base = ["listeners=PLAINTEXT://127.0.0.1:0", "http.listener=127.0.0.1:0", &data];
-    for setting in base.iter().chain(settings) {
-        arguments.extend(["--override".to_owned(), (*setting).to_owned()]);
-    }
-    arguments
+/// Like [`command`], for a kqd that the program and arguments in `wrapper` execute.
+pub fn wrapped(wrapper: &[&str], dir: &Path, settings: &[&str]) -> Command {
+    kqd::command(&[wrapper, &[KQD, "--quiet"]].concat(), &kqd::local_settings(dir, settings))
 }
 
 /// The cores of a broker whose test names none: those in the environment, or else by node ID, so that a cluster has
@@ -58,48 +53,30 @@ fn default_cores(command: &Command) -> String {
 impl Broker {
     /// Starts a broker and waits until it is ready.
     pub fn start(dir: &Path, settings: &[&str]) -> Broker {
-        Broker::spawn(command(dir, settings), dir)
+        Broker::run(command(dir, settings), dir)
     }
 
     /// Starts a broker for a test that depends on the number of cores.
     pub fn start_with_cores(dir: &Path, settings: &[&str], cores: u32) -> Broker {
         let mut command = command(dir, settings);
         command.env(CORES_VARIABLE, cores.to_string());
-        Broker::spawn(command, dir)
+        Broker::run(command, dir)
     }
 
     /// Starts a broker under a resource limit, given as arguments to `ulimit`.
     pub fn start_limited(dir: &Path, settings: &[&str], limit: &str) -> Broker {
-        let mut command = Command::new("sh");
-        command.arg("-c").arg(format!("ulimit {limit} && exec \"$@\"")).arg("sh").arg(env!("CARGO_BIN_EXE_kqd"));
-        command.args(arguments(dir, settings)).stdin(Stdio::null());
-        Broker::spawn(command, dir)
+        Broker::run(wrapped(&["sh", "-c", &format!("ulimit {limit} && exec \"$@\""), "sh"], dir, settings), dir)
     }
 
     /// Starts a broker from a custom command.
-    pub fn run(command: Command, dir: &Path) -> Broker {
-        Broker::spawn(command, dir)
-    }
-
-    fn spawn(mut command: Command, dir: &Path) -> Broker {
+    pub fn run(mut command: Command, dir: &Path) -> Broker {
         let named = command.get_envs().find(|(name, _)| *name == CORES_VARIABLE).and_then(|(_, cores)| cores);
         let cores = named.map_or_else(|| default_cores(&command), |cores| cores.to_string_lossy().into_owned());
         // The test runner shows this line if the test fails.
         eprintln!("starting kqd in {} with {CORES_VARIABLE}={cores}", dir.display());
         command.env(CORES_VARIABLE, cores);
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut ready_line = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut ready_line).unwrap();
-        let Some(rest) = ready_line.strip_prefix("READY ") else {
-            let mut why = String::new();
-            child.stderr.take().unwrap().read_to_string(&mut why).unwrap();
-            panic!("kqd did not start: {why}");
-        };
-        let (listeners, http) = rest.trim().split_once(" http=").unwrap();
-        let address = listeners.split(',').next().unwrap().split_once("://").unwrap().1;
-        let address = address.replace("localhost", "127.0.0.1").parse().unwrap();
-        let http = if http == "off" { "127.0.0.1:0" } else { http };
-        Broker { child, address, http: http.parse().unwrap(), dir: dir.to_owned(), ready_line: ready_line.clone() }
+        let Started { child, address, http, ready_line } = kqd::start(command.stderr(Stdio::piped()));
+        Broker { child, address, http, ready_line, dir: dir.to_owned() }
     }
 
     pub fn client(&self) -> Client {

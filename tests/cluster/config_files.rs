@@ -1,9 +1,10 @@
 //! Real-world Kafka `server.properties` files.
 
-use crate::broker::{Broker, command, read_server_log, run_to_exit};
+use crate::broker::{Broker, KQD, command, read_server_log, run_to_exit};
+use crate::kqd;
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 fn with_file(dir: &Path, content: &[u8]) -> Command {
     std::fs::write(dir.join("server.properties"), content).unwrap();
@@ -61,12 +62,8 @@ fn a_taken_http_port_is_fatal_only_when_it_was_asked_for() {
     let (code, error) = run_to_exit(command(dir.path(), &["http.listener=127.0.0.1:9644"]));
     assert!(code == Some(1) && error.contains("http.listener"), "{error}");
 
-    let mut kqd = Command::new(env!("CARGO_BIN_EXE_kqd"));
-    kqd.args(["--ready", "--quiet", "--exit-with-parent", "--override", "listeners=PLAINTEXT://127.0.0.1:0"]);
-    let mut kqd = kqd.arg("--data-dir").arg(dir.path().join("data")).stdout(Stdio::piped()).spawn().unwrap();
-    let mut ready = String::new();
-    std::io::BufRead::read_line(&mut std::io::BufReader::new(kqd.stdout.take().unwrap()), &mut ready).unwrap();
-    kqd.kill().unwrap();
-    kqd.wait().unwrap();
+    let mut default_port = kqd::command(&[KQD, "--quiet"], &["listeners=PLAINTEXT://127.0.0.1:0".to_owned()]);
+    default_port.arg("--data-dir").arg(dir.path().join("data"));
+    let ready = Broker::run(default_port, dir.path()).ready_line.clone();
     assert!(ready.starts_with("READY ") && ready.ends_with("http=off\n"), "{ready}");
 }

@@ -1,5 +1,7 @@
 //! Tests with real kqd processes, sockets and files. Every test starts its own brokers on free ports.
 
+#[path = "../support/kqd.rs"]
+pub mod kqd;
 #[path = "../support/rng.rs"]
 pub mod rng;
 

@@ -1,7 +1,8 @@
 //! Startup, shutdown and startup failures.
 
-use crate::broker::{Broker, command, eventually, read_server_log, run_to_exit};
+use crate::broker::{Broker, KQD, command, eventually, read_server_log, run_to_exit, wrapped};
 use crate::client::fetch;
+use crate::kqd;
 use kq::api::fetch::Fetch;
 use rustix::process::{Signal, kill_process};
 use std::io::Write;
@@ -151,8 +152,7 @@ fn a_server_properties_file_of_kafkas_starts_it_unchanged() {
         dir.path().display()
     );
     std::fs::write(&file, text).unwrap();
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_kqd"));
-    command.arg(&file).args(["--override", "http.listener=127.0.0.1:0", "--ready"]);
+    let command = kqd::command(&[KQD, file.to_str().unwrap()], &["http.listener=127.0.0.1:0".to_owned()]);
     let broker = Broker::run(command, dir.path());
     assert_eq!(broker.client().create("t", 1, &[]), 0);
     assert!(broker.server_log().contains("background.threads is accepted"), "{}", broker.server_log());
@@ -188,12 +188,8 @@ fn listening_on_localhost_answers_both_families() {
 #[test]
 fn an_unread_stderr_does_not_block_the_broker() {
     let dir = tempfile::tempdir().unwrap();
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_kqd"));
-    let data = format!("log.dirs={}/data", dir.path().display());
-    command.args(["--ready", "--override", &data, "--override", "http.listener=127.0.0.1:0"]);
-    command.args(["--override", "listeners=PLAINTEXT://127.0.0.1:0"]);
     // Repeated warnings are logged at DEBUG.
-    command.arg("--debug");
+    let command = kqd::command(&[KQD, "--debug"], &kqd::local_settings(dir.path(), &[]));
     let broker = Broker::run(command, dir.path());
     for _ in 0..1_000 {
         broker.connect().write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
@@ -208,14 +204,11 @@ fn an_unread_stderr_does_not_block_the_broker() {
 fn sighup_stops_the_broker() {
     let dir = tempfile::tempdir().unwrap();
     // The tests themselves may have been started with nohup.
-    let mut plain = std::process::Command::new("env");
-    plain.args(["--default-signal=HUP", env!("CARGO_BIN_EXE_kqd")]).args(command(dir.path(), &[]).get_args());
+    let plain = wrapped(&["env", "--default-signal=HUP"], dir.path(), &[]);
     let broker = Broker::run(plain, dir.path());
     kill_process(broker.pid(), Signal::HUP).unwrap();
     assert_eq!(broker.wait(), Some(0));
-    let mut nohup = std::process::Command::new("sh");
-    nohup.args(["-c", "trap '' HUP; exec \"$@\"", "sh", env!("CARGO_BIN_EXE_kqd")]);
-    nohup.args(command(dir.path(), &[]).get_args());
+    let nohup = wrapped(&["sh", "-c", "trap '' HUP; exec \"$@\"", "sh"], dir.path(), &[]);
     let broker = Broker::run(nohup, dir.path());
     kill_process(broker.pid(), Signal::HUP).unwrap();
     assert_eq!(broker.client().create("t", 1, &[]), 0);

@@ -1,5 +1,7 @@
 //! Tests with real kqd processes that also need ZooKeeper or strace. `tests/run cluster` sets those up.
 
+#[path = "../support/kqd.rs"]
+pub mod kqd;
 #[path = "../support/zookeeper_server.rs"]
 pub mod zookeeper_server;
 

@@ -7,7 +7,7 @@ use crate::private::run;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
 /// The client port and the controller port.
@@ -78,12 +78,9 @@ impl Host {
             "http.listener=127.0.0.1:8080".to_owned(),
         ];
         let kqd = std::env::var("KQ_FAULT_KQD").unwrap_or_else(|_| env!("CARGO_BIN_EXE_kqd").to_owned());
-        let mut command = Command::new("ip");
+        let program = ["ip", "netns", "exec", &netns(self.id), &kqd, "--exit-with-parent"];
+        let mut command = crate::kqd::command(&program, &[&all, settings].concat());
         command.env("PATH", crate::private::path()).env("KQD_CORES", &self.cores);
-        command.args(["netns", "exec", &netns(self.id), &kqd, "--ready", "--exit-with-parent"]);
-        for setting in all.iter().chain(settings) {
-            command.args(["--override", setting]);
-        }
         let out = File::create(self.stdout_path()).expect("a file for the broker's stdout");
         let log = File::options()
             .create(true)
@@ -94,7 +91,7 @@ impl Host {
             command.env("LD_PRELOAD", FAKETIME).env("FAKETIME_TIMESTAMP_FILE", clock);
             command.env("FAKETIME_NO_CACHE", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         }
-        command.stdin(Stdio::null()).stdout(out).stderr(log);
+        command.stdout(out).stderr(log);
         self.child = Some(command.spawn().expect("a broker"));
     }
 

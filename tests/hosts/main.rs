@@ -15,6 +15,8 @@
 
 #[path = "../support/installed.rs"]
 pub mod installed;
+#[path = "../support/kqd.rs"]
+pub mod kqd;
 #[path = "../support/rng.rs"]
 pub mod rng;
 

@@ -56,7 +56,7 @@ const PAGE_CACHE: &str = "log.flush.interval.messages=9223372036854775807";
 const SLOW_QUORUM: &str = "controller.quorum.fetch.timeout.ms=3000";
 
 pub const ROWS: &[Row] = &[
-    Row { number: "mixed", name: "1 to 3 faults by chance", settings: &[], hosts: PLAIN, script: mixed },
+    Row { number: "mixed", name: "1 to 3 random faults", settings: &[], hosts: PLAIN, script: mixed },
     Row {
         number: "1",
         name: "kill -9 of leader, follower, controller, all",
@@ -139,7 +139,7 @@ pub const ROWS: &[Row] = &[
     },
     Row {
         number: "10",
-        name: "a follower starts anew between its fetch and its leader's AlterPartition",
+        name: "a follower restarts between its fetch and its leader's AlterPartition",
         // The leader is unreachable for a while and must not time out.
         settings: &[
             "broker.session.timeout.ms=60000",
@@ -151,7 +151,7 @@ pub const ROWS: &[Row] = &[
     },
     Row {
         number: "12",
-        name: "full disks, then room again",
+        name: "full disks, then free space",
         settings: &["log.segment.bytes=4194304"],
         hosts: Hosts { disk: Disk::Own(160), ..PLAIN },
         script: full_disks,
