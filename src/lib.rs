@@ -17,7 +17,8 @@
 //!  2  log  security  change_log                   storage over Disk; ACLs, SASL, quotas; summaries
 //!  1  wire  record  config                        formats
 //!  1  removal                                     why records may go, and whether they are set aside
-//!  0  types  error  planted  metrics  log_message
+//!  1  placement                                   which broker gets a replica
+//!  0  types  error  planted  metrics  log_message  random
 //! ```
 
 #[allow(clippy::unnecessary_mut_passed, reason = "`cx!` lends one kind of reference to readers and writers")]
@@ -40,7 +41,10 @@ pub mod log_message;
 pub mod meta;
 pub mod metrics;
 pub mod mirror;
+#[doc(hidden)]
+pub mod placement;
 mod planted;
+mod random;
 pub mod record;
 pub mod remote;
 #[doc(hidden)]

@@ -217,12 +217,12 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot use the remote store."
+          summary: "{{ $labels.instance }} cannot use the remote store, for some or all partitions."
           description: >-
             Old records cannot be read, backups fall behind and local disks fill up. `kq cluster health` shows the error.
 
       - alert: KqRemotePartitionsFailing
-        expr: kqd_remote_failing_partitions > 0 and kqd_remote_store_healthy == 1
+        expr: kqd_remote_failing_partitions > 0
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -229,7 +229,7 @@ impl Broker {
 
     /// Replaces the static settings that can change without a restart, and reapplies the configs that inherit them.
     pub(crate) fn reload_settings(&mut self, file: &BrokerSettings, out: &mut Vec<Effect<'_>>) {
-        let (settings, reload) = self.state.file_settings.reloaded(file);
+        let (settings, reload) = self.state.image.reload(&self.state.file_settings, file);
         if !reload.applied.is_empty() {
             self.state.file_settings = Arc::new(settings);
             self.apply_all_configs(out);

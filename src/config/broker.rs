@@ -370,6 +370,7 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn raw(&self, name: &str) -> Option<&str> {
+        debug_assert!(table::find(name).is_some(), "no broker setting is named {name}");
         let set = self.layers.iter().find_map(|layer| layer.get(name));
         set.or_else(|| table::find(name).and_then(|setting| setting.default)).map(str::trim)
     }

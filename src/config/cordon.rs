@@ -5,7 +5,7 @@ use super::error::ConfigError;
 use super::setting::list;
 
 /// The setting's name.
-pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
+pub const CORDONED_LOG_DIRS: &str = super::table::declared("cordoned.log.dirs").name;
 
 /// The directories listed in a value of the setting, or `*` for all.
 pub(crate) fn entries(value: &str) -> impl Iterator<Item = &str> {

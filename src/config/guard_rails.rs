@@ -7,9 +7,9 @@ use super::setting::{list, parse_bool};
 use super::{BrokerSettings, table, topic};
 use std::collections::BTreeMap;
 
-pub const MIN_REPLICATION_FACTOR: &str = "topic.policy.min.replication.factor";
-pub const MIN_INSYNC_REPLICAS: &str = "topic.policy.min.insync.replicas";
-pub const MAX_PARTITIONS: &str = "topic.policy.max.partitions";
+pub const MIN_REPLICATION_FACTOR: &str = table::declared("topic.policy.min.replication.factor").name;
+pub const MIN_INSYNC_REPLICAS: &str = table::declared("topic.policy.min.insync.replicas").name;
+pub const MAX_PARTITIONS: &str = table::declared("topic.policy.max.partitions").name;
 /// The broker settings.
 pub const LIMITS: [&str; 3] = [MAX_PARTITIONS, MIN_INSYNC_REPLICAS, MIN_REPLICATION_FACTOR];
 /// The topic config.
@@ -147,6 +147,30 @@ pub(crate) fn retention_of(settings: &BrokerSettings, overrides: &Configs) -> Co
     };
     let known = RETENTION.into_iter().filter(is_known);
     known.map(|name| (name.to_owned(), topic::value(settings, overrides, name))).collect()
+}
+
+/// The defaults for retention that a broker's file changes, by topic config.
+pub(crate) fn retention_in_file(file: &BrokerSettings) -> Configs {
+    let [_, _, in_file] = file.layers();
+    let is_set = |name: &&str| table::topic::synonyms(name).iter().any(|(default, _)| in_file.get(default).is_some());
+    RETENTION
+        .into_iter()
+        .filter(is_set)
+        .map(|name| (name.to_owned(), topic::value(file, &Configs::new(), name)))
+        .collect()
+}
+
+/// The values for [`check_retention`] that a topic with `overrides` takes from a broker's file. `dynamic` has the
+/// broker's dynamic configs, which hide the file's values.
+pub(crate) fn inherited_retention(in_file: &Configs, dynamic: [&Configs; 2], overrides: &Configs) -> Configs {
+    let value = |name: &'static str| {
+        let defaults = table::topic::synonyms(name);
+        let set = dynamic.iter().find_map(|layer| defaults.iter().find_map(|(default, _)| layer.get(*default)));
+        // A value that is hidden is the same before and after, so its unit does not matter.
+        let value = overrides.get(name).or(set).or(in_file.get(name)).map(String::as_str);
+        Some((name.to_owned(), value.or(topic::find(name)?.default)?.to_owned()))
+    };
+    RETENTION.into_iter().filter_map(value).collect()
 }
 
 /// `settings` as a broker with these dynamic configs has them, as far as retention is concerned.

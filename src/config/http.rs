@@ -4,13 +4,14 @@
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
 use super::listener::{SecurityProtocol, split_host_port};
+use super::table;
 
-const REGISTRY_LISTENER: &str = "schema.registry.listener";
-const REGISTRY_SECURITY: &str = "schema.registry.security.listener";
-const REGISTRY_TOPIC: &str = "schema.registry.topic";
-const HTTP_SECURITY: &str = "http.security.listener";
-const OTLP_ENDPOINT: &str = "telemetry.otlp.endpoint";
-const OTLP_AUTHORIZATION: &str = "telemetry.otlp.authorization";
+const REGISTRY_LISTENER: &str = table::declared("schema.registry.listener").name;
+const REGISTRY_SECURITY: &str = table::declared("schema.registry.security.listener").name;
+const REGISTRY_TOPIC: &str = table::declared("schema.registry.topic").name;
+const HTTP_SECURITY: &str = table::declared("http.security.listener").name;
+const OTLP_ENDPOINT: &str = table::declared("telemetry.otlp.endpoint").name;
+const OTLP_AUTHORIZATION: &str = table::declared("telemetry.otlp.authorization").name;
 const TOPIC_BYTES_MAX: usize = 249;
 
 /// The settings of a broker that serves the schema registry.

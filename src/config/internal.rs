@@ -1,14 +1,16 @@
 //! The typed home of new broker, topic and group settings. [`BrokerSettings`], [`TopicSettings`] and the settings of
 //! consumer groups are released and exhaustive, so they cannot gain fields. The types here are free to change.
 //!
-//! Reading cannot fail, because each value was checked against its row in [`table`](super::table) when it was set.
+//! Each field is read through a [key](super::key), which the build checks against the setting's declaration.
 
 use super::guard_rails::TopicLimits;
+use super::key::{DISK_PERCENT, setting};
 use super::remote::TopicRemoteSettings;
 use super::security::TokenSettings;
-use super::setting::{list, parse_bool};
+use super::setting::list;
 use super::streams::StreamsSettings;
 use super::{BrokerSettings, ShareGroupSettings, TopicSettings};
+use crate::placement::DiskLimit;
 use crate::types::Millis;
 use std::collections::BTreeMap;
 
@@ -59,7 +61,7 @@ pub(crate) struct HealingSettings {
     /// `self.healing.delay.ms`.
     pub delay_ms: Millis,
     /// `self.healing.disk.percent`.
-    pub disk_percent: u64,
+    pub disk_limit: DiskLimit,
     /// `self.healing.enable`.
     pub is_enabled: bool,
 }
@@ -76,17 +78,16 @@ impl HealingSettings {
     }
 
     pub fn of(broker: &BrokerSettings) -> HealingSettings {
-        let text = |name: &str| broker.value(name).unwrap_or_default().trim();
         HealingSettings {
-            reserve_bytes: text("log.dir.reserve.bytes").parse().unwrap_or_default(),
-            stall_timeout_ms: text("log.dir.stall.timeout.ms").parse().unwrap_or_default(),
-            scrub_bytes_per_second: text("log.scrub.bytes.per.second").parse().unwrap_or_default(),
-            scrub_interval_ms: text("log.scrub.interval.ms").parse().unwrap_or_default(),
-            set_aside_grace_ms: text("log.set.aside.grace.ms").parse().unwrap_or(Millis::MAX),
-            copy_bytes_per_second: text("self.healing.bytes.per.second").parse().unwrap_or_default(),
-            delay_ms: text("self.healing.delay.ms").parse().unwrap_or_default(),
-            disk_percent: text("self.healing.disk.percent").parse().unwrap_or_default(),
-            is_enabled: parse_bool(text("self.healing.enable")) == Some(true),
+            reserve_bytes: setting!(broker, "log.dir.reserve.bytes"),
+            stall_timeout_ms: setting!(broker, "log.dir.stall.timeout.ms"),
+            scrub_bytes_per_second: setting!(broker, "log.scrub.bytes.per.second"),
+            scrub_interval_ms: setting!(broker, "log.scrub.interval.ms"),
+            set_aside_grace_ms: setting!(broker, "log.set.aside.grace.ms"),
+            copy_bytes_per_second: setting!(broker, "self.healing.bytes.per.second"),
+            delay_ms: setting!(broker, "self.healing.delay.ms"),
+            disk_limit: DiskLimit::new(DISK_PERCENT.get(broker)),
+            is_enabled: setting!(broker, "self.healing.enable"),
         }
     }
 }
@@ -106,17 +107,23 @@ pub(crate) struct InternalGroupSettings {
 
 impl InternalSettings {
     pub fn of(broker: &BrokerSettings) -> InternalSettings {
-        let text = |name: &str| broker.value(name).unwrap_or_default().trim();
+        let segment_bytes: Option<i64> = setting!(broker, "internal.metadata.log.segment.bytes");
+        let telemetry_max_bytes: i64 = setting!(broker, "telemetry.max.bytes");
+        let registry_topic: &str = setting!(broker, "schema.registry.topic");
+
         InternalSettings {
-            allows_fewer_replicas: parse_bool(text("internal.topics.allow.fewer.replicas")) == Some(true),
-            streams_protocol: list(text("group.coordinator.rebalance.protocols")).any(|name| name == "streams"),
+            allows_fewer_replicas: setting!(broker, "internal.topics.allow.fewer.replicas"),
+            streams_protocol: list(setting!(broker, "group.coordinator.rebalance.protocols"))
+                .any(|name| name == "streams"),
             exports_client_metrics: broker.otlp_endpoint().is_some(),
-            telemetry_max_bytes: text("telemetry.max.bytes").parse().unwrap_or_default(),
-            write_ahead_max_bytes: text("log.write.ahead.max.bytes").parse().unwrap_or_default(),
-            checkpoint_delay_ms: text("log.flush.offset.checkpoint.interval.ms").parse().unwrap_or_default(),
-            metadata_segment_bytes: text("internal.metadata.log.segment.bytes").parse().ok().filter(|bytes| *bytes > 0),
+            telemetry_max_bytes: telemetry_max_bytes.try_into().unwrap_or(i32::MAX),
+            write_ahead_max_bytes: setting!(broker, "log.write.ahead.max.bytes"),
+            checkpoint_delay_ms: setting!(broker, "log.flush.offset.checkpoint.interval.ms"),
+            metadata_segment_bytes: segment_bytes
+                .and_then(|bytes| u32::try_from(bytes).ok())
+                .filter(|bytes| *bytes > 0),
             serves_registry: broker.schema_registry().is_some(),
-            registry_topic: text("schema.registry.topic").to_owned(),
+            registry_topic: registry_topic.to_owned(),
             tokens: TokenSettings::of(broker),
             healing: HealingSettings::of(broker),
             topic_limits: TopicLimits::read(|name| broker.value(name)),

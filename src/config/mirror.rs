@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// A setting of the node, so that no request can change it.
-const ALLOWED_URLS: &str = "mirror.oauthbearer.allowed.urls";
+const ALLOWED_URLS: &str = super::table::declared("mirror.oauthbearer.allowed.urls").name;
 
 const BOOTSTRAP: &str = "bootstrap.servers";
 const TOPICS_INCLUDE: &str = "topics.include";

@@ -21,6 +21,7 @@ mod http;
 pub(crate) mod internal;
 pub mod jaas;
 pub mod java_regex;
+pub(crate) mod key;
 pub mod listener;
 pub mod load;
 pub(crate) mod mirror;

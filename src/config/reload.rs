@@ -28,6 +28,15 @@ pub struct Reload {
 impl BrokerSettings {
     /// Returns the static settings of a node that runs with these and reloads `file`. Dynamic configs are left out.
     pub fn reloaded(&self, file: &BrokerSettings) -> (BrokerSettings, Reload) {
+        self.reloaded_except(file, |_| false)
+    }
+
+    /// Like [`BrokerSettings::reloaded`]. The settings that `needs_restart` selects keep their value too.
+    pub(crate) fn reloaded_except(
+        &self,
+        file: &BrokerSettings,
+        needs_restart: impl Fn(&str) -> bool,
+    ) -> (BrokerSettings, Reload) {
         let (old, new) = (&self.static_values, &file.static_values);
         let names = old.iter().chain(new.iter()).map(|(name, _)| name);
         let changed: BTreeSet<&str> = names.filter(|name| old.get(name) != new.get(name)).collect();
@@ -46,7 +55,7 @@ impl BrokerSettings {
         };
         let (mut values, mut reload) = (old.as_map().clone(), Reload::default());
         for &name in &changed {
-            if !is_live(name) {
+            if !is_live(name) || needs_restart(name) {
                 reload.restart_required.push(name.to_owned());
                 continue;
             }

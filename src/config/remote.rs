@@ -330,6 +330,7 @@ fn configured<'a>(broker: &'a BrokerSettings, name: &str) -> Option<&'a str> {
 
 fn number(broker: &BrokerSettings, name: &str) -> i64 {
     let text = configured(broker, name).or_else(|| broker.value(name));
+    debug_assert!(text.is_some(), "no broker setting with a default is named {name}");
     text.and_then(|text| text.parse().ok()).unwrap_or(1)
 }
 

@@ -2,6 +2,7 @@
 
 use super::broker::BrokerSettings;
 use super::group_config::{bounded, value};
+use super::key::setting;
 use super::setting::list;
 use crate::types::Millis;
 use std::collections::BTreeMap;
@@ -34,10 +35,10 @@ impl StreamsSettings {
     pub fn in_force(broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> StreamsSettings {
         let long = |name: &str| bounded(broker, overrides, name);
         let int = |name: &str| i32::try_from(long(name)).unwrap_or(i32::MAX);
-        let max_size = broker.value("group.streams.max.size").and_then(|text| text.trim().parse().ok());
+        let max_size: u64 = setting!(broker, "group.streams.max.size");
         let tags = value(broker, overrides, "streams.rack.aware.assignment.tags");
         StreamsSettings {
-            max_size: max_size.unwrap_or(usize::MAX),
+            max_size: usize::try_from(max_size).unwrap_or(usize::MAX),
             session_timeout_ms: long("streams.session.timeout.ms"),
             heartbeat_interval_ms: int("streams.heartbeat.interval.ms"),
             assignment_interval_ms: long("streams.assignment.interval.ms"),

@@ -163,6 +163,6 @@ impl<'e> Status<'e> {
 
     /// What `Input::Reload` does with these settings.
     pub fn preview_reload(&self, file: &BrokerSettings) -> Reload {
-        self.broker.state.file_settings.reloaded(file).1
+        self.broker.state.image.reload(&self.broker.state.file_settings, file).1
     }
 }

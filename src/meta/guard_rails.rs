@@ -6,7 +6,8 @@ use crate::config::guard_rails::{
     LIMITS, PROTECTION, TopicLimits, check_retention, is_protected, is_retention_default, protection_message,
     retention_of, with_retention_of_broker,
 };
-use crate::config::{BrokerSettings, TopicSettings};
+use crate::config::key::setting;
+use crate::config::{BrokerSettings, Reload, TopicSettings};
 use crate::error::ErrorCode;
 use crate::security::authorizer::SAVED_TOPIC_SUFFIX;
 use crate::types::NodeId;
@@ -22,8 +23,9 @@ pub(crate) fn violation(message: String) -> Refusal {
 impl Image {
     /// The limits that apply to a topic. The topics that kq creates for itself have none.
     pub(crate) fn limits_for(&self, settings: &BrokerSettings, topic: &str) -> TopicLimits {
+        let registry_topic: &str = setting!(settings, "schema.registry.topic");
         let is_own = matches!(topic, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
-            || settings.value("schema.registry.topic").is_some_and(|name| name.trim() == topic)
+            || registry_topic == topic
             || topic.strip_suffix(SAVED_TOPIC_SUFFIX).is_some_and(|copied| self.mirrored_row(copied).is_some());
         if is_own { TopicLimits::default() } else { TopicLimits::read(|name| settings.value(name)) }
     }
@@ -34,6 +36,18 @@ impl Image {
             true => Err(violation(protection_message(topic, action))),
             false => Ok(()),
         }
+    }
+
+    /// What a node that runs with `running` takes from a reloaded file. While a topic is protected, the defaults for
+    /// retention need a restart, because the registration checks them.
+    pub(crate) fn reload(&self, running: &BrokerSettings, file: &BrokerSettings) -> (BrokerSettings, Reload) {
+        running.reloaded_except(file, |name| is_retention_default(name) && self.protected_topics().next().is_some())
+    }
+
+    /// Each protected topic's name and overrides.
+    pub(crate) fn protected_topics(&self) -> impl Iterator<Item = (&str, &Overrides)> {
+        let protected = self.configs().filter(|(kind, _, own)| *kind == ResourceType::Topic && is_protected(own));
+        protected.map(|(_, topic, own)| (topic, own))
     }
 
     /// The number of stored settings that an older release would ignore or not accept.
@@ -99,8 +113,7 @@ impl Image {
         let for_broker = |own| with_retention_of_broker(before, &own).zip(with_retention_of_broker(after, &own));
         let mut views: Vec<_> = self.retention_overrides().into_iter().filter_map(for_broker).collect();
         views.push((before.clone(), after.clone()));
-        let mut protected = self.configs().filter(|(kind, _, own)| *kind == ResourceType::Topic && is_protected(own));
-        protected.try_for_each(|(_, topic, own)| {
+        self.protected_topics().try_for_each(|(topic, own)| {
             views.iter().try_for_each(|(before, after)| {
                 check_retention(topic, &retention_of(before, own), &retention_of(after, own)).map_err(violation)
             })

@@ -108,7 +108,7 @@ impl<D: Disk> StorageManager<D> {
             self.schedule_checkpoint(now);
         }
         for (log, generation, end) in result.synced {
-            if self.promotions.contains_key(&log) {
+            if self.moves.is_promoting(log) {
                 // A sync error is reported only once, and the promotion's job may have got it.
                 self.run_or_hold(now, log, Held::Sync { generation });
                 continue;
@@ -229,8 +229,7 @@ impl<D: Disk> StorageManager<D> {
 
     pub(super) fn log_starts(&self, dir: usize) -> Offsets {
         let start = |entry: &Entry<D>| entry.log.as_ref().map(Log::start).or(entry.start);
-        let futures = self.future_logs.values().filter(|future| future.dir == dir);
-        let arriving = futures.filter_map(|future| Some((checkpoint_key(&future.name), future.checkpoint?.1)));
+        let arriving = self.moves.future_log_starts(dir);
         self.offsets(dir, start).chain(self.dirs[dir].of_unopened(&self.dirs[dir].log_starts)).chain(arriving).collect()
     }
 

@@ -5,6 +5,7 @@
 //! flusher then swaps the files, while lookups in the replaced segments are held back. A swap that finds no space or
 //! file descriptor is resumed at the log's next check.
 
+use super::context::cx;
 use super::flush::Task;
 use super::hold::Held;
 use super::job::{Outcome, Work, Worker};
@@ -235,7 +236,10 @@ impl<D: Disk> CompactJob<D> {
 impl<D: Disk> StorageManager<D> {
     /// Queues a log for compaction if it has work. [`StorageManager::run_cleaner`] starts the round.
     pub(super) fn queue_compaction(&mut self, now: Millis, log: LogId, request: CleanRequest) -> DiskResult<()> {
-        if self.is_busy(log) || self.resume_swap(log, request.generation) || !self.cleaner.is_enabled() {
+        if self.moves.is_busy(&self.busy, log)
+            || self.resume_swap(log, request.generation)
+            || !self.cleaner.is_enabled()
+        {
             return Ok(());
         }
         if let Some((queued, _)) = self.cleaner.queued.get_mut(&log) {
@@ -310,7 +314,8 @@ impl<D: Disk> StorageManager<D> {
         let Ok((dir, open)) = self.open_log(log, generation) else { return true };
         let (dir_name, planned) = (open.name().dir_name(), open.compaction_plan(clock, request.upto));
         // A round of a deleted log with the same name would use the same files.
-        let is_busy = self.is_busy(log) || self.cleaner.running.values().any(|other| other.dir_name == dir_name);
+        let is_busy = self.moves.is_busy(&self.busy, log)
+            || self.cleaner.running.values().any(|other| other.dir_name == dir_name);
         match planned {
             Ok(Some(plan)) if !is_busy => {
                 let plan = plan.with_tombstones(request.tombstones).with_keys_bytes_max(limits.keys_bytes_max);
@@ -375,7 +380,7 @@ impl<D: Disk> StorageManager<D> {
                     self.disk_failed(dir, &error);
                 }
                 if error.kind == DiskErrorKind::Damaged {
-                    self.suspect_damage(log, closed);
+                    self.scrubber.suspect_damage(cx!(self), log, closed);
                 }
                 return self.end_round(now, log, false);
             }
@@ -439,7 +444,7 @@ impl<D: Disk> StorageManager<D> {
             } else if self.cleaner.running.contains_key(&log) {
                 self.end_round(now, log, may_continue);
             } else {
-                self.start_deferred_move(log);
+                self.moves.start_deferred(cx!(self), log);
             }
         }
     }
@@ -481,7 +486,7 @@ impl<D: Disk> StorageManager<D> {
         };
         self.cleaner.installing.remove(&log);
         self.busy.remove(&log);
-        self.start_deferred_move(log);
+        self.moves.start_deferred(cx!(self), log);
         if is_retention_postponed {
             let CleanRequest { generation, upto, tombstones } = request;
             self.change_or_hold(now, Effect::Retain { log, generation, upto, tombstones });

@@ -5,6 +5,7 @@
 //! 3. The empty directory is removed, and a new log may take the name. Until then, the directory tells the next startup
 //!    that the checkpoint entries are stale.
 
+use super::context::cx;
 use super::flush::Task;
 use super::job::{Outcome, Work, Worker};
 use super::{StorageManager, checkpoint_key};
@@ -68,7 +69,7 @@ impl<D: Disk> DiscardJob<D> {
 
 impl<D: Disk> StorageManager<D> {
     pub(super) fn delete(&mut self, log: LogId) {
-        self.abandon_future_log(log);
+        self.moves.abandon_future_log(cx!(self), log);
         let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::take) else {
             // The log may still be waiting for its name.
             return self.deleting.values_mut().for_each(|waiting| waiting.retain(|request| request.log != log));

@@ -263,7 +263,7 @@ impl<D: Disk> FlushJob<D> {
             }
         }
         if result.failure.is_none() {
-            flusher.wal.limits = self.wal_limits;
+            flusher.wal.set_limits(self.wal_limits);
             let bypassing = flusher.wal.take_bypassing(&mut appends, load);
             let has_appends = !appends.is_empty();
             let synced = dirty_set.sync_with(disk, &mut flusher, appends, &bypassing, &cancelled);

@@ -1,5 +1,5 @@
 //! Keeps a log's operations in order while a job [writes](super::write) to it, [rolls](super::roll) it or
-//! [promotes](super::promotion) it. A log has one such job at a time, and its later operations are held until that is
+//! [promotes](super::moves) it. A log has one such job at a time, and its later operations are held until that is
 //! done. Other logs are not affected.
 //!
 //! Without writers the event loop does I/O anyway. It then waits for the job instead of holding an operation that takes
@@ -319,7 +319,8 @@ impl<D: Disk> StorageManager<D> {
 
     /// Applies the result of a log's job, and runs what it has held. Blocks unless the job has run.
     fn finish_job(&mut self, now: Millis, log: LogId) {
-        if let Some(waiting) = self.take_postponed_deletion(log) {
+        if let Some(name) = self.moves.take_postponed_deletion(log) {
+            let waiting = self.deleting.remove(&name).unwrap_or_default();
             self.delete_at_once(now, log);
             return waiting.into_iter().for_each(|request| self.open(now, request));
         }

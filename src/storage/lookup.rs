@@ -1,6 +1,7 @@
 //! Lookups that may wait for the disk. A job works on snapshots of the logs, which stay open for appends meanwhile. Its
 //! completion checks that the results still apply.
 
+use super::context::cx;
 use super::job::{Outcome, Work, Worker};
 use super::query::LocateQuery;
 use super::{StorageManager, storage_error};
@@ -229,7 +230,7 @@ impl<D: Disk> StorageManager<D> {
                 if snapshot.log.has_marks() {
                     return storage_error(&error);
                 }
-                self.suspect_damage(snapshot.id, snapshot.log.start()..query.upto);
+                self.scrubber.suspect_damage(cx!(self), snapshot.id, snapshot.log.start()..query.upto);
             }
             // A deletion or a move may rename files under the job, which says nothing about the disk.
             if error.kind != DiskErrorKind::NotFound {
@@ -255,7 +256,7 @@ impl<D: Disk> StorageManager<D> {
         }
         open.adopt_indexes(&snapshot.log);
         let found = open.adopt_verdicts(&snapshot.log);
-        self.report_damage(snapshot.id, &found);
+        self.scrubber.report_damage(cx!(self), snapshot.id, &found);
         self.write_side_files(snapshot.id).map_err(|error| {
             self.disk_failed(dir, &error);
             storage_error(&error)

@@ -16,6 +16,7 @@ mod batch;
 mod checkpoint;
 mod cleaner;
 mod compaction;
+mod context;
 mod delete;
 mod detach;
 mod dir;
@@ -28,11 +29,11 @@ mod monitoring;
 mod moves;
 mod open;
 mod probe;
-mod promotion;
 mod query;
 mod recover;
 mod reserve;
 mod roll;
+mod routing;
 mod scrub;
 mod set_aside;
 mod shutdown;
@@ -60,6 +61,7 @@ use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation};
 use crate::removal::{Cause, Deletion};
 use crate::step::{Effect, Input};
 use crate::types::{FileRange, LogId, Millis, Offset, Partition};
+use context::cx;
 use job::{Outcome, Work};
 use open::OpenRequest;
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,14 +106,9 @@ pub struct StorageManager<D: Disk> {
     busy: BTreeSet<LogId>,
     cleaner: compaction::Cleaner<D>,
     scrubber: scrub::Scrubber,
-    /// The target directory of each log that is moving.
-    move_targets: BTreeMap<LogId, usize>,
-    pacer: moves::Pacer<D>,
-    relief: balance::Relief,
+    moves: moves::Moves<D>,
     healing: crate::config::internal::HealingSettings,
-    /// Future logs that have caught up and wait to be promoted.
-    future_logs: BTreeMap<LogId, moves::FutureLog<D>>,
-    promotions: BTreeMap<LogId, promotion::Promotion<D>>,
+
     /// Short ranges that were read while they were located in this pass.
     loaded: Vec<(FileRange, Vec<u8>)>,
     holds: hold::Holds<D>,
@@ -196,12 +193,9 @@ impl<D: Disk> StorageManager<D> {
             busy: BTreeSet::new(),
             cleaner: compaction::Cleaner::default(),
             scrubber: scrub::Scrubber::default(),
-            move_targets: BTreeMap::new(),
-            pacer: moves::Pacer::new(),
-            relief: balance::Relief::default(),
+            moves: moves::Moves::new(),
             healing: crate::config::internal::HealingSettings::of(settings),
-            future_logs: BTreeMap::new(),
-            promotions: BTreeMap::new(),
+
             loaded: Vec::new(),
             holds: hold::Holds::default(),
             uses_writers: false,
@@ -256,7 +250,7 @@ impl<D: Disk> StorageManager<D> {
             let mut entries = settings.log_dirs.iter().zip(&self.real_paths);
             dir.cordoned = entries.any(|(entry, path)| *path == dir.path && settings.is_cordoned(entry));
         }
-        self.pacer.configure(settings);
+        self.moves.configure(settings);
         self.healing = crate::config::internal::HealingSettings::of(settings);
     }
 
@@ -295,7 +289,10 @@ impl<D: Disk> StorageManager<D> {
                 pass.appends.push(batch::PendingAppend { log, generation, base_offset, epoch, batch });
             }
             Effect::Sync { log, generation } => pass.syncs.push((log, generation)),
-            Effect::Scrub(command) => self.scrub(now, *command),
+            Effect::Scrub(command) => {
+                self.scrubber.on_command(cx!(self), now, *command);
+                self.run_scrubber(now);
+            }
             Effect::SetAside(command) => self.on_set_aside_command(*command),
             Effect::Process { token, job } => self.spawn(Worker::Validator, job::Work::Process { token, job }),
             Effect::Ask { token, question } => self.query(now, token, question),
@@ -305,7 +302,8 @@ impl<D: Disk> StorageManager<D> {
             Effect::Settings { ref settings } => {
                 self.configure(settings);
                 self.run_cleaner(now);
-                self.wake_scrubber(now);
+                self.scrubber.wake(now);
+                self.run_scrubber(now);
                 return Some(effect);
             }
             Effect::Remote(mut job) => {
@@ -346,16 +344,10 @@ impl<D: Disk> StorageManager<D> {
                     OpenRequest { log, generation, name, dir, config, replay, must_exist, searched: Vec::new() },
                 );
             }
-            Effect::Carry { log, generation, dir } => self.start_move(log, generation, dir),
-            Effect::RelieveDir { dir } => self.relieve_dir(now, dir),
-            Effect::Settle { log, generation } => self.promote_future_log(log, generation),
-            Effect::Configure { log, config } => {
-                if let Some(promotion) = self.promotions.get_mut(&log) {
-                    promotion.config = Some(config);
-                } else if let Some(open) = self.entry(log).and_then(|entry| entry.log.as_mut()) {
-                    open.configure(config);
-                }
-            }
+            Effect::Carry { log, generation, dir } => self.moves.start(cx!(self), log, generation, dir),
+            Effect::RelieveDir { dir } => self.moves.relieve_dir(cx!(self), now, dir),
+            Effect::Settle { log, generation } => self.moves.promote_future_log(cx!(self), log, generation),
+            Effect::Configure { log, config } => self.moves.configure_log(cx!(self), log, config),
             Effect::Trim { log, generation, start, reason } => {
                 self.report_deletion(log, format_args!("the records below offset {start}"), reason);
                 self.advance_log_start(log, generation, start);
@@ -398,18 +390,18 @@ impl<D: Disk> StorageManager<D> {
             }
             Outcome::Written { log, id, .. } | Outcome::Rolled { log, id } => self.job_done(now, log, id),
             Outcome::WriteAhead(done) => self.write_ahead_job_done(now, *done),
-            Outcome::Copied(future) => self.copied(*future),
-            Outcome::CopyPaused(job) => self.copy_paused(now, job),
+            Outcome::Copied(future) => self.moves.copied(cx!(self), *future),
+            Outcome::CopyPaused(job) => self.moves.copy_paused(cx!(self), now, job),
             Outcome::Space(sample) => self.space_job_done(now, sample),
             Outcome::Compacted(result) => self.compaction_stepped(now, *result),
-            Outcome::Scrubbed(job) => self.scrubbed(now, *job),
+            Outcome::Scrubbed(job) => self.scrub_job_done(now, *job),
             Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
             Outcome::Processed { token, result } => self.out.inputs.push(Input::Processed { token, result }),
             Outcome::Answer { token, answer } => self.answer(token, answer),
             Outcome::Read { token, range, result } => {
                 if let Err(error) = &result {
                     self.report_failed_read(error);
-                    self.suspect_damage(range.log, range.segment..range.segment);
+                    self.scrubber.suspect_damage(cx!(self), range.log, range.segment..range.segment);
                 }
                 self.answer(token, QueryResult::Content(result));
             }
@@ -429,10 +421,10 @@ impl<D: Disk> StorageManager<D> {
             .into_iter()
             .flatten()
             .chain(self.watch.check_at)
-            .chain(self.pacer.deadline())
+            .chain(self.moves.deadline())
             .chain(self.dirs.iter().filter_map(|dir| dir.reserve.sample_at))
             .chain(self.cleaner.deadline())
-            .chain(self.scrubber.wake_at)
+            .chain(self.scrubber.deadline())
             .chain(self.dirs.iter().filter(|dir| dir.online).filter_map(|dir| dir.wal.deadline()))
             .chain(self.dirs.iter().filter_map(|dir| dir.gathering.deadline()))
             .min()
@@ -449,7 +441,7 @@ impl<D: Disk> StorageManager<D> {
             self.retry_checkpoints();
         }
         self.sample_due_space(now);
-        self.pace_moves(now);
+        self.moves.pace(cx!(self), now);
         if self.timers.sweep_at.is_some_and(|at| at <= now) {
             self.sweep(now, now, None);
         }
@@ -468,7 +460,7 @@ impl<D: Disk> StorageManager<D> {
     /// Reports that the driver failed to read a segment file.
     pub fn read_failed(&mut self, path: &Path, error: &DiskError) {
         if error.kind == DiskErrorKind::Damaged {
-            return self.suspect_segment(path);
+            return self.scrubber.suspect_segment(cx!(self), path);
         }
         // The last directory of a standalone node stays online: its other records can still be read.
         let may_fail = !self.is_standalone || self.dirs.iter().filter(|dir| dir.online).count() > 1;
@@ -494,10 +486,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// As [`StorageManager::logs`], from `first` on.
     pub fn logs_from(&self, first: LogId) -> impl Iterator<Item = (LogId, usize, &Log<D>)> {
-        (first.0..).zip(self.entries.get(first.0 as usize..).unwrap_or_default()).filter_map(|(id, entry)| {
-            let entry = entry.as_ref()?;
-            Some((LogId(id), entry.dir, entry.log.as_ref()?))
-        })
+        context::logs_from(&self.entries, first)
     }
 
     /// An open log, for reading.
@@ -524,20 +513,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// A log and its directory, if that generation of it is open and online.
     fn open_log(&mut self, log: LogId, generation: u32) -> Result<(usize, &mut Log<D>), StorageError> {
-        let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::as_mut) else {
-            return Err(StorageError::new("the log was deleted"));
-        };
-        if entry.generation != generation {
-            return Err(StorageError::new(format!("{} was reopened", entry.name.dir_name())));
-        }
-        let dir = &self.dirs[entry.dir];
-        if !dir.online {
-            return Err(dir.offline_error());
-        }
-        match &mut entry.log {
-            Some(open) => Ok((entry.dir, open)),
-            None => Err(StorageError::new(format!("{} is not open", entry.name.dir_name()))),
-        }
+        context::open_log(&mut self.entries, &self.dirs, log, generation)
     }
 
     /// Logs a disk error. An IO error also takes the directory offline; a full disk does not.

@@ -31,12 +31,9 @@ impl<D: Disk> StorageManager<D> {
         sink.sample(&metrics::CLEANER_BACKLOG_LOGS, &[], self.cleaner.backlog().count() as f64);
         sink.sample(&metrics::CLEANER_BACKLOG_AGE, &[], waited_ms as f64 / 1000.0);
         sink.sample(&metrics::CLEANER_DIRTY_BYTES, &[], cursor.dirty_bytes as f64);
-        self.collect_scrub_metrics(sink);
+        self.scrubber.collect_metrics(&self.dirs, sink);
         for dir in &self.dirs {
-            let path = dir.path.to_string_lossy();
-            sink.sample(&metrics::WRITE_AHEAD_BYTES, &[("dir", &path)], dir.wal.used_bytes as f64);
-            sink.sample(&metrics::WRITE_AHEAD_OVERFLOWS, &[("dir", &path)], dir.wal.overflows as f64);
-            sink.sample(&metrics::WRITE_AHEAD_BYPASSED, &[("dir", &path)], dir.wal.bypassed as f64);
+            dir.wal.collect_metrics(&dir.path.to_string_lossy(), sink);
         }
         true
     }

@@ -1,5 +1,6 @@
 //! Opening logs: chooses the directory, starts the recovery job, and reconciles the checkpoints with its result.
 
+use super::context::cx;
 use super::delete::DirRemoval;
 use super::flush::Task;
 use super::job::{Work, Worker};
@@ -197,7 +198,7 @@ impl<D: Disk> StorageManager<D> {
     /// A job has opened, truncated or promoted a log.
     pub(super) fn opened(&mut self, mut done: OpenResult<D>) {
         let (log, generation, dir) = (done.log, done.generation, done.dir);
-        self.move_targets.remove(&log);
+        self.moves.opened(log);
         if !done.warnings.is_empty() {
             self.list_strays(dir);
         }
@@ -225,7 +226,7 @@ impl<D: Disk> StorageManager<D> {
                 // Either copy may be the one that the next start finds, so both keep their log start offset.
                 entry.leaving = abandoned;
             } else if let Some(other) = abandoned {
-                self.left_dir(other, &done.name);
+                super::moves::left_dir(cx!(self), other, &done.name);
             }
             match done.result {
                 Ok(_) if !self.dirs[dir].online => {
@@ -244,7 +245,7 @@ impl<D: Disk> StorageManager<D> {
                 }
             }
         }
-        self.start_deferred_move(log);
+        self.moves.start_deferred(cx!(self), log);
     }
 
     fn install(&mut self, log: LogId, generation: u32, dir: usize, mut open: Log<D>, mut opened: Opened) {
@@ -296,7 +297,7 @@ impl<D: Disk> StorageManager<D> {
         } else {
             self.out.inputs.push(Input::Opened { log, generation, result: Ok(opened) });
         }
-        self.watch_damage(log);
+        self.scrubber.watch_damage(cx!(self), log);
         if log == META_LOG {
             self.reserve_metadata_space();
         }

@@ -1,5 +1,6 @@
 //! The node's queries. Reads whose indexes and batches are in the page cache are located at once; the rest are jobs.
 
+use super::context::cx;
 use super::job::{Outcome, Work, Worker};
 use super::lookup::{Lookup, TimeQuery};
 use super::{StorageManager, storage_error};
@@ -71,8 +72,8 @@ impl<D: Disk> StorageManager<D> {
             StorageQuery::Content(read) => Some(read.log),
             StorageQuery::Dirs | StorageQuery::Inspect(_) => None,
         };
-        if let Some(promotion) = promoted.and_then(|log| self.promotions.get_mut(&log)) {
-            return promotion.queries.push((token, query));
+        if let Some(log) = promoted.filter(|log| self.moves.is_promoting(*log)) {
+            return self.moves.postpone_query(log, token, query);
         }
         match query {
             StorageQuery::Locate { reads, max_bytes } => {
@@ -136,7 +137,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// The first log of `reads` that is being promoted.
     fn first_promoted(&self, reads: &[Read]) -> Option<LogId> {
-        reads.iter().map(|read| read.log).find(|log| self.promotions.contains_key(log))
+        reads.iter().map(|read| read.log).find(|log| self.moves.is_promoting(*log))
     }
 
     pub(super) fn answer(&mut self, token: u64, answer: QueryResult) {
@@ -249,7 +250,7 @@ impl<D: Disk> StorageManager<D> {
                 self.disk_failed(dir, &error);
             }
             if matches!(error.kind, DiskErrorKind::Damaged | DiskErrorKind::NotFound) {
-                self.suspect_damage(read.log, first);
+                self.scrubber.suspect_damage(cx!(self), read.log, first);
             }
             storage_error(&error)
         })
@@ -266,7 +267,7 @@ impl<D: Disk> StorageManager<D> {
             total_bytes: -1,
             usable_bytes: -1,
             logs: logs.map(|(id, _, log)| (id, signed(log.size_bytes()))).collect(),
-            coming: self.move_targets.iter().filter(|(_, to)| **to == dir).map(|(log, _)| *log).collect(),
+            coming: self.moves.arriving(dir).collect(),
         }
     }
 }

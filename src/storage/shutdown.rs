@@ -44,7 +44,7 @@ impl<D: Disk> StorageManager<D> {
     /// # Errors
     /// What failed. Those directories get no clean-shutdown file.
     pub fn close(mut self) -> Result<(), String> {
-        let is_promoting = !self.promotions.is_empty();
+        let is_promoting = self.moves.has_promotions();
         self.finish_all_jobs();
         if is_promoting {
             // Opening a promoted log leaves work for the flusher, such as its leader epoch checkpoint.

@@ -44,10 +44,21 @@ const COMPONENTS: [&str; 31] = [
     "UsageReporter",
 ];
 
+/// The components of the controller and of the storage manager, each with its directory.
+const INNER_COMPONENTS: [(&str, &str); 7] = [
+    ("Background", "src/storage/wal/"),
+    ("Elections", "src/meta/controller/elect/"),
+    ("Healer", "src/meta/controller/heal/"),
+    ("Moves", "src/storage/moves/"),
+    ("Observer", "src/meta/controller/observer/"),
+    ("Scrubber", "src/storage/scrub/"),
+    ("WriteAheadLog", "src/storage/wal/"),
+];
+
 /// The core's files, without comments, strings and unit tests.
 fn core_sources() -> Vec<File> {
     let files = rust().into_iter().filter(|file| file.path.starts_with("src/") && !file.path.contains("/tests"));
-    let product = |text: &str| code(text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default());
+    let product = |text: &str| code(text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default());
     files.map(|file| File { text: product(&file.text), path: file.path }).collect()
 }
 
@@ -93,13 +104,25 @@ fn components_do_not_see_the_broker() {
 }
 
 #[test]
+fn inner_components_do_not_see_their_owner() {
+    let is_inner = |file: &File| INNER_COMPONENTS.iter().any(|(_, dir)| file.path.starts_with(dir));
+    let names_owner = |file: &File| {
+        file.text.split(|c: char| !c.is_alphanumeric()).any(|word| ["Controller", "StorageManager"].contains(&word))
+    };
+    let wrong: Vec<String> =
+        core_sources().into_iter().filter(|file| is_inner(file) && names_owner(file)).map(|file| file.path).collect();
+    none(&wrong, "take the owner's context");
+}
+
+#[test]
 fn components_keep_their_state_private() {
     let files = core_sources();
     let mut wrong = Vec::new();
-    for name in COMPONENTS {
+    for (name, dir) in COMPONENTS.map(|name| (name, "")).into_iter().chain(INNER_COMPONENTS) {
         let starts = [format!("struct {name} {{"), format!("struct {name}<")];
         let find = |file: &File| starts.iter().find_map(|start| file.text.find(start));
-        let mut definitions = files.iter().filter(|file| has_components(file));
+        let mut definitions =
+            files.iter().filter(|file| if dir.is_empty() { has_components(file) } else { file.path.starts_with(dir) });
         let (file, at) = definitions.find_map(|file| Some((file, find(file)?))).unwrap_or_else(|| panic!("no {name}"));
         // In a component's directory, `pub(super)` reaches the component's other files. Elsewhere it reaches further.
         let has_own_directory = name == "CoordinatorRuntime";

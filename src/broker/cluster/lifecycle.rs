@@ -11,6 +11,7 @@ use crate::broker::{MetadataLog, ReplicaManager};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::controller::cordon::log_dir_features;
+use crate::meta::controller::guard_rails::retention_features;
 use crate::meta::controller::security::security_features;
 use crate::meta::feature::SUPPORTED;
 use crate::meta::topic_usage::LOST_USAGE_FEATURE;
@@ -369,6 +370,7 @@ impl BrokerLifecycle {
             features: features
                 .chain(static_config_features(&cx.state.file_settings))
                 .chain(log_dir_features(&cx.state.file_settings))
+                .chain(retention_features(&cx.state.file_settings))
                 .chain(security_features(&cx.state.file_settings))
                 .chain(self.has_lost_usage.then(|| (LOST_USAGE_FEATURE.to_owned(), 1, 1)))
                 .collect(),

@@ -37,7 +37,7 @@ impl MetadataLog {
         if !self.is_controller_active() {
             return Vec::new();
         }
-        [self.controller.demotion_problems(), self.controller.healing_problems()].concat()
+        self.controller.problems()
     }
 
     pub(crate) fn collect_metrics(&self, node: NodeId, sink: &mut dyn Sink) {

@@ -4,6 +4,7 @@
 use super::MetadataLog;
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, Token, Waiting};
+use crate::config::key::setting;
 use crate::config::listener::parse_protocol_map;
 use crate::config::setting::list;
 use crate::config::{BrokerSettings, SecurityProtocol};
@@ -252,8 +253,8 @@ pub fn bootstrap_servers(settings: &BrokerSettings) -> BTreeMap<NodeId, (String,
 /// Whether the listeners in `controller.listener.names` differ in their security protocol.
 fn has_mixed_protocols(settings: &BrokerSettings) -> bool {
     const MAP: &str = "listener.security.protocol.map";
-    let map = parse_protocol_map(MAP, settings.value(MAP).unwrap_or_default()).unwrap_or_default();
-    let mut protocols = list(settings.value("controller.listener.names").unwrap_or_default()).map(|name| {
+    let map = parse_protocol_map(MAP, setting!(settings, MAP)).unwrap_or_default();
+    let mut protocols = list(setting!(settings, "controller.listener.names")).map(|name| {
         let mapped = map.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, protocol)| *protocol);
         mapped.or_else(|| SecurityProtocol::from_name(name)).unwrap_or(SecurityProtocol::Plaintext)
     });

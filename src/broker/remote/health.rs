@@ -36,7 +36,7 @@ pub(super) struct Health {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Identity {
     #[default]
-    Doubtful,
+    Unconfirmed,
     /// The cluster has not written to any yet.
     Assumed,
     Confirmed,
@@ -114,7 +114,7 @@ impl RemoteLogManager {
 
     /// Whether anything may be written to the store, or concluded from a missing object.
     pub fn is_store_known(&self) -> bool {
-        self.health.identity != Identity::Doubtful
+        self.health.identity != Identity::Unconfirmed
     }
 
     pub(super) fn check_health(&mut self, cx: &mut Cx<'_, '_>, settings: &RemoteSettings) {
@@ -149,7 +149,7 @@ impl RemoteLogManager {
         };
         let operation = remote_call(move |manager, cx, _, found: Result<Option<bool>, StoreError>| {
             if let Ok(Some(is_own)) = found {
-                manager.health.identity = if is_own { Identity::Confirmed } else { Identity::Doubtful };
+                manager.health.identity = if is_own { Identity::Confirmed } else { Identity::Unconfirmed };
             }
             manager.is_paused = !manager.is_store_known() || cx.image.awaits_backup_merge();
             let error = match found {

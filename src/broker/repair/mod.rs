@@ -267,6 +267,6 @@ fn send(cx: &mut Cx<'_, '_>, command: ScrubCommand) {
 }
 
 /// The longest pause between two rounds, and the time that passing obstacles are given.
-fn patience_ms(cx: &Cx<'_, '_>) -> Millis {
+fn retry_interval_ms_max(cx: &Cx<'_, '_>) -> Millis {
     cx.settings.cluster.broker_session_timeout_ms.max(1)
 }

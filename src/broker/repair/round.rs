@@ -2,7 +2,7 @@
 
 use super::serve::{Action, ReplicaCall, ReplicaResult, serves_repairs};
 use super::status::{RangeState, log_state};
-use super::{Entry, Operation, Outcome, READ_BYTES_MAX, Repairs, Source, patience_ms, repair_call, send};
+use super::{Entry, Operation, Outcome, READ_BYTES_MAX, Repairs, Source, repair_call, retry_interval_ms_max, send};
 use crate::broker::{Cx, HostedPartition, META_LOG, RemoteLogManager, ReplicaManager};
 use crate::error::ErrorCode;
 use crate::health::DamagedRange;
@@ -36,9 +36,9 @@ impl Entry {
     /// The state after a failed round. An election, or a source's own repair, is given time to change the result.
     fn verdict(&self, cx: &Cx<'_, '_>, is_open: bool) -> RangeState {
         let (state, grace_ms) = if !is_open || !self.is_exhausted() {
-            (RangeState::Waiting, patience_ms(cx))
+            (RangeState::Waiting, retry_interval_ms_max(cx))
         } else if self.has(Outcome::Mismatch) {
-            (RangeState::Mismatched, patience_ms(cx))
+            (RangeState::Mismatched, retry_interval_ms_max(cx))
         } else if self.tried.is_empty() {
             (RangeState::NoCopy, 0)
         } else {
@@ -112,7 +112,7 @@ impl Repairs {
             return self.peers.push(leader, ReplicaCall::new(cx, hosted, Action::ApproveRecopy, 0..0), operation);
         }
         // The delay lets an operator give up only the range, which keeps the `acks=1` records after it.
-        let delay_ms = cx.state.internal.healing.delay_ms.max(patience_ms(cx));
+        let delay_ms = cx.state.internal.healing.delay_ms.max(retry_interval_ms_max(cx));
         let is_blocking = |entry: &&Entry| entry.is_unreplicated() && cx.now.saturating_sub(entry.found_at) >= delay_ms;
         if let Some(entry) = task.entries.first().filter(is_blocking) {
             replicas.discard_uncommitted(cx, log, entry.range.start);
@@ -190,7 +190,7 @@ impl Repairs {
             entry.tried.clear();
         }
         let first_ms = cx.settings.cluster.broker_heartbeat_interval_ms / 4;
-        task.backoff_ms = task.backoff_ms.saturating_mul(2).max(first_ms).clamp(1, patience_ms(cx));
+        task.backoff_ms = task.backoff_ms.saturating_mul(2).max(first_ms).clamp(1, retry_interval_ms_max(cx));
         let at = cx.now.saturating_add(task.backoff_ms);
         self.schedule(log, at);
     }

@@ -1,6 +1,6 @@
 //! The calls between the replicas of a partition, and the checks that a reader's suspicion causes.
 
-use super::{READ_BYTES_MAX, Repairs, patience_ms, repair_call, send};
+use super::{READ_BYTES_MAX, Repairs, repair_call, retry_interval_ms_max, send};
 use crate::broker::peer_queue::PeerCall;
 use crate::broker::replica_manager::PendingRestart;
 use crate::broker::{Callback, Cx, HostedPartition, ReplicaManager};
@@ -173,7 +173,7 @@ impl Repairs {
     }
 
     pub(super) fn on_verified(&mut self, cx: &Cx<'_, '_>, log: LogId, offsets: &Range<Offset>, is_complete: bool) {
-        let until = if is_complete { cx.now.saturating_add(patience_ms(cx)) } else { cx.now };
+        let until = if is_complete { cx.now.saturating_add(retry_interval_ms_max(cx)) } else { cx.now };
         self.server.quiet_until.entry(log).and_modify(|quiet| *quiet = until);
         self.server.quiet_until.retain(|_, until| *until > cx.now);
         if let Some(approval) = self.server.approvals.get_mut(&log).filter(|approval| approval.offsets == *offsets) {
@@ -203,7 +203,7 @@ impl Repairs {
             return Err(ErrorCode::OperationNotAttempted);
         }
         // The follower needs time to leave the ISR.
-        approval.expires_at = Some(cx.now.saturating_add(patience_ms(cx)));
+        approval.expires_at = Some(cx.now.saturating_add(retry_interval_ms_max(cx)));
         Ok(Vec::new())
     }
 

@@ -5,7 +5,9 @@
 
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::Cx;
+use crate::config::guard_rails::is_protected;
 use crate::event::Tombstones;
+use crate::meta::ResourceType;
 use crate::meta::backup::RestoredTopic;
 use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset};
@@ -95,6 +97,11 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedPa
     }
     // A change of settings for all topics must not erase the schemas.
     if hosted.settings.delete && cx.state.internal.is_registry_topic(&hosted.name.topic) {
+        return;
+    }
+    // The registration checks the file's retention against the protected topics.
+    let is_registered = cx.image.broker(cx.node).is_some_and(|own| own.incarnation == cx.state.incarnation);
+    if !is_registered && is_protected(cx.image.overrides(ResourceType::Topic, &hosted.name.topic)) {
         return;
     }
     let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);

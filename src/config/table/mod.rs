@@ -92,6 +92,29 @@ pub fn find(name: &str) -> Option<&'static Setting> {
     BY_NAME.get(at).copied()
 }
 
+/// Like [`find`], for constants: an unknown name fails the build.
+pub(crate) const fn declared(name: &str) -> &'static Setting {
+    let mut categories: &'static [Category] = &CATEGORIES;
+    while let [(_, rows), later @ ..] = categories {
+        let mut rows = *rows;
+        while let [row, rest @ ..] = rows {
+            if is_same(row.name.as_bytes(), name.as_bytes()) {
+                return row;
+            }
+            rows = rest;
+        }
+        categories = later;
+    }
+    panic!("no broker setting has this name")
+}
+
+const fn is_same(one: &[u8], other: &[u8]) -> bool {
+    match (one, other) {
+        ([a, one @ ..], [b, other @ ..]) => *a == *b && is_same(one, other),
+        _ => one.is_empty() && other.is_empty(),
+    }
+}
+
 /// Looks up a definition in `rows`, which must be sorted by name.
 pub fn row(rows: &'static [Setting], name: &str) -> Option<&'static Setting> {
     let at = rows.binary_search_by(|setting| setting.name.cmp(name)).ok()?;

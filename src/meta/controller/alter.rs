@@ -4,6 +4,7 @@
 //! Unlike in Kafka, any ISR member, including the leader, may propose the current ISR minus itself. A follower in the ISR or
 //! ELR proposes only itself if the leader lacks committed records, and is then elected.
 
+use super::Context;
 use super::Controller;
 use super::command::{IsrChange, PartitionState, Reply};
 use super::elect::{ElectionMode, PartitionChangeBuilder};
@@ -68,12 +69,12 @@ impl Controller {
             self.log(Level::Error, message);
             return Err(ErrorCode::NewLeaderElected);
         }
-        if self.expels_successors(broker, &part, partition) {
+        if self.elections.expels_successors(&self.observer, broker, &part, partition) {
             // A duplicate may be accepted later. That is safe, because the leader then waits for a larger ISR.
             return Err(ErrorCode::OperationNotAttempted);
         }
         let are_eligible = part.isr.iter().all(|(id, epoch)| self.may_be_in_sync(*id, *epoch, partition));
-        if !are_eligible || self.adds_stalled_replica(&part, partition) {
+        if !are_eligible || self.elections.adds_stalled_replica(self, &part, partition) {
             // A duplicate of this proposal may still be in flight. Bump the partition epoch so that it is rejected too.
             let (partition_id, topic_id) = (part.partition, part.topic);
             let newer = PartitionChangeRecord { partition_id, topic_id, ..PartitionChangeRecord::default() };
@@ -90,9 +91,9 @@ impl Controller {
         }
         let built = change.build(&|id, directory| self.may_serve(id, directory));
         let (mut state, leader) = (partition.clone(), partition.leader);
-        if let Some(record) = self.build(&name, built) {
-            state.replay(&record);
-            records.push(MetadataRecord::PartitionChange(record));
+        if let Some(change) = built {
+            state.replay(&change.0);
+            records.push(self.accept_change(&name, change));
         }
         if state.leader != leader {
             // The leader removed itself from the ISR, added a better leader, or completed a reassignment.

@@ -12,7 +12,7 @@
 
 use super::Controller;
 use super::command::{Heartbeat, Refusal, Registration, Reply};
-use super::elect::PartitionChangeBuilder;
+use super::elect::{self, PartitionChangeBuilder};
 use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, Level};
@@ -22,15 +22,11 @@ use crate::meta::topic_usage::LOST_USAGE_FEATURE;
 use crate::meta::{MetadataRecord, NO_LEADER, directory};
 use crate::planted::Flaw;
 use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
-use std::sync::Arc;
 
 /// How long a broker has to reconnect after losing its connection before it is fenced.
 const RECONNECT_GRACE_MS: i64 = 500;
 /// If a session expiry is handled this late, the controller itself was paused and may have unread heartbeats.
 const PAUSE_THRESHOLD_MS: i64 = 1_000;
-/// Interval between unclean election attempts for leaderless partitions that allow them (Kafka's
-/// `unclean.leader.election.interval.ms`).
-const UNCLEAN_INTERVAL_MS: i64 = 300_000;
 
 /// In-memory heartbeat state of a broker. It is not written to the metadata log.
 #[derive(Clone, Copy, Debug)]
@@ -112,10 +108,6 @@ impl Controller {
 
     pub(super) fn session_deadline(&self) -> Option<Millis> {
         self.expirable_sessions().map(|(_, session)| self.expires(session)).min()
-    }
-
-    pub(super) fn unclean_interval_ms(&self) -> i64 {
-        UNCLEAN_INTERVAL_MS
     }
 
     /// Whether a session has just timed out, and all other brokers are silent too. This node is more likely at fault.
@@ -210,6 +202,7 @@ impl Controller {
         }
         let supported = self.check_feature_support(&registration).and_then(|()| self.check_wait_support(&registration));
         let supported = supported.and_then(|()| self.check_guard_rails_of(&registration));
+        let supported = supported.and_then(|()| self.check_retention_of(&registration));
         if let Err(refusal) = supported.and_then(|()| self.check_security_support(&registration)) {
             return (Vec::new(), Reply::Refused(refusal));
         }
@@ -238,7 +231,7 @@ impl Controller {
             serving_since: now,
         };
         self.sessions.insert(id, session);
-        Arc::make_mut(&mut self.log_ends).remove(&id);
+        self.elections.forget_log_ends(id);
         (records, Reply::Registered { epoch })
     }
 
@@ -249,8 +242,7 @@ impl Controller {
             Err(refusal) => return (Vec::new(), Reply::Refused(refusal)),
         };
         let has_log_ends = !log_ends.is_empty();
-        let previous_ends = Arc::make_mut(&mut self.log_ends).insert(id, log_ends);
-        let may_allow_election = has_log_ends || previous_ends.is_none_or(|ends| !ends.is_empty());
+        let may_allow_election = self.elections.set_log_ends(id, log_ends);
         let session = self.sessions.entry(id).or_insert(Session {
             epoch,
             last_contact: now,
@@ -346,17 +338,23 @@ impl Controller {
 
     /// Tries to elect leaders for the leaderless partitions of a broker that is active or about to be.
     fn elect_leaderless_of(&mut self, id: NodeId) -> Vec<MetadataRecord> {
-        self.change_where(&|_, p| p.leader == NO_LEADER && p.replicas.contains(&id), |_, _| {}, Some(id))
+        elect::change_where(self, &|_, p| p.leader == NO_LEADER && p.replicas.contains(&id), |_, _| {}, Some(id))
     }
 
     /// Ends the ISR membership that a crashed replica has kept, once the leader turns out to be alive. The replica proves
     /// its log by catching up.
     fn remove_crashed_follower(&mut self, id: NodeId) -> Vec<MetadataRecord> {
-        let (ends, leaders) = (Arc::clone(&self.log_ends), self.available_brokers(id));
+        let (ends, leaders) = (self.elections.log_ends(id).cloned().unwrap_or_default(), self.available_brokers(id));
         let is_crashed_follower = |topic: &TopicImage, index: Partition, p: &PartitionImage| {
-            p.isr.contains(&id) && leaders.contains(&p.leader) && ends[&id].contains_key(&(topic.id, index))
+            p.isr.contains(&id) && leaders.contains(&p.leader) && ends.contains_key(&(topic.id, index))
         };
-        self.change_without(&is_crashed_follower, |change, _| change.isr.retain(|member| *member != id), None, Some(id))
+        elect::change_without(
+            self,
+            &is_crashed_follower,
+            |change, _| change.isr.retain(|member| *member != id),
+            None,
+            Some(id),
+        )
     }
 
     /// The other brokers that are unfenced and send heartbeats.
@@ -402,7 +400,7 @@ impl Controller {
                 change.isr.retain(|member| *member != id);
             }
         };
-        records.extend(self.change_without(&|_, _, p| is_affected(p), alter, None, Some(id)));
+        records.extend(elect::change_without(self, &|_, _, p| is_affected(p), alter, None, Some(id)));
         records
     }
 

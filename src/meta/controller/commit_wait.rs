@@ -8,9 +8,9 @@ impl Controller {
     /// Notes that the batch in flight has been proposed to the log.
     pub(crate) fn begin_commit_wait(&mut self, now: Millis) {
         let cluster = &self.settings.cluster;
-        let patience_ms = cluster.broker_heartbeat_interval_ms.min(cluster.broker_session_timeout_ms / 4).max(1);
+        let timeout_ms = cluster.broker_heartbeat_interval_ms.min(cluster.broker_session_timeout_ms / 4).max(1);
         if let Some(batch) = &mut self.in_flight {
-            batch.overdue_at = Some(now.saturating_add(patience_ms));
+            batch.overdue_at = Some(now.saturating_add(timeout_ms));
         }
     }
 
@@ -21,7 +21,7 @@ impl Controller {
         if let Some(overdue_ms) = overdue_at.map(|at| now.saturating_sub(at)).filter(|ms| *ms > 0) {
             self.now = now;
             self.extend_sessions(now, overdue_ms);
-            self.postpone_healing(now, overdue_ms);
+            self.healer.postpone(now, overdue_ms);
         }
     }
 

@@ -4,9 +4,10 @@
 //! records may come back with the directory. A replica that reappears in a different directory than the lost one is
 //! treated as new and empty.
 
+use super::Context;
 use super::Controller;
 use super::command::{DirectoryAssignment, Reply};
-use super::elect::{ElectionMode, PartitionChangeBuilder};
+use super::elect::{self, ElectionMode, PartitionChangeBuilder};
 use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -46,7 +47,7 @@ impl Controller {
         let is_in_failed_dir =
             |p: &PartitionImage| (p.leader == id || p.isr.contains(&id)) && failed.contains(&p.directory(id));
         let leave = |change: &mut PartitionChangeBuilder<'_>, _: &ReplicationPolicy| leave_isr(change, id);
-        records.extend(self.change_without(&|_, _, p| is_in_failed_dir(p), leave, None, Some(id)));
+        records.extend(elect::change_without(self, &|_, _, p| is_in_failed_dir(p), leave, None, Some(id)));
         let (count, moved) = (failed.len(), records.len() - 1);
         self.log(
             Level::Warn,
@@ -113,7 +114,7 @@ impl Controller {
             (true, true) => {}
         }
         let built = change.build(&|id, directory| self.may_serve(id, directory));
-        Ok(self.build(&name, built).map(MetadataRecord::PartitionChange))
+        Ok(built.map(|change| self.accept_change(&name, change)))
     }
 }
 

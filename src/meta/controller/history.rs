@@ -36,7 +36,7 @@ impl Controller {
                     .collect();
                 // A new controller cannot rule out a crash before the broker's first heartbeat.
                 let may_have_crashed =
-                    self.log_ends.get(&after.leader).is_none_or(|ends| ends.contains_key(&(id, index)));
+                    self.elections.log_ends(after.leader).is_none_or(|ends| ends.contains_key(&(id, index)));
                 if change.leader >= 0 && after.replicas.len() > 1 && (after.recovering || may_have_crashed) {
                     fields.push(TopicHistoryField::UnverifiedEpoch((index, Some(after.leader_epoch))));
                 }

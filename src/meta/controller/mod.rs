@@ -12,15 +12,18 @@ mod backup;
 mod brokers;
 mod command;
 mod commit_wait;
+mod context;
 pub(crate) mod cordon;
-mod demotion;
+mod health;
+mod observer;
+
 mod dirs;
 mod elect;
 mod features;
-mod guard_rails;
+pub(crate) mod guard_rails;
 pub(crate) mod heal;
 mod history;
-mod leader_rank;
+
 mod limits;
 mod mirror;
 mod mirror_entries;
@@ -29,23 +32,22 @@ pub(crate) mod mirror_settings;
 pub(crate) mod mirror_switch;
 pub(crate) mod mirror_sync;
 mod place;
-mod place_by_disk;
 mod reassignment;
 mod replication_policy;
-mod reports;
+
 pub(crate) mod restore;
 pub(crate) mod security;
 mod share_waits;
-mod slowness;
+
 mod tables;
 mod token_expiry;
 mod topic_usage;
 mod topics;
-mod unclean;
 
 #[cfg(test)]
 mod tests;
 
+pub use crate::random::splitmix;
 pub use command::{
     Command, ConfigChange, Created, DirectoryAssignment, DryRun, Election, FactorChange, FeatureUpdate, Heartbeat,
     IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, OngoingReassignment, PartitionResult,
@@ -56,16 +58,19 @@ pub(crate) use replication_policy::static_min_isr;
 pub(crate) use tables::broker_without_tables;
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 
-use super::image::{BrokerImage, Image, ResourceType, TopicImage};
+use super::image::{BrokerImage, Image, ResourceType};
 use super::security::InitialCredential;
 use super::{InitialFeatures, MetadataRecord, NO_LEADER};
 use crate::config::security::TokenSettings;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Level;
-use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
+use crate::types::{Millis, NodeId, Offset, Uuid};
 use brokers::Session;
 use command::CommittedBatch;
+use context::Context;
+use elect::Elections;
+use observer::Observer;
 use security::Entropy;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -106,15 +111,11 @@ pub struct Controller {
     now: Millis,
     /// In-memory heartbeat state of each broker.
     sessions: BTreeMap<NodeId, Session>,
-    observed: reports::Observations,
-    /// The log ends from each broker's last heartbeat.
-    log_ends: Arc<BTreeMap<NodeId, LogEnds>>,
+    observer: Observer,
+    elections: Elections,
     /// Number of unclean elections performed by this controller.
     pub unclean_elections: u64,
-    /// Time of the next preferred leader election.
-    balance_at: Option<Millis>,
-    /// Time of the next unclean election attempt for leaderless partitions that allow it.
-    unclean_at: Option<Millis>,
+
     /// Time of the next check for expired delegation tokens.
     token_check_at: Option<Millis>,
     log_messages: Vec<(Level, String)>,
@@ -150,11 +151,10 @@ impl Controller {
             active: false,
             elected_at_startup: false,
             sessions: BTreeMap::new(),
-            observed: reports::Observations::default(),
-            log_ends: Arc::default(),
+            observer: Observer::default(),
+            elections: Elections::default(),
             unclean_elections: 0,
-            balance_at: None,
-            unclean_at: None,
+
             token_check_at: None,
             log_messages: Vec::new(),
         }
@@ -164,10 +164,10 @@ impl Controller {
     pub fn set_settings(&mut self, settings: Arc<BrokerSettings>) {
         if settings.topic.unclean_leader_election_enable && !self.settings.topic.unclean_leader_election_enable {
             // Unclean election was just enabled, so run it immediately.
-            self.unclean_at = self.unclean_at.map(|_| 0);
+            self.elections.retry_unclean(0);
         }
         self.settings = settings;
-        self.wake_healer(self.now);
+        self.with_healer(|healer, cx| healer.wake(cx, cx.now()));
     }
 
     /// Makes this node the active controller, starting from the state committed below `end`. Every broker gets a full
@@ -180,12 +180,10 @@ impl Controller {
         self.state = state;
         self.active = true;
         self.begin_sessions(now, end);
-        self.begin_observing(now);
-        let cluster = &self.settings.cluster;
-        let balance = cluster.auto_leader_rebalance_enable;
-        self.balance_at = balance.then(|| now.saturating_add(cluster.leader_imbalance_check_interval_ms.max(1)));
-        self.unclean_at = Some(now);
-        self.reset_healer(now);
+        self.observer = Observer::new(self, now);
+        let ranks = elect::current_ranks(self, &self.observer);
+        self.elections.activate(now, &self.settings, ranks);
+        self.with_healer(|healer, cx| healer.reset(cx, now));
         let has_tokens = self.state.tables().delegation_tokens.count() > 0;
         self.token_check_at = (has_tokens || TokenSettings::of(&self.settings).is_some()).then_some(now);
         self.apply_initial_features();
@@ -217,8 +215,7 @@ impl Controller {
         self.active = false;
         self.initial_users_due = false;
         self.sessions.clear();
-        self.log_ends = Arc::default();
-        (self.balance_at, self.unclean_at) = (None, None);
+        self.elections = Elections::default();
         self.abandon()
     }
 
@@ -252,16 +249,13 @@ impl Controller {
         }
         self.expire_sessions(now);
         self.apply_initial_users();
-        if self.unclean_at.is_some_and(|at| at <= now) {
-            self.unclean_at = Some(now.saturating_add(self.unclean_interval_ms()));
-            let records = self.elect_where_unclean_is_allowed();
+        if self.elections.take_due_unclean(now) {
+            let records = elect::elect_where_unclean_is_allowed(self);
             self.apply(records);
         }
-        self.tick_healer(now);
-        if self.balance_at.is_some_and(|at| at <= now) {
-            let interval_ms = self.settings.cluster.leader_imbalance_check_interval_ms.max(1);
-            self.balance_at = Some(now.saturating_add(interval_ms));
-            let records = self.elect_preferred_everywhere();
+        self.with_healer(|healer, cx| healer.tick(cx, now));
+        if self.elections.take_due_preferred(now, &self.settings) {
+            let records = elect::elect_preferred_everywhere(self);
             self.apply(records);
         }
     }
@@ -271,7 +265,7 @@ impl Controller {
         if !self.active || self.is_commit_overdue(self.now) {
             return None;
         }
-        [self.session_deadline(), self.balance_at, self.unclean_at, self.healer.due_at].into_iter().flatten().min()
+        [self.session_deadline(), self.elections.deadline(), self.healer.deadline()].into_iter().flatten().min()
     }
 
     /// Returns the next batch to propose, unless one is in flight. A batch may hold only replies, in which case
@@ -290,7 +284,7 @@ impl Controller {
         let flight = self.in_flight.take()?;
         for record in &flight.records {
             self.on_record_committed(record, end);
-            self.notify_healer(record);
+            self.with_healer(|healer, cx| healer.notify(cx, record));
         }
         Some((flight.records, flight.replies))
     }
@@ -353,7 +347,7 @@ impl Controller {
             }
             Command::AlterPartition { broker, epoch, parts } => self.decide_alter(broker, epoch, parts),
             Command::AssignDirectories { broker, epoch, replicas } => self.decide_assign(broker, epoch, replicas),
-            Command::ElectLeaders { election, partitions } => self.decide_elect(election, partitions),
+            Command::ElectLeaders { election, partitions } => elect::decide_elect(self, election, partitions),
             Command::Reassign { partitions, factor_change } => self.decide_reassign(partitions, factor_change),
             Command::UpdateFeatures { updates, dry_run } => self.decide_features(updates, dry_run),
             Command::ListReassignments(chosen) => (Vec::new(), Reply::Reassignments(self.ongoing(chosen))),
@@ -378,7 +372,7 @@ impl Controller {
                             wanted.is_none_or(|wanted| wanted < self.replication_policy(topic).min_isr_for(NO_LEADER));
                         records.extend((falls && self.has_elr(topic)).then(|| MetadataRecord::clear_elr(topic)));
                     }
-                    "unclean.leader.election.enable" => self.unclean_at = self.unclean_at.map(|_| now),
+                    "unclean.leader.election.enable" => self.elections.retry_unclean(now),
                     _ => {}
                 }
                 records.push(MetadataRecord::config(resource, &name, key, value));
@@ -391,14 +385,6 @@ impl Controller {
     fn has_elr(&self, topic: &str) -> bool {
         let mut topics = self.state.topics().filter(|known| topic.is_empty() || known.name == topic);
         topics.any(|topic| topic.partitions.iter().any(|p| !p.elr.is_empty() || !p.last_known_elr.is_empty()))
-    }
-
-    fn every_partition(&self) -> Vec<(String, Partition)> {
-        let of = |topic: &TopicImage| {
-            let name = topic.name.clone();
-            (0..topic.partitions.len()).map(move |index| (name.clone(), index as Partition))
-        };
-        self.state.topics().flat_map(of).collect()
     }
 
     /// Whether a broker may lead and be in sync. While no broker is registered, the local node counts as the only
@@ -432,13 +418,4 @@ impl Controller {
         }
         TopicSettings::in_force(&self.settings, overrides)
     }
-}
-
-/// One step of SplitMix64 (Steele, Lea, Flood 2014).
-pub fn splitmix(state: &mut u64) -> u64 {
-    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let mut z = *state;
-    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }

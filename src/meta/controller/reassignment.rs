@@ -1,11 +1,12 @@
 //! Reassignment (KIP-455): new replicas are added and catch up, and the old ones are removed once all new ones are in
 //! sync. Until then a reassignment can be cancelled, which restores the original replicas.
 
+use super::Context;
 use super::Controller;
 use super::command::{
     FactorChange, OngoingReassignment, PartitionResult, PartitionSelection, Reassignment, Refusal, Reply,
 };
-use super::elect::{ElectionMode, PartitionChangeBuilder};
+use super::elect::{self, ElectionMode, PartitionChangeBuilder};
 use super::limits::ReplicaBudget;
 use crate::error::ErrorCode;
 use crate::meta::MetadataRecord;
@@ -129,11 +130,11 @@ impl Controller {
             return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
         }
         let built = change.build(&|id, directory| self.may_serve(id, directory));
-        Ok(self.build(&name, built).map(MetadataRecord::PartitionChange))
+        Ok(built.map(|change| self.accept_change(&name, change)))
     }
 
     pub(super) fn ongoing(&self, chosen: PartitionSelection) -> Vec<OngoingReassignment> {
-        let chosen = chosen.unwrap_or_else(|| self.every_partition());
+        let chosen = chosen.unwrap_or_else(|| elect::every_partition(self));
         let moving = |(topic, index): (String, Partition)| {
             let partition = self.state.partition(self.state.topic(&topic)?.id, index)?;
             partition.is_moving().then(|| OngoingReassignment {

@@ -7,8 +7,7 @@
 
 use super::Controller;
 use super::command::{ConfigChange, Refusal};
-use super::leader_rank::LeaderRanks;
-use super::unclean::BrokerLogs;
+use super::elect::{BrokerLogs, LeaderRanks};
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::meta::NO_LEADER;
@@ -91,8 +90,8 @@ impl Controller {
             if by_file(&[MIN_ISR]) { self.state.brokers().filter_map(in_sync).collect() } else { Vec::new() };
         ReplicationPolicy {
             settings,
-            logs: self.broker_logs(),
-            ranks: self.observed.ranks.clone(),
+            logs: self.elections.logs(self),
+            ranks: self.elections.ranks(),
             has_mirror: self.state.mirror_state(topic).is_some(),
             static_min_isr,
             flush_is_static: by_file(&FLUSH),

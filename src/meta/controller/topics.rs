@@ -3,7 +3,7 @@
 use super::command::{Created, DryRun, MorePartitions, NewTopic, Refusal, Reply};
 use super::cordon::is_fully_cordoned;
 use super::limits::ReplicaBudget;
-use super::place::UsableBroker;
+
 use super::{Controller, splitmix};
 use crate::config::{TopicSettings, check_length};
 use crate::error::ErrorCode;
@@ -185,7 +185,7 @@ impl Controller {
     }
 
     fn new_partition(&self, id: TopicId, index: Partition, (replicas, mut isr): Placement) -> MetadataRecord {
-        isr.sort_by_key(|broker| self.observed.ranks.of(*broker, self.only_directory(*broker), (id, index)));
+        isr.sort_by_key(|broker| self.elections.ranks().of(*broker, self.only_directory(*broker), (id, index)));
         let directories = replicas.iter().map(|id| self.only_directory(*id)).collect();
         MetadataRecord::new_partition(id, index, replicas, isr, directories)
     }
@@ -208,22 +208,7 @@ impl Controller {
 
     /// Places the replicas of new partitions as evenly as possible.
     fn place(&mut self, partitions: usize, factor: usize) -> Result<Vec<Placement>, String> {
-        let usable = |broker: &crate::meta::BrokerImage| UsableBroker {
-            id: broker.id,
-            rack: broker.rack.clone(),
-            active: broker.is_active(),
-        };
-        let mut brokers: Vec<UsableBroker> = self.state.brokers().map(usable).collect();
-        if brokers.is_empty() {
-            // The local node is the only broker until it registers. See `is_active_broker`.
-            brokers.push(UsableBroker { id: self.node, rack: None, active: true });
-        }
-        let total = brokers.len();
-        brokers.retain(|broker| !self.is_cordoned(broker.id));
-        if brokers.len() < factor.min(total) {
-            return Err(format!("{} of {total} broker(s) have only cordoned log directories.", total - brokers.len()));
-        }
-        let placed = self.place_on_disks(brokers, partitions, factor)?;
+        let placed = self.choose_replicas(partitions, factor)?;
         let with_isr = |replicas: Vec<NodeId>| {
             let isr = self.active_of(&replicas);
             (replicas, isr)

@@ -12,7 +12,7 @@ use std::ops::Range;
 /// A read ends before a run of more offsets than this that it does not need.
 pub(super) const SKIPPED_OFFSETS_MAX: i64 = 1_024;
 /// Number of times per delay at which the end of the log is remembered.
-const SIGHTINGS_PER_DELAY: Millis = 256;
+const LOG_ENDS_PER_DELAY: Millis = 256;
 
 /// Offsets whose timestamps, and perhaps keys, a share-partition needs.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ pub(super) struct Admission {
     /// The offset after the last admitted record whose key is unknown. Later records wait until it is finished.
     barrier: Offset,
     /// Ends of the log, each with a time by which it was reached. They limit the effect of timestamps in the future.
-    sightings: VecDeque<(Offset, Millis)>,
+    log_ends: VecDeque<(Offset, Millis)>,
 }
 
 impl SharePartition {
@@ -51,14 +51,14 @@ impl SharePartition {
     pub(crate) fn observe_log_end(&mut self, now: Millis, end: Offset) {
         let delay_ms = self.waits.delay_ms;
         let Some(admission) = self.admission.as_mut().filter(|_| delay_ms > 0) else { return };
-        let (sightings, step_ms) = (&mut admission.sightings, delay_ms / SIGHTINGS_PER_DELAY + 1);
-        match sightings.back_mut() {
+        let (log_ends, step_ms) = (&mut admission.log_ends, delay_ms / LOG_ENDS_PER_DELAY + 1);
+        match log_ends.back_mut() {
             Some(last) if last.0 >= end => {}
             Some(last) if last.1 / step_ms == now / step_ms => *last = (end, now),
-            _ => sightings.push_back((end, now)),
+            _ => log_ends.push_back((end, now)),
         }
-        while sightings.get(1).is_some_and(|(_, at)| at.saturating_add(delay_ms) <= now) {
-            sightings.pop_front();
+        while log_ends.get(1).is_some_and(|(_, at)| at.saturating_add(delay_ms) <= now) {
+            log_ends.pop_front();
         }
     }
 
@@ -116,8 +116,8 @@ impl SharePartition {
         let room = self.room_with(Some(admission), settings);
         let batch = admission.scanned.front_mut()?;
         if self.waits.delay_ms > 0 {
-            let sighting = admission.sightings.partition_point(|(end, _)| *end < batch.end);
-            batch.written_at = batch.written_at.min(admission.sightings.get(sighting).map_or(now, |(_, at)| *at));
+            let index = admission.log_ends.partition_point(|(end, _)| *end < batch.end);
+            batch.written_at = batch.written_at.min(admission.log_ends.get(index).map_or(now, |(_, at)| *at));
             admission.due_at = Some(batch.written_at.saturating_add(self.waits.delay_ms)).filter(|at| *at > now);
         }
         let index = self.ranges.index()?;

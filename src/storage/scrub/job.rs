@@ -1,12 +1,16 @@
 //! The scrubber's blocking work. It runs on the directory's own lookup thread, so a hung disk delays no other disk.
 
+use super::FollowUp;
+use super::Scrubber;
 use super::check::Check;
 use super::pass::SavedState;
+use super::send_event;
 use crate::event::{LogName, StorageError};
 use crate::log::{CheckStep, Checked, Disk, DiskErrorKind, DiskResult, Log};
 use crate::step::ScrubEvent;
+use crate::storage::context::Cx;
 use crate::storage::job::{Outcome, Work, Worker};
-use crate::storage::{StorageManager, storage_error};
+use crate::storage::storage_error;
 use crate::types::{Epoch, LogId, Millis, Offset};
 use std::ops::Range;
 
@@ -67,67 +71,73 @@ impl<D: Disk> ScrubJob<D> {
     }
 }
 
-impl<D: Disk> StorageManager<D> {
-    pub(super) fn spawn_scrub(&mut self, dir: usize, action: Action<D>) {
-        self.scrubber.dirs[dir].has_job |= !matches!(action, Action::Read { .. });
-        self.spawn(Worker::TimeLookup(dir), Work::Scrub(Box::new(ScrubJob { dir, action })));
+impl Scrubber {
+    pub(super) fn spawn_job<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize, action: Action<D>) {
+        self.dirs[dir].has_job |= !matches!(action, Action::Read { .. });
+        cx.spawn(Worker::TimeLookup(dir), Work::Scrub(Box::new(ScrubJob { dir, action })));
     }
 
-    pub(in crate::storage) fn scrubbed(&mut self, now: Millis, job: ScrubJob<D>) {
+    pub fn job_done<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, job: ScrubJob<D>) -> Option<FollowUp> {
         let ScrubJob { dir, action } = job;
-        self.scrubber.dirs[dir].has_job &= matches!(action, Action::Read { .. });
-        self.scrubber.wake(now);
+        self.dirs[dir].has_job &= matches!(action, Action::Read { .. });
+        self.wake(now);
         match action {
             Action::Check { check, view, result, .. } => {
-                self.check_stepped(now, dir, *check, &view, *result.expect("the job has run"));
+                return self.check_stepped(cx, now, dir, *check, &view, *result.expect("the job has run"));
             }
             Action::Read { token, log, view, offsets, bytes_max, result } => {
-                if self
-                    .layout(log)
+                if layout_of(cx, log)
                     .is_none_or(|layout| layout.name != view.layout.name || layout.generation != view.layout.generation)
                 {
                     let result = Err(StorageError::new("the log was closed during the read"));
-                    return self.send_scrub_event(ScrubEvent::Read { token, result });
+                    send_event(cx, ScrubEvent::Read { token, result });
+                    return None;
                 }
-                if self.layout(log).as_ref() != Some(&view.layout) {
-                    return self.read_verified(token, log, offsets, bytes_max);
+                if layout_of(cx, log).as_ref() != Some(&view.layout) {
+                    self.read_verified(cx, token, log, offsets, bytes_max);
+                    return None;
                 }
                 if result.as_ref().is_err_and(|error| error.kind == DiskErrorKind::Damaged) {
-                    self.suspect_damage(log, offsets.start..offsets.start + 1);
+                    self.suspect_damage(cx, log, offsets.start..offsets.start + 1);
                 }
-                self.send_scrub_event(ScrubEvent::Read {
-                    token,
-                    result: result.map_err(|error| storage_error(&error)),
-                });
+                send_event(cx, ScrubEvent::Read { token, result: result.map_err(|error| storage_error(&error)) });
             }
-            Action::Load(_, state) => self.scrub_state_loaded(now, dir, state),
+            Action::Load(_, state) => self.state_loaded(cx, now, dir, state),
             Action::Save(..) => {}
         }
+        None
     }
 
-    pub(super) fn read_verified(&mut self, token: u64, log: LogId, offsets: Range<Offset>, bytes_max: u32) {
-        match self.scrub_view(log, offsets.start) {
+    pub(super) fn read_verified<D: Disk>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        token: u64,
+        log: LogId,
+        offsets: Range<Offset>,
+        bytes_max: u32,
+    ) {
+        match view_of(cx, log, offsets.start) {
             Some(view) if view.log.whole_segments(&offsets).contains(&offsets.start) => {
                 let dir = view.layout.dir;
-                self.spawn_scrub(dir, Action::Read { token, log, view, offsets, bytes_max, result: Ok(Vec::new()) });
+                self.spawn_job(cx, dir, Action::Read { token, log, view, offsets, bytes_max, result: Ok(Vec::new()) });
             }
             _ => {
                 let result = Err(StorageError::new(format!("this replica does not have offset {}", offsets.start)));
-                self.send_scrub_event(ScrubEvent::Read { token, result });
+                send_event(cx, ScrubEvent::Read { token, result });
             }
         }
     }
+}
 
-    /// `None` unless the log is open and online.
-    pub(super) fn layout(&mut self, log: LogId) -> Option<Layout> {
-        let (generation, promotions) = self.entry(log).map(|entry| (entry.generation, entry.promotions))?;
-        let (dir, open) = self.open_log(log, generation).ok()?;
-        Some(Layout { name: open.name().clone(), dir, generation, promotions, version: open.layout_version() })
-    }
+/// `None` unless the log is open and online.
+pub(super) fn layout_of<D: Disk>(cx: &mut Cx<'_, D>, log: LogId) -> Option<Layout> {
+    let (generation, promotions) = cx.entry(log).map(|entry| (entry.generation, entry.promotions))?;
+    let (dir, open) = cx.open_log(log, generation).ok()?;
+    Some(Layout { name: open.name().clone(), dir, generation, promotions, version: open.layout_version() })
+}
 
-    pub(super) fn scrub_view(&mut self, log: LogId, from: Offset) -> Option<Box<View<D>>> {
-        let layout = self.layout(log)?;
-        let open = self.log_mut(log)?;
-        Some(Box::new(View { layout, log: open.read_snapshot(from), epochs: open.batch_epochs() }))
-    }
+pub(super) fn view_of<D: Disk>(cx: &mut Cx<'_, D>, log: LogId, from: Offset) -> Option<Box<View<D>>> {
+    let layout = layout_of(cx, log)?;
+    let open = cx.log_mut(log)?;
+    Some(Box::new(View { layout, log: open.read_snapshot(from), epochs: open.batch_epochs() }))
 }

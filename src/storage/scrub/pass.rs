@@ -1,11 +1,14 @@
 //! Passes over the logs of a directory: their order, their pace, and the cursor that survives a restart.
 
+use super::Scrubber;
 use super::check::{Check, PACED_BYTES_MIN, Purpose};
 use super::job::Action;
+use super::job::layout_of;
+use super::send_event;
 use crate::event::LogName;
 use crate::log::{Disk, DiskFile, DiskResult, Log, read_optional};
 use crate::step::ScrubEvent;
-use crate::storage::StorageManager;
+use crate::storage::context::Cx;
 use crate::types::{LogId, Millis, Offset};
 use std::collections::BTreeSet;
 
@@ -75,165 +78,173 @@ fn rank(name: &LogName, salt: i64) -> i64 {
     bytes.fold(salt, |hash, byte| (hash ^ i64::from(byte)).wrapping_mul(0x0100_0000_01b3)) & i64::MAX
 }
 
-impl<D: Disk> StorageManager<D> {
-    pub(super) fn load_scrub_state(&mut self, dir: usize) {
-        let disk = self.dirs[dir].disk.clone();
-        self.spawn_scrub(dir, Action::Load(disk, SavedState::default()));
+impl Scrubber {
+    pub(super) fn load_state<D: Disk>(&mut self, cx: &mut Cx<'_, D>, dir: usize) {
+        let disk = cx.dirs[dir].disk.clone();
+        self.spawn_job(cx, dir, Action::Load(disk, SavedState::default()));
     }
 
-    pub(super) fn scrub_state_loaded(&mut self, now: Millis, dir: usize, mut saved: SavedState) {
+    pub(super) fn state_loaded<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, mut saved: SavedState) {
         // The clock may have been set back.
         saved.started_at = saved.started_at.map(|at| at.min(now));
-        self.scrubber.dirs[dir].schedule = Schedule { saved, loaded_at: Some(now), ..Schedule::default() };
+        self.dirs[dir].schedule = Schedule { saved, loaded_at: Some(now), ..Schedule::default() };
         if saved.completed_at.is_some() {
-            self.send_scrub_progress();
+            self.send_progress(cx);
         }
     }
 
     /// A pass that is running gains the logs that it has not queued.
-    pub(super) fn start_manual_pass(&mut self, logs: Option<Vec<LogId>>) {
+    pub(super) fn start_manual_pass<D: Disk>(&mut self, cx: &mut Cx<'_, D>, logs: Option<Vec<LogId>>) {
         let wanted: Option<BTreeSet<LogId>> = logs.map(BTreeSet::from_iter);
-        let progress = &mut self.scrubber.progress;
+        let progress = &mut self.progress;
         if !progress.is_running {
             (progress.checked_bytes, progress.total_bytes, progress.has_failed) = (0, 0, false);
         }
-        for dir in 0..self.dirs.len() {
-            let mut pass = self.scrubber.dirs[dir].manual.take().unwrap_or_default();
+        for dir in 0..cx.dirs.len() {
+            let mut pass = self.dirs[dir].manual.take().unwrap_or_default();
             let queued: BTreeSet<LogId> = pass.left.iter().map(|(_, log)| *log).collect();
-            for (rank, log) in self.ranked_logs(dir, 0) {
+            for (rank, log) in ranked_logs(cx, dir, 0) {
                 if !queued.contains(&log) && wanted.as_ref().is_none_or(|wanted| wanted.contains(&log)) {
-                    let bytes = self.log_mut(log).as_deref().map_or(0, Log::size_bytes);
-                    self.scrubber.progress.total_bytes += bytes;
+                    let bytes = cx.log_mut(log).as_deref().map_or(0, Log::size_bytes);
+                    self.progress.total_bytes += bytes;
                     pass.left.push((rank, log));
                 }
             }
             pass.has_all_logs |= wanted.is_none();
-            self.scrubber.dirs[dir].manual = Some(pass);
+            self.dirs[dir].manual = Some(pass);
         }
-        self.send_scrub_progress();
+        self.send_progress(cx);
     }
 
     /// The check whose step is due. Without one, this may start the job that saves the cursor.
-    pub(super) fn next_in_pass(&mut self, now: Millis, dir: usize) -> Option<Check> {
-        if self.scrubber.dirs[dir].manual.is_some() {
-            return self.advance_pass(now, dir, true);
+    pub(super) fn next_in_pass<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize) -> Option<Check> {
+        if self.dirs[dir].manual.is_some() {
+            return self.advance_pass(cx, now, dir, true);
         }
-        let (interval_ms, seed) = (self.scrubber.interval_ms, self.scrubber.seed?);
-        let schedule = &mut self.scrubber.dirs[dir].schedule;
-        let loaded_at = schedule.loaded_at.filter(|_| self.dirs[dir].online)?;
+        let (interval_ms, seed) = (self.interval_ms, self.seed?);
+        let schedule = &mut self.dirs[dir].schedule;
+        let loaded_at = schedule.loaded_at.filter(|_| cx.dirs[dir].online)?;
         let mut saved = schedule.saved;
         if schedule.save_at.take_if(|at| *at <= now).is_some() {
-            let disk = self.dirs[dir].disk.clone();
-            self.spawn_scrub(dir, Action::Save(disk, saved));
+            let disk = cx.dirs[dir].disk.clone();
+            self.spawn_job(cx, dir, Action::Save(disk, saved));
             return None;
         }
         let next_start =
             saved.started_at.filter(|_| saved.cursor.is_none()).map_or(0, |at| at.saturating_add(interval_ms));
         let due = schedule.resume_at.max(next_start).max(loaded_at + STARTUP_DELAY_MS.min(interval_ms));
-        if self.scrubber.bytes_per_second == 0 {
+        if self.bytes_per_second == 0 {
             return None;
         }
         if now < due {
-            self.scrubber.wake(due);
+            self.wake(due);
             return None;
         }
-        if self.scrubber.dirs[dir].background.is_none() {
+        if self.dirs[dir].background.is_none() {
             if saved.cursor.is_none() {
                 saved = SavedState { started_at: Some(now), salt: seed as i64, cursor: Some((0, 0)), ..saved };
             }
-            let mut left = self.ranked_logs(dir, saved.salt);
+            let mut left = ranked_logs(cx, dir, saved.salt);
             left.retain(|(rank, _)| saved.cursor.is_none_or(|(first, _)| *rank >= first));
-            let state = &mut self.scrubber.dirs[dir];
+            let state = &mut self.dirs[dir];
             state.schedule.saved = saved;
             state.background = Some(ScrubPass { left, current: None, has_all_logs: true });
         }
-        self.advance_pass(now, dir, false)
+        self.advance_pass(cx, now, dir, false)
     }
 
-    fn scrub_pass(&mut self, dir: usize, is_manual: bool) -> &mut Option<ScrubPass> {
-        let state = &mut self.scrubber.dirs[dir];
+    fn pass_mut(&mut self, dir: usize, is_manual: bool) -> &mut Option<ScrubPass> {
+        let state = &mut self.dirs[dir];
         if is_manual { &mut state.manual } else { &mut state.background }
     }
 
-    fn advance_pass(&mut self, now: Millis, dir: usize, is_manual: bool) -> Option<Check> {
-        let pass = self.scrub_pass(dir, is_manual).as_mut()?;
+    fn advance_pass<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, is_manual: bool) -> Option<Check> {
+        let pass = self.pass_mut(dir, is_manual).as_mut()?;
         if pass.current.is_some() {
             return pass.current.take();
         }
         let Some(&(rank, log)) = pass.left.last() else {
-            self.end_scrub_pass(now, dir, is_manual);
-            return self.next_in_pass(now, dir);
+            self.end_pass(cx, now, dir, is_manual);
+            return self.next_in_pass(cx, now, dir);
         };
-        if self.waits_for_log(now, log) {
+        if self.waits_for_log(cx, now, log) {
             return None;
         }
-        self.scrub_pass(dir, is_manual).as_mut()?.left.pop();
+        self.pass_mut(dir, is_manual).as_mut()?.left.pop();
         // The end is fixed now, because a log may grow faster than it is read.
-        let (end, synced) = self.log_mut(log).map_or((0, 0), |open| (open.end(), open.recovery_point()));
+        let (end, synced) = cx.log_mut(log).map_or((0, 0), |open| (open.end(), open.recovery_point()));
         if is_manual {
-            self.scrubber.progress.has_failed |= self.entry(log).is_some() && self.layout(log).is_none();
+            self.progress.has_failed |= cx.entry(log).is_some() && layout_of(cx, log).is_none();
             return Some(Check::new(log, 0..end, Purpose::Manual));
         }
-        let cursor = &mut self.scrubber.dirs[dir].schedule.saved.cursor;
+        let cursor = &mut self.dirs[dir].schedule.saved.cursor;
         let start = cursor.filter(|(at, _)| *at == rank).map_or(0, |(_, offset)| offset);
         *cursor = Some((rank, start));
         Some(Check::new(log, start..synced, Purpose::Background))
     }
 
     /// Whether a job is opening, truncating or promoting a log. If so, the scrubber looks again soon.
-    pub(super) fn waits_for_log(&mut self, now: Millis, log: LogId) -> bool {
-        let dir = self.entry(log).filter(|entry| entry.in_job).map(|entry| entry.dir);
-        let waits = dir.is_some_and(|dir| self.dirs[dir].online);
+    pub(super) fn waits_for_log<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, log: LogId) -> bool {
+        let dir = cx.entry(log).filter(|entry| entry.in_job).map(|entry| entry.dir);
+        let waits = dir.is_some_and(|dir| cx.dirs[dir].online);
         if waits {
-            self.scrubber.wake(now + RETRY_MS);
+            self.wake(now + RETRY_MS);
         }
         waits
     }
 
     /// Takes a check back after a step that has read `bytes`.
-    pub(super) fn continue_pass(&mut self, now: Millis, dir: usize, is_manual: bool, check: Check, bytes: u64) {
+    pub(super) fn continue_pass<D: Disk>(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        now: Millis,
+        dir: usize,
+        is_manual: bool,
+        check: Check,
+        bytes: u64,
+    ) {
         if is_manual {
-            self.scrubber.progress.checked_bytes += bytes;
-            self.send_scrub_progress();
+            self.progress.checked_bytes += bytes;
+            self.send_progress(cx);
         } else {
-            let pause_ms = (bytes.max(PACED_BYTES_MIN) * 1000).div_ceil(self.scrubber.bytes_per_second.max(1));
-            let schedule = &mut self.scrubber.dirs[dir].schedule;
+            let pause_ms = (bytes.max(PACED_BYTES_MIN) * 1000).div_ceil(self.bytes_per_second.max(1));
+            let schedule = &mut self.dirs[dir].schedule;
             schedule.resume_at = now + pause_ms as Millis;
             schedule.saved.cursor = schedule.saved.cursor.map(|(rank, _)| (rank, check.left.start));
-            schedule.save_at.get_or_insert(now + SAVE_INTERVAL_MS.min(self.scrubber.interval_ms));
+            schedule.save_at.get_or_insert(now + SAVE_INTERVAL_MS.min(self.interval_ms));
         }
-        if let Some(pass) = self.scrub_pass(dir, is_manual) {
+        if let Some(pass) = self.pass_mut(dir, is_manual) {
             pass.current = Some(check);
         }
     }
 
-    fn end_scrub_pass(&mut self, now: Millis, dir: usize, is_manual: bool) {
-        if self.scrub_pass(dir, is_manual).take().is_some_and(|pass| pass.has_all_logs) && self.dirs[dir].online {
-            let schedule = &mut self.scrubber.dirs[dir].schedule;
+    fn end_pass<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, is_manual: bool) {
+        if self.pass_mut(dir, is_manual).take().is_some_and(|pass| pass.has_all_logs) && cx.dirs[dir].online {
+            let schedule = &mut self.dirs[dir].schedule;
             (schedule.saved.completed_at, schedule.save_at) = (Some(now), Some(now));
             schedule.saved.cursor = schedule.saved.cursor.filter(|_| is_manual);
         }
-        self.send_scrub_progress();
+        self.send_progress(cx);
     }
 
-    fn ranked_logs(&self, dir: usize, salt: i64) -> Vec<(i64, LogId)> {
-        let ranked = (0..).zip(&self.entries).filter_map(|(id, entry)| {
-            entry.as_ref().filter(|entry| entry.dir == dir).map(|entry| (rank(&entry.name, salt), LogId(id)))
-        });
-        let mut logs: Vec<(i64, LogId)> = ranked.collect();
-        logs.sort_unstable_by_key(|log| std::cmp::Reverse(*log));
-        logs
-    }
-
-    fn send_scrub_progress(&mut self) {
-        let (dirs, mut progress) = (&self.scrubber.dirs, self.scrubber.progress);
+    fn send_progress<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
+        let (dirs, mut progress) = (&self.dirs, self.progress);
         progress.is_running = dirs.iter().any(|dir| dir.manual.is_some());
         progress.completed_at = dirs.iter().map(|dir| dir.schedule.saved.completed_at).min().flatten();
         // The total is an estimate, because logs grow and shrink during a pass.
         if !progress.is_running || progress.checked_bytes > progress.total_bytes {
             progress.total_bytes = progress.checked_bytes;
         }
-        self.scrubber.progress = progress;
-        self.send_scrub_event(ScrubEvent::Progress(progress));
+        self.progress = progress;
+        send_event(cx, ScrubEvent::Progress(progress));
     }
+}
+
+fn ranked_logs<D: Disk>(cx: &Cx<'_, D>, dir: usize, salt: i64) -> Vec<(i64, LogId)> {
+    let ranked = (0..).zip(cx.entries.iter()).filter_map(|(id, entry)| {
+        entry.as_ref().filter(|entry| entry.dir == dir).map(|entry| (rank(&entry.name, salt), LogId(id)))
+    });
+    let mut logs: Vec<(i64, LogId)> = ranked.collect();
+    logs.sort_unstable_by_key(|log| std::cmp::Reverse(*log));
+    logs
 }

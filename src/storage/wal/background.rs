@@ -4,9 +4,7 @@
 use super::format::{file_name, unused_block};
 use super::writer::{Request, RoundReport, sync_tails};
 use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, TailAppend, UnsyncedTail};
-use crate::storage::StorageManager;
-use crate::storage::flush::Task;
-use crate::storage::job::{Work, Worker};
+use crate::metrics::{self, Sink};
 use crate::types::Millis;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -73,9 +71,9 @@ pub(in crate::storage) struct Background<F> {
     is_running: bool,
     is_urgent: bool,
     pause_end: Millis,
-    pub used_bytes: u64,
-    pub overflows: u64,
-    pub bypassed: u64,
+    used_bytes: u64,
+    overflows: u64,
+    bypassed: u64,
 }
 
 impl<F: DiskFile> Background<F> {
@@ -111,6 +109,46 @@ impl<F: DiskFile> Background<F> {
         let has_work = !self.steps.is_empty() || self.new_file.is_some();
         (has_work && !self.is_running).then_some(self.pause_end - if self.is_urgent { PAUSE_MS } else { 0 })
     }
+
+    /// The job that is due, if there is one. `dir` is the index of the directory on `disk`.
+    pub fn next_job<D: Disk<File = F>>(&mut self, now: Millis, dir: usize, disk: &D) -> Option<Box<BackgroundJob<D>>> {
+        self.deadline().filter(|at| *at <= now)?;
+        let (factor, mut bytes) = (if self.is_urgent { HURRY } else { 1 }, 0);
+        let (disk, new_file, fill_bytes) = (disk.clone(), self.new_file.take(), JOB_BYTES * factor as u64);
+        let mut job = BackgroundJob { dir, disk, tails: Vec::new(), requests: Vec::new(), new_file, fill_bytes };
+        while job.tails.len() < JOB_FILES * factor && bytes < JOB_BYTES * factor as u64 {
+            match self.steps.pop_front() {
+                Some(Step::Sync(tail)) => {
+                    bytes += tail.bytes();
+                    job.tails.push(tail);
+                }
+                Some(Step::Free(number)) => job.requests.push(Request::Free(number)),
+                None => break,
+            }
+        }
+        self.is_running = true;
+        Some(Box::new(job))
+    }
+
+    /// Takes a job back, and returns its requests for the flusher.
+    pub fn job_done<D: Disk<File = F>>(
+        &mut self,
+        now: Millis,
+        done: BackgroundResult<D>,
+    ) -> DiskResult<Vec<Request<F>>> {
+        let BackgroundResult(job, result) = done;
+        // A failed sync frees nothing, so the next start replays what the segment may have lost.
+        result.map_err(|error| error.unsynced())?;
+        (self.is_running, self.pause_end) = (false, now + PAUSE_MS);
+        self.new_file = self.new_file.take().or(job.new_file);
+        Ok(job.requests)
+    }
+
+    pub fn collect_metrics(&self, path: &str, sink: &mut dyn Sink) {
+        sink.sample(&metrics::WRITE_AHEAD_BYTES, &[("dir", path)], self.used_bytes as f64);
+        sink.sample(&metrics::WRITE_AHEAD_OVERFLOWS, &[("dir", path)], self.overflows as f64);
+        sink.sample(&metrics::WRITE_AHEAD_BYPASSED, &[("dir", path)], self.bypassed as f64);
+    }
 }
 
 pub(in crate::storage) struct BackgroundJob<D: Disk> {
@@ -124,6 +162,12 @@ pub(in crate::storage) struct BackgroundJob<D: Disk> {
 }
 
 pub(in crate::storage) struct BackgroundResult<D: Disk>(BackgroundJob<D>, DiskResult<()>);
+
+impl<D: Disk> BackgroundResult<D> {
+    pub fn dir(&self) -> usize {
+        self.0.dir
+    }
+}
 
 impl<D: Disk> BackgroundJob<D> {
     pub fn run(mut self) -> BackgroundResult<D> {
@@ -143,45 +187,5 @@ impl<D: Disk> BackgroundJob<D> {
             Err(error) => return Err(error),
         }
         Ok(())
-    }
-}
-
-impl<D: Disk> StorageManager<D> {
-    /// Starts the jobs that are due.
-    pub(in crate::storage) fn run_write_ahead_jobs(&mut self, now: Millis) {
-        for dir in 0..self.dirs.len() {
-            let state = &mut self.dirs[dir];
-            if !state.online || state.wal.deadline().is_none_or(|at| at > now) {
-                continue;
-            }
-            let (disk, wal) = (state.disk.clone(), &mut state.wal);
-            let (factor, mut bytes) = (if wal.is_urgent { HURRY } else { 1 }, 0);
-            let (new_file, fill_bytes) = (wal.new_file.take(), JOB_BYTES * factor as u64);
-            let mut job = BackgroundJob { dir, disk, tails: Vec::new(), requests: Vec::new(), new_file, fill_bytes };
-            while job.tails.len() < JOB_FILES * factor && bytes < JOB_BYTES * factor as u64 {
-                match wal.steps.pop_front() {
-                    Some(Step::Sync(tail)) => {
-                        bytes += tail.bytes();
-                        job.tails.push(tail);
-                    }
-                    Some(Step::Free(number)) => job.requests.push(Request::Free(number)),
-                    None => break,
-                }
-            }
-            wal.is_running = true;
-            self.spawn(Worker::Recovery(dir), Work::WriteAhead(Box::new(job)));
-        }
-    }
-
-    pub(in crate::storage) fn write_ahead_job_done(&mut self, now: Millis, done: BackgroundResult<D>) {
-        let BackgroundResult(job, result) = done;
-        if let Err(error) = result {
-            // A failed sync frees nothing, so the next start replays what the segment may have lost.
-            return self.disk_failed(job.dir, &error.unsynced());
-        }
-        let state = &mut self.dirs[job.dir];
-        (state.wal.is_running, state.wal.pause_end) = (false, now + PAUSE_MS);
-        state.wal.new_file = state.wal.new_file.take().or(job.new_file);
-        state.tasks.extend(job.requests.into_iter().map(Task::WriteAhead));
     }
 }

@@ -52,7 +52,7 @@ struct WalFile<F> {
 }
 
 pub(in crate::storage) struct WriteAheadLog<F> {
-    pub limits: Limits,
+    limits: Limits,
     control: Control,
     control_file: Option<F>,
     /// Oldest first. Entries go to the last.
@@ -97,6 +97,10 @@ impl<F> Default for WriteAheadLog<F> {
 }
 
 impl<F: DiskFile> WriteAheadLog<F> {
+    pub fn set_limits(&mut self, limits: Limits) {
+        self.limits = limits;
+    }
+
     /// Takes out the appends of a round if they are to sync their segments, because that is faster.
     pub fn take_bypassing(&mut self, appends: &mut Vec<TailAppend<F>>, load: Load) -> Vec<Arc<UnsyncedTail<F>>> {
         self.bypassed += if self.bypass.is_on() { load.appends } else { 0 };

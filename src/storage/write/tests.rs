@@ -274,9 +274,9 @@ fn a_promotion_follows_a_write_and_a_deletion_follows_the_promotion() {
     harness.produce(0..1);
     let write = harness.take_write();
     harness.run_jobs();
-    assert!(harness.manager.promotions.is_empty());
+    assert!(!harness.manager.moves.has_promotions());
     harness.run(write);
-    assert!(!harness.manager.promotions.is_empty());
+    assert!(harness.manager.moves.has_promotions());
     harness.submit(Effect::Delete { log: LOG, reason: Deletion::Order });
     harness.open(SUCCESSOR, 1);
     harness.run_jobs();

@@ -129,7 +129,7 @@ impl Cluster {
 
     /// The open logs of the nodes that have no lasting fault, with their hosts.
     pub fn logs(&mut self) -> Vec<(usize, Content)> {
-        let hosts = self.hosts.iter_mut().enumerate().filter(|(h, _)| Some(*h) != self.faults.afflicted);
+        let hosts = self.hosts.iter_mut().enumerate().filter(|(h, _)| !self.faults.afflicts(*h));
         let stores = hosts.filter_map(|(h, host)| Some((h, &mut host.process.as_mut()?.store)));
         stores.flat_map(|(h, store)| store.contents().into_iter().map(move |log| (h, log))).collect()
     }

@@ -98,6 +98,12 @@ impl Faults {
         self.conditions.values()
     }
 
+    /// Whether a host has the lasting fault. A single cut link afflicts both of its ends, and the cluster may drop either.
+    pub fn afflicts(&self, host: usize) -> bool {
+        let is_end = |condition: &Condition| matches!(condition, Condition::Blocked(links) if links.len() == 1 && links.iter().any(|(from, to)| host == *from || host == *to));
+        self.afflicted.is_some_and(|afflicted| afflicted == host || self.conditions().any(is_end))
+    }
+
     /// Whether any fault has been injected.
     pub fn any(&self) -> bool {
         !self.injected.is_empty()

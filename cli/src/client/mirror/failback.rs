@@ -29,15 +29,20 @@ pub struct Pair<'a> {
     primary: &'a mut Kafka,
     reporter: &'a dyn Reporter,
     /// For how long nothing may change.
-    patience: Duration,
+    progress_timeout: Duration,
     /// The records saved and not reported yet, by topic.
     saved: BTreeMap<String, u64>,
     progress: Option<ProgressFn>,
 }
 
 impl<'a> Pair<'a> {
-    pub fn new(standby: &'a mut Kafka, primary: &'a mut Kafka, reporter: &'a dyn Reporter, patience: Duration) -> Self {
-        Pair { standby, primary, reporter, patience, saved: BTreeMap::new(), progress: None }
+    pub fn new(
+        standby: &'a mut Kafka,
+        primary: &'a mut Kafka,
+        reporter: &'a dyn Reporter,
+        progress_timeout: Duration,
+    ) -> Self {
+        Pair { standby, primary, reporter, progress_timeout, saved: BTreeMap::new(), progress: None }
     }
 
     /// # Errors
@@ -80,8 +85,9 @@ impl<'a> Pair<'a> {
             let kind = text.replace(|c: char| c.is_ascii_digit(), "");
             let first_seen = *seen.entry(if is_retry { &kind } else { &text }.clone()).or_insert_with(Instant::now);
             changed = changed.max(first_seen);
-            if changed.elapsed() >= self.patience {
-                let failure = Failure::timed_out(format!("no progress for {} s while {text}", self.patience.as_secs()));
+            if changed.elapsed() >= self.progress_timeout {
+                let failure =
+                    Failure::timed_out(format!("no progress for {} s while {text}", self.progress_timeout.as_secs()));
                 return Err(failure.hint(
                     "fix the cause, and repeat the command; --standby and --standby-config correct the way back",
                 ));

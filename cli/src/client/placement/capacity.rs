@@ -7,12 +7,8 @@ use super::flow::{Flow, Unit};
 use super::layout::{Layout, Search, WEIGHT_UNIT};
 use super::{Assignments, CandidateBroker, Sizes, balance, bytes, drain, drained_replica, spread};
 use crate::client::offsets::TopicPartition;
+use kq::placement::{DiskLimit, capacities_differ};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// A plan fills a broker past this only with replicas that must move and fit nowhere else.
-const USED_PERCENT_MAX: i128 = 80;
-/// Capacities that differ by at most this much count as equal.
-const TOLERANCE_PERCENT: i128 = 5;
 
 /// A broker's file systems, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +29,8 @@ pub struct Storage {
     pub disks: BTreeMap<i32, Disk>,
     /// The brokers whose usable log directories are all cordoned.
     pub cordoned: BTreeSet<i32>,
+    /// A plan fills a broker past this only with replicas that must move.
+    pub limit: DiskLimit,
 }
 
 /// The new replicas of the partitions that change, or the partitions that must move and have no broker to go to.
@@ -74,7 +72,7 @@ impl Storage {
         let warning = |(id, percent)| {
             format!("broker {id} gets replicas although its disks will be {percent}% full; add space or a broker")
         };
-        self.filled(current, plan, USED_PERCENT_MAX).into_iter().map(warning).collect()
+        self.filled(current, plan, self.limit).into_iter().map(warning).collect()
     }
 
     fn plan(
@@ -122,8 +120,9 @@ impl Storage {
         after
     }
 
-    /// Returns the used percentage of the brokers that get replicas, do not shrink, and end above `percent`.
-    fn filled(&self, current: &Assignments, plan: &Assignments, percent: i128) -> Vec<(i32, i128)> {
+    /// Returns the used percentage of the brokers that get replicas, do not shrink, and end above `limit`.
+    fn filled(&self, current: &Assignments, plan: &Assignments, limit: DiskLimit) -> Vec<(i32, i128)> {
+        let percent = i128::from(limit.percent());
         let mut targets: BTreeSet<i32> = BTreeSet::new();
         for (partition, target) in plan {
             targets.extend(target.iter().filter(|id| !current[partition].contains(id)));
@@ -136,15 +135,15 @@ impl Storage {
     }
 
     fn allows(&self, current: &Assignments, plan: &Assignments, brokers: &[CandidateBroker]) -> bool {
-        self.filled(current, plan, self.percent_max(brokers)).is_empty()
+        self.filled(current, plan, self.limit_for(brokers)).is_empty()
     }
 
     /// Brokers that are all equally short of space, such as those on one file system, leave no choice.
-    fn percent_max(&self, brokers: &[CandidateBroker]) -> i128 {
+    fn limit_for(&self, brokers: &[CandidateBroker]) -> DiskLimit {
         let open = brokers.iter().filter(|broker| !self.cordoned.contains(&broker.id));
         let used = open.map(|broker| self.disks.get(&broker.id).map_or(0, |disk| disk.used * 100 / disk.total));
         let (least, most) = (used.clone().min().unwrap_or(0), used.max().unwrap_or(0));
-        if most >= USED_PERCENT_MAX && most - least <= 1 { 100 } else { USED_PERCENT_MAX }
+        if most >= i128::from(self.limit.percent()) && most - least <= 1 { DiskLimit::new(100) } else { self.limit }
     }
 
     fn is_uniform(&self, brokers: &[CandidateBroker]) -> bool {
@@ -155,8 +154,8 @@ impl Storage {
     fn weights(&self, brokers: &[CandidateBroker]) -> Option<Vec<i128>> {
         let capacities = brokers.iter().map(|broker| self.disks.get(&broker.id).map(|disk| disk.capacity));
         let capacities: Vec<i128> = capacities.collect::<Option<_>>()?;
-        let (least, most) = (*capacities.iter().min()?, *capacities.iter().max()?);
-        ((most - least) * 100 > most * TOLERANCE_PERCENT)
+        let most = *capacities.iter().max()?;
+        capacities_differ(capacities.iter().map(|bytes| u64::try_from(*bytes).unwrap_or(u64::MAX)))
             .then(|| capacities.iter().map(|capacity| (capacity * WEIGHT_UNIT / most).max(1)).collect())
     }
 
@@ -165,12 +164,11 @@ impl Storage {
         if let Some(weights) = self.weights(brokers) {
             layout.weights = weights;
         }
-        let percent = self.percent_max(brokers);
+        layout.limit = self.limit_for(brokers);
         for (index, broker) in brokers.iter().enumerate() {
             layout.cordoned[index] = self.cordoned.contains(&broker.id);
-            if let Some(disk) = self.disks.get(&broker.id) {
-                layout.bytes_max[index] = layout.bytes[index] + disk.total * percent / 100 - disk.used;
-            }
+            layout.disks[index] =
+                self.disks.get(&broker.id).map(|disk| Disk { used: disk.used - layout.bytes[index], ..*disk });
         }
         layout
     }
@@ -186,11 +184,10 @@ fn next_price(layout: &Layout<'_>, broker: usize) -> i128 {
     price(layout, broker, layout.load(broker) + 1)
 }
 
-/// Chooses a broker for a replica: by space, then by rack, then by share.
+/// Among brokers that fit equally well, the one that ends least above the limit, and then the one with the lowest share.
 fn destination(layout: &Layout<'_>, partition: usize, from: usize) -> Option<usize> {
-    layout.free_brokers(partition).filter(|to| !layout.cordoned[*to]).min_by_key(|to| {
-        let excess = layout.weighted(*to, (layout.size(partition) - layout.room(*to)).max(0));
-        (excess, layout.replicas_in_rack(partition, from, *to), next_price(layout, *to))
+    layout.destination(partition, from, |to| {
+        (layout.weighted(to, layout.size(partition).saturating_sub(layout.room(to)).max(0)), next_price(layout, to))
     })
 }
 

@@ -52,3 +52,20 @@ fn a_drain_fails_if_all_other_brokers_are_cordoned() {
     assert_eq!(storage.drain(&current, 0, &brokers).unwrap_err().len(), 12);
     assert_eq!(storage.balance(&current, &brokers[1..]).unwrap_err().len(), 12);
 }
+
+#[test]
+fn a_drain_keeps_the_racks_unless_that_overfills_a_disk() {
+    for (used, limit, target) in [(85, 80, 2), (90, 80, 3), (85, 60, 3)] {
+        let current: Assignments = [(("t".to_owned(), 0), vec![0, 1])].into();
+        let disk = |used| Disk { capacity: 100 * GIB, total: 100 * GIB, used: used * GIB };
+        let storage = Storage {
+            sizes: [(("t".to_owned(), 0), 1 << 30)].into(),
+            disks: (0..).zip([10, 10, used, 10].map(disk)).collect(),
+            limit: kq::placement::DiskLimit::new(limit),
+            ..Storage::default()
+        };
+        let brokers: Vec<_> =
+            (0..).zip(["a", "b", "a", "b"]).map(|(id, rack)| CandidateBroker { id, rack: Some(rack.into()) }).collect();
+        assert_eq!(storage.drain(&current, 0, &brokers).unwrap().into_values().next(), Some(vec![target, 1]));
+    }
+}

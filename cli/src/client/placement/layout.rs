@@ -2,8 +2,9 @@
 //!
 //! Brokers and partitions are identified by index. The drained brokers come last.
 
-use super::{Assignments, CandidateBroker, Sizes};
+use super::{Assignments, CandidateBroker, Disk, Sizes};
 use crate::client::offsets::TopicPartition;
+use kq::placement::{DiskLimit, Fit, Usage};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,11 +53,12 @@ pub struct Layout<'a> {
     pub bytes: Vec<i128>,
     /// The relative capacity of each broker that is not drained.
     pub weights: Vec<i128>,
-    /// The limit on each broker's `bytes`.
-    pub bytes_max: Vec<i128>,
+    /// Each broker's disk, without the replicas in `bytes`.
+    pub disks: Vec<Option<Disk>>,
+    pub limit: DiskLimit,
     pub cordoned: Vec<bool>,
     ids: Vec<i32>,
-    /// Each broker's rack, as the index of the rack's first broker. A broker without a rack is a rack of its own.
+    /// Each broker's rack, as the index of the rack's first broker. That of a drained broker is unknown.
     racks: Vec<usize>,
     /// Number of single-replica partitions on each broker.
     unreplicated: Vec<i64>,
@@ -72,7 +74,7 @@ impl<'a> Layout<'a> {
         let mut ids: Vec<i32> = brokers.iter().map(|broker| broker.id).collect();
         let mut racks = Vec::new();
         for (index, broker) in brokers.iter().enumerate() {
-            let first = brokers.iter().position(|other| other.rack.is_some() && other.rack == broker.rack);
+            let first = brokers.iter().position(|other| other.rack == broker.rack);
             racks.push(first.unwrap_or(index));
         }
         let rack_count = racks.iter().collect::<BTreeSet<_>>().len();
@@ -107,7 +109,8 @@ impl<'a> Layout<'a> {
             leaders: vec![0; all],
             bytes: vec![0; all],
             weights: vec![WEIGHT_UNIT; brokers.len()],
-            bytes_max: vec![i128::MAX; all],
+            disks: vec![None; all],
+            limit: DiskLimit::default(),
             cordoned: vec![false; all],
             ids,
             racks,
@@ -182,10 +185,20 @@ impl<'a> Layout<'a> {
         self.ids.iter().position(|other| *other == id)
     }
 
-    /// Returns the brokers that are not drained and have no replica of a partition.
-    pub fn free_brokers(&self, partition: usize) -> impl Iterator<Item = usize> {
-        let replicas = self.replicas(partition);
-        (0..self.brokers).filter(move |broker| !replicas.contains(broker))
+    /// Chooses the broker that fits the replica on `from` best. `share` decides among equals; the lowest wins.
+    pub fn destination<S: Ord>(&self, partition: usize, from: usize, share: impl Fn(usize) -> S) -> Option<usize> {
+        let bytes = |amount: i128| u64::try_from(amount.max(0)).unwrap_or(u64::MAX);
+        let fit = |to: usize| {
+            let usage = self.disks[to]
+                .map(|disk| Usage { used_bytes: bytes(disk.used + self.bytes[to]), total_bytes: bytes(disk.total) });
+            Fit::new(
+                self.replicas_in_rack(partition, from, to),
+                false,
+                self.limit.space_with(usage, bytes(self.size(partition))),
+            )
+        };
+        let free = (0..self.brokers).filter(|to| !self.cordoned[*to] && !self.replicas(partition).contains(to));
+        free.min_by_key(|to| (fit(*to), share(*to)))
     }
 
     pub fn replicas(&self, partition: usize) -> &[usize] {
@@ -207,7 +220,8 @@ impl<'a> Layout<'a> {
 
     /// Returns the bytes that a broker can still take. Negative if it is past its limit.
     pub fn room(&self, broker: usize) -> i128 {
-        self.bytes_max[broker] - self.bytes[broker]
+        let free = |disk: Disk| disk.total * i128::from(self.limit.percent()) / 100 - disk.used - self.bytes[broker];
+        self.disks[broker].map_or(i128::MAX, free)
     }
 
     /// Scales an amount on a broker to the amount that fills the same fraction of the largest broker.
@@ -242,7 +256,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Returns the number of replicas in the rack of `broker`, without the one on `except`.
-    pub fn replicas_in_rack(&self, partition: usize, except: usize, broker: usize) -> usize {
+    fn replicas_in_rack(&self, partition: usize, except: usize, broker: usize) -> usize {
         let replicas = self.replicas(partition).iter();
         replicas.filter(|other| **other != except && self.racks[**other] == self.racks[broker]).count()
     }

@@ -1,7 +1,7 @@
 //! Replica placement: balances a cluster, spreads topics over brokers, or drains one broker. Planning is deterministic
 //! and does no I/O. Commands plan through [`Storage`], which adds the disk sizes and cordons that [`survey`] reads.
 //!
-//! The goals of [`balance`], in order of priority:
+//! [`kq::placement`] decides which broker fits a replica. The goals of [`balance`], in order of priority:
 //!
 //! 1. Drained brokers are empty, and each partition spans as many racks as it can.
 //! 2. Replica counts are as even as the racks allow, with the fewest moves ([`flow`]).
@@ -106,12 +106,9 @@ pub fn drain(all: &Assignments, leaving: i32, brokers: &[CandidateBroker]) -> Re
     hosted.sort_by_key(|partition| layout.partitions[*partition].name);
     let mut stuck = Vec::new();
     for partition in hosted {
-        let rank = |to: &usize| {
-            let leaders = if layout.leads(partition, from) { layout.leaders[*to] } else { 0 };
-            (layout.replicas_in_rack(partition, from, *to), layout.load(*to) as i64 + leaders)
-        };
-        let chosen = layout.free_brokers(partition).min_by_key(rank);
-        match chosen {
+        let share =
+            |to: usize| layout.load(to) as i64 + if layout.leads(partition, from) { layout.leaders[to] } else { 0 };
+        match layout.destination(partition, from, share) {
             Some(to) => layout.transfer(partition, from, to),
             None => stuck.push(layout.partitions[partition].name.clone()),
         }
@@ -154,13 +151,9 @@ fn misplaced_replica(layout: &Layout<'_>, partition: usize) -> Option<usize> {
 /// Chooses a broker for a replica that must move. Only the rack is final: later steps can redirect the move for free.
 fn destination(layout: &Layout<'_>, partition: usize, from: usize) -> usize {
     let share = layout.replica_count.div_ceil(layout.brokers);
-    let rank = |to: &usize| {
-        let (to, load) = (*to, layout.load(*to));
-        let topic = layout.topic_delta(partition, from, to);
-        (layout.shares_rack(partition, from, to), load >= share, topic, load, layout.bytes[to])
+    let rank = |to: usize| {
+        let load = layout.load(to);
+        (load >= share, layout.topic_delta(partition, from, to), load, layout.bytes[to])
     };
-    layout
-        .free_brokers(partition)
-        .min_by_key(rank)
-        .expect("the replication factor does not exceed the number of brokers")
+    layout.destination(partition, from, rank).expect("the replication factor does not exceed the number of brokers")
 }

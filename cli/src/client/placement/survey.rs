@@ -3,9 +3,11 @@
 use super::{Disk, Storage};
 use crate::client::Kafka;
 use crate::client::brokers::{LogDir, log_dirs};
+use crate::client::configs::{Documented, Entity};
 use crate::client::moves::Reassignments;
 use crate::client::offsets::TopicPartition;
 use crate::client::reassignment::live_brokers;
+use kq::placement::DiskLimit;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -24,7 +26,19 @@ impl Storage {
             dirs.insert(broker.id, described.unwrap_or_default());
         }
         kafka.reset_deadline();
-        Storage::of(&dirs, moves)
+        Storage::of(&dirs, moves).with_limit_of(kafka, &dirs)
+    }
+
+    /// Adds the cluster's `self.healing.disk.percent`. The default stays if the broker lacks it or does not show it.
+    pub fn with_limit_of(mut self, kafka: &mut Kafka, dirs: &BTreeMap<i32, Vec<LogDir>>) -> Storage {
+        // A broker that has described its directories is running.
+        let Some((broker, _)) = dirs.iter().find(|(_, dirs)| !dirs.is_empty()) else { return self };
+        let describe = |kafka: &mut Kafka| kafka.describe_configs(&[Entity::Broker(*broker)], Documented::No);
+        let settings = kafka.with_timeout(RESPONSE_WAIT, describe).ok().and_then(|mut all| all.pop()?.ok());
+        kafka.reset_deadline();
+        let setting = settings.into_iter().flatten().find(|setting| setting.name == DiskLimit::SETTING);
+        self.limit = setting.and_then(|setting| setting.value?.parse().ok()).map_or(self.limit, DiskLimit::new);
+        self
     }
 
     /// Sums up each broker's directories.

@@ -149,7 +149,7 @@ impl Case {
 
     /// Whether these brokers are distinct, are not drained, and span as many racks as possible.
     fn is_valid(&self, replicas: &[i32]) -> bool {
-        let rack = |broker: &CandidateBroker| broker.rack.clone().unwrap_or_else(|| broker.id.to_string());
+        let rack = |broker: &CandidateBroker| broker.rack.clone().unwrap_or_default();
         let chosen: Vec<&CandidateBroker> = self.brokers.iter().filter(|one| replicas.contains(&one.id)).collect();
         let all: BTreeSet<String> = self.brokers.iter().map(rack).collect();
         let spanned: BTreeSet<String> = chosen.iter().copied().map(rack).collect();
@@ -268,6 +268,12 @@ fn racks_take_priority_over_even_counts() {
     let pair: &[i32] = &[0, 1];
     let after = Case::of(&[(pair, 0); 6], &[Some(0), Some(0), Some(1)]).balanced();
     assert_eq!((after.replicas(), after.leaders()), (vec![3, 3, 6], vec![2; 3]));
+}
+
+#[test]
+fn brokers_without_a_rack_share_one() {
+    let after = Case::of(&[(&[0, 1], 0)], &[None, None, Some(0)]).balanced();
+    assert_eq!(after.replicas()[2], 1);
 }
 
 #[test]

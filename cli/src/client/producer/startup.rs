@@ -17,7 +17,7 @@ pub fn wait_for_topic(kafka: &mut Kafka, topic: &str) -> Result<(), Failure> {
     loop {
         kafka.refresh_creating(&[topic])?;
         let missing = kafka.cluster.topics.get(topic).map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
-        let patient = missing != ErrorCode::UnknownTopicOrPartition || started.elapsed() < MISSING_TOPIC_WAIT;
+        let may_wait = missing != ErrorCode::UnknownTopicOrPartition || started.elapsed() < MISSING_TOPIC_WAIT;
         // One leader is enough to start. Other partitions may get a leader before their records time out.
         let led = missing.is_none() && leaders(kafka, topic).any(|leader| leader.is_ok());
         if led {
@@ -26,7 +26,7 @@ pub fn wait_for_topic(kafka: &mut Kafka, topic: &str) -> Result<(), Failure> {
         if missing == ErrorCode::TopicAuthorizationFailed {
             return Err(Failure::from_error_code(missing, format!("topic {topic}"), None));
         }
-        if !missing.is_none() && (verdict(missing) == Verdict::Fail || !patient) {
+        if !missing.is_none() && (verdict(missing) == Verdict::Fail || !may_wait) {
             return Err(Failure::from_error_code(missing, format!("topic {topic}"), None).hint(format!(
                 "create it with `kq topic create {}`, or list the topics with `kq topic list`",
                 crate::shell::quoted(topic)

@@ -106,14 +106,14 @@ impl Transaction {
         if self.partitions.is_empty() {
             return Ok(());
         }
-        let mut in_doubt = false;
+        let mut is_outcome_unknown = false;
         kafka.reset_deadline();
         let committed = kafka.call_transaction_coordinator(&self.id, |kafka, coordinator| {
             // On a new connection the request is sent only once, so every lost response is seen here.
             kafka.drop_link(To::Broker(coordinator));
             kafka.link(To::Broker(coordinator))?;
             let result = self.end(kafka, coordinator, true);
-            in_doubt |=
+            is_outcome_unknown |=
                 result.as_ref().is_err_and(|failure| NOT_COMMITTABLE.iter().all(|code| failure.code != code.name()));
             result
         });
@@ -122,7 +122,7 @@ impl Transaction {
                 self.wait_for_markers(kafka, reporter, true);
                 Ok(())
             }
-            Err(failure) if in_doubt => {
+            Err(failure) if is_outcome_unknown => {
                 let message = format!("transaction {} may or may not have been committed", self.id);
                 Err(Failure::new("COMMIT_UNKNOWN", message).because(failure).hint(
                     "check its state with `kq txn describe`, or read the topic with read_committed, before you send \

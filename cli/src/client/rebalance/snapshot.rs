@@ -57,7 +57,7 @@ impl Snapshot {
             };
             dirs.insert(broker.id, described);
         }
-        snapshot.storage = Storage::of(&dirs, &snapshot.moves);
+        snapshot.storage = Storage::of(&dirs, &snapshot.moves).with_limit_of(kafka, &dirs);
         Ok(snapshot)
     }
 

@@ -17,7 +17,7 @@ use crate::output::reassignment::COLUMNS;
 /// Move all replicas off a broker and unregister it. Shows the plan; -y runs it
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Replicas move to the brokers with the fewest replicas, preferring other racks. When the broker is \
+    after_help = "Replicas move to the least loaded brokers that have room, preferring other racks. When the broker is \
          empty, stop it and run the command again: a broker is only unregistered while it is down. After an \
          interruption, run the command again to continue.\n\nExamples:\n  kq broker decommission 3\n  kq broker \
          decommission 3 -y\n  kq broker decommission 3 --status\n  kq broker decommission 3 --cancel -y"

@@ -21,8 +21,8 @@ if no partition would go offline or reject acks=all, and the next restart waits 
 active controller goes last, and a preferred leader election follows. If a host fails to come back, the upgrade stops \
 and the remaining hosts keep their release. Ctrl-C finishes the current host; `kq resume` continues.
 
-A release is refused if it lacks a feature that the cluster has used: transactions, share groups, or ACLs, quotas and \
-SCRAM users.
+A release is refused if it lacks a feature that the cluster has used, such as transactions, share groups or \
+ACLs. The error names the feature.
 
 Exit codes: 0 success, 3 the release is incomplete or refused, 4 a host is unreachable, 5 kqd exited, 124 a step \
 took longer than --wait, 130 interrupted.

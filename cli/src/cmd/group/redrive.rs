@@ -87,6 +87,13 @@ fn warn(ui: &Ui, topic: &str, summary: &TopicSummary) {
             ui.warn(format!("{topic} is compacted, so the records replace newer values of their keys"));
         }
     }
+    if summary.unidentified > 0 {
+        ui.warn(format!(
+            "{} dead letter(s) name only an offset; if {topic} has been recreated or restored since, other records may \
+             be there (hint: set errors.deadletterqueue.copy.record.enable=true for the group)",
+            summary.unidentified
+        ));
+    }
     if summary.lost > 0 {
         let name = |(partition, offset): &(i32, i64)| format!("{topic}-{partition} at offset {offset}");
         let mut names: Vec<String> = summary.first_lost.iter().map(name).collect();

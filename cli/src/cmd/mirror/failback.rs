@@ -21,7 +21,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// For how long a step may make no progress. It covers the default timeout of a transaction.
-const PATIENCE: Duration = Duration::from_secs(120);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
 const SCHEMAS_TOPIC: &str = "_schemas";
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -29,7 +29,8 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Connect to the standby. The primary's records that never reached it are saved to TOPIC.unreplicated. The \
-         primary then copies what it lacks, and the writes move. If the command is interrupted, repeat it.\n\n\
+         primary then copies what it lacks, and the writes move. If the command is interrupted, repeat it. \
+         --timeout limits the time without progress, and is 2 minutes by default.\n\n\
          Examples:\n  kq mirror failback primary --dry-run\n  kq mirror failback primary --catch-up\n  \
          kq mirror failback primary"
 )]
@@ -44,7 +45,8 @@ pub struct FailbackArgs {
 /// Move the writes to this cluster without a loss, and make the primary copy it
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Connect to the standby. `kq mirror failback` goes back. If the command is interrupted, repeat it.\n\n\
+    after_help = "Connect to the standby. `kq mirror failback` goes back. If the command is interrupted, repeat it. \
+         --timeout limits the time without progress, and is 2 minutes by default.\n\n\
          Examples:\n  kq mirror switch primary --dry-run\n  kq mirror switch primary"
 )]
 pub struct SwitchArgs {
@@ -120,8 +122,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
     })?;
     let is_new = mirrors.iter().all(|mirror| mirror.name != *name);
     let mut failback = Failback::new(options(ui, args, &mut standby, &mirror, goal, is_new)?);
-    let patience = timeout.unwrap_or(PATIENCE);
-    let plan = Pair::new(&mut standby, &mut primary, ui, patience).plan(&mut failback)?;
+    let progress_timeout = timeout.unwrap_or(PROGRESS_TIMEOUT);
+    let plan = Pair::new(&mut standby, &mut primary, ui, progress_timeout).plan(&mut failback)?;
     let (host, port) = standby.settings().seeds.first().cloned().unwrap_or_default();
     let standby_address = host_port(&host, port);
     ui.note(format!("The primary is {servers}, and the standby is {standby_address}."));
@@ -147,7 +149,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
         args.change
             .confirm(ui, &format!("make these topics read-only on the {}, and truncate them there?", side.name()))?;
     }
-    if Pair::new(&mut standby, &mut primary, ui, patience).run(&mut failback)? == Step::ReadyToSwitch {
+    if Pair::new(&mut standby, &mut primary, ui, progress_timeout).run(&mut failback)? == Step::ReadyToSwitch {
         warn_of_differences(ui, &mut standby, &mut primary);
         if only_catches_up {
             ui.note(
@@ -157,7 +159,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
         }
         args.change.confirm(ui, &format!("the {to} has caught up: stop the writes on the {from}, and move them?"))?;
         failback.allow_switch();
-        Pair::new(&mut standby, &mut primary, ui, patience).run(&mut failback)?;
+        Pair::new(&mut standby, &mut primary, ui, progress_timeout).run(&mut failback)?;
     }
     ui.note(format!("the {to} accepts writes, and the {from} copies it; run the clients against {address}"));
     Ok(())

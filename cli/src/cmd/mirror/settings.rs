@@ -34,7 +34,7 @@ pub struct SettingArgs {
     /// Limit the whole cluster to this many bytes per second, such as 50M; 0 for no limit
     #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
     max_rate: Option<u64>,
-    /// Set follow.log.start, quotas.enable, replication.factor or sync.interval.ms; can be repeated
+    /// Set follow.log.start, quotas.enable, replication.factor, routine.trim.topics or sync.interval.ms; can be repeated
     #[arg(short = 'c', long = "config", value_name = "K=V")]
     configs: Vec<String>,
 }

@@ -372,9 +372,9 @@ impl Load for ProduceLoad {
         let requests = state.pending.len().max(1);
         let open: u64 = state.pending.drain(..).map(|sent| sent.records).sum();
         // With acks=0, a broker reports errors by closing the connection, so any record sent on it may be lost.
-        let doubtful = if self.plan.fixed.acks == 0 { state.records_sent } else { open };
+        let unconfirmed = if self.plan.fixed.acks == 0 { state.records_sent } else { open };
         self.barriers.retain(|&sign| sign != connection);
-        self.fail(why, requests, doubtful);
+        self.fail(why, requests, unconfirmed);
     }
 
     fn tick(&mut self, now: Instant) -> Option<usize> {

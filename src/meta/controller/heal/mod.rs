@@ -15,12 +15,14 @@ mod tests;
 
 pub(crate) use status::HealingStatus;
 
-use super::Controller;
 use crate::config::internal::HealingSettings;
 use crate::meta::MetadataRecord;
+use crate::meta::controller::context::Context;
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::types::{Millis, NodeId, Uuid};
+use marks::stored_healing_state;
 use pass::Pass;
+use racks::review_spreads;
 use status::Waits;
 use std::collections::BTreeMap;
 
@@ -38,7 +40,7 @@ struct Fault {
 
 #[derive(Debug, Default)]
 pub(super) struct Healer {
-    pub due_at: Option<Millis>,
+    due_at: Option<Millis>,
     pass: Option<Pass>,
     /// Something has changed since the latest pass began, so the next one follows at once.
     is_outdated: bool,
@@ -54,83 +56,87 @@ pub(super) struct Healer {
     waits: Waits,
 }
 
-impl Controller {
-    pub(super) fn reset_healer(&mut self, now: Millis) {
-        self.healer = Healer::default();
-        self.wake_healer(now);
+impl Healer {
+    pub fn deadline(&self) -> Option<Millis> {
+        self.due_at
+    }
+
+    pub fn reset(&mut self, cx: &dyn Context, now: Millis) {
+        *self = Healer::default();
+        self.wake(cx, now);
     }
 
     /// Asks for a pass. A cluster without self-healing gets no timer.
-    pub(super) fn wake_healer(&mut self, now: Millis) {
-        if self.healer.due_at.is_some() || HealingSettings::of(&self.settings).is_enabled || self.has_rows_to_remove() {
-            self.healer.is_outdated = true;
-            self.healer.due_at = Some(self.healer.due_at.map_or(now, |at| at.min(now)));
+    pub fn wake(&mut self, cx: &dyn Context, now: Millis) {
+        if self.due_at.is_some() || HealingSettings::of(cx.settings()).is_enabled || has_rows_to_remove(cx) {
+            self.is_outdated = true;
+            self.due_at = Some(self.due_at.map_or(now, |at| at.min(now)));
         }
     }
 
     /// Reacts to a committed record that starts or ends a fault, or ends a move.
-    pub(super) fn notify_healer(&mut self, record: &MetadataRecord) {
-        if self.healer.due_at.is_none() {
+    pub fn notify(&mut self, cx: &dyn Context, record: &MetadataRecord) {
+        if self.due_at.is_none() {
             return;
         }
         let is_relevant = match record {
             MetadataRecord::BrokerChange(change) => {
                 if change.fenced < 0 {
-                    self.healer.faults.retain(|fault, _| fault.node != change.broker_id);
+                    self.faults.retain(|fault, _| fault.node != change.broker_id);
                 }
                 true
             }
             MetadataRecord::UnregisterBroker(_) => true,
-            MetadataRecord::PartitionChange(change) => self.state.tables().healing_moves.contains(&change.topic_id),
-            MetadataRecord::RemoveTopic(removal) => self.state.tables().healing_moves.contains(&removal.topic_id),
+            MetadataRecord::PartitionChange(change) => cx.image().tables().healing_moves.contains(&change.topic_id),
+            MetadataRecord::RemoveTopic(removal) => cx.image().tables().healing_moves.contains(&removal.topic_id),
             _ => false,
         };
         if is_relevant {
-            self.wake_healer(self.now);
+            self.wake(cx, cx.now());
         }
     }
 
     /// Keeps the last `ms` from counting towards the delay.
-    pub(super) fn postpone_healing(&mut self, now: Millis, ms: Millis) {
-        self.healer.faults.values_mut().for_each(|since| *since = since.saturating_add(ms).min(now));
-        self.healer.due_at = self.healer.due_at.map(|at| at.max(now));
+    pub fn postpone(&mut self, now: Millis, ms: Millis) {
+        self.faults.values_mut().for_each(|since| *since = since.saturating_add(ms).min(now));
+        self.due_at = self.due_at.map(|at| at.max(now));
     }
 
     /// Runs one slice of a pass if it is due. Returns the amount of work.
-    pub(super) fn tick_healer(&mut self, now: Millis) -> usize {
-        let Some(due_at) = self.healer.due_at.filter(|at| *at <= now) else { return 0 };
-        let (settings, cluster) = (HealingSettings::of(&self.settings), &self.settings.cluster);
+    pub fn tick(&mut self, cx: &mut dyn Context, now: Millis) -> usize {
+        let Some(due_at) = self.due_at.filter(|at| *at <= now) else { return 0 };
+        let (settings, cluster) = (HealingSettings::of(cx.settings()), &cx.settings().cluster);
         let session_ms = cluster.broker_session_timeout_ms;
         let interval_ms = (settings.delay_ms / 4).min(session_ms).max(cluster.broker_heartbeat_interval_ms).max(1);
         let late_ms = now.saturating_sub(due_at);
         if late_ms > session_ms {
             // This process was paused, and a broker could not come back meanwhile.
-            self.postpone_healing(now, late_ms);
+            self.postpone(now, late_ms);
         }
         if !settings.is_enabled {
-            self.healer = Healer::default();
+            *self = Healer::default();
         }
-        if self.healer.pass.is_none() {
-            self.healer.is_outdated = false;
-            self.expire_marks();
-            self.review_moves(settings);
-            self.review_spreads(!settings.is_enabled);
+        if self.pass.is_none() {
+            self.is_outdated = false;
+            self.expire_marks(cx);
+            self.review_moves(cx, settings);
+            review_spreads(cx, !settings.is_enabled);
         }
         if !settings.is_enabled {
-            self.healer.due_at = self.has_rows_to_remove().then(|| now.saturating_add(interval_ms));
+            self.due_at = has_rows_to_remove(cx).then(|| now.saturating_add(interval_ms));
             return 0;
         }
-        let work = self.advance_pass(settings);
-        let is_prompt = self.healer.pass.is_some() || self.healer.is_outdated;
-        self.healer.due_at = Some(now.saturating_add(if is_prompt { SLICE_INTERVAL_MS } else { interval_ms }));
+        let work = self.advance_pass(cx, settings);
+        let is_prompt = self.pass.is_some() || self.is_outdated;
+        self.due_at = Some(now.saturating_add(if is_prompt { SLICE_INTERVAL_MS } else { interval_ms }));
         work
     }
 
-    pub(crate) fn check_healing_invariants(&self) {
-        assert!(self.healer.pass.is_none() || self.healer.due_at.is_some(), "a pass that has begun continues");
-        for (topic, index, HealingMove { from, to, .. }) in self.state.recorded_healing_moves() {
-            assert!(from != to && self.healer.due_at.is_some(), "a move leads to another broker, and is reviewed");
-            let running = self.state.healing_move(topic, index).and(self.state.partition(topic, index));
+    pub fn check_invariants(&self, cx: &dyn Context) {
+        assert!(self.pass.is_none() || self.due_at.is_some(), "a pass that has begun continues");
+        for (topic, index, HealingMove { from, to, .. }) in cx.image().recorded_healing_moves() {
+            assert!(from != to && self.due_at.is_some(), "a move leads to another broker, and is reviewed");
+            let running = cx.image().healing_move(topic, index).and(cx.image().partition(topic, index));
             assert!(
                 running.is_none_or(|partition| [from, to].iter().all(|id| partition.replicas.contains(id))),
                 "the old replica stays until the new one is in sync"
@@ -138,16 +144,16 @@ impl Controller {
         }
     }
 
-    fn has_rows_to_remove(&self) -> bool {
-        self.state.tables().healing_moves.count() > 0 || !self.stored_healing_state().maintenance.is_empty()
+    fn fault_age_ms(&self, cx: &dyn Context, fault: Fault) -> Option<Millis> {
+        self.faults.get(&fault).map(|since| cx.now().saturating_sub(*since))
     }
+}
 
-    /// The time after which every current report reflects a change on a disk.
-    fn report_lag_ms(&self, settings: HealingSettings) -> Millis {
-        settings.stall_timeout_ms.saturating_add(self.settings.cluster.broker_session_timeout_ms).saturating_mul(2)
-    }
+fn has_rows_to_remove(cx: &dyn Context) -> bool {
+    cx.image().tables().healing_moves.count() > 0 || !stored_healing_state(cx).maintenance.is_empty()
+}
 
-    fn fault_age_ms(&self, fault: Fault) -> Option<Millis> {
-        self.healer.faults.get(&fault).map(|since| self.now.saturating_sub(*since))
-    }
+/// The time after which every current report reflects a change on a disk.
+fn report_lag_ms(cx: &dyn Context, settings: HealingSettings) -> Millis {
+    settings.stall_timeout_ms.saturating_add(cx.settings().cluster.broker_session_timeout_ms).saturating_mul(2)
 }

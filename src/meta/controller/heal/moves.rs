@@ -1,51 +1,48 @@
 //! Starts and cancels moves, and keeps their rows in step with the reassignments.
 
+use super::Healer;
+use super::marks::maintenance;
+use super::racks::record_spread;
+use super::report_lag_ms;
+use super::survey::{fault_of, reported_dir};
 use crate::config::internal::HealingSettings;
 use crate::event::Level;
 use crate::log_message::LogMessage;
+use crate::meta::controller::context::Context;
 use crate::meta::healing::{HealingMoveField, HealingMoves};
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::meta::rows::TableRow;
-use crate::meta::{Controller, MetadataRecord, NO_LEADER, PartitionImage};
+use crate::meta::{MetadataRecord, NO_LEADER, PartitionImage};
 use crate::types::{NodeId, Partition, TopicId};
 
-impl Controller {
-    /// Returns whether the move has started.
-    pub(super) fn start_move(&mut self, topic: TopicId, index: Partition, planned: HealingMove) -> bool {
-        let Some(change) = self.swap_replica(topic, index, planned.from, planned.to) else { return false };
-        // The row comes first, so that the new replica is throttled from its first fetch.
-        let spread = self.record_spread(topic, index, planned);
-        self.apply(spread.into_iter().chain([row(topic, index, Some(planned.stored())), change]).collect());
-        self.log_move("self-healing is moving a replica", topic, index, planned);
-        true
-    }
-
+impl Healer {
     /// Removes the rows of moves that have ended, and cancels moves that are needless or cannot finish. The pass that
     /// follows finds another target for the latter.
-    pub(super) fn review_moves(&mut self, settings: HealingSettings) {
-        let (now, lag_ms) = (self.now, self.report_lag_ms(settings));
-        self.healer.ended.retain(|(at, _)| now.saturating_sub(*at) < lag_ms);
-        let all: Vec<_> = self.state.recorded_healing_moves().collect();
+    pub(super) fn review_moves(&mut self, cx: &mut dyn Context, settings: HealingSettings) {
+        let (now, lag_ms) = (cx.now(), report_lag_ms(cx, settings));
+        self.ended.retain(|(at, _)| now.saturating_sub(*at) < lag_ms);
+        let all: Vec<_> = cx.image().recorded_healing_moves().collect();
         for (topic, index, recorded) in all {
-            let partition = self.state.partition(topic, index);
+            let partition = cx.image().partition(topic, index);
             let Some(running) = partition.filter(|partition| recorded.is_running(partition)) else {
                 if recorded.bytes > 0 && partition.is_some_and(|partition| partition.replicas.contains(&recorded.to)) {
-                    self.healer.ended.push((now, recorded));
+                    self.ended.push((now, recorded));
                 }
-                self.apply(vec![row(topic, index, None)]);
+                cx.apply(vec![row(topic, index, None)]);
                 continue;
             };
-            if let Some(reason) = self.reason_to_cancel(running, recorded, settings)
-                && let Some(change) = self.swap_replica(topic, index, recorded.to, recorded.from)
+            if let Some(reason) = self.reason_to_cancel(cx, running, recorded, settings)
+                && let Some(change) = swap_replica(cx, topic, index, recorded.to, recorded.from)
             {
-                self.apply(vec![change, row(topic, index, None)]);
-                self.log_move(&format!("self-healing cancelled a move because {reason}"), topic, index, recorded);
+                cx.apply(vec![change, row(topic, index, None)]);
+                log_move(cx, &format!("self-healing cancelled a move because {reason}"), topic, index, recorded);
             }
         }
     }
 
     fn reason_to_cancel(
         &self,
+        cx: &dyn Context,
         partition: &PartitionImage,
         HealingMove { from, to, cause, .. }: HealingMove,
         settings: HealingSettings,
@@ -54,32 +51,48 @@ impl Controller {
         if partition.leader == NO_LEADER || partition.leader == to {
             return None;
         }
-        let is_known = cause != Cause::DirStalled || self.report(from).is_some();
-        if cause.is_fault() && is_known && partition.isr.contains(&from) && self.fault_of(partition, from).is_none() {
+        let is_known = cause != Cause::DirStalled || cx.report(from).is_some();
+        if cause.is_fault() && is_known && partition.isr.contains(&from) && fault_of(cx, partition, from).is_none() {
             return Some("the old replica is in sync");
         }
         // A restart of the target should not discard its copy.
-        let down_ms = self.fault_of(partition, to).and_then(|fault| self.fault_age_ms(fault));
-        if down_ms.is_some_and(|ms| ms >= settings.delay_ms / 4) && self.maintenance(to).is_none() {
+        let down_ms = fault_of(cx, partition, to).and_then(|fault| self.fault_age_ms(cx, fault));
+        if down_ms.is_some_and(|ms| ms >= settings.delay_ms / 4) && maintenance(cx, to).is_none() {
             return Some("its target has failed");
         }
-        self.reported_dir(partition, to).is_some_and(|dir| dir.is_full).then_some("its target is full")
+        reported_dir(cx, partition, to).is_some_and(|dir| dir.is_full).then_some("its target is full")
     }
+}
 
-    /// The record that gives `new` the place of `old` among the target replicas.
-    fn swap_replica(&mut self, topic: TopicId, index: Partition, old: NodeId, new: NodeId) -> Option<MetadataRecord> {
-        let name = self.state.topic_by_id(topic)?.name.clone();
-        let others = self.state.partition(topic, index)?.replicas.iter().filter(|id| **id != new);
-        let target = others.map(|id| if *id == old { new } else { *id }).collect();
-        self.reassign_for_healing(name, index, target)
-    }
+/// Returns whether the move has started.
+pub(super) fn start_move(cx: &mut dyn Context, topic: TopicId, index: Partition, planned: HealingMove) -> bool {
+    let Some(change) = swap_replica(cx, topic, index, planned.from, planned.to) else { return false };
+    // The row comes first, so that the new replica is throttled from its first fetch.
+    let spread = record_spread(cx, topic, index, planned);
+    cx.apply(spread.into_iter().chain([row(topic, index, Some(planned.stored())), change]).collect());
+    log_move(cx, "self-healing is moving a replica", topic, index, planned);
+    true
+}
 
-    fn log_move(&mut self, text: &str, topic: TopicId, index: Partition, logged: HealingMove) {
-        let name = self.state.topic_by_id(topic).map_or("", |topic| topic.name.as_str());
-        let message = LogMessage::new(text).field("topic", name).field("partition", index);
-        let message = message.field("from", logged.from).field("to", logged.to).field("cause", logged.cause.name());
-        self.log(Level::Info, message.finish());
-    }
+/// The record that gives `new` the place of `old` among the target replicas.
+fn swap_replica(
+    cx: &mut dyn Context,
+    topic: TopicId,
+    index: Partition,
+    old: NodeId,
+    new: NodeId,
+) -> Option<MetadataRecord> {
+    let name = cx.image().topic_by_id(topic)?.name.clone();
+    let others = cx.image().partition(topic, index)?.replicas.iter().filter(|id| **id != new);
+    let target = others.map(|id| if *id == old { new } else { *id }).collect();
+    cx.reassign_for_healing(name, index, target)
+}
+
+fn log_move(cx: &mut dyn Context, text: &str, topic: TopicId, index: Partition, logged: HealingMove) {
+    let name = cx.image().topic_by_id(topic).map_or("", |topic| topic.name.as_str());
+    let message = LogMessage::new(text).field("topic", name).field("partition", index);
+    let message = message.field("from", logged.from).field("to", logged.to).field("cause", logged.cause.name());
+    cx.log(Level::Info, message.finish());
 }
 
 fn row(topic: TopicId, index: Partition, value: Option<HealingMove>) -> MetadataRecord {

@@ -2,12 +2,19 @@
 //! one selects the most urgent partitions that can move.
 
 use super::Fault;
+use super::Healer;
+use super::marks::maintenance;
+use super::moves::start_move;
+use super::racks::{crowded_replica, has_narrowed_partitions};
+use super::report_lag_ms;
 use super::status::{Obstacle, Waits};
-use super::survey::{Survey, relieved_percent};
+use super::survey::Survey;
+use super::survey::{fault_of, reported_dir};
 use crate::config::internal::HealingSettings;
-use crate::meta::controller::place_by_disk::Usage;
+use crate::meta::controller::context::Context;
+use crate::meta::controller::place::usage_of;
 use crate::meta::healing_move::{Cause, HealingMove};
-use crate::meta::{Controller, Image, NO_LEADER, PartitionImage};
+use crate::meta::{Image, NO_LEADER, PartitionImage};
 use crate::types::{NodeId, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +22,6 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const SLICE_WORK_MAX: usize = 6_000;
 /// Maximum number of moves that one pass tries to start.
 pub(super) const SELECTED_MAX: usize = 64;
-/// A replica below this part of its file system is not worth a move, as when other data has filled the disk.
-const NEGLIGIBLE_PARTS: u64 = 100_000;
 
 type Key = (TopicId, Partition);
 
@@ -70,41 +75,41 @@ fn scan(
     (work, true)
 }
 
-impl Controller {
+impl Healer {
     /// Runs the next slice, and returns its work.
-    pub(super) fn advance_pass(&mut self, settings: HealingSettings) -> usize {
-        let pass = self.healer.pass.take().unwrap_or_default();
-        if pass.is_selecting { self.select_slice(pass, settings) } else { self.count_slice(pass, settings) }
+    pub(super) fn advance_pass(&mut self, cx: &mut dyn Context, settings: HealingSettings) -> usize {
+        let pass = self.pass.take().unwrap_or_default();
+        if pass.is_selecting { self.select_slice(cx, pass, settings) } else { self.count_slice(cx, pass, settings) }
     }
 
-    fn count_slice(&mut self, mut pass: Pass, settings: HealingSettings) -> usize {
-        let (work, has_ended) = scan(&self.state, &mut pass.cursor, |_, partition| {
+    fn count_slice(&mut self, cx: &dyn Context, mut pass: Pass, settings: HealingSettings) -> usize {
+        let (work, has_ended) = scan(cx.image(), &mut pass.cursor, |_, partition| {
             for id in &partition.replicas {
                 *pass.replicas.entry(*id).or_default() += 1;
-                pass.faults.extend(self.fault_of(partition, *id));
+                pass.faults.extend(fault_of(cx, partition, *id));
             }
             partition.replicas.len()
         });
         if has_ended {
-            let with_start = |fault: &Fault| (*fault, self.healer.faults.get(fault).copied().unwrap_or(self.now));
-            self.healer.faults = pass.faults.iter().map(with_start).collect();
-            self.find_overused(settings);
-            if self.healer.faults.is_empty() && self.healer.overused.is_empty() && !self.has_narrowed_partitions() {
-                self.healer.waits.clear();
+            let with_start = |fault: &Fault| (*fault, self.faults.get(fault).copied().unwrap_or(cx.now()));
+            self.faults = pass.faults.iter().map(with_start).collect();
+            self.find_overused(cx, settings);
+            if self.faults.is_empty() && self.overused.is_empty() && !has_narrowed_partitions(cx) {
+                self.waits.clear();
                 return work;
             }
             pass.is_selecting = true;
         }
-        self.healer.pass = Some(pass);
+        self.pass = Some(pass);
         work
     }
 
-    fn select_slice(&mut self, mut pass: Pass, settings: HealingSettings) -> usize {
-        let mut survey = self.survey(settings, &pass.replicas);
-        let (mut work, has_ended) = scan(&self.state, &mut pass.cursor, |key, partition| {
-            let needs = self.needs(&survey, key, partition);
+    fn select_slice(&mut self, cx: &mut dyn Context, mut pass: Pass, settings: HealingSettings) -> usize {
+        let mut survey = self.survey(cx, settings, &pass.replicas);
+        let (mut work, has_ended) = scan(cx.image(), &mut pass.cursor, |key, partition| {
+            let needs = self.needs(cx, &survey, key, partition);
             for need in &needs {
-                let obstacle = self.plan_move(&survey, partition, need).err();
+                let obstacle = plan_move(cx, &survey, partition, need).err();
                 *pass.waits.entry((need.from, need.cause, obstacle.unwrap_or(Obstacle::Queued))).or_default() += 1;
                 if obstacle.is_none() {
                     pass.selected.insert((need.urgency, key));
@@ -116,54 +121,41 @@ impl Controller {
             partition.replicas.len() + needs.len() * survey.brokers.len()
         });
         if !has_ended {
-            self.healer.pass = Some(pass);
+            self.pass = Some(pass);
             return work;
         }
         for (_, key) in pass.selected {
             work += survey.brokers.len();
             // The partition may have changed since its slice, and each move changes the survey.
-            let Some(partition) = self.state.partition(key.0, key.1) else { continue };
-            let (needs, leader) = (self.needs(&survey, key, partition), partition.leader);
-            let planned = needs.iter().find_map(|need| self.plan_move(&survey, partition, need).ok());
+            let Some(partition) = cx.image().partition(key.0, key.1) else { continue };
+            let (needs, leader) = (self.needs(cx, &survey, key, partition), partition.leader);
+            let planned = needs.iter().find_map(|need| plan_move(cx, &survey, partition, need).ok());
             if let Some(planned) = planned
-                && self.start_move(key.0, key.1, planned)
+                && start_move(cx, key.0, key.1, planned)
             {
                 survey.charge(planned, Some(leader));
                 survey.count_new_replica(planned.to);
-                self.healer.is_outdated = true;
+                self.is_outdated = true;
             }
         }
-        self.healer.waits = pass.waits;
+        self.waits = pass.waits;
         work
     }
 
-    fn plan_move(&self, survey: &Survey, partition: &PartitionImage, need: &Need) -> Result<HealingMove, Obstacle> {
-        let Need { from, cause, bytes, .. } = *need;
-        if partition.leader == NO_LEADER || self.fault_of(partition, partition.leader).is_some() {
-            return Err(Obstacle::NoLeader);
-        }
-        match (survey.halt.or(need.obstacle), survey.choose_target(partition, from, cause, bytes)) {
-            // The operator can add a broker or free space while the delay runs.
-            (Some(Obstacle::Delay(_)), Err(obstacle)) if obstacle != Obstacle::Queued => Err(obstacle),
-            (Some(obstacle), _) | (None, Err(obstacle)) => Err(obstacle),
-            (None, Ok(to)) => Ok(HealingMove { from, to, bytes, cause }),
-        }
-    }
-
-    fn needs(&self, survey: &Survey, key: Key, partition: &PartitionImage) -> Vec<Need> {
-        let own = self.state.healing_move(key.0, key.1);
+    fn needs(&self, cx: &dyn Context, survey: &Survey, key: Key, partition: &PartitionImage) -> Vec<Need> {
+        let own = cx.image().healing_move(key.0, key.1);
         let replicas = || partition.replicas.iter().copied().filter(|id| own.is_none_or(|own| own.from != *id));
-        let faults = replicas().filter_map(|id| self.fault_of(partition, id));
-        let mut needs: Vec<Need> = faults.map(|fault| self.replacement(survey, key, partition, fault)).collect();
+        let faults = replicas().filter_map(|id| fault_of(cx, partition, id));
+        let mut needs: Vec<Need> = faults.map(|fault| self.replacement(cx, survey, key, partition, fault)).collect();
         // A replica that has every acknowledged record is given up last.
         needs.sort_by_key(|need| partition.elr.contains(&need.from) || partition.isr.contains(&need.from));
-        if needs.is_empty() && !self.healer.overused.is_empty() {
-            needs.extend(replicas().filter_map(|id| self.relief(survey, key, partition, id)));
+        if needs.is_empty() && !self.overused.is_empty() {
+            needs.extend(replicas().filter_map(|id| self.relief(cx, survey, key, partition, id)));
         }
         if needs.is_empty()
-            && let Some(from) = self.crowded_replica(key.0, key.1, partition)
+            && let Some(from) = crowded_replica(cx, key.0, key.1, partition)
         {
-            let bytes = self.estimated_bytes(key, partition).unwrap_or_default();
+            let bytes = estimated_bytes(cx, key, partition).unwrap_or_default();
             needs.push(Need { from, cause: Cause::RackSpread, bytes, urgency: Urgency::Spread, obstacle: None });
         }
         if partition.is_moving() {
@@ -173,46 +165,78 @@ impl Controller {
         needs
     }
 
-    fn replacement(&self, survey: &Survey, key: Key, partition: &PartitionImage, fault: Fault) -> Need {
-        let due_at =
-            self.healer.faults.get(&fault).copied().unwrap_or(self.now).saturating_add(survey.settings.delay_ms);
+    fn replacement(
+        &self,
+        cx: &dyn Context,
+        survey: &Survey,
+        key: Key,
+        partition: &PartitionImage,
+        fault: Fault,
+    ) -> Need {
+        let due_at = self.faults.get(&fault).copied().unwrap_or(cx.now()).saturating_add(survey.settings.delay_ms);
 
         Need {
             from: fault.node,
             cause: fault.cause,
             // An unknown size does not hold up a replacement, which is cancelled if it fills its target.
-            bytes: self.estimated_bytes(key, partition).unwrap_or_default(),
+            bytes: estimated_bytes(cx, key, partition).unwrap_or_default(),
             urgency: Urgency::Lost(partition.isr.len()),
-            obstacle: self.maintenance(fault.node).or((self.now < due_at).then_some(Obstacle::Delay(due_at))),
+            obstacle: maintenance(cx, fault.node).or((cx.now() < due_at).then_some(Obstacle::Delay(due_at))),
         }
     }
 
-    fn estimated_bytes(&self, key: Key, partition: &PartitionImage) -> Option<u64> {
-        let reports = || partition.isr.iter().filter_map(|id| self.report(*id));
-        let listed = reports().filter_map(|report| report.sizes.get(&key).copied()).max();
-        listed.or_else(|| reports().filter_map(|report| report.other_bytes_max).min())
-    }
-
-    fn relief(&self, survey: &Survey, key: Key, partition: &PartitionImage, from: NodeId) -> Option<Need> {
-        let dir = self.reported_dir(partition, from)?;
-        let since = *self.healer.overused.get(&(from, dir.file_system))?;
-        let (usage, broker, limit) = (Usage::of(dir)?, survey.brokers.get(&from)?, relieved_percent(survey.settings));
+    fn relief(
+        &self,
+        cx: &dyn Context,
+        survey: &Survey,
+        key: Key,
+        partition: &PartitionImage,
+        from: NodeId,
+    ) -> Option<Need> {
+        let dir = reported_dir(cx, partition, from)?;
+        let since = *self.overused.get(&(from, dir.file_system))?;
+        let (usage, broker, limit) =
+            (usage_of(dir)?, survey.brokers.get(&from)?, survey.settings.disk_limit.relieved_percent());
         let excess = usage.bytes_above(limit).saturating_sub(broker.outgoing_bytes);
-        let bytes = *self.report(from)?.sizes.get(&key)?;
-        if excess == 0 || bytes <= usage.total_bytes / NEGLIGIBLE_PARTS {
+        let bytes = *cx.report(from)?.sizes.get(&key)?;
+        if excess == 0 || !usage.is_relieved_by(bytes) {
             return None;
         }
         // Reports may predate the end of a previous controller's moves, or the retention after a start.
-        let due_at = since.saturating_add(self.report_lag_ms(survey.settings));
+        let due_at = since.saturating_add(report_lag_ms(cx, survey.settings));
         let has_own_space = broker.emptiest.is_some_and(|other| other.bytes_above(limit) == 0);
-        let obstacle = if has_own_space && self.now < due_at.saturating_add(survey.settings.delay_ms) {
+        let obstacle = if has_own_space && cx.now() < due_at.saturating_add(survey.settings.delay_ms) {
             Some(Obstacle::OwnDisks)
         } else {
-            (self.now < due_at).then_some(Obstacle::Delay(due_at))
+            (cx.now() < due_at).then_some(Obstacle::Delay(due_at))
         };
         // A follower on a full disk is behind, so its replacement is as large as the leader's replica.
-        let copied = self.report(partition.leader).and_then(|report| report.sizes.get(&key).copied());
+        let copied = cx.report(partition.leader).and_then(|report| report.sizes.get(&key).copied());
         let urgency = Urgency::Relief(bytes.abs_diff(excess));
         Some(Need { from, cause: Cause::DiskUsage, bytes: bytes.max(copied.unwrap_or_default()), urgency, obstacle })
     }
+}
+
+fn plan_move(
+    cx: &dyn Context,
+    survey: &Survey,
+    partition: &PartitionImage,
+    need: &Need,
+) -> Result<HealingMove, Obstacle> {
+    let Need { from, cause, bytes, .. } = *need;
+    if partition.leader == NO_LEADER || fault_of(cx, partition, partition.leader).is_some() {
+        return Err(Obstacle::NoLeader);
+    }
+    match (survey.halt.or(need.obstacle), survey.choose_target(partition, from, cause, bytes)) {
+        // The operator can add a broker or free space while the delay runs.
+        (Some(Obstacle::Delay(_)), Err(obstacle)) if obstacle != Obstacle::Queued => Err(obstacle),
+        (Some(obstacle), _) | (None, Err(obstacle)) => Err(obstacle),
+        (None, Ok(to)) => Ok(HealingMove { from, to, bytes, cause }),
+    }
+}
+
+fn estimated_bytes(cx: &dyn Context, key: Key, partition: &PartitionImage) -> Option<u64> {
+    let reports = || partition.isr.iter().filter_map(|id| cx.report(*id));
+    let listed = reports().filter_map(|report| report.sizes.get(&key).copied()).max();
+    listed.or_else(|| reports().filter_map(|report| report.other_bytes_max).min())
 }

@@ -1,8 +1,10 @@
 //! Describes the running moves, and why other replicas wait.
 
+use super::Healer;
+use super::marks::stored_healing_state;
 use crate::config::internal::HealingSettings;
 use crate::health::Problem;
-use crate::meta::Controller;
+use crate::meta::controller::context::Context;
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::types::{Millis, NodeId, Partition};
 use std::collections::BTreeMap;
@@ -100,45 +102,42 @@ impl Obstacle {
     }
 }
 
-impl Controller {
-    pub(crate) fn healing_status(&self) -> HealingStatus {
-        let moves = self.state.recorded_healing_moves().filter_map(|(topic, index, _)| {
-            Some((self.state.topic_by_id(topic)?.name.clone(), index, self.state.healing_move(topic, index)?))
+impl Healer {
+    pub fn status(&self, cx: &dyn Context) -> HealingStatus {
+        let moves = cx.image().recorded_healing_moves().filter_map(|(topic, index, _)| {
+            Some((cx.image().topic_by_id(topic)?.name.clone(), index, cx.image().healing_move(topic, index)?))
         });
         let moves: Vec<(String, Partition, HealingMove)> = moves.collect();
-        let mut waits = self.healer.waits.clone();
-        for (node, _) in self.healer.overused.keys() {
-            let mut recent = moves.iter().map(|running| running.2).chain(self.healer.ended.iter().map(|ended| ended.1));
+        let mut waits = self.waits.clone();
+        for (node, _) in self.overused.keys() {
+            let mut recent = moves.iter().map(|running| running.2).chain(self.ended.iter().map(|ended| ended.1));
             if waits.keys().all(|wait| wait.0 != *node) && recent.all(|recent| recent.from != *node) {
                 waits.insert((*node, Cause::DiskUsage, Obstacle::NothingToMove), 0);
             }
         }
         let waits = waits.into_iter().map(|((node, cause, obstacle), replicas)| {
-            let (reason, detail, hint) = obstacle.describe(node, self.now);
+            let (reason, detail, hint) = obstacle.describe(node, cx.now());
             Wait { node, cause, replicas, reason, detail, hint }
         });
         HealingStatus {
-            is_enabled: HealingSettings::of(&self.settings).is_enabled,
-            is_paused: self.stored_healing_state().is_paused,
+            is_enabled: HealingSettings::of(cx.settings()).is_enabled,
+            is_paused: stored_healing_state(cx).is_paused,
             moves,
             waits: waits.collect(),
         }
     }
 
     /// Only warnings: the faults themselves are reported by their own evidence.
-    pub(crate) fn healing_problems(&self) -> Vec<Problem> {
-        if !self.active {
-            return Vec::new();
-        }
+    pub fn problems(&self, cx: &dyn Context) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut leaving: BTreeMap<NodeId, usize> = BTreeMap::new();
-        self.state.recorded_healing_moves().for_each(|(.., recorded)| *leaving.entry(recorded.from).or_default() += 1);
-        for (&(node, cause, obstacle), &replicas) in &self.healer.waits {
+        cx.image().recorded_healing_moves().for_each(|(.., recorded)| *leaving.entry(recorded.from).or_default() += 1);
+        for (&(node, cause, obstacle), &replicas) in &self.waits {
             if obstacle == Obstacle::Queued {
                 *leaving.entry(node).or_default() += replicas;
                 continue;
             }
-            let (_, detail, hint) = obstacle.describe(node, self.now);
+            let (_, detail, hint) = obstacle.describe(node, cx.now());
             let cause = format!("self-healing waits to move {replicas} of its replicas ({}): {detail}", cause.name());
             problems.push(Problem { node, kind: "healing_waits", is_warning: true, cause, hint });
         }

@@ -1,20 +1,22 @@
 //! The brokers' disks and load with the planned moves charged, and the choice of a move's target.
 
 use super::Fault;
+use super::Healer;
+use super::marks::{maintenance, stored_healing_state};
 use super::status::Obstacle;
 use crate::config::internal::HealingSettings;
+use crate::meta::controller::context::Context;
 use crate::meta::controller::cordon::is_fully_cordoned;
-use crate::meta::controller::place_by_disk::{Usage, usable_file_systems};
+use crate::meta::controller::place::{usable_file_systems, usage_of};
 use crate::meta::healing::DirReport;
 use crate::meta::healing_move::{Cause, HealingMove};
-use crate::meta::{Controller, NO_LEADER, PartitionImage, directory};
+use crate::meta::{NO_LEADER, PartitionImage, directory};
+use crate::placement::{Fit, Usage};
 use crate::types::NodeId;
 use std::collections::BTreeMap;
 
 /// Maximum number of moves that a broker receives at once, and that it serves as the leader.
 pub(super) const MOVES_PER_BROKER_MAX: usize = 5;
-/// Relief ends this many points below `self.healing.disk.percent`.
-const RELIEF_POINTS: u64 = 10;
 
 #[derive(Default)]
 pub(super) struct BrokerLoad {
@@ -37,10 +39,6 @@ pub(super) struct Survey {
     pub brokers: BTreeMap<NodeId, BrokerLoad>,
     /// Why no move may start.
     pub halt: Option<Obstacle>,
-}
-
-pub(super) fn relieved_percent(settings: HealingSettings) -> u64 {
-    settings.disk_percent.saturating_sub(RELIEF_POINTS)
 }
 
 impl Survey {
@@ -86,35 +84,39 @@ impl Survey {
         if targets.is_empty() {
             return Err(if cause == Cause::RackSpread { Obstacle::NoRack } else { Obstacle::NoBroker });
         }
-        // A missing replica is worse than a well-filled disk, so it may use half of the space above the upper limit.
-        let limit =
-            if is_optional { relieved_percent(self.settings) } else { 50 + self.settings.disk_percent.min(100) / 2 };
+        let disk = self.settings.disk_limit;
+        let limit = if is_optional { disk.relieved_percent() } else { disk.overfilled_percent() };
         let after = |broker: &BrokerLoad| broker.emptiest.map(|usage| usage.with(broker.incoming_bytes).with(bytes));
         targets.retain(|(_, broker)| {
             !broker.is_full && after(broker).map_or(!is_optional, |usage| usage.bytes_above(limit) == 0)
         });
         // A better target is waited for if it is busy.
-        let class = |broker: &BrokerLoad| (in_rack(broker), broker.is_demoted, broker.emptiest.is_none());
-        let best = targets.iter().map(|(_, broker)| class(broker)).min().ok_or(Obstacle::NoSpace(limit))?;
+        let fit = |broker: &BrokerLoad| Fit::new(in_rack(broker), broker.is_demoted, disk.space_with(after(broker), 0));
+        let best = targets.iter().map(|(_, broker)| fit(broker)).min().ok_or(Obstacle::NoSpace(limit))?;
         let can_serve = self.brokers.get(&partition.leader).is_some_and(|leader| leader.serving < MOVES_PER_BROKER_MAX);
-        targets.retain(|(_, broker)| can_serve && class(broker) == best && broker.receiving < MOVES_PER_BROKER_MAX);
+        targets.retain(|(_, broker)| can_serve && fit(broker) == best && broker.receiving < MOVES_PER_BROKER_MAX);
         let chosen = targets.into_iter().min_by_key(|(_, broker)| (after(broker).map(Usage::percent), broker.replicas));
         chosen.map(|(id, _)| id).ok_or(Obstacle::Queued)
     }
 }
 
-impl Controller {
+impl Healer {
     /// `replicas` has the number of replicas on each broker that holds any.
-    pub(super) fn survey(&self, settings: HealingSettings, replicas: &BTreeMap<NodeId, usize>) -> Survey {
-        let per_dir = usize::try_from(self.settings.max_partitions_per_log_dir).unwrap_or(usize::MAX);
-        let mut survey = Survey { settings, brokers: BTreeMap::new(), halt: self.reason_to_halt(replicas) };
-        for broker in self.state.brokers() {
-            let dirs = self.report(broker.id).map(|report| report.dirs.as_slice()).unwrap_or_default();
+    pub(super) fn survey(
+        &self,
+        cx: &dyn Context,
+        settings: HealingSettings,
+        replicas: &BTreeMap<NodeId, usize>,
+    ) -> Survey {
+        let per_dir = usize::try_from(cx.settings().max_partitions_per_log_dir).unwrap_or(usize::MAX);
+        let mut survey = Survey { settings, brokers: BTreeMap::new(), halt: reason_to_halt(cx, replicas) };
+        for broker in cx.image().brokers() {
+            let dirs = cx.report(broker.id).map(|report| report.dirs.as_slice()).unwrap_or_default();
             let is_stalled = dirs.iter().any(|dir| dir.is_stalled);
             let load = BrokerLoad {
                 rack: broker.rack.clone(),
-                takes_replicas: broker.is_active() && !is_stalled && !is_fully_cordoned(&self.state, broker),
-                is_demoted: self.state.tables().demotions.contains(&broker.id),
+                takes_replicas: broker.is_active() && !is_stalled && !is_fully_cordoned(cx.image(), broker),
+                is_demoted: cx.image().tables().demotions.contains(&broker.id),
                 is_full: !dirs.is_empty() && dirs.iter().all(|dir| dir.is_full || dir.is_cordoned),
                 emptiest: usable_file_systems(broker, dirs).into_values().min_by_key(|usage| usage.percent()),
                 replicas: replicas.get(&broker.id).copied().unwrap_or_default(),
@@ -123,69 +125,69 @@ impl Controller {
             };
             survey.brokers.insert(broker.id, load);
         }
-        for (topic, index, recorded) in self.state.recorded_healing_moves() {
-            let running = self.state.partition(topic, index).filter(|partition| recorded.is_running(partition));
+        for (topic, index, recorded) in cx.image().recorded_healing_moves() {
+            let running = cx.image().partition(topic, index).filter(|partition| recorded.is_running(partition));
             let leader = running.map(|partition| partition.leader);
-            survey.charge(recorded, leader.filter(|id| *id != NO_LEADER && self.is_active_broker(recorded.to)));
+            survey.charge(recorded, leader.filter(|id| *id != NO_LEADER && cx.is_active_broker(recorded.to)));
         }
-        self.healer.ended.iter().for_each(|(_, ended)| survey.charge(*ended, None));
+        self.ended.iter().for_each(|(_, ended)| survey.charge(*ended, None));
         survey
     }
 
-    fn reason_to_halt(&self, replicas: &BTreeMap<NodeId, usize>) -> Option<Obstacle> {
-        if self.stored_healing_state().is_paused {
-            return Some(Obstacle::Paused);
-        }
-        let (mut down, mut all) = (0, 0);
-        let mut racks: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
-        // A lost broker whose replicas are all replaced is no part of a new outage.
-        for broker in self.state.brokers().filter(|broker| !broker.fenced || replicas.contains_key(&broker.id)) {
-            let lost = usize::from(broker.fenced && self.maintenance(broker.id).is_none());
-            (down, all) = (down + lost, all + 1);
-            if let Some(rack) = &broker.rack {
-                let counts = racks.entry(rack.as_str()).or_default();
-                *counts = (counts.0 + lost, counts.1 + 1);
-            }
-        }
-        if down * 3 > all {
-            return Some(Obstacle::TooManyDown(down, all));
-        }
-        racks.values().any(|(down, all)| *all > 1 && down == all).then_some(Obstacle::RackDown)
-    }
-
-    pub(super) fn fault_of(&self, partition: &PartitionImage, node: NodeId) -> Option<Fault> {
-        if !self.is_registered(node) || self.state.broker(node).is_some_and(|broker| broker.fenced) {
-            return Some(Fault { node, dir: None, cause: Cause::BrokerDown });
-        }
-        let dir = partition.directory(node);
-        if !self.is_directory_online(node, dir) {
-            return Some(Fault { node, dir: Some(dir), cause: Cause::DirOffline });
-        }
-        let stalled = self.reported_dir(partition, node).filter(|dir| dir.is_stalled)?;
-        Some(Fault { node, dir: Some(stalled.id), cause: Cause::DirStalled })
-    }
-
-    pub(super) fn reported_dir(&self, partition: &PartitionImage, node: NodeId) -> Option<&DirReport> {
-        let id = partition.directory(node);
-        match self.report(node)?.dirs.as_slice() {
-            [only] if !directory::is_known(id) => Some(only),
-            dirs => dirs.iter().find(|dir| dir.id == id),
-        }
-    }
-
     /// Notes the file systems that need relief. A broker without a report starts afresh.
-    pub(super) fn find_overused(&mut self, settings: HealingSettings) {
-        let mut overused = BTreeMap::new();
-        for broker in self.state.brokers().filter(|broker| broker.is_active() && settings.disk_percent < 100) {
-            for dir in self.report(broker.id).into_iter().flat_map(|report| &report.dirs) {
+    pub(super) fn find_overused(&mut self, cx: &dyn Context, settings: HealingSettings) {
+        let (disk, mut overused) = (settings.disk_limit, BTreeMap::new());
+        for broker in cx.image().brokers().filter(|broker| broker.is_active() && disk.percent() < 100) {
+            for dir in cx.report(broker.id).into_iter().flat_map(|report| &report.dirs) {
                 let key = (broker.id, dir.file_system);
-                let since = self.healer.overused.get(&key).copied();
-                let limit = if since.is_some() { relieved_percent(settings) } else { settings.disk_percent };
-                if Usage::of(dir).is_some_and(|usage| usage.bytes_above(limit) > 0) {
-                    overused.insert(key, since.unwrap_or(self.now));
+                let since = self.overused.get(&key).copied();
+                let limit = if since.is_some() { disk.relieved_percent() } else { disk.percent() };
+                if usage_of(dir).is_some_and(|usage| usage.bytes_above(limit) > 0) {
+                    overused.insert(key, since.unwrap_or(cx.now()));
                 }
             }
         }
-        self.healer.overused = overused;
+        self.overused = overused;
+    }
+}
+
+fn reason_to_halt(cx: &dyn Context, replicas: &BTreeMap<NodeId, usize>) -> Option<Obstacle> {
+    if stored_healing_state(cx).is_paused {
+        return Some(Obstacle::Paused);
+    }
+    let (mut down, mut all) = (0, 0);
+    let mut racks: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
+    // A lost broker whose replicas are all replaced is no part of a new outage.
+    for broker in cx.image().brokers().filter(|broker| !broker.fenced || replicas.contains_key(&broker.id)) {
+        let lost = usize::from(broker.fenced && maintenance(cx, broker.id).is_none());
+        (down, all) = (down + lost, all + 1);
+        if let Some(rack) = &broker.rack {
+            let counts = racks.entry(rack.as_str()).or_default();
+            *counts = (counts.0 + lost, counts.1 + 1);
+        }
+    }
+    if down * 3 > all {
+        return Some(Obstacle::TooManyDown(down, all));
+    }
+    racks.values().any(|(down, all)| *all > 1 && down == all).then_some(Obstacle::RackDown)
+}
+
+pub(super) fn fault_of(cx: &dyn Context, partition: &PartitionImage, node: NodeId) -> Option<Fault> {
+    if !cx.is_registered(node) || cx.image().broker(node).is_some_and(|broker| broker.fenced) {
+        return Some(Fault { node, dir: None, cause: Cause::BrokerDown });
+    }
+    let dir = partition.directory(node);
+    if !cx.is_directory_online(node, dir) {
+        return Some(Fault { node, dir: Some(dir), cause: Cause::DirOffline });
+    }
+    let stalled = reported_dir(cx, partition, node).filter(|dir| dir.is_stalled)?;
+    Some(Fault { node, dir: Some(stalled.id), cause: Cause::DirStalled })
+}
+
+pub(super) fn reported_dir<'a>(cx: &'a dyn Context, partition: &PartitionImage, node: NodeId) -> Option<&'a DirReport> {
+    let id = partition.directory(node);
+    match cx.report(node)?.dirs.as_slice() {
+        [only] if !directory::is_known(id) => Some(only),
+        dirs => dirs.iter().find(|dir| dir.id == id),
     }
 }

@@ -45,7 +45,8 @@ impl Cluster {
             self.0.next_batch();
             self.0.commit_batch(0);
             self.0.now += 1;
-            most = most.max(self.0.tick_healer(self.0.now));
+            let now = self.0.now;
+            most = most.max(self.0.with_healer(|healer, cx| healer.tick(cx, now)));
         }
         most
     }
@@ -141,7 +142,7 @@ fn a_maintenance_mark_expires() {
     cluster.check_waits(2_900, &["maintenance"]);
     cluster.run(400);
     assert_eq!(cluster.moves(), [(0, 4)]);
-    assert!(cluster.0.stored_healing_state().maintenance.is_empty());
+    assert!(super::marks::stored_healing_state(&cluster.0).maintenance.is_empty());
 }
 
 #[test]

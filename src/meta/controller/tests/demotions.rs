@@ -84,6 +84,18 @@ fn a_slow_follower_leaves_the_isr() {
 }
 
 #[test]
+fn the_slowest_of_several_slow_disks_leaves_the_isr() {
+    let mut controller = trio();
+    for second in 1..=12 {
+        for (id, probe_ms) in [(1, 600), (2, 600), (3, 6_000)] {
+            let dirs = vec![DirReport { probe_ms, ..DirReport::default() }];
+            controller.on_health_report(second * 1_000, id, 1, HealthReport { dirs, ..HealthReport::default() });
+        }
+    }
+    assert_eq!(controller.state().partition(TOPIC, 0).unwrap().isr, [1, 2]);
+}
+
+#[test]
 fn slowness_leaves_two_replicas_in_the_isr() {
     let controller = &mut trio();
     controller.apply(vec![MetadataRecord::partition(TOPIC, 0, vec![1, 2])]);

@@ -66,12 +66,12 @@ impl Offsets {
 
     /// Whether `floor` is still valid for the partition.
     pub fn is_current(&self, part: &TopicPartition, floor: Floor) -> bool {
-        floor.age == self.age && !self.is_in_doubt(part)
+        floor.age == self.age && !self.has_pending_deletion(part)
     }
 
     /// Records the acknowledgement of a commit that was sent at `age`.
     pub fn committed(&mut self, part: &TopicPartition, offset: Offset, age: u64) {
-        if age == self.age && !self.is_in_doubt(part) {
+        if age == self.age && !self.has_pending_deletion(part) {
             let known = self.known.entry(part.clone()).or_default();
             known.floor = known.floor.max(Some(offset));
         }
@@ -79,7 +79,7 @@ impl Offsets {
 
     /// The minimum offset that an OffsetFetch sent now must return.
     pub fn floor(&self, part: &TopicPartition) -> Floor {
-        let known = self.known.get(part).filter(|_| !self.is_in_doubt(part));
+        let known = self.known.get(part).filter(|_| !self.has_pending_deletion(part));
         Floor { at_least: known.and_then(|known| known.floor), age: self.age }
     }
 
@@ -147,7 +147,7 @@ impl Offsets {
             return;
         };
         for (part, floor) in self.pending_deletions.remove(at).floors {
-            if !self.is_in_doubt(&part) {
+            if !self.has_pending_deletion(&part) {
                 let known = self.known.entry(part).or_default();
                 known.floor = known.floor.max(Some(floor));
             }
@@ -159,7 +159,7 @@ impl Offsets {
         self.pending_deletions.iter().any(|deletion| deletion.topic.is_none())
     }
 
-    fn is_in_doubt(&self, part: &TopicPartition) -> bool {
+    fn has_pending_deletion(&self, part: &TopicPartition) -> bool {
         self.pending_deletions.iter().any(|deletion| deletion.covers(part))
     }
 }

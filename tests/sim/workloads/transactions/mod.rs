@@ -74,7 +74,7 @@ impl Cluster {
             let AnyClient::TxnReader(reader) = &mut self.clients[index].client else { continue };
             let Some(topic_id) = self.topics[reader.partition.0].id else { continue };
             let acked_end = self.oracle.transactions.acked_end(reader.partition);
-            for (host, machine) in self.hosts.iter().enumerate().filter(|(h, _)| Some(*h) != self.faults.afflicted) {
+            for (host, machine) in self.hosts.iter().enumerate().filter(|(h, _)| !self.faults.afflicts(*h)) {
                 let store = machine.process.as_ref().map(|process| &process.store);
                 if let Some(offsets) = store.and_then(|store| store.offsets((topic_id, reader.partition.1))) {
                     let (position, end) = (offsets.start, offsets.end.max(acked_end));

@@ -35,7 +35,7 @@ use reader::{Reader, log_offsets};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use trust::{Doubt, Judge};
+use trust::{Unconfirmed, Verifier};
 
 /// Failure code for a group without a dead-letter topic.
 pub const NO_DEAD_LETTER_TOPIC: &str = "NO_DEAD_LETTER_TOPIC";
@@ -55,6 +55,8 @@ pub struct TopicSummary {
     pub sent: u64,
     /// The part of `sent` that lacks its headers, because only the dead letter's copy was left.
     pub without_headers: u64,
+    /// The part of `sent` that was found by its offset alone, because its dead letter does not identify it.
+    pub unidentified: u64,
     /// Dead letters that were written twice, or whose record an interrupted run has sent.
     pub duplicates: u64,
     /// Dead letters without a copy whose original is gone.
@@ -144,7 +146,7 @@ impl Redrive {
             group: &self.group,
             is_dry_run,
             reader: Reader::new(kafka)?,
-            judge: Judge::new(&self.group, &self.trust),
+            verifier: Verifier::new(&self.group, &self.trust),
             pending: load_offsets(kafka, &pending_group)?,
             pending_group,
             sent: BTreeMap::new(),
@@ -166,7 +168,7 @@ impl Redrive {
             kafka.reset_deadline();
             kafka.delete_groups(std::slice::from_ref(&run.pending_group))?.into_values().try_for_each(|done| done)?;
         }
-        Ok(Summary { topics: run.summaries, skipped: run.judge.skipped })
+        Ok(Summary { topics: run.summaries, skipped: run.verifier.skipped })
     }
 }
 
@@ -177,7 +179,7 @@ struct Run<'a> {
     group: &'a str,
     is_dry_run: bool,
     reader: Reader,
-    judge: Judge<'a>,
+    verifier: Verifier<'a>,
     pending_group: String,
     pending: Offsets,
     /// The records that this run or an interrupted one has sent, by topic.
@@ -222,8 +224,8 @@ impl Run<'_> {
 
     fn send(&mut self, kafka: &mut Kafka, source: &TopicPartition, letters: Vec<DeadLetter>) -> Result<(), Failure> {
         let topic = &source.0;
-        if !self.judge.accepts_topic(kafka, topic)? {
-            return letters.iter().try_for_each(|(origin, ..)| self.judge.refuse(origin, Doubt::TopicNotRead));
+        if !self.verifier.accepts_topic(kafka, topic)? {
+            return letters.iter().try_for_each(|(origin, ..)| self.verifier.refuse(origin, Unconfirmed::TopicNotRead));
         }
         if !self.summaries.contains_key(topic) {
             self.summaries.insert(topic.clone(), check_topic(kafka, topic)?);
@@ -245,15 +247,15 @@ impl Run<'_> {
             let found = originals.get(&origin.offset);
             let is_original =
                 found.filter(|_| !has_copy).map_or(Some(true), |found| identity.matches(topic_id, found.0));
-            if is_original.is_none() && !self.judge.is_named(topic) {
-                self.judge.refuse(&origin, Doubt::RecordMayDiffer)?;
+            if is_original.is_none() && !self.verifier.is_named(topic) {
+                self.verifier.refuse(&origin, Unconfirmed::RecordMayDiffer)?;
                 continue;
             }
             let found = found.filter(|_| is_original != Some(false)).map(|(_, message)| message);
             let original = found.filter(|found| !has_copy || (found.key == copy.key && found.value == copy.value));
             let has_existed = target == *source && (0..log.end).contains(&origin.offset);
-            if has_copy && original.is_none() && (found.is_some() || !has_existed) && !self.judge.is_named(topic) {
-                self.judge.refuse(&origin, Doubt::CopyDiffers)?;
+            if has_copy && original.is_none() && (found.is_some() || !has_existed) && !self.verifier.is_named(topic) {
+                self.verifier.refuse(&origin, Unconfirmed::CopyDiffers)?;
                 continue;
             }
             let Some(mut message) = original.cloned().or(has_copy.then_some(copy)) else {
@@ -266,6 +268,7 @@ impl Run<'_> {
             if sent.insert(origin.fingerprint(message.key.as_deref(), message.value.as_deref())) {
                 summary.sent += 1;
                 summary.without_headers += u64::from(original.is_none());
+                summary.unidentified += u64::from(!has_copy && identity.is_unknown());
                 origin.mark(&mut message, self.group);
                 messages.push(message);
             } else {

@@ -67,6 +67,11 @@ impl Identity {
         Identity { topic_id: text("topic.id").and_then(TopicId::from_text), timestamp, given_up_at: letter.timestamp }
     }
 
+    /// Whether the dead letter says nothing about its record but the offset.
+    pub fn is_unknown(self) -> bool {
+        self.topic_id.is_none() && self.timestamp.is_none()
+    }
+
     /// Whether a record at the dead letter's offset is the original. `None` if it may be a restored copy, or another.
     pub fn matches(self, topic_id: TopicId, timestamp: i64) -> Option<bool> {
         match (self.topic_id.map(|own| own == topic_id), self.timestamp.map(|own| own == timestamp)) {

@@ -19,14 +19,14 @@ pub struct Trust {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Doubt {
+pub(super) enum Unconfirmed {
     TopicNotRead,
     CopyDiffers,
     RecordMayDiffer,
 }
 
 /// Applies a [`Trust`] during one run.
-pub(super) struct Judge<'a> {
+pub(super) struct Verifier<'a> {
     group: &'a str,
     trust: &'a Trust,
     /// The topics in which the group has a start offset. A subscription alone, which needs no `READ`, sets none.
@@ -34,9 +34,9 @@ pub(super) struct Judge<'a> {
     pub skipped: u64,
 }
 
-impl<'a> Judge<'a> {
-    pub fn new(group: &'a str, trust: &'a Trust) -> Judge<'a> {
-        Judge { group, trust, topics_read: None, skipped: 0 }
+impl<'a> Verifier<'a> {
+    pub fn new(group: &'a str, trust: &'a Trust) -> Verifier<'a> {
+        Verifier { group, trust, topics_read: None, skipped: 0 }
     }
 
     /// Whether the group reads the topic, or the operator has named it.
@@ -58,18 +58,18 @@ impl<'a> Judge<'a> {
     }
 
     /// Skips a dead letter, or ends the run.
-    pub fn refuse(&mut self, origin: &Origin, doubt: Doubt) -> Result<(), Failure> {
+    pub fn refuse(&mut self, origin: &Origin, reason: Unconfirmed) -> Result<(), Failure> {
         if self.trust.skips_others {
             self.skipped += 1;
             return Ok(());
         }
         let (topic, index, offset) = (excerpt(&origin.partition.0), origin.partition.1, origin.offset);
-        let why = match doubt {
-            Doubt::TopicNotRead => format!("group {} has no start offset in that topic", self.group),
-            Doubt::RecordMayDiffer => {
+        let why = match reason {
+            Unconfirmed::TopicNotRead => format!("group {} has no start offset in that topic", self.group),
+            Unconfirmed::RecordMayDiffer => {
                 "the record there may be another, because it is newer or the topic was recreated".to_owned()
             }
-            Doubt::CopyDiffers => "its copy does not match the topic, which may have been recreated".to_owned(),
+            Unconfirmed::CopyDiffers => "its copy does not match the topic, which may have been recreated".to_owned(),
         };
         let message = format!("a dead letter names {topic}-{index} at offset {offset}, but {why}");
         Err(Failure::new("UNCONFIRMED_DEAD_LETTER", message).hint(

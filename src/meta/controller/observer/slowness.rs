@@ -1,8 +1,8 @@
 //! Finds a broker whose disk or network is persistently much slower than those of the others.
 
-use super::Controller;
-use super::reports::FaultHistory;
+use super::{FaultHistory, Observer};
 use crate::config::excerpt;
+use crate::meta::controller::context::Context;
 use crate::types::{Millis, NodeId};
 
 /// Nothing is slow that takes less than the stall timeout divided by this.
@@ -26,31 +26,32 @@ fn median(mut values: Vec<Millis>) -> Option<Millis> {
     values.get(values.len() / 2).copied()
 }
 
-impl Controller {
+impl Observer {
     pub(super) fn judge_speed(
         &self,
+        cx: &dyn Context,
         id: NodeId,
         history: &mut FaultHistory,
         stall_timeout_ms: Millis,
     ) -> Option<Slowness> {
-        let since = history.slow_since.take().unwrap_or(self.now);
+        let since = history.slow_since.take().unwrap_or(cx.now());
         let floor_ms = stall_timeout_ms / FLOOR_DIVISOR;
-        let slowness = self.slow_disk(id, floor_ms).or_else(|| self.slow_replication(id, floor_ms))?;
+        let slowness = self.slow_disk(cx, id, floor_ms).or_else(|| self.slow_replication(cx, id, floor_ms))?;
         history.slow_since = Some(since);
         // The other brokers take over the load, which must not get them demoted in turn.
-        let mut marks = self.state.tables().demotions.iter();
+        let mut marks = cx.image().tables().demotions.iter();
         let is_first = marks.all(|(other, mark)| {
             let is_in_the_way = mark.cause.is_some() && (mark.is_slow || !slowness.delays_writes);
-            !is_in_the_way || *other == id || !self.is_active_broker(*other)
+            !is_in_the_way || *other == id || !cx.is_active_broker(*other)
         });
-        (is_first && self.now.saturating_sub(since) >= stall_timeout_ms / PERIOD_DIVISOR).then_some(slowness)
+        (is_first && cx.now().saturating_sub(since) >= stall_timeout_ms / PERIOD_DIVISOR).then_some(slowness)
     }
 
-    fn slow_disk(&self, id: NodeId, floor_ms: Millis) -> Option<Slowness> {
-        let dir = self.report(id)?.slowest_dir().filter(|dir| dir.probe_ms > floor_ms)?;
+    fn slow_disk(&self, cx: &dyn Context, id: NodeId, floor_ms: Millis) -> Option<Slowness> {
+        let dir = self.report(cx, id)?.slowest_dir().filter(|dir| dir.probe_ms > floor_ms)?;
         let others_ms =
-            median(self.peer_reports(id).filter_map(|(_, report)| Some(report.slowest_dir()?.probe_ms)).collect())?;
-        (others_ms <= floor_ms && dir.probe_ms >= others_ms.saturating_mul(FACTOR)).then(|| {
+            median(self.peer_reports(cx, id).filter_map(|(_, report)| Some(report.slowest_dir()?.probe_ms)).collect())?;
+        (dir.probe_ms >= others_ms.saturating_mul(FACTOR)).then(|| {
             let (path, probe_ms) = (excerpt(&dir.path), dir.probe_ms);
             let cause = format!(
                 "synced writes took {probe_ms} ms in log directory {path}, and {others_ms} ms on other brokers"
@@ -60,9 +61,9 @@ impl Controller {
     }
 
     /// Compares the replication to and from a broker with that between the others.
-    fn slow_replication(&self, id: NodeId, floor_ms: Millis) -> Option<Slowness> {
+    fn slow_replication(&self, cx: &dyn Context, id: NodeId, floor_ms: Millis) -> Option<Slowness> {
         let (mut as_follower, mut between_others) = (Vec::new(), Vec::new());
-        for (follower, ms) in self.peer_reports(id).flat_map(|(_, report)| &report.round_trips_ms) {
+        for (follower, ms) in self.peer_reports(cx, id).flat_map(|(_, report)| &report.round_trips_ms) {
             if *follower == id { &mut as_follower } else { &mut between_others }.push(*ms);
         }
         let others_ms = median(between_others);
@@ -73,9 +74,10 @@ impl Controller {
             return Some(Slowness { cause, delays_writes: true });
         }
         // With one follower, either may be at fault. Once it follows, it can be compared with the others.
-        let followers = &self.report(id)?.round_trips_ms;
-        let has_fast_disk =
-            |id: &NodeId| self.report(*id).and_then(|it| it.slowest_dir()).is_some_and(|dir| dir.probe_ms <= floor_ms);
+        let followers = &self.report(cx, id)?.round_trips_ms;
+        let has_fast_disk = |id: &NodeId| {
+            self.report(cx, *id).and_then(|it| it.slowest_dir()).is_some_and(|dir| dir.probe_ms <= floor_ms)
+        };
         let limit_ms = if others_ms.is_some() { limit_ms } else { floor_ms.saturating_mul(LEADER_FLOORS) };
         let ms = *followers.values().min().filter(|ms| **ms > limit_ms)?;
         (followers.len() > 1 && followers.keys().all(has_fast_disk)).then(|| Slowness {

@@ -58,7 +58,7 @@ impl Harness {
     /// As [`Harness::new`], once the job has the log.
     fn promoting() -> Harness {
         let mut harness = Harness::new();
-        while harness.manager.promotions.is_empty() {
+        while !harness.manager.moves.has_promotions() {
             assert!(harness.run_job());
         }
         harness
@@ -163,7 +163,7 @@ fn queries_and_settings_wait_for_a_promotion() {
 fn the_target_has_the_latest_log_start_offset_before_it_has_the_log() {
     let mut harness = Harness::new();
     harness.submit(Effect::Trim { log: LOG, generation: 0, start: 3, reason: Deletion::Order });
-    while harness.manager.promotions.is_empty() {
+    while !harness.manager.moves.has_promotions() {
         assert!(harness.run_job());
     }
     let starts = read_offsets(&harness.disks[1].power_cut_all_lost(), LOG_STARTS).unwrap();

@@ -1,21 +1,22 @@
 //! The end of a move: a future log that has caught up replaces its source.
 //!
 //! The target directory first checkpoints the log start offset, while the log is still in use. A job then copies the
-//! rest and opens the copy. The log's operations are [held](super::hold) meanwhile, and so are its queries. The node
+//! rest and opens the copy. The log's operations are [held](crate::storage::hold) meanwhile, and so are its queries. The node
 //! keeps its generation and its state, and only sees the results later.
 
-use super::flush::{Flusher, Task};
-use super::hold::Awaited;
-use super::job::{Blocking, SharedJob, Work, Worker};
-use super::moves::FutureLog;
-use super::open::OpenRequest;
-use super::recover::{OpenResult, describe};
-use super::{StorageManager, checkpoint_key};
+use super::{FutureLog, Moves, forget_in_checkpoints};
 use crate::event::{Opened, StorageError, StorageQuery};
 use crate::log::Checks;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, LogConfig, Opening, Transfer};
 use crate::step::Input;
+use crate::storage::checkpoint_key;
+use crate::storage::context::Cx;
+use crate::storage::flush::{Flusher, Task};
+use crate::storage::hold::Awaited;
+use crate::storage::job::{Blocking, SharedJob, Work, Worker};
+use crate::storage::recover::{OpenResult, describe};
 use crate::types::{LogId, Millis};
+use crate::types::{Offset, Partition};
 use std::sync::{Arc, Mutex};
 
 /// A promotion whose job has the log.
@@ -24,12 +25,12 @@ pub(super) struct Promotion<D: Disk> {
     /// The name of the log's directory, if the log was deleted meanwhile.
     deleted: Option<String>,
     /// The queries that wait for the log, with their tokens.
-    pub queries: Vec<(u64, StorageQuery)>,
+    queries: Vec<(u64, StorageQuery)>,
     /// The log's settings, if they have changed meanwhile.
-    pub config: Option<Arc<LogConfig>>,
+    config: Option<Arc<LogConfig>>,
 }
 
-pub(super) struct PromoteJob<D: Disk> {
+pub(in crate::storage) struct PromoteJob<D: Disk> {
     log: LogId,
     generation: u32,
     old: Log<D>,
@@ -118,59 +119,108 @@ fn reopen<D: Disk>(disk: D, dir: usize, old: &Log<D>, now: Millis) -> DiskResult
     Ok((log, Opened { epochs, damaged: found.damaged, ..describe(dir, found) }))
 }
 
-impl<D: Disk> StorageManager<D> {
+/// The result of a promotion, with the queries that have waited for it.
+pub(in crate::storage) struct Promoted<D: Disk> {
+    pub done: OpenResult<D>,
+    pub queries: Vec<(u64, StorageQuery)>,
+}
+
+impl<D: Disk> Moves<D> {
+    pub fn is_promoting(&self, log: LogId) -> bool {
+        self.promotions.contains_key(&log)
+    }
+
+    pub fn has_promotions(&self) -> bool {
+        !self.promotions.is_empty()
+    }
+
+    /// The log start offsets of the future logs that a directory's checkpoint must have.
+    pub fn future_log_starts(&self, dir: usize) -> impl Iterator<Item = ((String, Partition), Offset)> {
+        let futures = self.future_logs.values().filter(move |future| future.dir == dir);
+        futures.filter_map(|future| Some((checkpoint_key(&future.name), future.checkpoint?.1)))
+    }
+
+    /// The generation, the directory and the log start offset of a future log, if checkpoint `id` is its latest.
+    pub fn checkpointed(&self, log: LogId, id: u64) -> Option<(u32, usize, Offset)> {
+        let future = self.future_logs.get(&log)?;
+        let (_, start) = future.checkpoint.filter(|(current, _)| *current == id)?;
+        Some((future.generation, future.dir, start))
+    }
+
+    /// Keeps a query until the log's promotion is done. The log must have one.
+    pub fn postpone_query(&mut self, log: LogId, token: u64, query: StorageQuery) {
+        self.promotions.get_mut(&log).expect("the log is being promoted").queries.push((token, query));
+    }
+
+    /// Changes a log's settings, at once or after its promotion.
+    pub fn configure_log(&mut self, cx: &mut Cx<'_, D>, log: LogId, config: Arc<LogConfig>) {
+        if let Some(promotion) = self.promotions.get_mut(&log) {
+            promotion.config = Some(config);
+        } else if let Some(open) = cx.log_mut(log) {
+            open.configure(config);
+        }
+    }
+
+    /// Postpones the deletion of a log until its promotion is done. Returns its directory's name, if it has a promotion.
+    pub fn postpone_deletion(&mut self, cx: &mut Cx<'_, D>, log: LogId) -> Option<String> {
+        let promotion = self.promotions.get_mut(&log)?;
+        promotion.deleted = Some(cx.entry(log)?.name.dir_name());
+        promotion.deleted.clone()
+    }
+
+    /// The name of a log's directory, if the log was deleted during its promotion.
+    pub fn take_postponed_deletion(&mut self, log: LogId) -> Option<String> {
+        self.promotions.get_mut(&log)?.deleted.take()
+    }
+
+    /// Takes the log back from its promotion, if it has one. Blocks unless the job has run.
+    pub fn finish_promotion(&mut self, log: LogId) -> Option<Promoted<D>> {
+        let Promotion { job, queries, config, .. } = self.promotions.remove(&log)?;
+        let mut done = job.into_result();
+        if let (Ok((open, _)), Some(config)) = (&mut done.result, config) {
+            open.configure(config);
+        }
+        Some(Promoted { done, queries })
+    }
+
     /// Carries out an [`Effect::Settle`](crate::step::Effect::Settle).
-    pub(super) fn promote_future_log(&mut self, log: LogId, generation: u32) {
-        let Some(entry) = self.entry(log) else { return };
+    pub fn promote_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
+        let Some(entry) = cx.entry(log) else { return };
         let (previous, name) = (std::mem::replace(&mut entry.generation, generation), entry.name.dir_name());
         match self.future_logs.get_mut(&log).filter(|future| future.generation == previous) {
             Some(future) => {
                 future.generation = generation;
-                self.checkpoint_future_log(log);
+                self.checkpoint_future_log(cx, log);
             }
             // A later request has cancelled or redirected the move, and the log remains in use.
             None if generation == previous => {}
             None => {
                 let error = StorageError::new(format!("cannot move {name}: the log has no copy"));
-                self.out.inputs.push(Input::Opened { log, generation, result: Err(error) });
+                cx.out.inputs.push(Input::Opened { log, generation, result: Err(error) });
             }
         }
     }
 
     /// The log start offset must be durable in the target before the copy gets its name.
-    fn checkpoint_future_log(&mut self, log: LogId) {
-        let (id, start) = (self.holds.next_id(), self.log_mut(log).map_or(0, |open| open.start()));
+    pub fn checkpoint_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
+        let (id, start) = (cx.holds.next_id(), cx.log_mut(log).map_or(0, |open| open.start()));
         let Some(future) = self.future_logs.get_mut(&log) else { return };
         future.checkpoint = Some((id, start));
         let (dir, name) = (future.dir, future.name.clone());
-        self.forget_in_checkpoints(dir, &name);
-        self.dirs[dir].tasks.push(Task::Promote { log, id });
-    }
-
-    /// The flusher has written checkpoint `id` of a future log, or has failed to.
-    pub(super) fn future_log_checkpointed(&mut self, now: Millis, log: LogId, id: u64, error: Option<DiskError>) {
-        let Some(future) = self.future_logs.get(&log) else { return };
-        let Some((_, start)) = future.checkpoint.filter(|(current, _)| *current == id) else { return };
-        let (generation, dir) = (future.generation, future.dir);
-        let offline = || DiskError { kind: DiskErrorKind::Io, what: self.dirs[dir].offline_error().message };
-        let error = error.or_else(|| (!self.dirs[dir].online).then(offline));
-        // The job must not meet a half-created segment. With writers, this call was held until the log had no job.
-        self.wait_for_jobs(now, log);
-        match self.open_log(log, generation).map(|(_, open)| open.start()) {
-            Ok(current) if current == start || error.is_some() => self.start_promotion(now, log, error),
-            Ok(_) => self.checkpoint_future_log(log),
-            // The log was truncated or reopened meanwhile, so the copy is stale.
-            Err(_) => {
-                let current = self.entry(log).map_or(generation, |entry| entry.generation);
-                self.start_move(log, current, dir);
-            }
-        }
+        forget_in_checkpoints(cx, dir, &name);
+        cx.dirs[dir].tasks.push(Task::Promote { log, id });
     }
 
     /// Hands an open log and its future log to a job.
-    fn start_promotion(&mut self, now: Millis, log: LogId, checkpoint_error: Option<DiskError>) {
+    pub fn start_promotion(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        now: Millis,
+        log: LogId,
+        checkpoint_error: Option<DiskError>,
+    ) {
         let future = self.future_logs.remove(&log);
-        let entry = self.entry(log).expect("an open log has an entry");
+        let entry = cx.entry(log).expect("an open log has an entry");
         let (Some(old), Some(FutureLog { generation, name, dir, copy: Ok(copy), .. })) = (entry.log.take(), future)
         else {
             unreachable!("only an open log with a copy is promoted");
@@ -179,15 +229,15 @@ impl<D: Disk> StorageManager<D> {
         (entry.dir, entry.leaving, entry.start, entry.in_job) = (dir, Some(from), Some(old.start()), true);
         entry.promotions = entry.promotions.wrapping_add(1);
         // A later log of this name is created there only after a round, and so after the cancellation.
-        self.dirs[from].tasks.push(Task::CancelAppends(name.dir_name()));
-        self.dirs[from].stale.insert(checkpoint_key(&name));
+        cx.dirs[from].tasks.push(Task::CancelAppends(name.dir_name()));
+        cx.dirs[from].stale.insert(checkpoint_key(&name));
         // The copy may replace a stale directory of the same name.
-        let target = &mut self.dirs[dir];
+        let target = &mut cx.dirs[dir];
         target.log_count -= usize::from(target.unopened.remove(&name.dir_name()));
         // Until the job is done, the log counts in both directories.
         target.log_count += 1;
-        let (source, target) = ((from, self.dirs[from].disk.clone()), (dir, self.dirs[dir].disk.clone()));
-        let [source_flusher, target_flusher] = [from, dir].map(|index| Arc::clone(&self.dirs[index].flusher));
+        let (source, target) = ((from, cx.dirs[from].disk.clone()), (dir, cx.dirs[dir].disk.clone()));
+        let [source_flusher, target_flusher] = [from, dir].map(|index| Arc::clone(&cx.dirs[index].flusher));
         let job = PromoteJob {
             log,
             generation,
@@ -202,40 +252,7 @@ impl<D: Disk> StorageManager<D> {
         };
         let job = SharedJob::new(job);
         self.promotions.insert(log, Promotion { job: job.clone(), deleted: None, queries: Vec::new(), config: None });
-        let id = self.holds.begin(log, generation, Awaited::Promotion);
-        self.spawn(Worker::Recovery(dir), Work::Promote { log, id, job });
-    }
-
-    /// Postpones the deletion of a log until its promotion is done, and returns false if it has none. A new log of the
-    /// same name waits from now on.
-    pub(super) fn delete_after_promotion(&mut self, log: LogId) -> bool {
-        let name = self.entry(log).map(|entry| entry.name.dir_name());
-        let (Some(name), Some(promotion)) = (name, self.promotions.get_mut(&log)) else { return false };
-        self.deleting.entry(name.clone()).or_default();
-        promotion.deleted = Some(name);
-        true
-    }
-
-    /// If a log was deleted during its promotion, returns the logs that wait for its name.
-    pub(super) fn take_postponed_deletion(&mut self, log: LogId) -> Option<Vec<OpenRequest>> {
-        let name = self.promotions.get_mut(&log)?.deleted.take()?;
-        Some(self.deleting.remove(&name).unwrap_or_default())
-    }
-
-    /// Takes the log back from its promotion, if it has one. Blocks unless the job has run. The caller runs the held
-    /// operations afterwards.
-    pub(super) fn finish_promotion(&mut self, now: Millis, log: LogId) {
-        let Some(Promotion { job, queries, config, .. }) = self.promotions.remove(&log) else { return };
-        let mut done = job.into_result();
-        if let (Ok((open, _)), Some(config)) = (&mut done.result, config) {
-            open.configure(config);
-        }
-        self.opened(done);
-        for (token, query) in queries {
-            self.resume_query(now, token, query);
-        }
+        let id = cx.holds.begin(log, generation, Awaited::Promotion);
+        cx.spawn(Worker::Recovery(dir), Work::Promote { log, id, job });
     }
 }
-
-#[cfg(test)]
-mod tests;

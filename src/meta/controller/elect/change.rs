@@ -5,29 +5,24 @@
 //! with the longest log; and the live replica with the
 //! [most data](super::unclean), if the topic allows unclean election, or if the ISR and ELR are both empty and the last
 //! known leader is back. That replica may lack acknowledged records, so the partition is marked as recovering and an
-//! error is logged. Within the ISR and within the ELR, the best [rank](super::leader_rank) comes first.
+//! error is logged. Within the ISR and within the ELR, the best [rank](super::rank) comes first.
 //!
 //! Unlike in Kafka, the last ISR member stays in the ISR when its broker is fenced. The effect is the same: it and the
 //! ELR members have every acknowledged record, and the first of them to return may lead.
 
 mod after_crash;
 
-use super::Controller;
-use super::command::{Election, PartitionResult, PartitionSelection, Refusal, Reply};
-use super::leader_rank::Rank;
-use super::replication_policy::ReplicationPolicy;
+use super::rank::Rank;
 use super::unclean::Absence;
-use crate::error::ErrorCode;
-use crate::event::Level;
-use crate::meta::image::{PartitionImage, TopicImage};
+use crate::meta::controller::replication_policy::ReplicationPolicy;
+use crate::meta::image::PartitionImage;
 use crate::meta::record::PartitionChangeRecord;
-use crate::meta::{LEADER_UNCHANGED, MetadataRecord, NO_LEADER, directory};
+use crate::meta::{LEADER_UNCHANGED, NO_LEADER, directory};
 use crate::types::{NodeId, Partition, TopicId, Uuid};
-use std::collections::BTreeSet;
 
 /// How a change chooses the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ElectionMode {
+pub(in crate::meta::controller) enum ElectionMode {
     /// The current leader, or else the first eligible replica.
     KeepLeader,
     /// The preferred replica, or else like `KeepLeader`.
@@ -52,7 +47,7 @@ enum ElectionResult {
 
 /// The target state of a partition.
 #[derive(Debug)]
-pub(super) struct PartitionChangeBuilder<'a> {
+pub(in crate::meta::controller) struct PartitionChangeBuilder<'a> {
     topic: TopicId,
     index: Partition,
     current: &'a PartitionImage,
@@ -68,7 +63,7 @@ pub(super) struct PartitionChangeBuilder<'a> {
     /// Log directory assignments that are not in the image yet.
     pub new_directories: Vec<(NodeId, Uuid)>,
     /// A broker that is being fenced or registers again, which the image does not show yet.
-    leaving: Option<NodeId>,
+    pub(super) leaving: Option<NodeId>,
     elr: Vec<NodeId>,
     last_known: Vec<NodeId>,
 }
@@ -98,6 +93,11 @@ impl<'a> PartitionChangeBuilder<'a> {
             elr: was.elr.clone(),
             last_known: was.last_known_elr.clone(),
         }
+    }
+
+    /// Empties the ISR and the ELR, because the replica on `id` is damaged and is elected all the same.
+    pub(super) fn give_up_members(&mut self, id: NodeId) {
+        (self.lost, self.isr, self.elr) = (Some(id), Vec::new(), Vec::new());
     }
 
     /// The log directory of a broker's replica.
@@ -296,7 +296,7 @@ impl<'a> PartitionChangeBuilder<'a> {
         self.policy.logs.most_complete((self.topic, self.index), &candidates, awaits_data)
     }
 
-    fn rank(&self, id: NodeId) -> Rank {
+    pub(super) fn rank(&self, id: NodeId) -> Rank {
         self.policy.ranks.of(id, self.directory(id), (self.topic, self.index))
     }
 
@@ -307,175 +307,7 @@ impl<'a> PartitionChangeBuilder<'a> {
 
 /// Whether a leader has every acknowledged record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cleanness {
+pub(in crate::meta::controller) enum Cleanness {
     Clean,
     Unclean,
-}
-
-impl Controller {
-    /// Returns the record of a change, and logs an error if the election was unclean.
-    pub(super) fn build(
-        &mut self,
-        topic: &str,
-        change: Option<(PartitionChangeRecord, Cleanness)>,
-    ) -> Option<PartitionChangeRecord> {
-        let (record, cleanness) = change?;
-        if cleanness == Cleanness::Unclean {
-            let message = format!(
-                "unclean election: broker {} is the new leader of {topic}-{}; any acknowledged records that it does \
-                 not have are lost",
-                record.leader, record.partition_id
-            );
-            self.log(Level::Error, message);
-            self.unclean_elections += 1;
-        }
-        Some(record)
-    }
-
-    pub(super) fn decide_elect(
-        &mut self,
-        election: Election,
-        chosen: PartitionSelection,
-    ) -> (Vec<MetadataRecord>, Reply) {
-        let all = chosen.is_none();
-        let partitions = chosen.unwrap_or_else(|| self.every_partition());
-        let mut records = Vec::new();
-        let mut results: Vec<PartitionResult> = Vec::new();
-        let mut seen: BTreeSet<(String, Partition)> = BTreeSet::new();
-        for (topic, index) in partitions {
-            if !seen.insert((topic.clone(), index)) {
-                continue;
-            }
-            let result = self.elect_one(&topic, index, election).map(|record| records.push(record));
-            if !(all && result.as_ref().is_err_and(|refusal| refusal.code == ErrorCode::ElectionNotNeeded)) {
-                results.push((topic, index, result));
-            }
-        }
-        (records, Reply::Elected(results))
-    }
-
-    fn elect_one(&mut self, name: &str, index: Partition, election: Election) -> Result<MetadataRecord, Refusal> {
-        let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
-        let topic = self.state.topic(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;
-        let partition = self
-            .state
-            .partition(topic.id, index)
-            .ok_or_else(|| unknown(format!("No such partition as {name}-{index}")))?;
-        let needed = match election {
-            Election::Preferred => partition.replicas.first() != Some(&partition.leader),
-            Election::Unclean => partition.leader == NO_LEADER,
-        };
-        if !needed {
-            let message = "Leader election not needed for topic partition.";
-            return Err(Refusal::new(ErrorCode::ElectionNotNeeded, message));
-        }
-        let rules = self.replication_policy(name);
-        let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
-        let is_demoted = partition.replicas.first().is_some_and(|id| change.rank(*id) != Rank::Healthy);
-        change.mode = match election {
-            Election::Preferred => ElectionMode::Preferred,
-            Election::Unclean => ElectionMode::UncleanNow,
-        };
-        let mut built = change.build(&|id, directory| self.may_serve(id, directory));
-        let has_copy = |id: &NodeId| !partition.adding.contains(id) && self.may_serve(*id, partition.directory(*id));
-        if built.is_none() && election == Election::Unclean && partition.replicas.iter().any(has_copy) {
-            let message = "The replicas have not reported the ends of their logs yet. Try again in a moment.";
-            return Err(Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message));
-        }
-        if built.is_none() && election == Election::Unclean {
-            // A damaged replica counts as lost while another replica may have the missing records. An explicit unclean
-            // election overrides this.
-            let is_damaged = |id: NodeId| partition.directory(id) == directory::LOST && !partition.adding.contains(&id);
-            let is_candidate = |id: &NodeId| self.is_active_broker(*id) && is_damaged(*id);
-            let damaged: Vec<NodeId> = partition.replicas.iter().copied().filter(is_candidate).collect();
-            // A damaged replica that is still in the ISR reports no log end.
-            let most = rules.logs.most_complete((topic.id, index), &damaged, false).or(damaged.first().copied());
-            built = most.and_then(|damaged| {
-                let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
-                (change.mode, change.lost) = (ElectionMode::UncleanNow, Some(damaged));
-                (change.isr, change.elr) = (Vec::new(), Vec::new());
-                change.build(&|id, _| id == damaged)
-            });
-        }
-        if built.is_none() && election == Election::Unclean {
-            let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
-            change.mode = ElectionMode::UncleanAnyReplica;
-            built = change.build(&|id, directory| self.may_serve(id, directory));
-        }
-        match (self.build(name, built), election) {
-            (Some(record), _) => Ok(MetadataRecord::PartitionChange(record)),
-            (None, Election::Preferred) => {
-                let message = match is_demoted {
-                    true => "The preferred leader is demoted, or its replica has a fault.",
-                    false => "The preferred leader was not available.",
-                };
-                Err(Refusal::new(ErrorCode::PreferredLeaderNotAvailable, message))
-            }
-            (None, Election::Unclean) => {
-                let message = "Eligible topic partition leaders are not available.";
-                Err(Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message))
-            }
-        }
-    }
-
-    /// Moves leadership back to the preferred replicas (`auto.leader.rebalance.enable`).
-    pub(super) fn elect_preferred_everywhere(&mut self) -> Vec<MetadataRecord> {
-        // A leader with a full disk refuses producers, and hands over each partition only once a minute.
-        let has_full_dir =
-            |id: &NodeId| self.report(*id).is_some_and(|report| report.dirs.iter().any(|dir| dir.is_full));
-        let full: Vec<NodeId> = self.state.brokers().map(|broker| broker.id).filter(has_full_dir).collect();
-        let is_not_preferred = |_: &TopicImage, p: &PartitionImage| {
-            p.leader != NO_LEADER && p.replicas.first().is_some_and(|id| *id != p.leader && !full.contains(id))
-        };
-        self.change_where(&is_not_preferred, |change, _| change.mode = ElectionMode::Preferred, None)
-    }
-
-    /// Elects leaders for leaderless partitions whose topics allow unclean election.
-    pub(super) fn elect_where_unclean_is_allowed(&mut self) -> Vec<MetadataRecord> {
-        self.change_where(&|_, p| p.leader == NO_LEADER, |_, _| {}, None)
-    }
-
-    /// Applies `alter` to all partitions selected by `wanted` and returns the records. Broker `also` is treated as
-    /// active. Elections may be unclean if the topic allows it.
-    pub(super) fn change_where(
-        &mut self,
-        wanted: &dyn Fn(&TopicImage, &PartitionImage) -> bool,
-        alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
-        also: Option<NodeId>,
-    ) -> Vec<MetadataRecord> {
-        self.change_without(&|topic, _, partition| wanted(topic, partition), alter, also, None)
-    }
-
-    /// Like `change_where`, but broker `without` cannot be elected.
-    pub(super) fn change_without(
-        &mut self,
-        wanted: &dyn Fn(&TopicImage, Partition, &PartitionImage) -> bool,
-        alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
-        also: Option<NodeId>,
-        without: Option<NodeId>,
-    ) -> Vec<MetadataRecord> {
-        let may_lead = |id: NodeId, directory: Uuid| {
-            let is_active = Some(id) == also || self.is_active_broker(id);
-            Some(id) != without && is_active && self.is_directory_online(id, directory)
-        };
-        let mut built = Vec::new();
-        for topic in self.state.topics() {
-            let mut known = None;
-            for (index, partition) in (0..).zip(&topic.partitions).filter(|(index, p)| wanted(topic, *index, p)) {
-                let rules = known.get_or_insert_with(|| self.replication_policy(&topic.name));
-                let mut change = PartitionChangeBuilder::new(topic.id, index, partition, rules);
-                change.leaving = without;
-                if rules.settings.unclean_leader_election_enable {
-                    change.mode = ElectionMode::Unclean;
-                }
-                alter(&mut change, rules);
-                if let Some(change) = change.build(&may_lead) {
-                    built.push((topic.name.clone(), change));
-                }
-            }
-        }
-        let records = built.into_iter().filter_map(|(topic, change)| self.build(&topic, Some(change)));
-        let records: Vec<PartitionChangeRecord> = records.collect();
-        records.into_iter().map(MetadataRecord::PartitionChange).collect()
-    }
 }

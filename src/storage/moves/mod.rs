@@ -1,16 +1,29 @@
 //! Moving a log to another log directory (KIP-113). A job copies it to a future log while it is in use. Its
-//! [promotion](super::promotion) then completes the move.
+//! [promotion](promotion) then completes the move.
 //!
 //! A throttled copy is a series of jobs. The promotion copies whatever is left, so the series may end at any point.
 
-use super::job::{Outcome, Work, Worker};
-use super::{StorageManager, checkpoint_key};
+mod promotion;
+mod relief;
+#[cfg(test)]
+mod tests;
+
+pub(super) use promotion::{PromoteJob, Promoted};
+#[cfg(test)]
+pub(super) use relief::relief_target;
+
 use crate::config::BrokerSettings;
+use crate::config::key::setting;
 use crate::event::{Level, LogName};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Transfer};
 use crate::step::Input;
+use crate::storage::checkpoint_key;
+use crate::storage::context::Cx;
+use crate::storage::job::{Outcome, Work, Worker};
 use crate::types::{LogId, Millis, Offset};
-use std::collections::VecDeque;
+use promotion::Promotion;
+use relief::Relief;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A future log has caught up once a round copies no more than this.
 const CAUGHT_UP_BYTES: u64 = 4 << 20;
@@ -21,7 +34,7 @@ const STEPS_PER_SECOND: u64 = 4;
 const STEP_MS: Millis = 1_000 / STEPS_PER_SECOND as Millis;
 
 /// Throttled copies, which share the node's rate.
-pub(super) struct Pacer<D: Disk> {
+struct Pacer<D: Disk> {
     /// `replica.alter.log.dirs.io.max.bytes.per.second`, if it sets a limit.
     rate: Option<u64>,
     /// Copies that wait for their next step. Those that have begun come first, so that they finish early.
@@ -29,30 +42,25 @@ pub(super) struct Pacer<D: Disk> {
     next_at: Millis,
 }
 
-impl<D: Disk> Pacer<D> {
-    pub fn new() -> Self {
-        Pacer { rate: None, waiting: VecDeque::new(), next_at: 0 }
-    }
-
-    pub fn configure(&mut self, settings: &BrokerSettings) {
-        let text = settings.value("replica.alter.log.dirs.io.max.bytes.per.second").unwrap_or_default();
-        self.rate = text.trim().parse::<u64>().ok().filter(|rate| *rate < i64::MAX as u64);
-    }
-
-    pub fn deadline(&self) -> Option<Millis> {
-        (!self.waiting.is_empty()).then_some(self.next_at)
-    }
+pub(super) struct Moves<D: Disk> {
+    /// The target directory of each log that is moving.
+    targets: BTreeMap<LogId, usize>,
+    pacer: Pacer<D>,
+    relief: Relief,
+    /// Future logs that have caught up and wait to be promoted.
+    future_logs: BTreeMap<LogId, FutureLog<D>>,
+    promotions: BTreeMap<LogId, Promotion<D>>,
 }
 
 /// A copy that has nearly caught up, or the reason why there is none.
 pub(super) struct FutureLog<D: Disk> {
     log: LogId,
-    pub generation: u32,
-    pub name: LogName,
-    pub dir: usize,
-    pub copy: DiskResult<Transfer<D>>,
+    generation: u32,
+    name: LogName,
+    dir: usize,
+    copy: DiskResult<Transfer<D>>,
     /// Once its promotion is requested: the id of the latest checkpoint for it, and the log start offset in that.
-    pub checkpoint: Option<(u64, Offset)>,
+    checkpoint: Option<(u64, Offset)>,
     /// The part of its time that the last step did not need.
     unused_ms: Millis,
 }
@@ -140,23 +148,58 @@ fn catch_up<D: Disk>(copy: &mut Transfer<D>, target: &D, reserve_bytes: u64) -> 
     Ok(())
 }
 
-impl<D: Disk> StorageManager<D> {
+impl<D: Disk> Moves<D> {
+    pub fn new() -> Self {
+        let pacer = Pacer { rate: None, waiting: VecDeque::new(), next_at: 0 };
+        Moves {
+            targets: BTreeMap::new(),
+            pacer,
+            relief: Relief::default(),
+            future_logs: BTreeMap::new(),
+            promotions: BTreeMap::new(),
+        }
+    }
+
+    pub fn configure(&mut self, settings: &BrokerSettings) {
+        let rate: i64 = setting!(settings, "replica.alter.log.dirs.io.max.bytes.per.second");
+        self.pacer.rate = u64::try_from(rate).ok().filter(|_| rate < i64::MAX);
+    }
+
+    /// When [`Moves::pace`] is due.
+    pub fn deadline(&self) -> Option<Millis> {
+        (!self.pacer.waiting.is_empty()).then_some(self.pacer.next_at)
+    }
+
+    pub fn is_moving(&self, log: LogId) -> bool {
+        self.targets.contains_key(&log)
+    }
+
+    /// The logs that are moving to a directory.
+    pub fn arriving(&self, dir: usize) -> impl Iterator<Item = LogId> {
+        self.targets.iter().filter(move |(_, to)| **to == dir).map(|(log, _)| *log)
+    }
+
+    /// A log has been opened, which ends its move.
+    pub fn opened(&mut self, log: LogId) {
+        self.targets.remove(&log);
+    }
+
     /// Starts to move a log to `dir`. If it is there already, this cancels a move in progress.
-    pub(super) fn start_move(&mut self, log: LogId, generation: u32, dir: usize) {
-        self.abandon_future_log(log);
-        let is_busy = self.busy.contains(&log);
-        let is_online = self.dirs.get(dir).is_some_and(|dir| dir.online);
-        let Some(entry) = self.entry(log) else { return };
+    pub fn start(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32, dir: usize) {
+        self.abandon_future_log(cx, log);
+        let is_busy = cx.busy.contains(&log);
+        let is_online = cx.dirs.get(dir).is_some_and(|dir| dir.online);
+        let Some(entry) = cx.entry(log) else { return };
         let name = entry.name.clone();
         if !is_online {
             let message = format!("cannot move {}: the target log directory is offline", name.dir_name());
-            return self.report(Level::Warn, message);
+            return cx.report(Level::Warn, message);
         }
         if is_busy || entry.log.as_ref().is_none_or(Log::has_unfinished_swap) {
             entry.deferred_move = Some(dir);
             return;
         }
-        let Ok((from, open)) = self.open_log(log, generation) else { return };
+        let Ok((from, open)) = cx.open_log(log, generation) else { return };
         let is_preallocated = open.has_spare_room() || open.config().preallocate;
         let preallocated = open.segments().last().filter(|_| is_preallocated);
         let log_bytes = open.size_bytes();
@@ -164,11 +207,11 @@ impl<D: Disk> StorageManager<D> {
             return;
         }
         // Compaction would replace a copied segment with another file of the same name.
-        self.busy.insert(log);
-        self.move_targets.insert(log, dir);
-        self.report(Level::Info, format!("moving {} to {}", name.dir_name(), self.dirs[dir].path.display()));
-        let source = self.dirs[from].disk.clone();
-        let target = self.dirs[dir].mark_in_use().map(|()| self.dirs[dir].disk.clone());
+        cx.busy.insert(log);
+        self.targets.insert(log, dir);
+        cx.report(Level::Info, format!("moving {} to {}", name.dir_name(), cx.dirs[dir].path.display()));
+        let source = cx.dirs[from].disk.clone();
+        let target = cx.dirs[dir].mark_in_use().map(|()| cx.dirs[dir].disk.clone());
         let (copy, step_bytes) = (None, None);
         let job = CopyJob {
             log,
@@ -183,39 +226,38 @@ impl<D: Disk> StorageManager<D> {
             reserve_bytes: 0,
             log_bytes,
         };
-        if self.copy_rate(&job).is_some() {
+        if self.copy_rate(cx, &job).is_some() {
             self.pacer.waiting.push_back(Box::new(job));
         } else {
-            self.spawn_copy(Box::new(job), None);
+            spawn_copy(cx, Box::new(job), None);
         }
     }
 
-    pub(super) fn copy_paused(&mut self, now: Millis, job: Box<CopyJob<D>>) {
+    pub fn copy_paused(&mut self, cx: &mut Cx<'_, D>, now: Millis, job: Box<CopyJob<D>>) {
         self.pacer.waiting.push_front(job);
-        self.pace_moves(now);
+        self.pace(cx, now);
     }
 
     /// Starts the next step of a throttled copy, if that is due.
-    pub(super) fn pace_moves(&mut self, now: Millis) {
-        if self.pacer.deadline().is_none_or(|at| at > now) {
+    pub fn pace(&mut self, cx: &mut Cx<'_, D>, now: Millis) {
+        if self.deadline().is_none_or(|at| at > now) {
             return;
         }
         for mut job in std::mem::take(&mut self.pacer.waiting) {
-            let log_bytes = self.open_log(job.log, job.generation).map(|(_, open)| open.size_bytes());
-            let is_redirected =
-                self.entry(job.log).and_then(|entry| entry.deferred_move).is_some_and(|to| to != job.dir);
-            let Some(log_bytes) = log_bytes.ok().filter(|_| !is_redirected && self.dirs[job.dir].online) else {
-                self.spawn_copy(job, Some(0));
+            let log_bytes = cx.open_log(job.log, job.generation).map(|(_, open)| open.size_bytes());
+            let is_redirected = cx.entry(job.log).and_then(|entry| entry.deferred_move).is_some_and(|to| to != job.dir);
+            let Some(log_bytes) = log_bytes.ok().filter(|_| !is_redirected && cx.dirs[job.dir].online) else {
+                spawn_copy(cx, job, Some(0));
                 continue;
             };
-            match self.copy_rate(&job) {
-                None => self.spawn_copy(job, None),
+            match self.copy_rate(cx, &job) {
+                None => spawn_copy(cx, job, None),
                 Some(_) if self.pacer.next_at > now => self.pacer.waiting.push_back(job),
                 Some(rate) => {
                     // No operator watches an automatic move, so it has to outrun the producers.
                     let growth = if self.is_relief(&job) { log_bytes.saturating_sub(job.log_bytes) } else { 0 };
                     (job.log_bytes, self.pacer.next_at) = (log_bytes, now + STEP_MS);
-                    self.spawn_copy(job, Some((rate / STEPS_PER_SECOND).max(1) + growth));
+                    spawn_copy(cx, job, Some((rate / STEPS_PER_SECOND).max(1) + growth));
                 }
             }
         }
@@ -225,77 +267,76 @@ impl<D: Disk> StorageManager<D> {
         self.relief.current == Some((job.log, job.dir))
     }
 
-    fn copy_rate(&self, job: &CopyJob<D>) -> Option<u64> {
-        if self.is_relief(job) { Some(self.healing.copy_bytes_per_second) } else { self.pacer.rate }
+    fn copy_rate(&self, cx: &Cx<'_, D>, job: &CopyJob<D>) -> Option<u64> {
+        if self.is_relief(job) { Some(cx.healing.copy_bytes_per_second) } else { self.pacer.rate }
     }
 
-    fn spawn_copy(&mut self, mut job: Box<CopyJob<D>>, step_bytes: Option<u64>) {
-        if self.dirs[job.dir].health.is_full {
-            job.target = Err(at_reserve());
-        }
-        job.reserve_bytes =
-            self.dirs[job.dir].health.space.map_or(0, |space| self.healing.reserve_of(space.total_bytes));
-        job.step_bytes = step_bytes;
-        self.spawn(Worker::Mover(job.dir), Work::Copy(job));
-    }
-
-    pub(super) fn start_deferred_move(&mut self, log: LogId) {
-        let Some(entry) = self.entry(log) else { return };
+    pub fn start_deferred(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
+        let Some(entry) = cx.entry(log) else { return };
         if let Some(dir) = entry.deferred_move.take() {
             let generation = entry.generation;
-            self.start_move(log, generation, dir);
+            self.start(cx, log, generation, dir);
         }
     }
 
-    pub(super) fn copied(&mut self, future: FutureLog<D>) {
+    pub fn copied(&mut self, cx: &mut Cx<'_, D>, future: FutureLog<D>) {
         let (log, generation, dir) = (future.log, future.generation, future.dir);
         self.pacer.next_at -= future.unused_ms;
-        self.busy.remove(&log);
-        self.move_targets.remove(&log);
+        cx.busy.remove(&log);
+        self.targets.remove(&log);
         let failure = match &future.copy {
             // Either disk may be at fault. Normal use will show which.
             Err(error) => Some(error.what.clone()),
-            Ok(_) => (!self.dirs[dir].online).then(|| "the log directory is offline".to_owned()),
+            Ok(_) => (!cx.dirs[dir].online).then(|| "the log directory is offline".to_owned()),
         };
         self.future_logs.insert(log, future);
-        let Some(entry) = self.entry(log) else { return self.abandon_future_log(log) };
+        let Some(entry) = cx.entry(log) else { return self.abandon_future_log(cx, log) };
         let (name, is_redirected) = (entry.name.dir_name(), entry.deferred_move.is_some_and(|other| other != dir));
         if let Some(reason) = failure {
-            self.report(Level::Error, format!("cannot move {name} to {}: {reason}", self.dirs[dir].path.display()));
+            cx.report(Level::Error, format!("cannot move {name} to {}: {reason}", cx.dirs[dir].path.display()));
         } else if !is_redirected {
-            self.move_targets.insert(log, dir);
-            return self.out.inputs.push(Input::Carried { log, generation, dir });
+            self.targets.insert(log, dir);
+            return cx.out.inputs.push(Input::Carried { log, generation, dir });
         }
-        self.abandon_future_log(log);
-        self.start_deferred_move(log);
+        self.abandon_future_log(cx, log);
+        self.start_deferred(cx, log);
     }
 
     /// Whether compaction must leave a log alone.
-    pub(super) fn is_busy(&self, log: LogId) -> bool {
-        self.busy.contains(&log) || self.future_logs.contains_key(&log)
+    pub fn is_busy(&self, busy: &BTreeSet<LogId>, log: LogId) -> bool {
+        busy.contains(&log) || self.future_logs.contains_key(&log)
     }
 
-    pub(super) fn abandon_future_log(&mut self, log: LogId) {
+    pub fn abandon_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         let Some(FutureLog { name, dir, copy, checkpoint, .. }) = self.future_logs.remove(&log) else { return };
-        self.move_targets.remove(&log);
+        self.targets.remove(&log);
         if checkpoint.is_some() {
-            self.forget_in_checkpoints(dir, &name);
+            forget_in_checkpoints(cx, dir, &name);
         }
         if let Ok(copy) = copy {
-            self.spawn(Worker::Mover(dir), Work::AbandonCopy(Box::new(copy)));
+            cx.spawn(Worker::Mover(dir), Work::AbandonCopy(Box::new(copy)));
         }
     }
+}
 
-    /// A promotion has ended with the log in another directory than `dir`.
-    pub(super) fn left_dir(&mut self, dir: usize, name: &LogName) {
-        self.dirs[dir].log_count = self.dirs[dir].log_count.saturating_sub(1);
-        self.forget_in_checkpoints(dir, name);
+fn spawn_copy<D: Disk>(cx: &mut Cx<'_, D>, mut job: Box<CopyJob<D>>, step_bytes: Option<u64>) {
+    if cx.dirs[job.dir].health.is_full {
+        job.target = Err(at_reserve());
     }
+    job.reserve_bytes = cx.dirs[job.dir].health.space.map_or(0, |space| cx.healing.reserve_of(space.total_bytes));
+    job.step_bytes = step_bytes;
+    cx.spawn(Worker::Mover(job.dir), Work::Copy(job));
+}
 
-    pub(super) fn forget_in_checkpoints(&mut self, dir: usize, name: &LogName) {
-        let (dir, key) = (&mut self.dirs[dir], checkpoint_key(name));
-        dir.forget(&key);
-        dir.high_watermarks.remove(&key);
-        (dir.due.log_starts, dir.due.recovery_points, dir.due.cleaner_offsets) = (true, true, true);
-    }
+/// A promotion has ended with the log in another directory than `dir`.
+pub(super) fn left_dir<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, name: &LogName) {
+    cx.dirs[dir].log_count = cx.dirs[dir].log_count.saturating_sub(1);
+    forget_in_checkpoints(cx, dir, name);
+}
+
+fn forget_in_checkpoints<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, name: &LogName) {
+    let (dir, key) = (&mut cx.dirs[dir], checkpoint_key(name));
+    dir.forget(&key);
+    dir.high_watermarks.remove(&key);
+    (dir.due.log_starts, dir.due.recovery_points, dir.due.cleaner_offsets) = (true, true, true);
 }

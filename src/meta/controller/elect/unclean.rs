@@ -4,8 +4,9 @@
 //! Brokers report their log ends in a heartbeat as soon as a partition has no leader. Members of the ISR and ELR do so
 //! only after a crash.
 
-use super::Controller;
-use super::command::LogEnds;
+use super::Elections;
+use crate::meta::controller::command::LogEnds;
+use crate::meta::controller::context::Context;
 use crate::meta::directory::is_online;
 use crate::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId, Uuid};
 use std::collections::BTreeMap;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 
 /// What the controller knows about the logs of the brokers.
 #[derive(Clone, Debug)]
-pub(super) struct BrokerLogs {
+pub(in crate::meta::controller) struct BrokerLogs {
     /// The log ends from each broker's last heartbeat.
     ends: Arc<BTreeMap<NodeId, LogEnds>>,
     inactive: Vec<InactiveBroker>,
@@ -32,7 +33,7 @@ struct InactiveBroker {
 
 /// The state of a replica whose broker cannot lead now, and whose log directory is not known to be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Absence {
+pub(in crate::meta::controller) enum Absence {
     /// The broker runs and is about to be unfenced.
     Starting,
     Down,
@@ -83,16 +84,15 @@ impl BrokerLogs {
     }
 }
 
-impl Controller {
-    pub(super) fn broker_logs(&self) -> BrokerLogs {
-        let inactive = self.state.brokers().filter(|broker| !broker.is_active()).map(|broker| InactiveBroker {
+impl Elections {
+    pub fn logs(&self, cx: &dyn Context) -> BrokerLogs {
+        let inactive = cx.image().brokers().filter(|broker| !broker.is_active()).map(|broker| InactiveBroker {
             id: broker.id,
             log_dirs: broker.log_dirs.clone(),
-            is_starting: !broker.shutting_down && self.has_recent_heartbeat(broker.id),
+            is_starting: !broker.shutting_down && cx.has_recent_heartbeat(broker.id),
         });
-        let serving_ms =
-            self.sessions.iter().map(|(id, session)| (*id, self.now.saturating_sub(session.serving_since))).collect();
-        let session_timeout_ms = self.settings.cluster.broker_session_timeout_ms;
+        let serving_ms = cx.serving_ms();
+        let session_timeout_ms = cx.settings().cluster.broker_session_timeout_ms;
         BrokerLogs { ends: self.log_ends.clone(), inactive: inactive.collect(), serving_ms, session_timeout_ms }
     }
 }

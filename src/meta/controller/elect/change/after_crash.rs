@@ -37,8 +37,8 @@ impl PartitionChangeBuilder<'_> {
         // Outside the ISR and ELR, a later epoch may be a deposed leader's, whose log lacks committed records.
         let best = ahead().find(|id| (offset == 0 || !has_other_epoch(*id)) && !self.adding.contains(id));
         // It may also show that the member has lost a whole epoch, which only another member can settle.
-        let is_in_doubt = ahead().any(has_other_epoch) && missing.iter().any(is_member);
-        let are_enough = missing.is_empty() || (present.len() >= self.policy.min_isr_for(NO_LEADER) && !is_in_doubt);
+        let may_lack_epoch = ahead().any(has_other_epoch) && missing.iter().any(is_member);
+        let are_enough = missing.is_empty() || (present.len() >= self.policy.min_isr_for(NO_LEADER) && !may_lack_epoch);
         let has_waited_for =
             |other: &NodeId| present.iter().any(|id| is_member(id) && logs.has_waited(*id, absence(*other)));
         let (has_waited, best) = (missing.iter().all(has_waited_for), best.unwrap_or(member));

@@ -1,0 +1,85 @@
+//! Leader elections. [`Elections`] holds what they depend on besides the metadata, and when the periodic ones are due.
+
+mod change;
+mod rank;
+mod run;
+mod unclean;
+
+pub(super) use change::{Cleanness, ElectionMode, PartitionChangeBuilder};
+pub(super) use rank::{LeaderRanks, current_ranks};
+pub(super) use run::{
+    change_where, change_without, decide_elect, elect_preferred_everywhere, elect_where_unclean_is_allowed,
+    every_partition,
+};
+pub(super) use unclean::BrokerLogs;
+
+use super::command::LogEnds;
+use crate::config::BrokerSettings;
+use crate::types::{Millis, NodeId};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// How often partitions without a leader are checked for an unclean election, besides after each change of a broker.
+const UNCLEAN_INTERVAL_MS: Millis = 300_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Elections {
+    /// The log ends from each broker's last heartbeat.
+    log_ends: Arc<BTreeMap<NodeId, LogEnds>>,
+    ranks: Arc<LeaderRanks>,
+    /// When the ranks last changed.
+    ranked_at: Millis,
+    /// Time of the next preferred leader election.
+    preferred_at: Option<Millis>,
+    /// Time of the next unclean election attempt for leaderless partitions that allow it.
+    unclean_at: Option<Millis>,
+}
+
+fn next_preferred_at(now: Millis, settings: &BrokerSettings) -> Millis {
+    now.saturating_add(settings.cluster.leader_imbalance_check_interval_ms.max(1))
+}
+
+impl Elections {
+    pub fn activate(&mut self, now: Millis, settings: &BrokerSettings, ranks: LeaderRanks) {
+        (self.ranks, self.ranked_at) = (Arc::new(ranks), 0);
+        self.preferred_at = settings.cluster.auto_leader_rebalance_enable.then(|| next_preferred_at(now, settings));
+        self.unclean_at = Some(now);
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        [self.preferred_at, self.unclean_at].into_iter().flatten().min()
+    }
+
+    /// Brings the next unclean election attempt forward, because a setting may allow it now.
+    pub fn retry_unclean(&mut self, at: Millis) {
+        self.unclean_at = self.unclean_at.map(|_| at);
+    }
+
+    /// Whether an unclean election attempt is due. If so, this schedules the next.
+    pub fn take_due_unclean(&mut self, now: Millis) -> bool {
+        let due = self.unclean_at.as_mut().filter(|at| **at <= now);
+        due.map(|at| *at = now.saturating_add(UNCLEAN_INTERVAL_MS)).is_some()
+    }
+
+    /// Whether a preferred leader election is due. If so, this schedules the next.
+    pub fn take_due_preferred(&mut self, now: Millis, settings: &BrokerSettings) -> bool {
+        let due = self.preferred_at.as_mut().filter(|at| **at <= now);
+        due.map(|at| *at = next_preferred_at(now, settings)).is_some()
+    }
+
+    /// `None` before the broker's first heartbeat to this controller.
+    pub fn log_ends(&self, id: NodeId) -> Option<&LogEnds> {
+        self.log_ends.get(&id)
+    }
+
+    /// Takes the log ends of a heartbeat, and returns whether they may allow an election.
+    pub fn set_log_ends(&mut self, id: NodeId, ends: LogEnds) -> bool {
+        let has_ends = !ends.is_empty();
+        let previous = Arc::make_mut(&mut self.log_ends).insert(id, ends);
+        has_ends || previous.is_none_or(|ends| !ends.is_empty())
+    }
+
+    pub fn forget_log_ends(&mut self, id: NodeId) {
+        Arc::make_mut(&mut self.log_ends).remove(&id);
+    }
+}

@@ -1,0 +1,167 @@
+//! Runs elections: those that an operator asks for, the periodic ones, and those that follow a change of a broker.
+
+use super::change::{ElectionMode, PartitionChangeBuilder};
+use super::rank::Rank;
+use crate::error::ErrorCode;
+use crate::meta::controller::command::{Election, PartitionResult, PartitionSelection, Refusal, Reply};
+use crate::meta::controller::context::Context;
+use crate::meta::controller::replication_policy::ReplicationPolicy;
+use crate::meta::image::{PartitionImage, TopicImage};
+use crate::meta::{MetadataRecord, NO_LEADER, directory};
+use crate::types::{NodeId, Partition, Uuid};
+use std::collections::BTreeSet;
+
+pub(in crate::meta::controller) fn decide_elect(
+    cx: &mut dyn Context,
+    election: Election,
+    chosen: PartitionSelection,
+) -> (Vec<MetadataRecord>, Reply) {
+    let all = chosen.is_none();
+    let partitions = chosen.unwrap_or_else(|| every_partition(cx));
+    let mut records = Vec::new();
+    let mut results: Vec<PartitionResult> = Vec::new();
+    let mut seen: BTreeSet<(String, Partition)> = BTreeSet::new();
+    for (topic, index) in partitions {
+        if !seen.insert((topic.clone(), index)) {
+            continue;
+        }
+        let result = elect_one(cx, &topic, index, election).map(|record| records.push(record));
+        if !(all && result.as_ref().is_err_and(|refusal| refusal.code == ErrorCode::ElectionNotNeeded)) {
+            results.push((topic, index, result));
+        }
+    }
+    (records, Reply::Elected(results))
+}
+
+fn elect_one(
+    cx: &mut dyn Context,
+    name: &str,
+    index: Partition,
+    election: Election,
+) -> Result<MetadataRecord, Refusal> {
+    let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
+    let topic = cx.image().topic(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;
+    let partition =
+        cx.image().partition(topic.id, index).ok_or_else(|| unknown(format!("No such partition as {name}-{index}")))?;
+    let needed = match election {
+        Election::Preferred => partition.replicas.first() != Some(&partition.leader),
+        Election::Unclean => partition.leader == NO_LEADER,
+    };
+    if !needed {
+        let message = "Leader election not needed for topic partition.";
+        return Err(Refusal::new(ErrorCode::ElectionNotNeeded, message));
+    }
+    let rules = cx.replication_policy(name);
+    let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+    let is_demoted = partition.replicas.first().is_some_and(|id| change.rank(*id) != Rank::Healthy);
+    change.mode = match election {
+        Election::Preferred => ElectionMode::Preferred,
+        Election::Unclean => ElectionMode::UncleanNow,
+    };
+    let mut built = change.build(&|id, directory| cx.may_serve(id, directory));
+    let has_copy = |id: &NodeId| !partition.adding.contains(id) && cx.may_serve(*id, partition.directory(*id));
+    if built.is_none() && election == Election::Unclean && partition.replicas.iter().any(has_copy) {
+        let message = "The replicas have not reported the ends of their logs yet. Try again in a moment.";
+        return Err(Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message));
+    }
+    if built.is_none() && election == Election::Unclean {
+        // A damaged replica counts as lost while another replica may have the missing records. An explicit unclean
+        // election overrides this.
+        let is_damaged = |id: NodeId| partition.directory(id) == directory::LOST && !partition.adding.contains(&id);
+        let is_candidate = |id: &NodeId| cx.is_active_broker(*id) && is_damaged(*id);
+        let damaged: Vec<NodeId> = partition.replicas.iter().copied().filter(is_candidate).collect();
+        // A damaged replica that is still in the ISR reports no log end.
+        let most = rules.logs.most_complete((topic.id, index), &damaged, false).or(damaged.first().copied());
+        built = most.and_then(|damaged| {
+            let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+            change.mode = ElectionMode::UncleanNow;
+            change.give_up_members(damaged);
+            change.build(&|id, _| id == damaged)
+        });
+    }
+    if built.is_none() && election == Election::Unclean {
+        let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+        change.mode = ElectionMode::UncleanAnyReplica;
+        built = change.build(&|id, directory| cx.may_serve(id, directory));
+    }
+    match (built, election) {
+        (Some(change), _) => Ok(cx.accept_change(name, change)),
+        (None, Election::Preferred) => {
+            let message = match is_demoted {
+                true => "The preferred leader is demoted, or its replica has a fault.",
+                false => "The preferred leader was not available.",
+            };
+            Err(Refusal::new(ErrorCode::PreferredLeaderNotAvailable, message))
+        }
+        (None, Election::Unclean) => {
+            let message = "Eligible topic partition leaders are not available.";
+            Err(Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message))
+        }
+    }
+}
+
+/// Moves leadership back to the preferred replicas (`auto.leader.rebalance.enable`).
+pub(in crate::meta::controller) fn elect_preferred_everywhere(cx: &mut dyn Context) -> Vec<MetadataRecord> {
+    // A leader with a full disk refuses producers, and hands over each partition only once a minute.
+    let has_full_dir = |id: &NodeId| cx.report(*id).is_some_and(|report| report.dirs.iter().any(|dir| dir.is_full));
+    let full: Vec<NodeId> = cx.image().brokers().map(|broker| broker.id).filter(has_full_dir).collect();
+    let is_not_preferred = |_: &TopicImage, p: &PartitionImage| {
+        p.leader != NO_LEADER && p.replicas.first().is_some_and(|id| *id != p.leader && !full.contains(id))
+    };
+    change_where(cx, &is_not_preferred, |change, _| change.mode = ElectionMode::Preferred, None)
+}
+
+/// Elects leaders for leaderless partitions whose topics allow unclean election.
+pub(in crate::meta::controller) fn elect_where_unclean_is_allowed(cx: &mut dyn Context) -> Vec<MetadataRecord> {
+    change_where(cx, &|_, p| p.leader == NO_LEADER, |_, _| {}, None)
+}
+
+/// Applies `alter` to all partitions selected by `wanted` and returns the records. Broker `also` is treated as
+/// active. Elections may be unclean if the topic allows it.
+pub(in crate::meta::controller) fn change_where(
+    cx: &mut dyn Context,
+    wanted: &dyn Fn(&TopicImage, &PartitionImage) -> bool,
+    alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
+    also: Option<NodeId>,
+) -> Vec<MetadataRecord> {
+    change_without(cx, &|topic, _, partition| wanted(topic, partition), alter, also, None)
+}
+
+/// Like `change_where`, but broker `without` cannot be elected.
+pub(in crate::meta::controller) fn change_without(
+    cx: &mut dyn Context,
+    wanted: &dyn Fn(&TopicImage, Partition, &PartitionImage) -> bool,
+    alter: impl Fn(&mut PartitionChangeBuilder<'_>, &ReplicationPolicy),
+    also: Option<NodeId>,
+    without: Option<NodeId>,
+) -> Vec<MetadataRecord> {
+    let may_lead = |id: NodeId, directory: Uuid| {
+        let is_active = Some(id) == also || cx.is_active_broker(id);
+        Some(id) != without && is_active && cx.is_directory_online(id, directory)
+    };
+    let mut built = Vec::new();
+    for topic in cx.image().topics() {
+        let mut known = None;
+        for (index, partition) in (0..).zip(&topic.partitions).filter(|(index, p)| wanted(topic, *index, p)) {
+            let rules = known.get_or_insert_with(|| cx.replication_policy(&topic.name));
+            let mut change = PartitionChangeBuilder::new(topic.id, index, partition, rules);
+            change.leaving = without;
+            if rules.settings.unclean_leader_election_enable {
+                change.mode = ElectionMode::Unclean;
+            }
+            alter(&mut change, rules);
+            if let Some(change) = change.build(&may_lead) {
+                built.push((topic.name.clone(), change));
+            }
+        }
+    }
+    built.into_iter().map(|(topic, change)| cx.accept_change(&topic, change)).collect()
+}
+
+pub(in crate::meta::controller) fn every_partition(cx: &dyn Context) -> Vec<(String, Partition)> {
+    let of = |topic: &TopicImage| {
+        let name = topic.name.clone();
+        (0..topic.partitions.len()).map(move |index| (name.clone(), index as Partition))
+    };
+    cx.image().topics().flat_map(of).collect()
+}

@@ -1,0 +1,106 @@
+//! Sets and removes the mark of a demoted broker, for an operator or because of a fault.
+
+use super::{FaultHistory, Observer};
+use crate::meta::controller::context::Context;
+use crate::meta::{Image, MetadataRecord};
+
+use crate::event::Level;
+use crate::health::Problem;
+use crate::log_message::LogMessage;
+
+use crate::meta::feature::SLOW_REPLICAS_FEATURE;
+use crate::meta::healing::{Demotion, DemotionField};
+use crate::meta::rows::TableRow;
+use crate::types::{Millis, NodeId};
+
+/// The time without a fault after which a first automatic mark ends, in stall timeouts.
+const GOOD_PERIOD_TIMEOUTS: Millis = 8;
+/// Each further demotion doubles that period, up to this many times.
+const DOUBLINGS_MAX: u32 = 5;
+
+/// An automatic mark that is set or removed, with the line for the log.
+pub(in crate::meta::controller) struct MarkChange {
+    pub record: MetadataRecord,
+    pub level: Level,
+    pub message: String,
+}
+
+/// The records that demote a broker for an operator, or remove its marks of both kinds.
+pub(in crate::meta::controller) fn operator_marks(image: &Image, id: NodeId, is_demoted: bool) -> Vec<MetadataRecord> {
+    // Written even without a change: a snapshot of an older release drops marks that other nodes still have.
+    let mut records = vec![Demotion::record(id, DemotionField::Manual(is_demoted))];
+    if !is_demoted {
+        records.push(Demotion::record(id, DemotionField::Cause(None)));
+        records.extend(image.is_slow_broker(id).then(|| Demotion::record(id, DemotionField::Slow(false))));
+    }
+    records
+}
+
+/// Adds to an automatic mark that the broker is a slow follower. That ends with the mark.
+pub(in crate::meta::controller) fn slow_mark(image: &Image, id: NodeId, is_slow: bool) -> Option<MetadataRecord> {
+    let mark = image.tables().demotions.get(&id)?;
+    let wanted = mark.cause.is_some() && (mark.is_slow || is_slow) && image.all_brokers_support(SLOW_REPLICAS_FEATURE);
+    (wanted != mark.is_slow).then(|| Demotion::record(id, DemotionField::Slow(wanted)))
+}
+
+impl Observer {
+    /// One problem for each demoted broker. It is a warning unless the fault may still be there.
+    pub fn problems(&self, cx: &dyn Context) -> Vec<Problem> {
+        let marks = cx.image().tables().demotions.iter().filter(|(id, _)| cx.image().broker(**id).is_some());
+        let problems = marks.map(|(&node, mark)| {
+            let history = self.histories.get(&node);
+            let is_faulty = history.is_some_and(|history| history.is_unreachable || history.slow_since.is_some());
+            let (cause, when) = match &mark.cause {
+                Some(cause) => (format!("demoted because {cause}"), "once its disk and network work"),
+                None => ("demoted by an operator".to_owned(), "after the maintenance"),
+            };
+            let hint = format!("{when}, run `kq broker promote {node}`");
+            Problem { node, kind: "broker_demoted", is_warning: mark.cause.is_none() || !is_faulty, cause, hint }
+        });
+        problems.collect()
+    }
+
+    /// Marks a broker that has a fault, and removes the mark after a period without one.
+    pub(super) fn judge_mark(
+        &self,
+        cx: &dyn Context,
+        id: NodeId,
+        history: &mut FaultHistory,
+        fault: Option<String>,
+        stall_timeout_ms: Millis,
+    ) -> Option<MarkChange> {
+        let is_marked = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
+        let period_ms = |doublings: u32| stall_timeout_ms.saturating_mul(GOOD_PERIOD_TIMEOUTS << doublings);
+        let is_suspected = fault.is_some() || history.suspected_since.is_some() || history.slow_since.is_some();
+        let is_good = !is_suspected && cx.is_active_broker(id);
+        history.good_since = is_good.then_some(history.good_since.unwrap_or(cx.now()));
+        if let Some(cause) = fault {
+            // A mark is of no use without a healthy broker to take over.
+            if !is_marked && self.peer_reports(cx, id).any(|(peer, _)| !self.is_suspected_unreachable(peer)) {
+                history.demotions = history.demotions.saturating_add(1);
+                let message = LogMessage::new("broker demoted").field("broker", id).field("reason", &cause);
+                let record = Demotion::record(id, DemotionField::Cause(Some(cause)));
+                return Some(MarkChange { record, level: Level::Warn, message: message.finish() });
+            }
+            return None;
+        }
+        let good_ms = cx.now().saturating_sub(history.good_since?);
+        if good_ms < period_ms(history.demotions.saturating_sub(1).min(DOUBLINGS_MAX)) {
+            return None;
+        }
+        history.is_unreachable = false;
+        if is_marked {
+            let message = LogMessage::new("automatic demotion ended").field("broker", id);
+            let message = message.field("reason", format!("no fault for {good_ms} ms")).finish();
+            return Some(MarkChange {
+                record: Demotion::record(id, DemotionField::Cause(None)),
+                level: Level::Info,
+                message,
+            });
+        }
+        if good_ms >= period_ms(DOUBLINGS_MAX + 1) {
+            history.demotions = 0;
+        }
+        None
+    }
+}

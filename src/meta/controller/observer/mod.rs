@@ -1,0 +1,163 @@
+//! [`Observer`]: the brokers' health reports, and the faults that they show. Reports arrive with heartbeats, so no timer
+//! is needed.
+
+mod demotion;
+mod slowness;
+
+pub(super) use demotion::{operator_marks, slow_mark};
+
+use crate::config::internal::HealingSettings;
+use crate::config::{BrokerSettings, excerpt};
+use crate::meta::controller::context::Context;
+use crate::meta::healing::HealthReport;
+use crate::types::{Millis, NodeId};
+use demotion::MarkChange;
+use std::collections::BTreeMap;
+
+/// How long a broker must stay unreachable, in heartbeat intervals. After a pause, its followers retract sooner.
+const UNREACHABLE_HEARTBEATS: Millis = 2;
+
+/// What the active controller has observed of the brokers' health.
+#[derive(Debug, Default)]
+pub(super) struct Observer {
+    reports: BTreeMap<NodeId, ReceivedReport>,
+    histories: BTreeMap<NodeId, FaultHistory>,
+    /// A new controller acts once all brokers have had time to report, or leadership would move to the last of them.
+    first_review_at: Millis,
+    next_review_at: Millis,
+}
+
+#[derive(Debug)]
+struct ReceivedReport {
+    at: Millis,
+    epoch: i64,
+    report: HealthReport,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct FaultHistory {
+    /// Since when its followers have failed to reach it while its heartbeats arrived.
+    suspected_since: Option<Millis>,
+    /// Lasts until a follower reaches it again, or its mark ends.
+    is_unreachable: bool,
+    slow_since: Option<Millis>,
+    good_since: Option<Millis>,
+    /// The number of recent automatic demotions.
+    demotions: u32,
+}
+
+/// The result of the review of one broker.
+pub(super) struct Review {
+    id: NodeId,
+    history: FaultHistory,
+    pub mark: Option<MarkChange>,
+    /// It delays writes as a follower.
+    pub is_slow: bool,
+}
+
+impl Observer {
+    pub fn new(cx: &dyn Context, now: Millis) -> Observer {
+        Observer { first_review_at: now.saturating_add(report_interval_ms(cx)), ..Observer::default() }
+    }
+
+    /// Takes a broker's report, and returns whether the brokers are due for a review. A report without sizes keeps the
+    /// previous ones.
+    pub fn receive(&mut self, now: Millis, id: NodeId, epoch: i64, mut report: HealthReport) -> bool {
+        let previous = self.reports.remove(&id).filter(|previous| previous.epoch == epoch);
+        let previous = previous.map(|previous| previous.report).unwrap_or_default();
+        let is_urgent = previous.damaged != report.damaged
+            || !previous.stalled_dirs().map(|dir| dir.id).eq(report.stalled_dirs().map(|dir| dir.id));
+        if report.other_bytes_max.is_none() {
+            (report.sizes, report.other_bytes_max) = (previous.sizes, previous.other_bytes_max);
+        }
+        self.reports.insert(id, ReceivedReport { at: now, epoch, report });
+        now >= self.first_review_at && (is_urgent || now >= self.next_review_at)
+    }
+
+    /// Begins a review of the registered brokers, and forgets the others.
+    pub fn begin_review(&mut self, now: Millis, settings: &BrokerSettings, brokers: &[NodeId]) {
+        self.next_review_at = now.saturating_add(settings.cluster.broker_heartbeat_interval_ms.max(1) / 2);
+        self.reports.retain(|id, _| brokers.contains(id));
+        self.histories.retain(|id, _| brokers.contains(id));
+    }
+
+    /// Judges one broker. Its [`Observer::conclude`] comes before the next broker's review, which depends on it.
+    pub fn review(&self, cx: &dyn Context, id: NodeId) -> Review {
+        let stall_timeout_ms = HealingSettings::of(cx.settings()).stall_timeout_ms;
+        let mut history = self.histories.get(&id).copied().unwrap_or_default();
+        let unreachable = self.judge_reachability(cx, id, &mut history);
+        let slow = self.judge_speed(cx, id, &mut history, stall_timeout_ms);
+        let stalled = self.report(cx, id).and_then(|report| report.stalled_dirs().next());
+        let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
+        let (is_slow, slow) = (slow.as_ref().is_some_and(|slow| slow.delays_writes), slow.map(|slow| slow.cause));
+        let mark = self.judge_mark(cx, id, &mut history, stalled.or(unreachable).or(slow), stall_timeout_ms);
+        Review { id, history, mark, is_slow }
+    }
+
+    pub fn conclude(&mut self, review: &Review) {
+        self.histories.insert(review.id, review.history);
+    }
+
+    /// Forgets a broker's past faults.
+    pub fn forget(&mut self, id: NodeId) {
+        self.histories.remove(&id);
+    }
+
+    pub fn is_unreachable(&self, id: NodeId) -> bool {
+        self.histories.get(&id).is_some_and(|history| history.is_unreachable)
+    }
+
+    pub fn has_reported_after(&self, id: NodeId, time: Millis) -> bool {
+        self.reports.get(&id).is_some_and(|received| received.at > time)
+    }
+
+    /// A broker's latest report; `None` if it is stale.
+    pub fn report(&self, cx: &dyn Context, id: NodeId) -> Option<&HealthReport> {
+        let cluster = &cx.settings().cluster;
+        // A standalone node sends no heartbeats, and reports whenever storage does.
+        self.report_within(cx, id, if cluster.is_cluster() { cluster.broker_session_timeout_ms } else { Millis::MAX })
+    }
+
+    pub fn report_within(&self, cx: &dyn Context, id: NodeId, age_max_ms: Millis) -> Option<&HealthReport> {
+        let received = self.reports.get(&id)?;
+        let is_current = cx.image().broker(id)?.epoch == received.epoch;
+        (is_current && cx.now().saturating_sub(received.at) <= age_max_ms).then_some(&received.report)
+    }
+
+    pub fn is_suspected_unreachable(&self, id: NodeId) -> bool {
+        self.histories.get(&id).is_some_and(|history| history.suspected_since.is_some())
+    }
+
+    /// The reports of the other active brokers, except stalled ones, whose metadata may be stale.
+    fn peer_reports<'a>(&'a self, cx: &'a dyn Context, id: NodeId) -> impl Iterator<Item = (NodeId, &'a HealthReport)> {
+        let peers = cx.image().brokers().filter(move |peer| peer.id != id && peer.is_active());
+        let reports = peers.filter_map(move |peer| Some((peer.id, self.report(cx, peer.id)?)));
+        reports.filter(|(_, report)| report.stalled_dirs().next().is_none())
+    }
+
+    /// Returns the cause if most of a broker's followers cannot reach it.
+    fn judge_reachability(&self, cx: &dyn Context, id: NodeId, history: &mut FaultHistory) -> Option<String> {
+        let window_ms = report_interval_ms(cx).saturating_mul(UNREACHABLE_HEARTBEATS);
+        let failing: Vec<_> =
+            self.peer_reports(cx, id).filter(|(_, report)| report.unreachable.contains(&id)).collect();
+        let reaching = self.peer_reports(cx, id).filter(|(_, report)| report.reachable.contains(&id)).count();
+        // A single follower that reaches no leader is more likely at fault itself.
+        let is_credible = failing.len() > 1 || failing.iter().any(|(_, report)| !report.reachable.is_empty());
+        let is_running = cx.is_active_broker(id) && self.report_within(cx, id, window_ms).is_some();
+        let is_suspected = is_running && is_credible && failing.len() > reaching;
+        if failing.is_empty() && reaching > 0 {
+            history.is_unreachable = false;
+        }
+        history.suspected_since = is_suspected.then_some(history.suspected_since.unwrap_or(cx.now()));
+        if cx.now().saturating_sub(history.suspected_since?) < window_ms {
+            return None;
+        }
+        history.is_unreachable = true;
+        let followers: Vec<String> = failing.iter().map(|(follower, _)| follower.to_string()).collect();
+        Some(format!("its followers ({}) could not reach it while its heartbeats arrived", followers.join(", ")))
+    }
+}
+
+fn report_interval_ms(cx: &dyn Context) -> Millis {
+    cx.settings().cluster.broker_heartbeat_interval_ms.max(1)
+}

@@ -1,0 +1,122 @@
+//! When a disk counts as nearly full, and when disks count as different in size.
+
+/// Capacities that differ by at most this part of the smallest count as equal.
+const TOLERANCE_PARTS: u64 = 10;
+/// Relief ends this many points below the limit, so that it does not start again at once.
+const RELIEF_POINTS: u64 = 10;
+/// A replica below this part of its file system is not worth a move, as when other data has filled the disk.
+const NEGLIGIBLE_PARTS: u64 = 100_000;
+
+/// The usage of a file system, or of all that a broker has.
+#[derive(Clone, Copy, Debug)]
+pub struct Usage {
+    pub used_bytes: u64,
+    /// Never 0.
+    pub total_bytes: u64,
+}
+
+impl Usage {
+    /// `None` for a file system without a size.
+    pub(crate) fn new(total_bytes: u64, usable_bytes: u64) -> Option<Usage> {
+        (total_bytes > 0).then(|| Usage { used_bytes: total_bytes.saturating_sub(usable_bytes), total_bytes })
+    }
+
+    pub(crate) fn with(self, bytes: u64) -> Usage {
+        Usage { used_bytes: self.used_bytes.saturating_add(bytes), ..self }
+    }
+
+    pub(crate) fn percent(self) -> u64 {
+        self.used_bytes.saturating_mul(100) / self.total_bytes
+    }
+
+    pub(crate) fn bytes_above(self, percent: u64) -> u64 {
+        self.used_bytes.saturating_sub(self.bytes_at(percent))
+    }
+
+    pub(crate) fn bytes_below(self, percent: u64) -> u64 {
+        self.bytes_at(percent).saturating_sub(self.used_bytes)
+    }
+
+    /// Whether moving a replica of this size away would relieve the file system at all.
+    pub(crate) fn is_relieved_by(self, bytes: u64) -> bool {
+        bytes > self.total_bytes / NEGLIGIBLE_PARTS
+    }
+
+    fn bytes_at(self, percent: u64) -> u64 {
+        (u128::from(self.total_bytes) * u128::from(percent.min(100)) / 100) as u64
+    }
+}
+
+/// The state of a broker's disk once it has a replica, best first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Space {
+    Enough,
+    Unknown,
+    NearlyFull,
+    /// The replica's records would fill the disk beyond [`DiskLimit::overfilled_percent`].
+    Overfilled,
+}
+
+/// `self.healing.disk.percent`, and the thresholds that follow from it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskLimit(u64);
+
+impl Default for DiskLimit {
+    /// The setting's default, which also serves for brokers that lack the setting.
+    fn default() -> DiskLimit {
+        DiskLimit::new(crate::config::key::DISK_PERCENT.default_value())
+    }
+}
+
+impl DiskLimit {
+    pub const SETTING: &str = crate::config::key::DISK_PERCENT.name();
+
+    pub fn new(percent: u64) -> DiskLimit {
+        DiskLimit(percent.min(100))
+    }
+
+    /// A disk above this is nearly full.
+    pub fn percent(self) -> u64 {
+        self.0
+    }
+
+    /// Relief ends here, and fills no other disk beyond it.
+    pub(crate) fn relieved_percent(self) -> u64 {
+        self.0.saturating_sub(RELIEF_POINTS)
+    }
+
+    /// A missing replica or rack is worse than a well-filled disk, so it may use half of the space above the limit.
+    pub(crate) fn overfilled_percent(self) -> u64 {
+        50 + self.0 / 2
+    }
+
+    /// The state of a disk after it gets a replica of `bytes`.
+    pub fn space_with(self, usage: Option<Usage>, bytes: u64) -> Space {
+        match usage.map(|usage| usage.with(bytes)) {
+            None => Space::Unknown,
+            Some(after) if bytes > 0 && after.bytes_above(self.overfilled_percent()) > 0 => Space::Overfilled,
+            Some(after) if after.bytes_above(self.0) > 0 => Space::NearlyFull,
+            Some(_) => Space::Enough,
+        }
+    }
+}
+
+/// Whether the brokers' shares follow their capacities instead of being equal.
+pub fn capacities_differ(mut capacities: impl Iterator<Item = u64> + Clone) -> bool {
+    let smallest = capacities.clone().min().unwrap_or(0);
+    capacities.any(|bytes| bytes - smallest > smallest / TOLERANCE_PARTS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_replica_overfills_no_disk() {
+        let space =
+            |used_bytes, bytes| DiskLimit::default().space_with(Some(Usage { used_bytes, total_bytes: 100 }), bytes);
+        assert_eq!([space(70, 10), space(70, 11)], [Space::Enough, Space::NearlyFull]);
+        assert_eq!([space(70, 20), space(70, 21)], [Space::NearlyFull, Space::Overfilled]);
+        assert_eq!(space(99, 0), Space::NearlyFull);
+    }
+}

@@ -1,0 +1,106 @@
+//! Relieves a file system that is nearly full, by moving logs to the node's other directories.
+
+use super::Moves;
+use crate::config::internal::HealingSettings;
+use crate::event::Level;
+use crate::log::{Disk, DiskSpace};
+use crate::placement::Usage;
+use crate::storage::LogDir;
+use crate::storage::context::Cx;
+use crate::types::{LogId, META_LOG, Millis};
+use std::collections::BTreeSet;
+
+#[derive(Default)]
+pub(super) struct Relief {
+    /// Directories that have exceeded the limit, and are not yet below it by the margin.
+    sources: BTreeSet<usize>,
+    /// The latest move: the log and its target.
+    pub current: Option<(LogId, usize)>,
+    not_before: Millis,
+}
+
+fn usage_of(space: DiskSpace) -> Option<Usage> {
+    Usage::new(space.total_bytes, space.usable_bytes)
+}
+
+/// The smallest log that frees `excess` bytes, or else the largest.
+fn choose_log(sizes: impl Iterator<Item = (LogId, u64)>, excess: u64) -> Option<(LogId, u64)> {
+    sizes.min_by_key(|(_, bytes)| (*bytes < excess, bytes.abs_diff(excess)))
+}
+
+impl<D: Disk> Moves<D> {
+    /// Carries out an [`Effect::RelieveDir`](crate::step::Effect::RelieveDir).
+    pub fn relieve_dir(&mut self, cx: &mut Cx<'_, D>, now: Millis, from: usize) {
+        let Some(usage) = cx.dirs[from].health.space.and_then(usage_of) else { return };
+        let (limit, goal) = (cx.healing.disk_limit.percent(), cx.healing.disk_limit.relieved_percent());
+        let excess = usage.bytes_above(goal);
+        if excess == 0 || limit == 100 {
+            self.relief.sources.remove(&from);
+        } else if usage.bytes_above(limit) > 0 {
+            self.relief.sources.insert(from);
+        }
+        if !self.may_start_relief(cx, now) || !self.relief.sources.contains(&from) || !cx.dirs[from].is_responsive() {
+            return;
+        }
+        let Some((bytes_max, to)) = relief_target(cx.dirs, cx.healing, from, goal) else { return };
+        let is_worthwhile = |bytes: u64| usage.is_relieved_by(bytes) && bytes <= bytes_max;
+        let sizes = cx
+            .logs()
+            .filter(|(log, dir, _)| *dir == from && *log != META_LOG && !self.is_busy(cx.busy, *log))
+            .filter(|(_, _, open)| is_worthwhile(open.size_bytes()) && !open.has_unfinished_swap())
+            .map(|(log, _, open)| (log, open.size_bytes()));
+        let Some((log, bytes)) = choose_log(sizes, excess) else { return };
+        let Some(entry) = cx.entry(log) else { return };
+        let (name, generation) = (entry.name.dir_name(), entry.generation);
+        let message = format!(
+            "self-healing moves {name} ({bytes} bytes) out of {}: its disk has exceeded \
+             cx.healing.disk.percent={limit}, and is {}% full",
+            cx.dirs[from].path.display(),
+            usage.percent()
+        );
+        cx.report(Level::Info, message);
+        self.relief.current = Some((log, to));
+        self.start(cx, log, generation, to);
+    }
+
+    /// Whether no move is running, and the samples show the effect of the last one.
+    fn may_start_relief(&mut self, cx: &mut Cx<'_, D>, now: Millis) -> bool {
+        if !self.targets.is_empty() || self.relief.current.is_some_and(|(log, _)| self.is_busy(cx.busy, log)) {
+            return false;
+        }
+        if let Some((log, to)) = self.relief.current.take() {
+            let has_failed = cx.entry(log).is_some_and(|entry| entry.dir != to);
+            let backoff_ms = if has_failed { cx.healing.delay_ms } else { 0 };
+            self.relief.not_before = now.saturating_add(backoff_ms.max(cx.healing.stall_timeout_ms / 2));
+        }
+        now >= self.relief.not_before
+    }
+}
+
+/// The most bytes that another file system can take within `goal` percent, and its directory.
+pub(in crate::storage) fn relief_target<D: Disk>(
+    dirs: &[LogDir<D>],
+    healing: &HealingSettings,
+    from: usize,
+    goal: u64,
+) -> Option<(u64, usize)> {
+    let file_system = dirs[from].health.file_system;
+    let targets = dirs.iter().enumerate().filter_map(|(index, dir)| {
+        let is_eligible = dir.is_responsive() && !dir.cordoned && !dir.health.is_full;
+        let space = dir.health.space.filter(|_| is_eligible && dir.health.file_system != file_system)?;
+        let above_reserve = space.usable_bytes.saturating_sub(healing.reserve_of(space.total_bytes));
+        Some((usage_of(space)?.bytes_below(goal).min(above_reserve), index))
+    });
+    targets.max()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn relief_moves_little() {
+        let chosen = |excess| choose_log([9, 20, 50].into_iter().map(|bytes| (LogId(1), bytes)), excess).unwrap().1;
+        assert_eq!([10, 99].map(chosen), [20, 50]);
+    }
+}
