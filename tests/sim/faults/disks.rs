@@ -55,7 +55,9 @@ impl Cluster {
                 self.impose(Condition::FullDisk { host: h, dir }, ms);
             }
             Part::SlowDisk | Part::HungDisk => {
-                let sync_ms = (fault == Part::SlowDisk).then(|| 20 + rng.below(130));
+                // A cluster avoids a disk only at five times the others' time, and those take up to 10 ms.
+                let sync_ms_min = if ms == FOREVER_MS { 60 } else { 0 };
+                let sync_ms = (fault == Part::SlowDisk).then(|| sync_ms_min.max(20 + rng.below(130)));
                 disk.set_sync_us(sync_ms.map_or(0, |ms: Millis| ms as u64 * 1000));
                 self.impose(Condition::SlowDisk { host: h, dir, sync_ms }, ms);
             }

@@ -464,6 +464,9 @@ impl SharePartitionManager {
         // A group's offsets can be altered while it is empty, so its state is not kept beyond its last session.
         let is_unused = cached.fetches.is_empty() && !self.sessions.has_group(&cached.key.group) && cached.is_idle();
         let Some(leader) = cached.leader(replicas).filter(|_| !is_unused && !cached.awaits_truncation(cx.image)) else {
+            // The node may stop before a handover ends.
+            let drops = cached.take_drops();
+            self.drops.add(cx, &cached.key, drops);
             if !self.hand_over(cx, id) {
                 self.evict(cx, id, &ErrorCode::NotLeaderOrFollower.into());
             }

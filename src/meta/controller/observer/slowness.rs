@@ -75,11 +75,13 @@ impl Observer {
         }
         // With one follower, either may be at fault. Once it follows, it can be compared with the others.
         let followers = &self.report(cx, id)?.round_trips_ms;
-        let has_fast_disk = |id: &NodeId| {
-            self.report(cx, *id).and_then(|it| it.slowest_dir()).is_some_and(|dir| dir.probe_ms <= floor_ms)
-        };
         let limit_ms = if others_ms.is_some() { limit_ms } else { floor_ms.saturating_mul(LEADER_FLOORS) };
         let ms = *followers.values().min().filter(|ms| **ms > limit_ms)?;
+        // The delay is the leader's only if the followers' own disks do not explain it.
+        let has_fast_disk = |id: &NodeId| {
+            let dir = self.report(cx, *id).and_then(|it| it.slowest_dir());
+            dir.is_some_and(|dir| dir.probe_ms <= floor_ms.max(ms / FACTOR))
+        };
         (followers.len() > 1 && followers.keys().all(has_fast_disk)).then(|| Slowness {
             cause: format!("its records took at least {ms} ms to reach each of its followers"),
             delays_writes: false,

@@ -12,10 +12,10 @@ pub use writer::TxnWriter;
 
 use crate::checks::invariants::outcomes;
 use crate::scenario::Part;
-use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
+use crate::world::{Cluster, SETTLE_MS_MAX};
 use kq::txn::Protocol;
-use kq::types::Millis;
+use kq::types::{Millis, Offset};
 use reader::Audit;
 
 /// The topic for whose first partition the writers commit offsets.
@@ -86,10 +86,29 @@ impl Cluster {
             }
             self.reconnect(index);
         }
-        self.await_none(|cluster| {
+        let unfinished = |cluster: &mut Cluster| {
             cluster.follow_log_starts();
             cluster.unfinished_audit(started_at)
-        });
+        };
+        // A fetch returns one segment at most, so the long logs of a long run take their time.
+        loop {
+            let before = self.audit_positions();
+            if self.advance_until(SETTLE_MS_MAX, |cluster| unfinished(cluster).is_none())
+                || self.audit_positions() == before
+            {
+                break;
+            }
+        }
+        self.await_none(unfinished);
+    }
+
+    /// How many final reads each reader has left, and where the first of them is.
+    fn audit_positions(&self) -> Vec<(usize, Offset)> {
+        let position = |client: &AnyClient| match client {
+            AnyClient::TxnReader(reader) => Some((reader.audits.len(), reader.audits.front()?.position)),
+            _ => None,
+        };
+        self.clients.iter().filter_map(|connection| position(&connection.client)).collect()
     }
 
     /// Moves the final reads past the records that retention deletes meanwhile.

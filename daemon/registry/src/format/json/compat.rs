@@ -1,4 +1,4 @@
-//! Checks that a reader's JSON schema accepts all that a writer's accepts. When in doubt, it refuses.
+//! Checks that a reader's JSON schema accepts all that a writer's accepts. It refuses what it cannot prove.
 //!
 //! As in Confluent's registry, a newly required property needs only a default, `oneOf` counts as `anyOf`, and `format`
 //! is ignored.
