@@ -1768,7 +1768,7 @@ false\t''"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l users -d 'Copy the SCRAM users of a kq source; --users=false stops that' -r -f -a "true\t''
 false\t''"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l max-rate -d 'Limit the whole cluster to this many bytes per second, such as 50M; 0 for no limit' -r
-complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s c -l config -d 'Set follow.log.start, quotas.enable, replication.factor or sync.interval.ms; can be repeated' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s c -l config -d 'Set follow.log.start, quotas.enable, replication.factor, routine.trim.topics or sync.interval.ms; can be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -1798,7 +1798,7 @@ false\t''"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -l users -d 'Copy the SCRAM users of a kq source; --users=false stops that' -r -f -a "true\t''
 false\t''"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -l max-rate -d 'Limit the whole cluster to this many bytes per second, such as 50M; 0 for no limit' -r
-complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -s c -l config -d 'Set follow.log.start, quotas.enable, replication.factor or sync.interval.ms; can be repeated' -r
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -s c -l config -d 'Set follow.log.start, quotas.enable, replication.factor, routine.trim.topics or sync.interval.ms; can be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -l unset -d 'Restore a setting\'s default; can be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from update" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r

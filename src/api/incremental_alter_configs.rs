@@ -286,10 +286,7 @@ fn check(broker: &Broker, change: &Change, is_direct: bool) -> Result<ConfigChan
             }
             let (cluster, own) = if layer == Layer::Cluster { (before, own) } else { (cluster, before) };
             if let Ok(current) = broker.state.file_settings.with_dynamic(cluster, own) {
-                image.check_default_change(
-                    (&current, &settings),
-                    before.keys().chain(after.keys()).filter(is_changed),
-                )?;
+                image.check_default_change((&current, &settings), &change.name, &after)?;
             }
         }
     }

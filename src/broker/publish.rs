@@ -232,6 +232,7 @@ impl Broker {
         let (settings, reload) = self.state.image.reload(&self.state.file_settings, file);
         if !reload.applied.is_empty() {
             self.state.file_settings = Arc::new(settings);
+            self.cluster.lifecycle.on_reload(self.state.now);
             self.apply_all_configs(out);
         }
     }

@@ -135,20 +135,6 @@ pub(crate) fn keeps_fewer(name: &str, old: &str, new: &str) -> bool {
     }
 }
 
-/// The values for [`check_retention`]. A dedicated controller omits those that come from the brokers' files.
-pub(crate) fn retention_of(settings: &BrokerSettings, overrides: &Configs) -> Configs {
-    let [own, cluster, _] = settings.layers();
-    let is_known = |name: &&str| {
-        let defaults = table::topic::synonyms(name);
-        settings.cluster.roles.broker
-            || overrides.contains_key(*name)
-            || defaults.is_empty()
-            || defaults.iter().any(|(default, _)| own.get(default).or(cluster.get(default)).is_some())
-    };
-    let known = RETENTION.into_iter().filter(is_known);
-    known.map(|name| (name.to_owned(), topic::value(settings, overrides, name))).collect()
-}
-
 /// The defaults for retention that a broker's file changes, by topic config.
 pub(crate) fn retention_in_file(file: &BrokerSettings) -> Configs {
     let [_, _, in_file] = file.layers();
@@ -160,25 +146,17 @@ pub(crate) fn retention_in_file(file: &BrokerSettings) -> Configs {
         .collect()
 }
 
-/// The values for [`check_retention`] that a topic with `overrides` takes from a broker's file. `dynamic` has the
-/// broker's dynamic configs, which hide the file's values.
-pub(crate) fn inherited_retention(in_file: &Configs, dynamic: [&Configs; 2], overrides: &Configs) -> Configs {
+/// The values for [`check_retention`] that a broker applies to a topic with `overrides`. `dynamic` has the broker's own
+/// dynamic configs and then the cluster's.
+pub(crate) fn retention_of(in_file: &Configs, dynamic: [&Configs; 2], overrides: &Configs) -> Configs {
     let value = |name: &'static str| {
         let defaults = table::topic::synonyms(name);
         let set = dynamic.iter().find_map(|layer| defaults.iter().find_map(|(default, _)| layer.get(*default)));
-        // A value that is hidden is the same before and after, so its unit does not matter.
+        // The synonyms in other units cannot be dynamic.
         let value = overrides.get(name).or(set).or(in_file.get(name)).map(String::as_str);
         Some((name.to_owned(), value.or(topic::find(name)?.default)?.to_owned()))
     };
     RETENTION.into_iter().filter_map(value).collect()
-}
-
-/// `settings` as a broker with these dynamic configs has them, as far as retention is concerned.
-pub(crate) fn with_retention_of_broker(settings: &BrokerSettings, own: &Configs) -> Option<BrokerSettings> {
-    let [_, cluster, _] = settings.layers();
-    let defaults = RETENTION.iter().flat_map(|name| table::topic::synonyms(name));
-    let cluster = defaults.filter_map(|(name, _)| Some(((*name).to_owned(), cluster.get(name)?.to_owned())));
-    settings.with_dynamic(&cluster.collect(), own).ok()
 }
 
 /// Whether a broker setting is the default of one of the topic configs for retention.

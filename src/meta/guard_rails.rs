@@ -3,15 +3,13 @@
 
 use super::{Image, Overrides, Refusal, ResourceType};
 use crate::config::guard_rails::{
-    LIMITS, PROTECTION, TopicLimits, check_retention, is_protected, is_retention_default, protection_message,
-    retention_of, with_retention_of_broker,
+    LIMITS, PROTECTION, TopicLimits, is_protected, is_retention_default, protection_message,
 };
 use crate::config::key::setting;
 use crate::config::{BrokerSettings, Reload, TopicSettings};
 use crate::error::ErrorCode;
 use crate::security::authorizer::SAVED_TOPIC_SUFFIX;
 use crate::types::NodeId;
-use std::collections::BTreeSet;
 
 /// A broker that registers this enforces the guard rails.
 pub(crate) const GUARD_RAILS_FEATURE: &str = "kq.guard.rails";
@@ -39,7 +37,7 @@ impl Image {
     }
 
     /// What a node that runs with `running` takes from a reloaded file. While a topic is protected, the defaults for
-    /// retention need a restart, because the registration checks them.
+    /// retention need a restart, so that the controller sees them before they apply.
     pub(crate) fn reload(&self, running: &BrokerSettings, file: &BrokerSettings) -> (BrokerSettings, Reload) {
         running.reloaded_except(file, |name| is_retention_default(name) && self.protected_topics().next().is_some())
     }
@@ -86,48 +84,25 @@ impl Image {
     ) -> Result<(), Refusal> {
         let before = self.overrides(ResourceType::Topic, topic);
         if is_protected(before) {
-            let of_brokers =
-                self.retention_overrides().into_iter().filter_map(|own| with_retention_of_broker(settings, &own));
-            for settings in of_brokers.chain([settings.clone()]) {
-                check_retention(topic, &retention_of(&settings, before), &retention_of(&settings, after))
-                    .map_err(violation)?;
-            }
+            self.check_topic_retention(topic, after).map_err(violation)?;
         }
         let [old, new] = [before, after].map(|own| self.lowest_min_isr(settings, own));
         if new < old { self.limits_for(settings, topic).check_min_isr(new).map_err(violation) } else { Ok(()) }
     }
 
-    /// Checks a change of the brokers' defaults against the topics that inherit them.
-    pub(crate) fn check_default_change<'a>(
+    /// Checks a change of the brokers' defaults against the topics that inherit them. `overrides` are the new dynamic
+    /// configs of the broker `name`, or of the cluster.
+    pub(crate) fn check_default_change(
         &self,
         (before, after): (&BrokerSettings, &BrokerSettings),
-        mut names: impl Iterator<Item = &'a String>,
+        name: &str,
+        overrides: &Overrides,
     ) -> Result<(), Refusal> {
         let min_isr = after.topic.min_insync_replicas;
         if min_isr < before.topic.min_insync_replicas {
             TopicLimits::read(|name| after.value(name)).check_min_isr(min_isr as usize).map_err(violation)?;
         }
-        if !names.any(|name| is_retention_default(name)) {
-            return Ok(());
-        }
-        let for_broker = |own| with_retention_of_broker(before, &own).zip(with_retention_of_broker(after, &own));
-        let mut views: Vec<_> = self.retention_overrides().into_iter().filter_map(for_broker).collect();
-        views.push((before.clone(), after.clone()));
-        self.protected_topics().try_for_each(|(topic, own)| {
-            views.iter().try_for_each(|(before, after)| {
-                check_retention(topic, &retention_of(before, own), &retention_of(after, own)).map_err(violation)
-            })
-        })
-    }
-
-    /// The different defaults for retention that single brokers have as dynamic configs.
-    fn retention_overrides(&self) -> BTreeSet<Overrides> {
-        let of_broker = |id: NodeId| {
-            let mut own = self.overrides(ResourceType::Broker, &id.to_string()).clone();
-            own.retain(|name, _| is_retention_default(name));
-            own
-        };
-        self.brokers().map(|broker| of_broker(broker.id)).collect()
+        self.check_default_retention(name, overrides).map_err(violation)
     }
 
     /// The lowest `min.insync.replicas` that a broker applies to a topic with these overrides.

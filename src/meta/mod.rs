@@ -25,6 +25,7 @@ pub mod owners;
 pub mod quorum;
 pub mod record;
 pub mod recovery;
+pub(crate) mod retention_defaults;
 mod rows;
 mod security;
 mod snapshot;

@@ -1,10 +1,40 @@
 //! Converts an image to the minimal records that rebuild it. These are the contents of a snapshot.
 
+use super::BrokerImage;
 use super::MetadataRecord;
 use super::controller::security::listener_protocol;
 use super::image::{Image, PartitionImage};
 use super::record::{BrokerEndpoint, BrokerFeature, PartitionRecord, RegisterBrokerRecord};
 use crate::types::{Partition, TopicId};
+
+impl BrokerImage {
+    /// The record that restores this registration as it is.
+    pub(super) fn record(&self) -> MetadataRecord {
+        let endpoint = |(name, host, port): &(String, String, u16)| BrokerEndpoint {
+            name: name.clone().into(),
+            host: host.clone().into(),
+            port: *port,
+            security_protocol: listener_protocol(&self.features, name),
+        };
+        let feature = |(name, min, max): &(String, i16, i16)| BrokerFeature {
+            name: name.clone().into(),
+            min_supported_version: *min,
+            max_supported_version: *max,
+        };
+        MetadataRecord::RegisterBroker(RegisterBrokerRecord {
+            broker_id: self.id,
+            incarnation_id: self.incarnation,
+            broker_epoch: self.epoch,
+            end_points: self.endpoints.iter().map(endpoint).collect(),
+            rack: self.rack.clone().map(Into::into),
+            fenced: self.fenced,
+            in_controlled_shutdown: self.shutting_down,
+            log_dirs: self.log_dirs.clone(),
+            features: self.features.iter().map(feature).collect(),
+            ..RegisterBrokerRecord::default()
+        })
+    }
+}
 
 impl Image {
     /// Records that rebuild this image when replayed into an empty one.
@@ -15,31 +45,7 @@ impl Image {
             records.push(MetadataRecord::unregister(-1, self.last_broker_epoch()));
         }
         records.extend(self.feature_levels().map(|(name, level)| MetadataRecord::feature(name, level)));
-        for broker in self.brokers() {
-            let endpoint = |(name, host, port): &(String, String, u16)| BrokerEndpoint {
-                name: name.clone().into(),
-                host: host.clone().into(),
-                port: *port,
-                security_protocol: listener_protocol(&broker.features, name),
-            };
-            let feature = |(name, min, max): &(String, i16, i16)| BrokerFeature {
-                name: name.clone().into(),
-                min_supported_version: *min,
-                max_supported_version: *max,
-            };
-            records.push(MetadataRecord::RegisterBroker(RegisterBrokerRecord {
-                broker_id: broker.id,
-                incarnation_id: broker.incarnation,
-                broker_epoch: broker.epoch,
-                end_points: broker.endpoints.iter().map(endpoint).collect(),
-                rack: broker.rack.clone().map(Into::into),
-                fenced: broker.fenced,
-                in_controlled_shutdown: broker.shutting_down,
-                log_dirs: broker.log_dirs.clone(),
-                features: broker.features.iter().map(feature).collect(),
-                ..RegisterBrokerRecord::default()
-            }));
-        }
+        records.extend(self.brokers().map(BrokerImage::record));
         for topic in self.topics() {
             records.push(MetadataRecord::topic(&topic.name, topic.id));
             for (index, partition) in topic.partitions.iter().enumerate() {

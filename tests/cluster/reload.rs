@@ -1,6 +1,6 @@
 //! `POST /config/reload`: changes to the configuration file of a running broker.
 
-use crate::broker::{Broker, command, eventually, read_server_log};
+use crate::broker::{Broker, command};
 use crate::client::Client;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::error::ErrorCode;
@@ -112,21 +112,21 @@ fn an_invalid_file_changes_nothing() {
 fn a_file_cannot_shorten_the_retention_of_a_protected_topic() {
     let dir = tempfile::tempdir().unwrap();
     let file = |ms: u64| format!("log.retention.ms={ms}\nlog.retention.check.interval.ms=20\n");
-    let broker = start(dir.path(), &file(8_000_000_000_000), &[]);
+    let broker = start(dir.path(), &file(1), &[]);
+    // The value that counts comes from a reload.
+    assert_eq!(reload(&broker, dir.path(), &file(8_000_000_000_000)), success(&["log.retention.ms"], &[]));
+    broker.wait_for_log("its defaults for retention changed");
     assert_eq!(broker.client().create("t", 1, &[("deletion.protection.enable", "true")]), 0);
-    assert_eq!(broker.client().produce_values("t", &["kept"]), (0, 0));
+    assert_eq!(broker.client().create("other", 1, &[]), 0);
+    for topic in ["t", "other"] {
+        assert_eq!(broker.client().produce_values(topic, &["kept"]), (0, 0));
+    }
     assert_eq!(reload(&broker, dir.path(), &file(1)), success(&[], &["log.retention.ms"]));
     assert_eq!(broker.stop(), Some(0));
 
-    let mut refused =
-        command(dir.path(), &[]).arg("--exit-with-parent").arg(dir.path().join("server.properties")).spawn().unwrap();
-    let message = "forbids changing retention.ms from 8000000000000 to 1.";
-    eventually("the registration is refused", || read_server_log(dir.path()).contains(message));
-    // Retention would have run many times by now.
-    std::thread::sleep(std::time::Duration::from_millis(500));
-    refused.kill().unwrap();
-    refused.wait().unwrap();
-
-    let broker = start(dir.path(), &file(9_000_000_000_000), &[]);
+    let broker = start(dir.path(), &file(1), &[]);
+    broker.wait_for_log("topic=t setting=retention.ms value=8000000000000");
+    crate::broker::eventually("retention has run", || broker.client().offset("other", 0, -2) == 1);
     assert_eq!(broker.client().read_all("t", 0), [(0, "kept".to_owned())]);
+    assert_eq!(broker.client().alter_configs(TOPIC, "t", &[("retention.ms", None)]).0, ErrorCode::PolicyViolation);
 }

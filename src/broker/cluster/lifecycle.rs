@@ -8,12 +8,13 @@ use crate::broker::context::StartupState;
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::{MetadataLog, ReplicaManager};
+use crate::config::guard_rails::retention_in_file;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::controller::cordon::log_dir_features;
-use crate::meta::controller::guard_rails::retention_features;
 use crate::meta::controller::security::security_features;
 use crate::meta::feature::SUPPORTED;
+use crate::meta::retention_defaults::{registered_retention, retention_features};
 use crate::meta::topic_usage::LOST_USAGE_FEATURE;
 use crate::meta::{BrokerImage, Command, Heartbeat, Registration, Reply, static_config_features};
 use crate::step::Effect;
@@ -47,6 +48,8 @@ pub struct BrokerLifecycle {
     has_lost_usage: bool,
     /// A registration or heartbeat is in flight.
     request_in_flight: bool,
+    /// The last request was a registration.
+    has_just_registered: bool,
     /// When the next one is due.
     due: Millis,
     /// A heartbeat that asks to be unfenced has been scheduled.
@@ -116,6 +119,7 @@ impl BrokerLifecycle {
             previous_epoch: -1,
             has_lost_usage: false,
             request_in_flight: false,
+            has_just_registered: false,
             due: 0,
             unfence_requested: false,
             metadata_stalled: false,
@@ -304,9 +308,24 @@ impl BrokerLifecycle {
                 // A registration names the cluster.
                 ..0 if node.metadata.awaits_cluster_id() => self.due = cx.now.saturating_add(FAST_HEARTBEAT_MS),
                 ..0 => self.register(cx, node),
+                // Heartbeats go on in between, because a controller of release 0.4.0 does not record the change.
+                _ if !std::mem::take(&mut self.has_just_registered) && self.has_new_defaults(cx) => {
+                    self.register(cx, node)
+                }
                 _ => self.send_heartbeat(cx, node),
             }
         }
+    }
+
+    /// Whether a reload has changed the defaults for retention that this broker has registered.
+    fn has_new_defaults(&self, cx: &Cx<'_, '_>) -> bool {
+        let own = self.own_registration(cx).filter(|_| self.shutdown == ShutdownState::Running);
+        own.is_some_and(|own| registered_retention(&own.features) != retention_in_file(&cx.state.file_settings))
+    }
+
+    /// Makes the next request due, so that the controller learns of a reload.
+    pub fn on_reload(&mut self, now: Millis) {
+        (self.due, self.has_just_registered) = (self.due.min(now), false);
     }
 
     /// This process's registration with its current broker epoch, once replayed.
@@ -375,7 +394,7 @@ impl BrokerLifecycle {
                 .chain(self.has_lost_usage.then(|| (LOST_USAGE_FEATURE.to_owned(), 1, 1)))
                 .collect(),
         };
-        self.request_in_flight = true;
+        (self.request_in_flight, self.has_just_registered) = (true, true);
         let deadline = cx.now.saturating_add(cx.settings.cluster.broker_session_timeout_ms.max(1));
         cx.send_to_controller_until(deadline, Command::RegisterBroker(registration), ControllerCall::Registration);
     }

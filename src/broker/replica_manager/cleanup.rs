@@ -99,7 +99,7 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedPa
     if hosted.settings.delete && cx.state.internal.is_registry_topic(&hosted.name.topic) {
         return;
     }
-    // The registration checks the file's retention against the protected topics.
+    // With the registration, the controller keeps this broker's file from shortening a protected topic's retention.
     let is_registered = cx.image.broker(cx.node).is_some_and(|own| own.incarnation == cx.state.incarnation);
     if !is_registered && is_protected(cx.image.overrides(ResourceType::Topic, &hosted.name.topic)) {
         return;

@@ -174,7 +174,7 @@ impl Controller {
     /// Records the end offset of a committed batch: a broker that reaches `end` has seen `record`.
     pub(super) fn on_record_committed(&mut self, record: &MetadataRecord, end: Offset) {
         let (id, epoch) = match record {
-            MetadataRecord::RegisterBroker(r) => (r.broker_id, r.broker_epoch),
+            MetadataRecord::RegisterBroker(r) if r.fenced => (r.broker_id, r.broker_epoch),
             MetadataRecord::BrokerChange(r) if r.in_controlled_shutdown > 0 || r.fenced > 0 => {
                 (r.broker_id, r.broker_epoch)
             }
@@ -192,7 +192,10 @@ impl Controller {
         let before = self.state.broker(id).cloned();
         if let Some(before) = &before {
             if before.incarnation == registration.incarnation {
-                return (Vec::new(), Reply::Registered { epoch: before.epoch });
+                return (
+                    self.update_retention_defaults(before.clone(), &registration),
+                    Reply::Registered { epoch: before.epoch },
+                );
             }
             if self.has_recent_heartbeat(id) && before.is_active() {
                 let message = "Another broker is registered with that broker id. If the broker was recently restarted \
@@ -202,7 +205,7 @@ impl Controller {
         }
         let supported = self.check_feature_support(&registration).and_then(|()| self.check_wait_support(&registration));
         let supported = supported.and_then(|()| self.check_guard_rails_of(&registration));
-        let supported = supported.and_then(|()| self.check_retention_of(&registration));
+
         if let Err(refusal) = supported.and_then(|()| self.check_security_support(&registration)) {
             return (Vec::new(), Reply::Refused(refusal));
         }
@@ -215,7 +218,10 @@ impl Controller {
         };
         let mut records =
             if Flaw::OldEpochResumed.is_planted() { Vec::new() } else { self.remove_from_partitions(id, leave) };
-        records.insert(0, MetadataRecord::register(&registration, epoch));
+        records.splice(
+            ..0,
+            self.pin_retention(&registration).into_iter().chain([MetadataRecord::register(&registration, epoch)]),
+        );
         if !clean || registration.features.iter().any(|(name, ..)| name == LOST_USAGE_FEATURE) {
             records.extend(self.usage_gaps_of(id));
         }

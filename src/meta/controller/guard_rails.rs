@@ -1,23 +1,13 @@
 //! The controller's checks of new topics and of registrations against the [guard rails](crate::meta::guard_rails).
 
 use super::{Controller, NewTopic, Refusal, Registration};
-use crate::config::BrokerSettings;
-use crate::config::guard_rails::{Configs, check_retention, inherited_retention, retention_in_file};
+use crate::event::Level;
+use crate::log_message::LogMessage;
+use crate::meta::retention_defaults::{is_retention_feature, registered_retention};
+
 use crate::error::ErrorCode;
 use crate::meta::guard_rails::{GUARD_RAILS_FEATURE, violation};
-use crate::meta::{Overrides, ResourceType};
-
-/// A broker registers each default for retention that its file sets as a feature named `PREFIX` + `NAME=VALUE`.
-const PREFIX: &str = "kq.retention.default:";
-
-pub(crate) fn retention_features(file: &BrokerSettings) -> impl Iterator<Item = (String, i16, i16)> {
-    retention_in_file(file).into_iter().map(|(name, value)| (format!("{PREFIX}{name}={value}"), 1, 1))
-}
-
-fn registered_retention(features: &[(String, i16, i16)]) -> Configs {
-    let pairs = features.iter().filter_map(|(name, ..)| name.strip_prefix(PREFIX)?.split_once('='));
-    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
-}
+use crate::meta::{BrokerImage, MetadataRecord, Overrides, ResourceType};
 
 impl Controller {
     /// Checks a client's new topic. What is invalid anyway passes, so that it gets Kafka's error.
@@ -48,30 +38,39 @@ impl Controller {
             .map_err(violation)
     }
 
-    /// Refuses a broker whose file would make a protected topic keep fewer records: fewer than before its restart, or
-    /// for a new broker, fewer than on every other.
-    pub(super) fn check_retention_of(&self, registration: &Registration) -> Result<(), Refusal> {
-        let (id, after) = (registration.id, registered_retention(&registration.features));
-        let is_new = self.state.broker(id).is_none();
-        // An older release registers no defaults, and runs only while no topic is protected.
-        let known = self.state.brokers().filter(|broker| is_new || broker.id == id);
-        let known = known.filter(|broker| broker.features.iter().any(|(name, ..)| name == GUARD_RAILS_FEATURE));
-        let before: Vec<Configs> = known.map(|broker| registered_retention(&broker.features)).collect();
-        if before.is_empty() || before.contains(&after) {
-            return Ok(());
+    /// The records that keep a broker's file from shortening the retention of protected topics. They precede its
+    /// registration, until which it applies no retention to those topics.
+    pub(super) fn pin_retention(&mut self, registration: &Registration) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
+        for (topic, name, value) in self.state.retention_to_pin(registration.id, &registration.features) {
+            let message = LogMessage::new(
+                "a broker's file would shorten the retention of a protected topic, which keeps its value",
+            );
+            let message = message
+                .field("broker", registration.id)
+                .field("topic", &topic)
+                .field("setting", &name)
+                .field("value", &value);
+            self.log(Level::Warn, message.finish());
+            records.push(MetadataRecord::config(ResourceType::Topic, &topic, name, Some(value)));
         }
-        let dynamic = [id.to_string(), String::new()].map(|name| self.state.overrides(ResourceType::Broker, &name));
-        for (topic, own) in self.state.protected_topics() {
-            let inherited = |in_file: &Configs| inherited_retention(in_file, dynamic, own);
-            let checks = before.iter().map(|before| check_retention(topic, &inherited(before), &inherited(&after)));
-            if let Some(Err(message)) = checks.reduce(Result::or) {
-                return Err(violation(format!(
-                    "{message} The topic takes that value from the configuration file of broker {id}. Restore the file's \
-                 value and restart the broker, or set the config on the topic."
-                )));
-            }
+        records
+    }
+
+    /// The records for a running broker that registers again, because a reload has changed its defaults for retention.
+    pub(super) fn update_retention_defaults(
+        &mut self,
+        mut broker: BrokerImage,
+        registration: &Registration,
+    ) -> Vec<MetadataRecord> {
+        if registered_retention(&broker.features) == registered_retention(&registration.features) {
+            return Vec::new();
         }
-        Ok(())
+        broker.features.retain(|feature| !is_retention_feature(feature));
+        broker.features.extend(registration.features.iter().filter(|feature| is_retention_feature(feature)).cloned());
+        let mut records = self.pin_retention(registration);
+        records.push(broker.record());
+        records
     }
 
     /// Refuses a broker that would ignore the guard rails.

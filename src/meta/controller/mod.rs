@@ -20,7 +20,7 @@ mod observer;
 mod dirs;
 mod elect;
 mod features;
-pub(crate) mod guard_rails;
+mod guard_rails;
 pub(crate) mod heal;
 mod history;
 

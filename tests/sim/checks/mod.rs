@@ -15,6 +15,7 @@ pub mod oracle;
 mod removal;
 mod service;
 
+use crate::scenario::Part;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
 use crate::world::storage::Content;
@@ -97,6 +98,18 @@ impl Cluster {
             self.hosts[h].accepts_lost_logs = true;
             self.request_shutdown(h);
         }
+    }
+
+    /// Like [`Cluster::accept_lost_logs`], for a log that a crash kept from being created. If a disk was not mounted at the
+    /// next start, the node cannot know that it never existed. Returns whether a node restarts.
+    fn accept_uncreated_logs(&mut self) -> bool {
+        let asks = self.processes().find(|(_, process)| process.misses_logs).map(|(h, _)| h);
+        let Some(h) = asks.filter(|_| Exemption::AcceptedLostLogs.when(self.scenario.has(Part::UnmountedDisk))) else {
+            return false;
+        };
+        self.hosts[h].accepts_lost_logs = true;
+        self.request_shutdown(h);
+        true
     }
 
     /// Waits until all nodes serve, and all replicas are in sync.

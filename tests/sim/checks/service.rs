@@ -36,6 +36,9 @@ impl Cluster {
         if self.advance_until(SETTLE_MS_MAX, |cluster| behind(cluster).is_empty()) {
             return;
         }
+        if self.accept_uncreated_logs() {
+            self.advance_until(SETTLE_MS_MAX, |cluster| behind(cluster).is_empty());
+        }
         if Exemption::ForgottenProducer.when(behind(self).into_iter().all(|index| self.is_forgotten(index))) {
             self.busy = false;
             self.advance_until(FORGOTTEN_MS, |cluster| behind(cluster).is_empty());

@@ -1,0 +1,122 @@
+//! The retention that topics inherit from the brokers, as far as protected topics depend on it.
+//!
+//! A broker registers each default that its file sets as a feature named `kq.retention.default:NAME=VALUE`, and registers
+//! again after a reload. The controller thus knows what each broker applies, whatever its own file says.
+
+use super::{BrokerImage, Image, Overrides, ResourceType};
+use crate::config::BrokerSettings;
+use crate::config::guard_rails::{
+    Configs, check_retention, is_retention_default, keeps_fewer, retention_in_file, retention_of,
+};
+use crate::types::NodeId;
+use std::collections::BTreeSet;
+
+const PREFIX: &str = "kq.retention.default:";
+
+type Feature = (String, i16, i16);
+
+pub(crate) fn retention_features(file: &BrokerSettings) -> impl Iterator<Item = Feature> {
+    retention_in_file(file).into_iter().map(|(name, value)| (format!("{PREFIX}{name}={value}"), 1, 1))
+}
+
+pub(crate) fn is_retention_feature((name, ..): &Feature) -> bool {
+    name.starts_with(PREFIX)
+}
+
+/// The defaults among a broker's features, by topic config.
+pub(crate) fn registered_retention(features: &[Feature]) -> Configs {
+    let pairs = features.iter().filter_map(|(name, ..)| name.strip_prefix(PREFIX)?.split_once('='));
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+/// The layers from which one broker takes a topic's retention.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Defaults {
+    own: Configs,
+    cluster: Configs,
+    in_file: Configs,
+}
+
+impl Defaults {
+    fn for_topic(&self, overrides: &Overrides) -> Configs {
+        retention_of(&self.in_file, [&self.own, &self.cluster], overrides)
+    }
+}
+
+fn only_retention(dynamic: &Overrides) -> Configs {
+    dynamic
+        .iter()
+        .filter(|(name, _)| is_retention_default(name))
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect()
+}
+
+impl Image {
+    fn defaults(&self, id: NodeId, features: &[Feature]) -> Defaults {
+        let [own, cluster] =
+            [&id.to_string(), ""].map(|name| only_retention(self.overrides(ResourceType::Broker, name)));
+        Defaults { own, cluster, in_file: registered_retention(features) }
+    }
+
+    fn all_defaults(&self) -> BTreeSet<Defaults> {
+        self.brokers().map(|broker| self.defaults(broker.id, &broker.features)).collect()
+    }
+
+    /// Checks that no broker keeps fewer records of a protected topic once its overrides are `after`.
+    pub(super) fn check_topic_retention(&self, topic: &str, after: &Overrides) -> Result<(), String> {
+        let before = self.overrides(ResourceType::Topic, topic);
+        let mut all = self.all_defaults().into_iter();
+        all.try_for_each(|defaults| check_retention(topic, &defaults.for_topic(before), &defaults.for_topic(after)))
+    }
+
+    /// Checks all protected topics against the new dynamic configs of one broker, or of the cluster if `name` is empty.
+    pub(super) fn check_default_retention(&self, name: &str, after: &Overrides) -> Result<(), String> {
+        let change = |broker: &BrokerImage| {
+            let old = self.defaults(broker.id, &broker.features);
+            let new = match name {
+                "" => Defaults { cluster: only_retention(after), ..old.clone() },
+                _ if name == broker.id.to_string() => Defaults { own: only_retention(after), ..old.clone() },
+                _ => return None,
+            };
+            (old != new).then_some((old, new))
+        };
+        let changes: BTreeSet<(Defaults, Defaults)> = self.brokers().filter_map(change).collect();
+        changes.iter().try_for_each(|(old, new)| {
+            let mut topics = self.protected_topics();
+            topics.try_for_each(|(topic, own)| check_retention(topic, &old.for_topic(own), &new.for_topic(own)))
+        })
+    }
+
+    /// The configs to set on protected topics, so that they keep their records when a broker registers these features.
+    /// Each is a topic, a config's name and its value. A new broker is compared with the others.
+    pub(super) fn retention_to_pin(&self, id: NodeId, features: &[Feature]) -> Vec<(String, String, String)> {
+        let (new, all) = (self.defaults(id, features), self.all_defaults());
+        let old = self.broker(id).map(|broker| self.defaults(id, &broker.features));
+        if old.as_ref().map_or_else(|| all.contains(&new), |old| *old == new) {
+            return Vec::new();
+        }
+        let mut pins = Vec::new();
+        for (topic, own) in self.protected_topics() {
+            // A topic's own value applies on all brokers, so it is the one that keeps most on any of them.
+            let Some(most) = all.iter().map(|defaults| defaults.for_topic(own)).reduce(keeping_most) else { break };
+            let before = old.as_ref().map_or_else(|| most.clone(), |old| old.for_topic(own));
+            for (name, value) in new.for_topic(own) {
+                let mut after = before.clone();
+                after.insert(name.clone(), value);
+                if check_retention(topic, &before, &after).is_err() {
+                    pins.push((topic.to_owned(), name.clone(), most[&name].clone()));
+                }
+            }
+        }
+        pins
+    }
+}
+
+fn keeping_most(mut one: Configs, other: Configs) -> Configs {
+    for (name, value) in other {
+        if one.get(&name).is_none_or(|own| keeps_fewer(&name, &value, own)) {
+            one.insert(name, value);
+        }
+    }
+    one
+}
