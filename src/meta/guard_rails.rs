@@ -85,6 +85,8 @@ impl Image {
         let before = self.overrides(ResourceType::Topic, topic);
         if is_protected(before) {
             self.check_topic_retention(topic, after).map_err(violation)?;
+        } else if is_protected(after) {
+            self.check_retention_agrees(topic, after).map_err(violation)?;
         }
         let [old, new] = [before, after].map(|own| self.lowest_min_isr(settings, own));
         if new < old { self.limits_for(settings, topic).check_min_isr(new).map_err(violation) } else { Ok(()) }

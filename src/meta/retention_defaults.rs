@@ -6,7 +6,7 @@
 use super::{BrokerImage, Image, Overrides, ResourceType};
 use crate::config::BrokerSettings;
 use crate::config::guard_rails::{
-    Configs, check_retention, is_retention_default, keeps_fewer, retention_in_file, retention_of,
+    Configs, PROTECTION, check_retention, is_retention_default, keeps_fewer, retention_in_file, retention_of,
 };
 use crate::types::NodeId;
 use std::collections::BTreeSet;
@@ -69,6 +69,20 @@ impl Image {
         all.try_for_each(|defaults| check_retention(topic, &defaults.for_topic(before), &defaults.for_topic(after)))
     }
 
+    /// Refuses to protect a topic with these overrides if the brokers would keep its records for different times.
+    pub(super) fn check_retention_agrees(&self, topic: &str, overrides: &Overrides) -> Result<(), String> {
+        let all: Vec<Configs> = self.all_defaults().iter().map(|defaults| defaults.for_topic(overrides)).collect();
+        let Some(most) = all.iter().cloned().reduce(keeping_most) else { return Ok(()) };
+        let Some((name, value)) = all.iter().find_map(|one| shortened(topic, &most, one.clone()).next()) else {
+            return Ok(());
+        };
+        Err(format!(
+            "Topic '{topic}' would inherit {name}={} on some brokers and {name}={value} on others. To set \
+             {PROTECTION}=true, set {name} on the topic too.",
+            most[&name]
+        ))
+    }
+
     /// Checks all protected topics against the new dynamic configs of one broker, or of the cluster if `name` is empty.
     pub(super) fn check_default_retention(&self, name: &str, after: &Overrides) -> Result<(), String> {
         let change = |broker: &BrokerImage| {
@@ -100,16 +114,21 @@ impl Image {
             // A topic's own value applies on all brokers, so it is the one that keeps most on any of them.
             let Some(most) = all.iter().map(|defaults| defaults.for_topic(own)).reduce(keeping_most) else { break };
             let before = old.as_ref().map_or_else(|| most.clone(), |old| old.for_topic(own));
-            for (name, value) in new.for_topic(own) {
-                let mut after = before.clone();
-                after.insert(name.clone(), value);
-                if check_retention(topic, &before, &after).is_err() {
-                    pins.push((topic.to_owned(), name.clone(), most[&name].clone()));
-                }
+            for (name, _) in shortened(topic, &before, new.for_topic(own)) {
+                pins.push((topic.to_owned(), name.clone(), most[&name].clone()));
             }
         }
         pins
     }
+}
+
+/// The values of `after` that would each make a topic keep fewer records than with `before`.
+fn shortened(topic: &str, before: &Configs, after: Configs) -> impl Iterator<Item = (String, String)> {
+    after.into_iter().filter(move |(name, value)| {
+        let mut changed = before.clone();
+        changed.insert(name.clone(), value.clone());
+        check_retention(topic, before, &changed).is_err()
+    })
 }
 
 fn keeping_most(mut one: Configs, other: Configs) -> Configs {

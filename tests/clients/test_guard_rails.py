@@ -130,6 +130,21 @@ def test_the_retention_that_each_broker_inherits_is_protected(cluster, topic):
     run(cluster, "config", "set", "topic", topic, f"{PROTECTION}=false")
 
 
+def test_a_lower_default_in_one_brokers_file_does_not_reach_a_protected_topic(tmp_path):
+    with contextlib.closing(Cluster("kqd", tmp_path)) as cluster:
+        run(cluster.start(), "topic", "create", "t", "-p", 1, "-r", 3, "-c", f"{PROTECTION}=true", "--wait")
+        cluster.seats[3].stop()
+        cluster.seats[3].settings["log.retention.hours"] = "1"
+        cluster.seats[3].start()
+        refusal = run(cluster, "config", "unset", "topic", "t", "retention.ms", code=1)
+        assert "changing retention.ms from 604800000 to 3600000" in str(refusal)
+        refusal = run(cluster, "topic", "create", "u", "-c", f"{PROTECTION}=true", code=1)
+        assert "retention.ms=3600000 on others" in str(refusal)
+        run(cluster, "topic", "create", "u", "--wait")
+        assert "on others" in str(run(cluster, "config", "set", "topic", "u", f"{PROTECTION}=true", code=1))
+        run(cluster, "config", "set", "topic", "u", f"{PROTECTION}=true", "retention.ms=7d")
+
+
 def test_diff_shows_each_violation_and_apply_changes_nothing(cluster, tmp_path):
     kq = Client(tmp_path, "-b", cluster.bootstrap)
     vault = f'[topics.vault]\npartitions = 1\nreplication_factor = 3\nconfig."{PROTECTION}" = true\n'

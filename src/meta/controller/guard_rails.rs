@@ -1,6 +1,7 @@
 //! The controller's checks of new topics and of registrations against the [guard rails](crate::meta::guard_rails).
 
 use super::{Controller, NewTopic, Refusal, Registration};
+use crate::config::guard_rails::is_protected;
 use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::meta::retention_defaults::{is_retention_feature, registered_retention};
@@ -16,6 +17,11 @@ impl Controller {
             return Ok(());
         }
         self.state.check_guard_rail_support(self.node, topic.configs.iter().map(|(name, _)| name))?;
+        let own: Overrides =
+            topic.configs.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect();
+        if is_protected(&own) {
+            self.state.check_retention_agrees(&topic.name, &own).map_err(violation)?;
+        }
         let limits = self.state.limits_for(&self.settings, &topic.name);
         if limits.is_off() {
             return Ok(());
@@ -29,8 +35,7 @@ impl Controller {
             ),
         };
         let (Some(partitions), Some(factor @ 1..)) = (partitions, factor) else { return Ok(()) };
-        let own: Overrides =
-            topic.configs.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect();
+
         limits
             .check_partitions(partitions)
             .and_then(|()| limits.check_replication_factor(factor))
