@@ -14,7 +14,7 @@ use super::{StorageManager, checkpoint_key};
 use crate::config::BrokerSettings;
 use crate::event::{Level, Tombstones};
 use crate::log::compact::{PendingSwap, Round};
-use crate::log::{Compacted, Disk, DiskErrorKind, DiskResult};
+use crate::log::{Compacted, Disk, DiskError, DiskErrorKind, DiskResult};
 use crate::step::{Effect, Input};
 use crate::types::{LogId, Millis, Offset};
 use std::collections::{BTreeMap, VecDeque};
@@ -203,8 +203,9 @@ pub(super) struct CompactResult<D: Disk> {
 
 enum RoundState<D: Disk> {
     Paused(Box<Round<D>>),
+    /// The last part comes with a round that is done.
     Part(Box<Round<D>>, Compacted),
-    Finished(DiskResult<Compacted>),
+    Failed(DiskError),
     Cancelled,
 }
 
@@ -222,8 +223,11 @@ impl<D: Disk> CompactJob<D> {
                 Some(part) => RoundState::Part(round, part),
                 None => RoundState::Paused(round),
             },
-            Some(Ok(true)) => RoundState::Finished(Ok(round.finish())),
-            Some(Err(error)) => RoundState::Finished(Err(error)),
+            Some(Ok(true)) => {
+                let last = round.finish();
+                RoundState::Part(round, last)
+            }
+            Some(Err(error)) => RoundState::Failed(error),
             None => {
                 round.remove_files();
                 RoundState::Cancelled
@@ -272,7 +276,8 @@ impl<D: Disk> StorageManager<D> {
         while self.cleaner.running.len() < self.cleaner.limits.threads && self.start_next_round(now) {}
         for _ in 0..self.cleaner.paused.len() {
             let Some((log, round)) = self.cleaner.paused.pop_front() else { break };
-            let step_bytes = (!self.must_cancel(log)).then(|| self.cleaner.throttle.step_bytes());
+            let step_bytes =
+                (!round.is_discarded() && !self.must_cancel(log)).then(|| self.cleaner.throttle.step_bytes());
             if step_bytes.is_some() && now < self.cleaner.throttle.deadline() {
                 self.cleaner.paused.push_back((log, round));
             } else {
@@ -355,8 +360,8 @@ impl<D: Disk> StorageManager<D> {
         match state {
             RoundState::Paused(round) => self.cleaner.paused.push_back((log, round)),
             // A write in flight may have indexes of the old segments.
-            RoundState::Finished(result) => {
-                self.after_writes(now, log, Held::Swap { generation, result: Box::new(result) });
+            RoundState::Failed(error) => {
+                self.after_writes(now, log, Held::Swap { generation, result: Box::new(Err(error)) });
             }
             RoundState::Part(round, part) => {
                 self.cleaner.installing.insert(log, round);
@@ -368,7 +373,17 @@ impl<D: Disk> StorageManager<D> {
 
     /// Starts to install the result of a round.
     pub(super) fn compacted(&mut self, now: Millis, log: LogId, generation: u32, result: DiskResult<Compacted>) {
-        // The result is useless if the log was deleted or reopened meanwhile.
+        // The result is useless if the log was deleted or reopened meanwhile. Its files may be newer than the reopening,
+        // which would have removed them.
+        if let Some(mut round) = self.cleaner.installing.remove(&log) {
+            if self.open_log(log, generation).is_err() {
+                round.discard();
+                return self.cleaner.paused.push_back((log, round));
+            }
+            if !round.is_done() {
+                self.cleaner.installing.insert(log, round);
+            }
+        }
         let Ok((dir, open)) = self.open_log(log, generation) else { return self.end_round(now, log, true) };
         let (name, closed) = (open.name().dir_name(), open.start()..open.closed_end());
         let mut compacted = match result {

@@ -38,6 +38,7 @@ pub(crate) struct Round<D: Disk> {
     group: Option<Group<D>>,
     /// Bytes read and written so far.
     io_bytes: u64,
+    is_discarded: bool,
     /// The caller takes the outputs in parts, so that the round needs no more space than two segments.
     is_in_parts: bool,
 }
@@ -124,6 +125,7 @@ impl<D: Disk> Round<D> {
             scanned_to: 0,
             group: None,
             io_bytes: 0,
+            is_discarded: false,
             is_in_parts: false,
         }
     }
@@ -188,9 +190,29 @@ impl<D: Disk> Round<D> {
     }
 
     /// The result of a complete round.
-    pub(crate) fn finish(self) -> Compacted {
-        assert!(self.phase == Phase::Done, "the round is not complete");
-        self.result
+    pub(crate) fn finish(&mut self) -> Compacted {
+        assert!(self.is_done(), "the round is not complete");
+        let result = &mut self.result;
+        Compacted {
+            outputs: std::mem::take(&mut result.outputs),
+            removed_aborts: std::mem::take(&mut result.removed_aborts),
+            last_removed_marker: result.last_removed_marker.take(),
+            notes: std::mem::take(&mut result.notes),
+            ..*result
+        }
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        self.phase == Phase::Done
+    }
+
+    /// Notes that the last result will not be installed. The round cannot continue, and its files are to be removed.
+    pub(crate) fn discard(&mut self) {
+        self.is_discarded = true;
+    }
+
+    pub(crate) fn is_discarded(&self) -> bool {
+        self.is_discarded
     }
 
     /// Removes the output of a round whose step panicked, and returns the error to report.
@@ -205,7 +227,7 @@ impl<D: Disk> Round<D> {
         self.plan
             .sources
             .iter()
-            .filter(|source| source.file.is_some())
+            .filter(|source| source.file.is_some() || self.is_discarded)
             .for_each(|source| self.remove_cleaned_files(source));
     }
 
