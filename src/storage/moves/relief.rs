@@ -54,7 +54,7 @@ impl<D: Disk> Moves<D> {
         let (name, generation) = (entry.name.dir_name(), entry.generation);
         let message = format!(
             "self-healing moves {name} ({bytes} bytes) out of {}: its disk has exceeded \
-             cx.healing.disk.percent={limit}, and is {}% full",
+             self.healing.disk.percent={limit}, and is {}% full",
             cx.dirs[from].path.display(),
             usage.percent()
         );

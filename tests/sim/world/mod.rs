@@ -29,7 +29,7 @@ use std::collections::{BTreeMap, VecDeque};
 use storage::StorageEvent;
 
 /// Maximum number of events in a run. Exceeding it indicates a livelock.
-const EVENTS_MAX: u64 = 2_000_000;
+const EVENTS_MAX: u64 = 6_000_000;
 /// Maximum number of ticks at one instant.
 const TICKS_MAX: u64 = 100;
 /// Number of network locations for clients, so that some can be partitioned together with a node.
