@@ -128,6 +128,7 @@ def test_the_retention_that_each_broker_inherits_is_protected(cluster, topic):
     run(cluster, "config", "set", "broker", 2, "log.retention.ms=30d")
     assert "from 2592000000 to" in str(run(cluster, "config", "set", "topic", topic, "retention.ms=8d", code=1))
     run(cluster, "config", "set", "topic", topic, f"{PROTECTION}=false")
+    run(cluster, "config", "unset", "broker", 2, "log.retention.ms")
 
 
 def test_a_lower_default_in_one_brokers_file_does_not_reach_a_protected_topic(tmp_path):
