@@ -226,11 +226,11 @@ fn flush_settings_decide_when_appends_are_synced() {
         assert!(broker.server_log().contains("writes are acknowledged before fsync"), "{}", broker.server_log());
         assert_eq!(client.create("t", 1, &[]), 0);
         let before = syncs(broker, dir);
-        for _ in 0..5 {
+        for _ in 0..20 {
             assert_eq!(client.produce_values("t", &["v"]).0, 0);
         }
-        // The new partition directory is synced once, in the background.
-        assert!(syncs(broker, dir) <= before + 1.0, "produce requests should not trigger an fsync");
+        // The new partition directory and the record of the topic's first use are each synced once, in the background.
+        assert!(syncs(broker, dir) <= before + 2.0, "produce requests should not trigger an fsync");
     });
     with(&["log.flush.interval.messages=1000000", "log.flush.interval.ms=200"], |broker, client, dir| {
         assert_eq!(client.create("t", 1, &[]), 0);
