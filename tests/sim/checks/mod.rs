@@ -182,11 +182,8 @@ impl Cluster {
             }
         }
         // A long log takes many fetches from the bucket.
-        let position = |cluster: &Cluster| cluster.consumers().filter_map(|it| it.offset).sum::<i64>();
-        let is_read = |cluster: &mut Cluster| cluster.consumers().all(|consumer| consumer.audited().is_some());
-        let mut before = -1;
-        while std::mem::replace(&mut before, position(self)) < before && !self.advance_until(SETTLE_MS_MAX, is_read) {}
-        self.await_none(|cluster| {
+        let position = |cluster: &mut Cluster| cluster.consumers().filter_map(|it| it.offset).sum::<i64>();
+        self.await_with_progress(position, |cluster| {
             let unfinished = cluster.consumers().find(|consumer| consumer.audited().is_none())?;
             Some(format!("partition {:?} cannot be read to its end", unfinished.of()))
         });

@@ -192,6 +192,20 @@ impl Cluster {
         }
     }
 
+    /// Like [`Cluster::await_none`], for work that grows with the logs. It may take longer while `progress` changes.
+    pub fn await_with_progress<T: PartialEq>(
+        &mut self,
+        progress: impl Fn(&mut Cluster) -> T,
+        missing: impl Fn(&mut Cluster) -> Option<String>,
+    ) {
+        loop {
+            let before = progress(self);
+            if self.advance_until(SETTLE_MS_MAX, |cluster| missing(cluster).is_none()) || progress(self) == before {
+                return self.await_none(missing);
+            }
+        }
+    }
+
     pub fn expect(&mut self, failure: &str, done: impl Fn(&mut Cluster) -> bool) {
         self.await_none(|cluster| (!done(cluster)).then(|| failure.to_owned()));
     }

@@ -170,12 +170,16 @@ impl Cluster {
 
     /// Waits until the copied records are committed, as `kq restore` does.
     fn await_records(&mut self, ids: &[TopicId], ends: &BTreeMap<PartitionId, Offset>) {
-        self.expect("the restored records are not copied", |cluster| {
-            let is_copied = |(&(old_id, partition), &end): (&PartitionId, &Offset)| {
-                let id = ids.iter().position(|id| *id == old_id).and_then(|index| cluster.topics[index].id);
-                id.is_some_and(|id| cluster.local_logs((id, partition)).all(|(_, log)| log.end >= end))
+        let offsets_left = |cluster: &mut Cluster| -> Option<Offset> {
+            let left = |(&(old_id, partition), &end): (&PartitionId, &Offset)| {
+                let id = cluster.topics[ids.iter().position(|id| *id == old_id)?].id?;
+                Some(cluster.local_logs((id, partition)).map(|(_, log)| (end - log.end).max(0)).sum::<Offset>())
             };
-            ends.iter().all(is_copied) && cluster.invariants.last().is_some_and(|observation| observation.in_sync)
+            ends.iter().map(left).sum()
+        };
+        self.await_with_progress(offsets_left, |cluster| {
+            let is_in_sync = cluster.invariants.last().is_some_and(|observation| observation.in_sync);
+            (offsets_left(cluster) != Some(0) || !is_in_sync).then(|| "the restored records are not copied".to_owned())
         });
         // The followers' next fetches advance the high watermark.
         self.advance(self.now + 200);

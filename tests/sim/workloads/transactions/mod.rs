@@ -12,8 +12,8 @@ pub use writer::TxnWriter;
 
 use crate::checks::invariants::outcomes;
 use crate::scenario::Part;
+use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
-use crate::world::{Cluster, SETTLE_MS_MAX};
 use kq::txn::Protocol;
 use kq::types::{Millis, Offset};
 use reader::Audit;
@@ -91,15 +91,7 @@ impl Cluster {
             cluster.unfinished_audit(started_at)
         };
         // A fetch returns one segment at most, so the long logs of a long run take their time.
-        loop {
-            let before = self.audit_positions();
-            if self.advance_until(SETTLE_MS_MAX, |cluster| unfinished(cluster).is_none())
-                || self.audit_positions() == before
-            {
-                break;
-            }
-        }
-        self.await_none(unfinished);
+        self.await_with_progress(|cluster| cluster.audit_positions(), unfinished);
     }
 
     /// How many final reads each reader has left, and where the first of them is.
