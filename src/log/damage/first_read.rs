@@ -12,6 +12,8 @@ use std::ops::Range;
 
 /// The number of readers of one log whose progress is remembered.
 const RANGES_MAX: usize = 16;
+/// The part of a damaged segment that is in memory at a time.
+const STEP_BYTES: u64 = 1 << 20;
 
 /// Positions that were verified, by segment, oldest first.
 #[derive(Clone, Debug, Default)]
@@ -59,14 +61,25 @@ impl<D: Disk> Log<D> {
         }
         let mut end = walk.position();
         if !is_intact {
-            let offsets = read.offset.max(base)..self.segment_end(i);
-            let step = CheckStep { offsets, cursor: None, bytes: size, bypasses_cache: false, rebuilds_indexes: false };
-            let marks = self.check_step(&step, &[])?.marks;
-            self.damage.found.extend(marks);
+            self.find_damage(read.offset.max(base)..self.segment_end(i))?;
             end = size;
         }
         self.read_positions.verified.insert(base, bytes.start..end);
         Ok(())
+    }
+
+    /// Records all damage in `offsets`, which reach to the end of one segment.
+    fn find_damage(&mut self, offsets: Range<Offset>) -> DiskResult<()> {
+        let mut step =
+            CheckStep { offsets, cursor: None, bytes: STEP_BYTES, bypasses_cache: false, rebuilds_indexes: false };
+        loop {
+            let checked = self.check_step(&step, &[])?;
+            self.damage.found.extend(checked.marks);
+            if checked.cursor.is_none() || checked.next <= step.offsets.start {
+                return Ok(());
+            }
+            (step.offsets.start, step.cursor) = (checked.next, checked.cursor);
+        }
     }
 
     /// Takes over what `snapshot` has verified. Returns the offsets of the damage that is new.

@@ -92,6 +92,27 @@ fn a_closed_segment_that_was_cut_short_is_found_and_repaired() {
 }
 
 #[test]
+fn a_first_read_finds_damage_in_any_batch_of_a_segment() {
+    // The larger segment takes several steps to check.
+    for value_bytes in [400, 400_000] {
+        let batch = batch_of(&[(1, None, Some(&"v".repeat(value_bytes)))]);
+        for damaged in 0..4 {
+            let mut model = Model::new(LogConfig { segment_bytes: 1 << 30, ..small() });
+            model.append(&vec![batch.clone(); 4]).unwrap();
+            model.restart();
+            open(&mut model, &name(), Opening { clean: true, recovery_point: 4, log_start: 0 });
+            assert!(model.disk.tamper(FIRST, |file| file[batch.len() * damaged as usize + 100] ^= 1));
+            let all =
+                Read { log: LogId(0), offset: 0, upto: 4, max_bytes: 1 << 30, at_least_one: true, skip_empty: false };
+            let mut snapshot = model.log.read_snapshot(0);
+            snapshot.prefetch(&all, 0).unwrap();
+            let found: Vec<Offset> = model.log.adopt_verdicts(&snapshot).into_iter().flatten().collect();
+            assert_eq!(found, [damaged], "{value_bytes}");
+        }
+    }
+}
+
+#[test]
 fn a_lost_first_segment_is_damage_and_does_not_move_the_start() {
     for (compact, clean, recovery_point) in
         [(false, true, 100), (true, true, 100), (false, false, 0), (true, false, 50)]

@@ -96,6 +96,7 @@ pub const PRESETS: &[Preset] = &[
     preset("configs", &[ChangeConfigs], &[NODE, &[ZooKeeper]], 50),
     script(preset("failback", &[], &[NODE, &[ZooKeeper, Racks]], 40), failback::run),
     script(preset("earlier-fetch", &[], &[NODE], 25), scripts::earlier_fetch),
+    script(preset("first-read", &[], &[NODE], 25), scripts::first_read),
     script(preset("joining-follower", &[DedicatedControllers], &[NODE], 25), scripts::joining_follower),
     script(preset("late-answer", &[], &[NODE], 25), scripts::late_answer),
     script(

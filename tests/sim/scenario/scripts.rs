@@ -7,6 +7,7 @@ use crate::operators::admin::Admin;
 use crate::operators::reassigner::Reassigner;
 use crate::rng::Rng;
 use crate::workloads::client::Purpose;
+use crate::workloads::consumer::Consumer;
 use crate::workloads::producer::Producer;
 use crate::workloads::topic;
 use crate::world::client_conn::{AnyClient, ClientConn, Stage};
@@ -128,6 +129,34 @@ pub fn last_replica(scenario: Scenario) -> Result<(), String> {
         cluster.advance(cluster.now + 600);
         cluster.heal(cut);
         cluster.write_for(100);
+    })
+}
+
+/// A segment's last batch is damaged while its broker is down. The broker then leads, and a new consumer reaches the
+/// batch before any scrub does. It must get the intact records.
+pub fn first_read(scenario: Scenario) -> Result<(), String> {
+    play(scenario, "log.scrub.bytes.per.second=0\n", |cluster, Roles { first, lags, last }| {
+        cluster.write_for(100);
+        cluster.advance(cluster.now + 100);
+        cluster.request_shutdown(first);
+        // The broker may be down for only a few milliseconds. One that does not stop is killed.
+        while cluster.hosts[first].process.is_some() && cluster.oracle.violation.is_none() {
+            cluster.advance(cluster.now + 1);
+        }
+        cluster.faults.victim = first;
+        let host = &mut cluster.hosts[first];
+        (host.has_lost_data, host.must_notice_damage) = (true, true);
+        for disk in &host.disks {
+            let files = disk.image();
+            let oldest = files.keys().find(|path| path.starts_with("topic-0-0/") && path.ends_with(".log"));
+            if let Some(path) = oldest {
+                disk.tamper(path, |bytes| bytes.last_mut().into_iter().for_each(|byte| *byte ^= 1));
+            }
+        }
+        cluster.await_whole();
+        cluster.elect([first, lags, last]);
+        cluster.add_client(AnyClient::Consumer(Consumer::new(0, 0, true)));
+        cluster.write_for(300);
     })
 }
 

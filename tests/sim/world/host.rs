@@ -81,6 +81,8 @@ pub struct Host {
     pub has_bad_disk: bool,
     /// A fault has destroyed synced data of this host, so its logs may be found damaged.
     pub has_lost_data: bool,
+    /// All damage is from before the start, so the broker must find it before it serves the batch.
+    pub must_notice_damage: bool,
     /// The batches whose bits a fault has flipped.
     pub damaged_batches: Vec<Vec<u8>>,
     /// Why the node has last exited by itself, or has not started.
@@ -134,6 +136,7 @@ impl Host {
             extra_settings: "",
             has_bad_disk: false,
             has_lost_data: false,
+            must_notice_damage: false,
             damaged_batches: Vec::new(),
             last_error: String::new(),
             cluster_id: None,

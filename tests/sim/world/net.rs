@@ -416,6 +416,7 @@ impl Cluster {
         };
         match read {
             Ok(bytes) if !(host.has_lost_data && is_for_client && is_damaged(&bytes)) => return Some(bytes),
+            Ok(_) if host.must_notice_damage => self.oracle.violated(format!("n{} serves a damaged batch", h + 1)),
             _ if Exemption::UnnoticedDamage.when(host.has_lost_data) || host.has_bad_disk => {}
             read => self.oracle.violated(format!("n{} cannot read what it has located: {read:?}", h + 1)),
         }

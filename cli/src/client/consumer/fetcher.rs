@@ -256,7 +256,9 @@ impl Fetcher {
             };
             let mut unreadable = |failure: Failure| {
                 if !self.limits.skip_unreadable {
-                    return Err(failure.hint("use --skip-message-on-error to skip such batches"));
+                    return Err(failure.hint(
+"on kqd, `kq cluster scrub` repairs damage from another copy; --skip-message-on-error skips the \
+                         records of such batches"));
                 }
                 reporter.warn(&format!("{failure} skipped: {}", failure.causes.join(": ")));
                 Ok(())
