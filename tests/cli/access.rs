@@ -48,7 +48,7 @@ fn users_are_created_changed_and_deleted() {
             alice  SCRAM-SHA-512  8192
             exit 0
             $ kq user delete alice
-            ! error: delete the SCRAM credentials of alice?: cannot ask for confirmation without a terminal
+            ! error: delete the SCRAM credentials of alice: cannot ask for confirmation without a terminal
             !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq user delete alice -y
@@ -181,7 +181,7 @@ fn acls_are_added_explained_and_removed() {
             exit 1
             $ kq acl remove alice -g app --prefixed
             ! ALLOW User:alice READ on GROUP:PREFIXED:app from *
-            ! error: remove 1 ACL?: cannot ask for confirmation without a terminal
+            ! error: remove 1 ACL: cannot ask for confirmation without a terminal
             !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq acl list

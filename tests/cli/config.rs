@@ -33,7 +33,7 @@ fn features_of_the_cluster() {
             group.version  1       0      valid
             exit 0
             $ kq feature downgrade group.version=0
-            ! error: downgrade group.version for the whole cluster?: cannot ask for confirmation without a terminal
+            ! error: downgrade group.version for the whole cluster: cannot ask for confirmation without a terminal
             !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq feature downgrade group.version=0 -y

@@ -131,7 +131,7 @@ fn seek_describe_lag_copy_delete() {
             moved  1          -               2           copied
             exit 0
             $ kq group copy mover twin
-            ! error: replace the offsets of group twin in 2 partition(s)?: cannot ask for confirmation without a terminal
+            ! error: replace the offsets of group twin in 2 partition(s): cannot ask for confirmation without a terminal
             !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq group seek twin --to latest -y -q
@@ -221,7 +221,7 @@ fn seek_describe_lag_copy_delete() {
             mover	moved	1		2	2					
             exit 0
             $ kq group delete mover
-            ! error: delete group mover with all offsets?: cannot ask for confirmation without a terminal
+            ! error: delete group mover with all offsets: cannot ask for confirmation without a terminal
             !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq group delete mover twin nobody -y

@@ -58,7 +58,7 @@ fn records_return_once_from_the_topic_or_from_their_copy() {
             ! warning: 1 record(s) cannot be sent, because they are gone and their dead letters have no copy: returns-0 at offset 0
             exit 0
             $ kq group redrive plain -q
-            ! error: send 1 record(s) from dlq.returns again?: cannot ask for confirmation without a terminal
+            ! error: send 1 record(s) from dlq.returns again: cannot ask for confirmation without a terminal
             !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq group redrive plain -y -q -o tsv

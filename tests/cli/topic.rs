@@ -89,7 +89,7 @@ fn create_describe_delete() {
             life2  0          0      0
             exit 0
             $ kq topic delete life
-            ! error: delete topic life with all records?: cannot ask for confirmation without a terminal
+            ! error: delete topic life with all records: cannot ask for confirmation without a terminal
             !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq topic delete life life2 -y
@@ -306,7 +306,7 @@ fn alter_and_trim() {
             !   hint:  the topic has 4 partition(s), numbered 0 to 3
             exit 1
             $ kq topic trim change --to end
-            ! error: delete the records of topic change below end in 4 partition(s)?: cannot ask for confirmation without a terminal
+            ! error: delete the records of topic change below end in 4 partition(s): cannot ask for confirmation without a terminal
             !   hint:  add -y to proceed without confirmation
             exit 2
             $ kq topic delete change -y

@@ -44,6 +44,30 @@ host = "kq3"
 "#;
 
 #[test]
+fn a_command_warns_if_it_does_not_address_the_nearby_cluster() {
+    let home = scratch("nearby");
+    std::fs::create_dir_all(&home).unwrap();
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let same = format!("[cluster]\nname = 'prod'\n[[nodes]]\nid = 1\nhost = '127.0.0.1'\nport = {}\n", address.port());
+    for (file, line, warns) in [
+        (THREE, "health", true),
+        (THREE, "heal status", true),
+        (THREE, "rebalance --dry-run", true),
+        (THREE, &format!("health -b {address}"), false),
+        (&same, "health", false),
+    ] {
+        std::fs::write(home.join("cluster.toml"), file).unwrap();
+        assert!(kq("nearby").current_dir(&home).args(["cluster", "validate"]).output().unwrap().status.success());
+        let mut command = kq("nearby");
+        command.current_dir(&home).env("KQ_BOOTSTRAP_SERVER", address.to_string());
+        let output = command.arg("cluster").args(line.split(' ')).args(["--timeout", "200ms"]).output().unwrap();
+        let warning = format!("connecting to {address}, which is not listed in cluster.toml; for cluster prod");
+        assert_eq!(String::from_utf8_lossy(&output.stderr).contains(&warning), warns, "{line}: {output:?}");
+    }
+}
+
+#[test]
 fn a_topology_is_shown() {
     check(
         THREE,

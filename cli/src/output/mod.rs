@@ -292,7 +292,8 @@ impl Ui {
     /// A usage failure if there is no terminal or the user declines.
     pub fn confirm(&mut self, question: &str) -> Result<(), Failure> {
         if !self.can_prompt() {
-            return Err(Failure::usage(format!("{question}: cannot ask for confirmation without a terminal"))
+            let action = question.trim_end_matches('?');
+            return Err(Failure::usage(format!("{action}: cannot ask for confirmation without a terminal"))
                 .hint("add -y to proceed without confirmation"));
         }
         eprint!("{} [y/N] ", printable(question));

@@ -133,7 +133,8 @@ impl ShareGroup {
 
     /// Describes the rejection of a record.
     pub fn describe_rejection(&mut self, why: &str) -> String {
-        format!("rejected and dropped: {why}{}", self.destination())
+        let has_dead_letters = self.configs().is_some_and(|configs| configs.get(DEAD_LETTER_TOPIC).is_some());
+        format!("rejected{}: {why}{}", if has_dead_letters { "" } else { " and dropped" }, self.destination())
     }
 
     /// Whether the partition has stopped for this record: it holds the start offset back, more records wait, and nine

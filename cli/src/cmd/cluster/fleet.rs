@@ -1,6 +1,7 @@
 //! Arguments and helpers shared by the subcommands.
 
-use crate::args::{ConnectArgs, OutputArgs};
+use crate::args::{CommonArgs, ConnectArgs, OutputArgs};
+use crate::client::{BOOTSTRAP_DEFAULT, Kafka, parse_seeds};
 use crate::cmd::Ctx;
 use crate::cmd::plan_output::run_and_print;
 use crate::failure::Failure;
@@ -115,16 +116,46 @@ impl FleetArgs {
     }
 }
 
-/// Points `connect` at the brokers of a topology file, if one is given. Also returns the ids of those brokers.
+/// Creates a client for the brokers of a topology file, if one is given. Also returns the ids of those brokers.
 /// The login is the admin's, unless the flags name a profile or a file.
 ///
 /// # Errors
-/// The topology is missing or invalid.
-pub fn connect_to_topology(connect: &ConnectArgs, path: Option<&Path>) -> Result<(ConnectArgs, Vec<i32>), Failure> {
-    let Some(path) = path else { return Ok((connect.clone(), Vec::new())) };
+/// The topology is missing or invalid, or a client setting is invalid.
+pub fn connect_to_topology(
+    ui: &Ui,
+    ctx: &Ctx,
+    common: &CommonArgs,
+    path: Option<&Path>,
+) -> Result<(Kafka, Vec<i32>), Failure> {
+    let (connect, timeout) = (&common.connect, common.timeout.get());
+    let Some(path) = path else {
+        let kafka = ctx.kafka(ui, connect, timeout)?;
+        if let Some(warning) = other_cluster_warning(connect, &kafka) {
+            ui.warn(&warning);
+        }
+        return Ok((kafka, Vec::new()));
+    };
     let topology = Topology::load(Some(path), None)?;
     let brokers = topology.nodes.iter().filter(|node| node.is(Role::Broker)).map(|node| node.id).collect();
     let admin_file = topology.admin_file().filter(|_| connect.cluster.is_none());
     let command_config = connect.command_config.clone().or(admin_file);
-    Ok((ConnectArgs { bootstrap_server: Some(topology.bootstrap()), command_config, ..connect.clone() }, brokers))
+    let connect = ConnectArgs { bootstrap_server: Some(topology.bootstrap()), command_config, ..connect.clone() };
+    Ok((ctx.kafka(ui, &connect, timeout)?, brokers))
+}
+
+/// Without flags, the subcommands that use SSH take a nearby `cluster.toml`, and the others take the current profile.
+fn other_cluster_warning(connect: &ConnectArgs, kafka: &Kafka) -> Option<String> {
+    if connect.bootstrap_server.is_some() || connect.cluster.is_some() {
+        return None;
+    }
+    let (nearby, settings) = (Topology::load(None, None).ok()?, kafka.settings());
+    let is_same = parse_seeds(&nearby.bootstrap()).ok()?.iter().any(|broker| settings.seeds.contains(broker));
+    (!is_same).then(|| {
+        format!(
+            "connecting to {}, which is not listed in {}; for cluster {}, pass that file with --topology",
+            settings.get("bootstrap.servers").unwrap_or(BOOTSTRAP_DEFAULT),
+            nearby.path.display(),
+            nearby.name
+        )
+    })
 }

@@ -72,8 +72,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             section("waiting", WAITING, &[]),
         ]);
     }
-    let (connect, _) = connect_to_topology(&args.common.connect, args.topology.as_deref())?;
-    let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;
+    let (mut kafka, _) = connect_to_topology(ui, ctx, &args.common, args.topology.as_deref())?;
     let action = match args.action {
         Action::Status => DESCRIBE,
         Action::Pause => PAUSE,

@@ -95,8 +95,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let again = args.watch || args.exit_when_healthy;
     // A single check installs no handler, so Ctrl-C ends it immediately.
     let stop = if again { stop_flag_on(&[SIGINT])? } else { Arc::default() };
-    let (connect, expected) = connect_to_topology(&args.common.connect, args.topology.as_deref())?;
-    let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;
+    let (mut kafka, expected) = connect_to_topology(ui, ctx, &args.common, args.topology.as_deref())?;
     let mut shown = None;
     loop {
         if again {

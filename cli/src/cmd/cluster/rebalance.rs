@@ -96,8 +96,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let (summary, brokers) = (section("summary", SUMMARY, &[]), section("brokers", BROKERS, &[]));
         return ui.sections(&[summary, brokers, section("moves", MOVES, &[])]);
     }
-    let (connect, expected) = connect_to_topology(&args.common.connect, args.topology.as_deref())?;
-    let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;
+    let (mut kafka, expected) = connect_to_topology(ui, ctx, &args.common, args.topology.as_deref())?;
     let goal = Goal { drain: Vec::new(), throttle: Some(args.throttle).filter(|rate| *rate > 0) };
     let plan = rebalance::plan(&mut kafka, &goal)?;
     if let Some(id) = expected.into_iter().find(|id| !kafka.cluster.brokers.contains_key(id)) {

@@ -1,4 +1,5 @@
-//! Prints each host's pending changes of settings, and warns about dynamic overrides that hide values of its file.
+//! Prints each host's pending changes of settings, and warns about a lower retention and about dynamic overrides that
+//! hide values of its file.
 
 use super::diff;
 use crate::failure::Failure;
@@ -7,7 +8,8 @@ use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::report::Reporter;
-use kq::config::{Entry, table};
+use kq::config::guard_rails::{is_retention_default, lowered_defaults};
+use kq::config::{BrokerSettings, Entry, parse_properties, table};
 use std::collections::BTreeSet;
 
 /// Reports the preview without changing anything. With `write_only`, no running kqd is going to be updated. Hosts that
@@ -18,7 +20,9 @@ pub fn preview(reporter: &dyn Reporter, hosts: &HostArgs, topology: &Topology, n
     let mut warnings = BTreeSet::new();
     for (node, inspection) in nodes.iter().zip(inspected) {
         let Ok((status, overrides)) = inspection else { continue };
-        for line in change_lines(&node.host, &status, &topology.server_properties(node), write_only) {
+        let wanted = topology.server_properties(node);
+        warnings.extend(status.current().and_then(|current| retention_warning(current, &wanted)));
+        for line in change_lines(&node.host, &status, &wanted, write_only) {
             reporter.note(&line);
         }
         match overrides {
@@ -54,13 +58,21 @@ fn change_lines(host: &str, status: &ConfigStatus, wanted: &str, write_only: boo
         let effect = if write_only || status.in_effect.is_none() {
             "at the next start"
         } else if !change.needs_restart && (status.can_reload || !status.needs_restart(wanted)) {
-            "live"
+            if is_retention_default(&change.name) { "live, or with a restart if a topic is protected" } else { "live" }
         } else {
             "needs a restart"
         };
         lines.push(format!("  {change}  ({effect})"));
     }
     lines
+}
+
+fn retention_warning(current: &str, wanted: &str) -> Option<String> {
+    let settings = |text| BrokerSettings::check(&parse_properties(text).ok()?, |_| true).settings;
+    let lowered = lowered_defaults(&settings(current)?, &settings(wanted)?).join(" or ");
+    (!lowered.is_empty()).then(|| {
+        format!("topics that take {lowered} from the brokers' files will keep fewer records, unless they are protected")
+    })
 }
 
 fn override_warnings(topology: &Topology, node: &Node, overrides: &Overrides) -> Vec<String> {
@@ -94,7 +106,6 @@ fn hidden_by<'a>(name: &'a str, entries: &'a [Entry]) -> impl Iterator<Item = &'
 mod tests {
     use super::*;
     use crate::fleet::agent::service::InEffect;
-    use kq::config::parse_properties;
 
     #[test]
     fn an_override_hides_its_setting_and_the_synonyms() {
@@ -102,6 +113,19 @@ mod tests {
         assert_eq!(hidden_by("log.retention.ms", &entries).collect::<Vec<_>>(), ["log.retention.hours"]);
         assert_eq!(hidden_by("num.io.threads", &entries).collect::<Vec<_>>(), ["num.io.threads"]);
         assert_eq!(hidden_by("max.connections", &entries).count(), 0);
+    }
+
+    #[test]
+    fn only_a_lower_retention_gets_a_warning() {
+        for (current, wanted, is_lower) in [
+            ("", "log.retention.ms=1000", true),
+            ("log.retention.hours=720", "", true),
+            ("", "log.retention.bytes=1000", true),
+            ("log.retention.hours=1", "log.retention.ms=3600000", false),
+            ("", "log.retention.ms=-1", false),
+        ] {
+            assert_eq!(retention_warning(current, wanted).is_some(), is_lower, "{current} -> {wanted}");
+        }
     }
 
     #[test]
