@@ -17,6 +17,8 @@ pub(super) const INDEX: &str = "index";
 pub(super) const TIME_INDEX: &str = "timeindex";
 pub(super) const TXN_INDEX: &str = "txnindex";
 pub(super) const SNAPSHOT: &str = "snapshot";
+/// An empty file, which shows that the segments below its offset were deleted on purpose.
+pub(super) const START: &str = "start";
 pub(super) const CLEANED: &str = ".cleaned";
 pub(super) const SWAP: &str = ".swap";
 pub(super) const DELETED: &str = ".deleted";

@@ -1,12 +1,15 @@
 //! Retention: deletes the oldest segments by age or size (`retention.ms`, `retention.bytes`), or below a log start
 //! offset set by DeleteRecords (KIP-107). The log start offset advances first, and the files are deleted only once it
-//! is checkpointed (rule 22).
+//! is checkpointed (rule 22). If a full disk refuses the checkpoint, the name of an empty file records the offset.
 
 use super::deferred::DeferredIo;
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
-use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, TXN_INDEX, parse_file_name, remove_optional, segment_path};
+use super::names::{
+    INDEX, LOG, SNAPSHOT, START, TIME_INDEX, TXN_INDEX, parse_file_name, remove_optional, segment_path,
+};
 use super::partition::{Log, PendingDelete};
 use crate::types::{Millis, Offset};
+use std::collections::BTreeSet;
 
 /// The removal of the files of deleted segments.
 struct Sweep {
@@ -18,6 +21,8 @@ struct Sweep {
     /// A new active segment's directory entry must be durable before old segments are deleted, or the log end offset
     /// could be lost. It is already durable if the segment has a synced record.
     syncs_first: bool,
+    /// The checkpointed log start offset is lower than `below`, so recovery would take the segments for lost.
+    precedes_checkpoint: bool,
 }
 
 impl Sweep {
@@ -27,15 +32,34 @@ impl Sweep {
         }
         let names = disk.list(dir)?;
         let files = || names.iter().filter_map(|name| parse_file_name(name));
-        for (base, _) in files().filter(|(base, ext)| *ext == LOG && *base < self.below) {
+        let below = |wanted| files().filter(move |(at, ext)| *ext == wanted && *at < self.below).map(|(at, _)| at);
+        self.record_start(disk, dir)?;
+        for base in below(LOG).collect::<BTreeSet<_>>() {
             for ext in [LOG, INDEX, TIME_INDEX] {
                 remove_optional(disk, &segment_path(dir, base, ext))?;
             }
+            self.record_start(disk, dir)?;
+        }
+        for offset in below(START) {
+            remove_optional(disk, &segment_path(dir, offset, START))?;
         }
         for (offset, ext) in files().filter(|(at, ext)| [SNAPSHOT, TXN_INDEX].contains(ext) && *at < self.first_base) {
             remove_optional(disk, &segment_path(dir, offset, ext))?;
         }
         Ok(())
+    }
+
+    /// Stands in for the checkpoint. It is repeated after each segment: even an empty file may need that space, and the
+    /// sync keeps a power cut from bringing back an older segment without the next one.
+    fn record_start<D: Disk>(&self, disk: &D, dir: &str) -> DiskResult<()> {
+        if !self.precedes_checkpoint {
+            return Ok(());
+        }
+        let path = segment_path(dir, self.below, START);
+        match disk.open(&path).or_else(|_| disk.create(&path)) {
+            Err(error) if error.kind != DiskErrorKind::Full => Err(error),
+            _ => disk.sync_dir(dir),
+        }
     }
 }
 
@@ -109,9 +133,10 @@ impl<D: Disk> Log<D> {
         sweep.run(&self.disk, &self.dir).map(|()| sweep.segments)
     }
 
-    /// Like [`Log::sweep`], but leaves the files to a worker.
-    pub(crate) fn defer_sweep(&mut self, now: Millis) -> Option<DeferredIo<D>> {
-        let sweep = self.take_sweep(now)?;
+    /// Like [`Log::sweep`], but leaves the files to a worker, and may precede the checkpoint.
+    pub(crate) fn defer_sweep(&mut self, now: Millis, checkpointed_start: Option<Offset>) -> Option<DeferredIo<D>> {
+        let mut sweep = self.take_sweep(now)?;
+        sweep.precedes_checkpoint = self.damage.is_kept && checkpointed_start < Some(sweep.below);
         Some(self.defer(move |disk, dir| sweep.run(disk, dir).map(|()| Vec::new())))
     }
 
@@ -125,7 +150,8 @@ impl<D: Disk> Log<D> {
         let first_base = self.segments[0].base;
         let below = self.pending_deletes.first().map_or(first_base, |next| next.base);
         self.open_files.retain(|(base, _)| *base >= below);
-        Some(Sweep { segments, below, first_base, syncs_first: self.recovery_point <= self.active_segment().base })
+        let syncs_first = self.recovery_point <= self.active_segment().base;
+        Some(Sweep { segments, below, first_base, syncs_first, precedes_checkpoint: false })
     }
 
     /// When [`Log::sweep`] is next due.

@@ -6,7 +6,7 @@
 //! end offset.
 
 use super::disk::{Disk, DiskFile, DiskResult};
-use super::names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, parse_file_name, remove_optional, segment_path};
+use super::names::{INDEX, LOG, SNAPSHOT, START, TIME_INDEX, parse_file_name, remove_optional, segment_path};
 use super::partition::Log;
 use super::recover::Recovered;
 use crate::types::{Millis, Offset};
@@ -118,13 +118,14 @@ impl<D: Disk> Log<D> {
         Ok(Some(found))
     }
 
-    /// Drops snapshots, leader epochs and aborts above `end` (all of them for -1), and clears cached read positions.
+    /// Drops snapshots, [`START`] files, leader epochs and aborts above `end` (all of them for -1), and clears cached read
+    /// positions.
     fn truncate_metadata(&mut self, end: Offset) -> DiskResult<()> {
         for name in self.disk.list(&self.dir)? {
-            if let Some((offset, SNAPSHOT)) = parse_file_name(&name)
+            if let Some((offset, ext @ (SNAPSHOT | START))) = parse_file_name(&name)
                 && offset > end
             {
-                remove_optional(&self.disk, &segment_path(&self.dir, offset, SNAPSHOT))?;
+                remove_optional(&self.disk, &segment_path(&self.dir, offset, ext))?;
             }
         }
         self.epochs.entries.retain(|(_, offset)| *offset < end);

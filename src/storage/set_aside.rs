@@ -162,7 +162,7 @@ impl<D: Disk> StorageManager<D> {
         for entry in self.entries.iter_mut().flatten().filter(|entry| entry.name.topic == topic) {
             let Some(open) = &mut entry.log else { continue };
             let is_checkpointed = entry.start >= Some(open.start());
-            let sweep = is_checkpointed.then(|| open.defer_sweep(Millis::MAX)).flatten();
+            let sweep = is_checkpointed.then(|| open.defer_sweep(Millis::MAX, Some(open.start()))).flatten();
             self.dirs[entry.dir].tasks.extend(sweep.into_iter().chain([open.defer_erase_lost()]).map(Task::Deferred));
         }
         self.dirs.iter_mut().for_each(|dir| dir.tasks.push(Task::Erase(token)));

@@ -32,7 +32,7 @@ impl<D: Disk> StorageManager<D> {
                 }
                 budget -= 1;
             }
-            if let Some(removal) = open.defer_sweep(due) {
+            if let Some(removal) = open.defer_sweep(due, *start) {
                 state.tasks.push(Task::Deferred(removal));
                 // The files must not go a round before their checkpoint.
                 state.due.log_starts |= !is_checkpointed && !state.due.advanced_starts.is_empty();

@@ -3,7 +3,9 @@
 
 use super::{MARKS_FILE, MARKS_FILE_BYTES_MAX};
 use crate::log::disk::{Disk, DiskResult};
-use crate::log::names::{INDEX, LOG, TIME_INDEX, read_optional, remove_optional, replace_file, segment_path};
+use crate::log::names::{
+    INDEX, LOG, START, TIME_INDEX, parse_file_name, read_optional, remove_optional, replace_file, segment_path,
+};
 use crate::log::recover::read_epochs;
 use crate::log::segment::open_optional;
 use crate::types::Offset;
@@ -20,7 +22,10 @@ pub(in crate::log) fn mark_lost_start<D: Disk>(
     let Some(&first) = bases.first().filter(|first| **first > log_start) else { return Ok(()) };
     // Apache Kafka, and a replica that begins at its leader's start, record the start in the leader epochs first.
     let Some(&(_, first_epoch_start)) = read_epochs(disk, dir)?.unwrap_or_default().first() else { return Ok(()) };
-    let start = log_start.max(first_epoch_start);
+    // On a full disk, segments are deleted before the checkpoint can be written.
+    let names = disk.list(dir)?;
+    let deleted_to = names.iter().filter_map(|name| parse_file_name(name)).filter(|(_, ext)| *ext == START);
+    let start = deleted_to.map(|(offset, _)| offset).fold(log_start.max(first_epoch_start), Offset::max);
     // Retention would have deleted the index too.
     if start >= first || (!is_recorded && open_optional(disk, &segment_path(dir, start, INDEX))?.is_none()) {
         return Ok(());

@@ -136,6 +136,27 @@ fn a_lost_first_segment_is_damage_and_does_not_move_the_start() {
 }
 
 #[test]
+fn segments_that_were_deleted_before_their_checkpoint_are_no_damage() {
+    let mut model = closed(&vec![plain(); 100], true);
+    model.log.save_epochs(vec![(7, 0)]);
+    model.sync().unwrap();
+    let opening = Opening { clean: false, recovery_point: 100, log_start: 0 };
+    open(&mut model, &name(), opening);
+    for start in [8, 16] {
+        model.log.trim(start);
+        model.log.retain(0, 0, 100).unwrap();
+        let _io = model.log.defer_sweep(0, Some(0)).unwrap();
+        model.log.run_deferred().unwrap();
+        assert_eq!(open(&mut model, &name(), opening).start, start);
+        assert_eq!(model.log.damaged_ranges().count(), 0);
+    }
+    assert!(!model.disk.take_away("topic-0/00000000000000000008.start"));
+    assert!(model.disk.take_away("topic-0/00000000000000000016.log"));
+    open(&mut model, &name(), opening);
+    assert_eq!(model.log.damaged_ranges().next(), Some(16..20));
+}
+
+#[test]
 fn a_start_that_only_the_leader_epochs_record_is_no_damage() {
     let mut model = closed(&vec![plain(); 100], true);
     model.log.save_epochs(vec![(7, 4)]);
