@@ -31,7 +31,17 @@ fn start(dir: &Path, cores: u32) -> Broker {
         "remote.log.manifest.page.segments=4",
         "log.retention.check.interval.ms=20",
     ];
-    Broker::start_with_cores(dir, &settings, cores)
+    let is_new = !dir.join("store").exists();
+    let broker = Broker::start_with_cores(dir, &settings, cores);
+    // The first restore point would also upload the active segment of a topic that had records by then.
+    eventually("the first restore point is complete", || !is_new || has_restore_point(dir));
+    broker
+}
+
+fn has_restore_point(dir: &Path) -> bool {
+    let list = |dir| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut files = list(dir.join("store/backups")).flat_map(|backup| list(backup.join("points")));
+    files.any(|file| file.extension().is_some_and(|extension| extension == "complete"))
 }
 
 /// Creates a tiered topic with three records in a segment.
