@@ -42,7 +42,15 @@ fn leaked_file(host: &Host) -> Option<String> {
     let open: BTreeSet<(usize, String)> = logs.map(|(_, dir, log)| (dir, log.name().dir_name())).collect();
     for (dir, disk) in host.disks.iter().enumerate() {
         for name in disk.list("").ok()?.into_iter().filter(|name| disk.is_dir(name)) {
-            if !open.contains(&(dir, name.clone())) && !Exemption::StrayDirectory.when(is_stray_dir(&name)) {
+            // Without a topic ID, nothing shows that a directory was a deleted topic's, so it is left to the operator.
+            let is_half_created = || {
+                kq::log::parse_dir_name(&name).is_some()
+                    && kq::log::topic_id_of(disk, &name).is_ok_and(|id| id.is_none())
+                    && disk.list(&name).is_ok_and(|files| !files.iter().any(|file| file.ends_with(".log")))
+            };
+            if !open.contains(&(dir, name.clone()))
+                && !Exemption::StrayDirectory.when(is_stray_dir(&name) || is_half_created())
+            {
                 return Some(format!("/disk{dir}/{name} belongs to no replica"));
             }
             let mut files = disk.list(&name).ok()?.into_iter().filter(|_| !is_stray_dir(&name));
