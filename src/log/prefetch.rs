@@ -30,6 +30,9 @@ impl<D: Disk> Log<D> {
 
     /// Loads the indexes and batches of `read`, and `ahead_bytes` after them, into the page cache. Blocks.
     pub(crate) fn prefetch(&mut self, read: &Read, ahead_bytes: u64) -> DiskResult<()> {
+        if read.offset >= self.end {
+            return Ok(());
+        }
         let i = self.segment_floor(read.offset);
         let left = self.prefetch_segment(i, read, ahead_bytes)?;
         if self.may_skip_segment(i, left, read) {

@@ -171,11 +171,13 @@ impl<D: Disk> StorageManager<D> {
         let Some(lookup) = self.cleaner.hold_lookup(lookup) else { return };
         match lookup {
             Lookup::Locate { query, cold, .. } => {
+                let outdated = cold.iter().filter(|(_, snapshot)| self.is_outdated(snapshot));
+                let unverified: Vec<_> = outdated.map(|(read, _)| *read).collect();
                 for (_, snapshot) in &cold {
                     // If the log is gone, locating the read reports that.
                     let _ = self.adopt_indexes(snapshot);
                 }
-                self.locate_loaded(now, query);
+                self.locate_loaded(now, query, &unverified);
             }
             Lookup::Content { token, read, snapshot, .. } if self.was_promoted_since(&snapshot) => {
                 self.query(now, token, StorageQuery::Content(read));
@@ -188,16 +190,18 @@ impl<D: Disk> StorageManager<D> {
                 };
                 self.query(now, token, storage_query);
             }
-            Lookup::Content { token, read, snapshot, .. } => match self.adopt_indexes(&snapshot) {
-                Ok(()) => self.read_content(token, &read),
-                Err(error) => self.answer(token, QueryResult::Content(Err(error))),
-            },
+            Lookup::Content { token, read, snapshot, .. } => {
+                let is_outdated = self.is_outdated(&snapshot);
+                match self.adopt_indexes(&snapshot) {
+                    Ok(()) if is_outdated => self.load_content(token, read),
+                    Ok(()) => self.read_content(token, &read),
+                    Err(error) => self.answer(token, QueryResult::Content(Err(error))),
+                }
+            }
             Lookup::Time { query, snapshot, found } => self.found_time(query, &snapshot, found),
             Lookup::Record { token, search, snapshot, found } => {
                 let adopted = self.adopt_indexes(&snapshot);
-                if adopted.is_ok()
-                    && self.log_mut(snapshot.id).is_some_and(|open| open.was_rewritten_since(&snapshot.log))
-                {
+                if adopted.is_ok() && self.is_outdated(&snapshot) {
                     return self.find_record(token, snapshot.id, search);
                 }
                 let result = adopted.and_then(|()| found.map_err(|error| storage_error(&error)));
@@ -239,6 +243,13 @@ impl<D: Disk> StorageManager<D> {
             storage_error(&error)
         });
         self.answer(query.token, QueryResult::Found(found));
+    }
+
+    /// Whether the log has changed since `snapshot` was taken, so that what a job has verified in it no longer counts.
+    fn is_outdated(&mut self, snapshot: &Snapshot<D>) -> bool {
+        let taken_at = (snapshot.generation, snapshot.promotions);
+        self.entry(snapshot.id).is_some_and(|entry| (entry.generation, entry.promotions) != taken_at)
+            || self.log_mut(snapshot.id).is_some_and(|open| open.was_rewritten_since(&snapshot.log))
     }
 
     /// Whether a promotion has begun since `snapshot` was taken, so that its files may be gone.

@@ -86,11 +86,8 @@ impl<D: Disk> StorageManager<D> {
                 self.look_up_time(log, TimeQuery { token, timestamp: None, upto });
             }
             StorageQuery::Content(read) => {
-                let ahead_bytes = AHEAD_BYTES_MAX;
-                let is_cold = self.cleaner.is_swapping(read.log, read.offset)
-                    || self.log_mut(read.log).is_some_and(|open| open.probe(now, &read, ahead_bytes).is_none());
-                if is_cold && let Ok(snapshot) = self.read_snapshot(read.log, read.offset) {
-                    self.start_lookup(Lookup::Content { token, read, snapshot, ahead_bytes });
+                if self.is_cold(now, &read, AHEAD_BYTES_MAX) {
+                    self.load_content(token, read);
                 } else {
                     self.read_content(token, &read);
                 }
@@ -115,24 +112,39 @@ impl<D: Disk> StorageManager<D> {
             StorageQuery::Locate { reads, max_bytes } => (reads, max_bytes),
             other => return self.query(now, token, other),
         };
-        let mut cold = Vec::new();
-        for read in &reads {
-            if self.cleaner.is_swapping(read.log, read.offset)
-                || self.log_mut(read.log).is_some_and(|open| open.probe(now, read, AHEAD_BYTES_MIN).is_none())
-            {
-                cold.extend(self.read_snapshot(read.log, read.offset).ok().map(|snapshot| (*read, snapshot)));
-            }
-        }
-        let query = LocateQuery { token, reads, max_bytes, skipped: BTreeSet::new() };
-        self.start_lookup(Lookup::Locate { query, cold, ahead_bytes: AHEAD_BYTES_MIN });
+        let cold: Vec<_> = reads.iter().copied().filter(|read| self.is_cold(now, read, AHEAD_BYTES_MIN)).collect();
+        self.load_reads(LocateQuery { token, reads, max_bytes, skipped: BTreeSet::new() }, &cold, AHEAD_BYTES_MIN);
     }
 
-    /// Answers a fetch's query after its job, unless a promotion has begun meanwhile.
-    pub(super) fn locate_loaded(&mut self, now: Millis, query: LocateQuery) {
-        if self.first_promoted(&query.reads).is_none() {
-            return self.locate_all(&query);
+    fn is_cold(&mut self, now: Millis, read: &Read, ahead_bytes: u64) -> bool {
+        self.cleaner.is_swapping(read.log, read.offset)
+            || self.log_mut(read.log).is_some_and(|open| open.probe(now, read, ahead_bytes).is_none())
+    }
+
+    /// Starts the job that loads and verifies the `cold` reads of a fetch.
+    fn load_reads(&mut self, query: LocateQuery, cold: &[Read], ahead_bytes: u64) {
+        let with_snapshot = |read: &Read| Some((*read, self.read_snapshot(read.log, read.offset).ok()?));
+        let cold = cold.iter().filter_map(with_snapshot).collect();
+        self.start_lookup(Lookup::Locate { query, cold, ahead_bytes });
+    }
+
+    /// Starts the job that loads and verifies a read of the node's own.
+    pub(super) fn load_content(&mut self, token: u64, read: Read) {
+        match self.read_snapshot(read.log, read.offset) {
+            Ok(snapshot) => self.start_lookup(Lookup::Content { token, read, snapshot, ahead_bytes: AHEAD_BYTES_MAX }),
+            Err(error) => self.answer(token, QueryResult::Content(Err(error))),
         }
-        self.query(now, query.token, StorageQuery::Locate { reads: query.reads, max_bytes: query.max_bytes });
+    }
+
+    /// Continues a fetch's query after its job. The logs of the `unverified` reads have changed meanwhile.
+    pub(super) fn locate_loaded(&mut self, now: Millis, query: LocateQuery, unverified: &[Read]) {
+        if self.first_promoted(&query.reads).is_some() {
+            self.query(now, query.token, StorageQuery::Locate { reads: query.reads, max_bytes: query.max_bytes });
+        } else if unverified.is_empty() {
+            self.locate_all(query);
+        } else {
+            self.load_reads(query, unverified, AHEAD_BYTES_MIN);
+        }
     }
 
     /// The first log of `reads` that is being promoted.
@@ -155,29 +167,36 @@ impl<D: Disk> StorageManager<D> {
             let cached = if is_swapping { None } else { open.probe(now, read, ahead_bytes) };
             match cached {
                 Some(cached) => bytes += cached,
-                // A skipped read is still located if those before it find nothing, which must wait for a swap.
                 None if !is_swapping && bytes >= u64::from(query.max_bytes) && !read.at_least_one => {
                     query.skipped.insert(read.log);
                 }
                 None => {
                     bytes += open.size_bytes().min(u64::from(read.max_bytes));
-                    cold.extend(self.read_snapshot(read.log, read.offset).ok().map(|snapshot| (*read, snapshot)));
+                    cold.push(*read);
                 }
             }
         }
         if cold.is_empty() {
-            self.locate_all(&query);
+            self.locate_all(query);
         } else {
-            self.start_lookup(Lookup::Locate { query, cold, ahead_bytes });
+            self.load_reads(query, &cold, ahead_bytes);
         }
     }
 
     /// Answers a fetch's query. This blocks if pages are missing after all, so that a fetch always makes progress.
-    fn locate_all(&mut self, query: &LocateQuery) {
+    fn locate_all(&mut self, mut query: LocateQuery) {
+        // A skipped read is needed after all if those before it find nothing.
+        let mut needed = None;
         let located = locate_each(&query.reads, query.max_bytes, |read| {
-            if !read.at_least_one && query.skipped.contains(&read.log) { Ok(None) } else { self.locate(read) }
+            if needed.is_none() && !query.skipped.contains(&read.log) {
+                return self.locate(read);
+            }
+            needed = needed.or(read.at_least_one.then_some(*read));
+            Ok(None)
         });
-        self.answer(query.token, QueryResult::Located(located));
+        let Some(read) = needed else { return self.answer(query.token, QueryResult::Located(located)) };
+        query.skipped.remove(&read.log);
+        self.load_reads(query, &[read], AHEAD_BYTES_MIN);
     }
 
     /// Locates a read whose headers are cached, and starts the job that copies its batches.

@@ -1,7 +1,7 @@
 //! Damage in one log on a memory disk: how it is found, read around, kept through a crash, and mended.
 
 use crate::config::BrokerSettings;
-use crate::event::{LogName, Read};
+use crate::event::{LogName, QueryResult, Read, StorageQuery};
 use crate::log::LogConfig;
 use crate::log::memory::MemoryDisk;
 use crate::record::{Builder, Codec, batches, check};
@@ -24,6 +24,7 @@ struct Harness {
     disk: MemoryDisk,
     damage: Vec<(Offset, Offset)>,
     answer: Option<ScrubEvent>,
+    results: Vec<QueryResult>,
 }
 
 impl Harness {
@@ -31,7 +32,7 @@ impl Harness {
         let dirs = vec![LogDir::load("/data".into(), disk.clone(), None).unwrap()];
         let mut manager = StorageManager::new(dirs, Vec::new(), Vec::new(), &BrokerSettings::default());
         manager.limit_write_ahead_log(0);
-        let mut h = Harness { manager, disk, damage: Vec::new(), answer: None };
+        let mut h = Harness { manager, disk, damage: Vec::new(), answer: None, results: Vec::new() };
         let name = LogName { topic: "t".to_owned(), topic_id: Uuid([1; 16]), partition: 0 };
         let config = Arc::new(LogConfig { index_interval_bytes: 150, ..LogConfig::default() });
         h.submit(Effect::Open { log: LOG, generation: 0, name, dir: None, config, replay: false, must_exist: false });
@@ -58,6 +59,16 @@ impl Harness {
         (h, intact)
     }
 
+    /// A log whose batch at `offset` was damaged while the broker was down.
+    fn restarted_with_damage(offset: usize) -> Harness {
+        let (h, _) = Harness::filled();
+        h.manager.close().unwrap();
+        h.disk.tamper(SEGMENT, |bytes| bytes[offset * SIZE + 90] ^= 1);
+        let h = Harness::open(h.disk);
+        assert!(h.damage.is_empty());
+        h
+    }
+
     fn submit(&mut self, effect: Effect<'static>) {
         let mut pass = Pass::default();
         self.manager.submit(NOW, effect, &mut pass);
@@ -67,10 +78,15 @@ impl Harness {
             self.manager.complete(NOW, result);
         }
         for input in self.manager.out.inputs.drain(..) {
-            let Input::Scrub(event) = input else { continue };
-            match *event {
-                ScrubEvent::Damage { ranges, .. } => self.damage = ranges.iter().map(|r| (r.start, r.end)).collect(),
-                other => self.answer = Some(other),
+            match input {
+                Input::Scrub(event) => match *event {
+                    ScrubEvent::Damage { ranges, .. } => {
+                        self.damage = ranges.iter().map(|r| (r.start, r.end)).collect()
+                    }
+                    other => self.answer = Some(other),
+                },
+                Input::Answer { answer, .. } => self.results.push(answer),
+                _ => {}
             }
         }
     }
@@ -84,8 +100,31 @@ impl Harness {
     }
 
     fn read(&mut self, offset: Offset) -> Option<Vec<u8>> {
-        let read = Read { log: LOG, offset, upto: 10, max_bytes: 1 << 20, at_least_one: true, skip_empty: false };
-        self.manager.log_mut(LOG).unwrap().content(&read).ok()
+        self.manager.log_mut(LOG).unwrap().content(&read_from(offset)).ok()
+    }
+}
+
+fn read_from(offset: Offset) -> Read {
+    Read { log: LOG, offset, upto: 10, max_bytes: 1 << 20, at_least_one: true, skip_empty: false }
+}
+
+#[test]
+fn a_read_that_replaces_a_failed_one_is_verified() {
+    let mut h = Harness::restarted_with_damage(3);
+    let reads = vec![Read { log: LogId(2), ..read_from(0) }, Read { at_least_one: false, ..read_from(3) }];
+    h.submit(Effect::Ask { token: 1, question: StorageQuery::Locate { reads, max_bytes: 0 } });
+    assert!(matches!(&h.results[..], [QueryResult::Located(located)] if located[1].is_err()), "{:?}", h.results);
+    assert_eq!(h.damage, [(3, 4)]);
+}
+
+#[test]
+fn a_first_read_does_not_hide_damage_just_before_its_offset() {
+    for damaged in 0..5 {
+        let mut h = Harness::restarted_with_damage(damaged as usize);
+        for offset in [damaged + 1, damaged] {
+            h.submit(Effect::Ask { token: 1, question: StorageQuery::Content(read_from(offset)) });
+        }
+        assert!(matches!(h.results[..], [QueryResult::Content(Ok(_)), QueryResult::Content(Err(_))]), "{damaged}");
     }
 }
 

@@ -13,7 +13,7 @@ use crate::workloads::topic;
 use crate::world::client_conn::{AnyClient, ClientConn, Stage};
 use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS, SETTLE_MS_MAX};
-use kq::types::{Millis, NodeId};
+use kq::types::{Millis, NodeId, Offset};
 
 /// Number of brokers. Each has a replica.
 const NODES: usize = 3;
@@ -132,8 +132,8 @@ pub fn last_replica(scenario: Scenario) -> Result<(), String> {
     })
 }
 
-/// A segment's last batch is damaged while its broker is down. The broker then leads, and a new consumer reaches the
-/// batch before any scrub does. It must get the intact records.
+/// The last batches of some segments are damaged while their broker is down. The broker then leads, and new consumers
+/// reach them at about the same time, before any scrub does. They must get the intact records.
 pub fn first_read(scenario: Scenario) -> Result<(), String> {
     play(scenario, "log.scrub.bytes.per.second=0\n", |cluster, Roles { first, lags, last }| {
         cluster.write_for(100);
@@ -146,16 +146,22 @@ pub fn first_read(scenario: Scenario) -> Result<(), String> {
         cluster.faults.victim = first;
         let host = &mut cluster.hosts[first];
         (host.has_lost_data, host.must_notice_damage) = (true, true);
+        let mut bases = Vec::new();
         for disk in &host.disks {
+            let base_of = |path: &str| path.strip_prefix("topic-0-0/")?.strip_suffix(".log")?.parse::<Offset>().ok();
             let files = disk.image();
-            let oldest = files.keys().find(|path| path.starts_with("topic-0-0/") && path.ends_with(".log"));
-            if let Some(path) = oldest {
+            let segments: Vec<_> = files.keys().filter_map(|path| Some((path, base_of(path)?))).collect();
+            for &(path, base) in segments.iter().take(segments.len().saturating_sub(1).clamp(1, 8)) {
+                bases.push(base);
                 disk.tamper(path, |bytes| bytes.last_mut().into_iter().for_each(|byte| *byte ^= 1));
             }
         }
         cluster.await_whole();
         cluster.elect([first, lags, last]);
-        cluster.add_client(AnyClient::Consumer(Consumer::new(0, 0, true)));
+        let partition_id = cluster.topics[0].id.map(|id| (id, 0));
+        for base in bases {
+            cluster.add_client(AnyClient::Consumer(Consumer::new(0, 0, true).starting_at(partition_id, base)));
+        }
         cluster.write_for(300);
     })
 }

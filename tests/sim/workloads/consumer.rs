@@ -72,6 +72,10 @@ impl Consumer {
         }
     }
 
+    pub fn starting_at(self, partition_id: Option<PartitionId>, offset: Offset) -> Consumer {
+        Consumer { partition_id, offset: Some(offset), ..self }
+    }
+
     /// Starts the final read.
     pub fn audit(&mut self) {
         self.offset = None;
