@@ -62,7 +62,7 @@ flaws! {
     flaw_damage_untold: DamageUntold, "lost-synced-data:136";
     flaw_unclean_stop_trusted: UncleanStopTrusted, "lost-page-cache:653";
     flaw_checkpoint_before_sync: CheckpointBeforeSync, "storage:337";
-    flaw_future_log_not_synced: FutureLogNotSynced, "storage:21";
+    flaw_future_log_not_synced: FutureLogNotSynced, "storage:78";
     flaw_sync_overtakes_write: SyncOvertakesWrite, "storage:86";
     flaw_verification_skipped: VerificationSkipped, "transactions:10";
     flaw_markers_not_resent: MarkersNotResent, "transactions:2";
