@@ -203,6 +203,9 @@ pub fn explain(code: ErrorCode) -> String {
         ErrorCode::LeaderNotAvailable => "the partition has no leader",
         ErrorCode::NotController => "the broker is no longer the controller",
         ErrorCode::OffsetOutOfRange => "the offset is out of range",
+        ErrorCode::OffsetNotAvailable => {
+            "the leader is new, or cannot read the remote store; if that lasts, see `kq cluster health`"
+        }
         ErrorCode::UnsupportedVersion => "the broker does not support this request",
         ErrorCode::TopicDeletionDisabled => "the broker has delete.topic.enable=false",
         ErrorCode::PolicyViolation => "the request violates a policy",

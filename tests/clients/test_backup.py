@@ -244,6 +244,11 @@ def test_an_empty_store_is_used_only_after_a_reset(start, bucket):
     bucket.mkdir()
     broker.start()
     until(lambda: b"lacks this cluster's backup" in clients.kq(broker, "cluster", "health").stderr, "health fails")
+    until(lambda: "lacks this cluster's backup" in kq(broker, "topic describe orders -o json"), "the topic shows it")
+    log = data(broker, "topic describe orders")["remote"][0]
+    assert (log["local_bytes"], log["remote_bytes"]) == (None, None)
+    for command in (["restore", "--list"], ["backup", "verify"]):
+        assert b"lacks this cluster's backup" in clients.kq(broker, *command).stderr
     kq(broker, "backup now --timeout 1s", code=124)
     assert not list(bucket.glob("[bt]*"))
     kq(broker, "backup reset -y")

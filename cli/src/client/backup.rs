@@ -132,7 +132,7 @@ impl Kafka {
             if Instant::now() + 4 * POLL_INTERVAL >= self.deadline() {
                 let why = status.obstacle.map(|why| format!(": {why}")).unwrap_or_default();
                 return Err(Failure::timed_out(format!("the backup is not complete yet{why}"))
-                    .hint("the brokers continue; see `kq backup status`, or raise --timeout"));
+                    .hint("`kq backup status` shows any obstacle; if there is none, raise --timeout"));
             }
             std::thread::sleep(POLL_INTERVAL);
         }

@@ -40,6 +40,13 @@ struct BrokerStatus {
     logs: Vec<RemoteLog>,
 }
 
+impl RemoteLog {
+    /// One of the partition's sizes, or `None` if an error has kept the leader from measuring it.
+    pub(crate) fn measured(&self, size: i64) -> Option<i64> {
+        (size != 0 || self.remote_end.is_some() || self.error.is_none()).then_some(size)
+    }
+}
+
 impl BrokerStatus {
     /// The most basic problem, in words that stay the same while it lasts.
     fn problem(&self, id: NodeId) -> Option<String> {
@@ -116,6 +123,11 @@ impl Kafka {
             }
         }
         Ok(problems)
+    }
+
+    /// The error that the connected broker reports for its remote store, if it responds in time.
+    pub(crate) fn remote_store_error(&mut self) -> Option<String> {
+        self.with_timeout(BROKER_TIMEOUT, |kafka| kafka.remote_status(To::Any, Some(&[]))).ok()?.store_error
     }
 
     pub(super) fn has_remote_store(&mut self) -> Result<bool, Failure> {

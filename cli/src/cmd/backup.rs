@@ -148,6 +148,9 @@ fn verify(ui: &mut Ui, ctx: &Ctx, args: &VerifyArgs) -> Result<(), Failure> {
     }
     let (mut kafka, _) = connect(ui, ctx, &args.common)?;
     let all = restore::list(&mut kafka)?;
+    if let Some(error) = kafka.remote_store_error() {
+        ui.warn(error);
+    }
     let mut backups = select::backups(&all, args.from.as_deref())?;
     backups.retain(|backup| backup.is_own || args.from.is_some());
     if backups.is_empty() {
@@ -182,9 +185,9 @@ fn verify(ui: &mut Ui, ctx: &Ctx, args: &VerifyArgs) -> Result<(), Failure> {
         return Ok(());
     }
     let failure = Failure::new("BACKUP_DAMAGED", format!("the backup has {} problem(s)", gaps.len()));
-    Err(Failure { kind: Kind::OverLimit, ..failure }.hint(
-        "a leader whose disk has the records uploads them again soon; otherwise put good copies of the objects back",
-    ))
+    let hint = "a leader whose disk has the records uploads them again once it can use the store; otherwise put good \
+                copies of the objects back";
+    Err(Failure { kind: Kind::OverLimit, ..failure }.hint(hint))
 }
 
 fn reset(ui: &mut Ui, ctx: &Ctx, args: &ResetArgs) -> Result<(), Failure> {

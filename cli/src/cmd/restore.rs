@@ -143,6 +143,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     for (id, error) in backups.iter().filter_map(|backup| Some((backup.id, backup.error.as_ref()?))) {
         ui.warn(format!("backup {} cannot be read: {error}", id.to_text()));
     }
+    if let Some(error) = kafka.remote_store_error() {
+        ui.warn(format!("backups may be missing or incomplete: {error}"));
+    }
     if args.list {
         return list(ui, &mut kafka, &backups);
     }

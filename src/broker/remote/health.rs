@@ -68,6 +68,10 @@ impl Health {
         self.store_error.is_none()
     }
 
+    pub fn store_error(&self) -> Option<&str> {
+        self.store_error.as_deref()
+    }
+
     pub fn failing_partitions(&self) -> usize {
         self.failing.len()
     }

@@ -66,7 +66,7 @@ impl RemoteLogManager {
                 copy_lag_bytes: if uploads { state.backlog.bytes } else { 0 },
                 copy_lag_segments: if uploads { state.backlog.segments } else { 0 },
                 backup_age_ms: if is_aging { now.saturating_sub(state.complete_at).max(0) } else { 0 },
-                error: self.health.error_of(*log),
+                error: self.health.error_of(*log).or(self.health.store_error()),
             })
         };
         self.partitions.iter().filter_map(summarize).collect()

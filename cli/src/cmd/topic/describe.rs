@@ -155,10 +155,16 @@ const REMOTE: &[Column<RemoteLog>] = &[
     Column::wide("start", "integer: log start offset", |r| json!(r.start)),
     Column::new("local_start", "integer: first offset on the leader's disk", |r| json!(r.local_start)),
     Column::new("remote_end", "integer or null: the offset after the last uploaded record", |r| json!(r.remote_end)),
-    Column::new("local_bytes", "integer: size on the leader's disk", |r| json!(r.local_bytes)),
-    Column::new("remote_bytes", "integer: size of the records in the remote store", |r| json!(r.remote_bytes)),
-    Column::wide("remote_segments", "integer: number of segments in the remote store", |r| json!(r.remote_segments)),
-    Column::wide("copy_lag_bytes", "integer: bytes that wait for their upload", |r| json!(r.copy_lag_bytes)),
+    Column::new("local_bytes", "integer or null: size on the leader's disk", |r| json!(r.measured(r.local_bytes))),
+    Column::new("remote_bytes", "integer or null: size of the records in the remote store", |r| {
+        json!(r.measured(r.remote_bytes))
+    }),
+    Column::wide("remote_segments", "integer or null: number of segments in the remote store", |r| {
+        json!(r.measured(r.remote_segments))
+    }),
+    Column::wide("copy_lag_bytes", "integer or null: bytes that wait for their upload", |r| {
+        json!(r.measured(r.copy_lag_bytes))
+    }),
     Column::wide("backup_age_ms", "integer: how far the remote store is behind", |r| json!(r.backup_age_ms)),
     Column::new("error", "string or null: why uploads or reads fail", |r| json!(r.error)),
 ];
