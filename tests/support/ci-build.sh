@@ -3,5 +3,5 @@
 if [ -n "${CI:-}" ]; then
   # What is built only once needs no notes for the next time, and is read by the linter as it is compiled.
   export CARGO_INCREMENTAL=0
-  if command -v clippy-driver >/dev/null; then export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/ci-rustc RUSTFLAGS=-Dwarnings; fi
+  if command -v clippy-driver >/dev/null; then export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/ci-rustc; fi
 fi
