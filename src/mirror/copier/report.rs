@@ -32,14 +32,18 @@ impl Copier {
                 continue;
             };
             let has_open_transaction = leader.producers().first_open_txn().is_some();
+            // A follower with an earlier leader's tail could be elected, and bring back records beyond the recorded
+            // end. Below the minimum ISR, a failover must not wait for replicas that may never return.
+            let has_final_end = || leader.is_matched_by_isr() || leader.is_under_min_isr();
             let is_sealed = match topic.state {
-                State::Fencing => !has_open_transaction,
+                State::Fencing => !has_open_transaction && has_final_end(),
+                State::Stopping => has_final_end(),
                 State::Truncating => copy.is_truncated && leader.is_matched_by_isr(),
                 State::Sealing => !has_open_transaction || Flaw::OpenTransactionsKept.is_planted(),
                 _ => true,
             };
             let waiting = || match topic.state {
-                State::Fencing if !is_sealed => {
+                State::Fencing if has_open_transaction => {
                     Some("a transaction is open until it times out, or `kq txn abort` ends it".to_owned())
                 }
                 State::Truncating if topic.truncation(copy.index).is_none() => {
