@@ -5,9 +5,10 @@ use super::requests::{self, batch, delete_records, delete_topic, grow, leader, w
 use crate::trio::IDS;
 use crate::trio::transactions::consumer::fetch;
 use crate::trio::transactions::producer::{Producer, find_coordinator};
-use crate::trio::world::World;
+use crate::trio::world::{Hold, World};
 use kq::api::alter_mirror::MirrorAction;
 use kq::error::ErrorCode;
+use kq::event::PeerChannel;
 use kq::txn::Protocol;
 use kq::types::Offset;
 
@@ -169,6 +170,23 @@ fn a_failover_needs_no_source_and_reports_the_last_known_lag() {
     pair.network = Network::Up;
     pair.run(SYNC_MS);
     assert_eq!(pair.copy().text(), "0:a 1:b 2:c");
+}
+
+/// Until a follower has fetched from a new leader, it may have more records, and bring them back if it is elected.
+#[test]
+fn a_failover_waits_until_the_isr_has_confirmed_a_new_leaders_end() {
+    let mut pair = Pair::mirroring(&IDS, &["a"]);
+    pair.run(SYNC_MS);
+    IDS.into_iter().for_each(|id| pair.target.hold(Hold::RequestsTo(id, PeerChannel::Fetch)));
+    let former = leader(&mut pair.target, "t", 0).expect("a leader");
+    pair.target.stop(former);
+    pair.until(|pair| leader(&mut pair.target, "t", 0));
+    pair.act(MirrorAction::Failover, &[]);
+    pair.run(2_000);
+    assert_eq!(pair.topic("t").expect("a topic").state, "stopping");
+    pair.target.release();
+    pair.await_state("t", "stopped");
+    assert_eq!(pair.partition().copied_offset, 1);
 }
 
 /// Cuts the power of all nodes after each append of the cutover, to any log on any node.
