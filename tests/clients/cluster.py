@@ -51,6 +51,8 @@ class Cluster:
         for seat in self.seats.values():
             seat.wait_ready()
         self.wait_for(lambda: all(len(self.brokers(seat)) == 3 for seat in self.seats.values()), "three brokers are up")
+        for seat in self.seats.values():
+            seat.wait_settled()
         return self
 
     def close(self):

@@ -10,7 +10,9 @@ PRODUCE, FETCH, LIST_OFFSETS, METADATA, FIND_COORDINATOR, API_VERSIONS = 0, 1, 2
 CREATE_TOPICS, DELETE_TOPICS, INIT_PRODUCER_ID, OFFSET_FOR_LEADER_EPOCH = 19, 20, 22, 23
 JOIN_GROUP, LEAVE_GROUP, SYNC_GROUP, DESCRIBE_GROUPS, CONSUMER_GROUP_HEARTBEAT = 11, 13, 14, 15, 68
 DESCRIBE_CONFIGS, ALTER_CONFIGS, DESCRIBE_SHARE_GROUP_OFFSETS = 32, 33, 90
-FLEXIBLE_FROM = {0: 9, 1: 12, 2: 6, 3: 9, 9: 6, 10: 3, 18: 3, 19: 5, 20: 4, 22: 2, 23: 4, 32: 4, 33: 2, 68: 0, 90: 0}
+DESCRIBE_BACKUP = 16014
+FLEXIBLE_FROM = {0: 9, 1: 12, 2: 6, 3: 9, 9: 6, 10: 3, 18: 3, 19: 5, 20: 4, 22: 2, 23: 4, 32: 4, 33: 2, 68: 0, 90: 0,
+                 DESCRIBE_BACKUP: 0}
 NO_ID = bytes(16)
 
 
@@ -297,6 +299,15 @@ def read_api_versions(r):
         r.tags()
     r.array(row)
     return error, rows
+
+
+def last_restore_point(conn):
+    """The number of kqd's last complete restore point, or 0."""
+    r = conn.call(DESCRIBE_BACKUP, 0, body(DESCRIBE_BACKUP, 0).tags().b)
+    error = r.i16()
+    assert error == 0, f"DescribeBackup: error {error}"
+    r.i8()  # is_active
+    return r.i64()
 
 
 def create(conn, name, partitions=1, configs=None, rf=1):

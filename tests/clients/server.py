@@ -4,12 +4,16 @@ This module needs only the standard library, so that a benchmark can use it with
 """
 
 import os
+import re
 import signal
 import subprocess
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, Self
+
+import raw
 
 
 class Process:
@@ -49,16 +53,19 @@ class Process:
             )
 
     def wait_ready(self, pause_s: float = 0.02) -> Self:
+        return self._wait_until(self.answers, "is not ready", pause_s)
+
+    def _wait_until(self, condition: Callable[[], bool], failure: str, pause_s: float = 0.02) -> Self:
         deadline = time.monotonic() + self.start_timeout_s
         cause = None
         while (status := self.process.poll()) is None and time.monotonic() < deadline:
             try:
-                if self.answers():
+                if condition():
                     return self
             except self.startup_errors as error:
                 cause = error
             time.sleep(pause_s)
-        problem = f"is not ready after {self.start_timeout_s} s" if status is None else f"exited with status {status}"
+        problem = f"{failure} after {self.start_timeout_s} s" if status is None else f"exited with status {status}"
         raise AssertionError(f"{self.name} in {self.dir} {problem}:\n{self.tail(25)}") from cause
 
     def stop(self, number: int = signal.SIGTERM) -> int | None:
@@ -90,6 +97,9 @@ class Server(Process):
 
     Each start writes `settings` to `<name>.properties`, so a test may change them, or `binaries`, between starts.
     A setting whose value is None is left out.
+
+    `start` also waits for the background work of a new node. If that cannot finish, as with a store that is broken on
+    purpose, use `launch` and `wait_ready`.
     """
 
     kqd_options: Sequence[str] = ("--ready", "--exit-with-parent")
@@ -98,6 +108,7 @@ class Server(Process):
         super().__init__(directory, name)
         self.binaries, self.settings = binaries, dict(settings)
         self.config = self.dir / f"{name}.properties"
+        self.started_empty = False
         # Some tests give the file to kafka-storage.sh before the first start.
         self.write_config()
 
@@ -107,9 +118,33 @@ class Server(Process):
     def command(self) -> list[Any]:
         return [self.binaries.absolute() / "kqd", "--config", self.config.absolute(), *self.kqd_options]
 
+    def start(self, *options: str) -> Self:
+        super().start(*options)
+        return self.wait_settled()
+
     def launch(self, *options: str) -> None:
         self.write_config()
+        log_dirs = str(self.settings.get("log.dirs", "")).split(",")
+        self.started_empty = not any(os.path.exists(self.dir / path / "meta.properties") for path in log_dirs)
         super().launch(*options)
+
+    def wait_settled(self) -> Self:
+        """Waits for the first restore point, which would otherwise upload a part of a segment that a test is writing.
+
+        Call it once all nodes of the cluster are ready. It asks on the listener PLAINTEXT, if there is one. A node that
+        restarts is not awaited, because a test may have left a transaction open or damaged the store.
+        """
+        store_settings = ("remote.log.storage.url", "rsm.config.storage.backend.class")
+        has_store = any(self.settings.get(name) for name in store_settings)
+        listener = re.search(r"\bPLAINTEXT://([^:,]*):([1-9]\d*)", str(self.settings.get("listeners")))
+        if not (self.started_empty and has_store and listener):
+            return self
+
+        with raw.Conn(SimpleNamespace(host=listener[1] or "127.0.0.1", port=int(listener[2]))) as conn:
+            # Releases before 0.4.0 take no restore points.
+            if raw.DESCRIBE_BACKUP not in raw.api_versions(conn)[1]:
+                return self
+            return self._wait_until(lambda: raw.last_restore_point(conn) > 0, "has no restore point")
 
     def answers(self) -> bool:
         return self.ready_line() is not None

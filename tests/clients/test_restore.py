@@ -112,7 +112,7 @@ def test_a_cluster_with_the_same_id_keeps_the_backup_and_survives_damage(bucket,
 
     with contextlib.closing(Broker("kqd", tmp_path / "new", settings, cluster_id=old.cluster_id).start()) as new:
         create(new, "taken", {})
-        until(lambda: len(list(bucket.glob("backups/*/metadata"))) == 2, "the new cluster has its own backup")
+        assert len(list(bucket.glob("backups/*/metadata"))) == 2, "the new cluster has its own backup"
         with raw.Conn(new) as c:
             assert abs(raw.init_producer_id(c)[1] - old_producer) > 1 << 31
         output = kq(new, "restore --all -y", code=1)

@@ -47,13 +47,7 @@ def cluster(proxy, tmp_path_factory):
     settings = FAST | proxy.settings("tiered") | {"http.listener": lambda number: f"127.0.0.1:{ports[number]}"}
     with contextlib.closing(Cluster("kqd", tmp_path_factory.mktemp("tiered"), settings)) as started:
         started.http_ports = ports
-        yield start_backed_up(started)
-
-
-def start_backed_up(target):
-    """Waits for the first restore point, which would otherwise upload a part of a segment that a test is writing."""
-    kq(target.start(), "backup", "now")
-    return target
+        yield started.start()
 
 
 def kq(target, *args, stdin=b"", code=0):
@@ -255,7 +249,7 @@ def test_a_file_for_aivens_plugin_works_and_its_cluster_harms_no_other(cluster, 
     }
     with contextlib.closing(Broker("kqd", tmp_path / "second", settings)) as second:
         # The same name in the same prefix, and a segment of several parts.
-        create(start_backed_up(second), topic, configs=TIERED | {"local.retention.ms": "-2"})
+        create(second.start(), topic, configs=TIERED | {"local.retention.ms": "-2"})
         kq(second, "bench", "produce", "-t", topic, "--num-records", 120, "--record-size", 100_000)
         kq(second, "topic", "alter", topic, "--set", "local.retention.ms=200")
         await_offload(cluster, topic, second)
