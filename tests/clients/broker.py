@@ -32,12 +32,25 @@ def java(heap, main, *args, classes=None):
 
 
 _given = set()
+# Not seeded, so that two runs on one machine try different ports.
+_port_random = random.Random()
+# `kq playground` also listens on the ports that follow the one it is given.
+PORTS_BETWEEN_WORKERS = 16
+
+
+def _worker_ports():
+    """Each pytest-xdist worker has its own range, because a port looks free while its server starts or restarts."""
+    ports = range(12000, 32768)
+    size = len(ports) // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+    first = worker * size
+    return ports[first:first + size - PORTS_BETWEEN_WORKERS]
 
 
 def free_port():
     """One that no outgoing connection takes before a broker has started: those get theirs from 32768 on."""
     while True:
-        port = random.randrange(12000, 32768)
+        port = _port_random.choice(_worker_ports())
         if port in _given:
             continue
         _given.add(port)

@@ -1,17 +1,60 @@
-"""The session's broker (KQ_BROKER: kqd or kafka), its Java process, and fresh topic names."""
+"""The session's broker (KQ_BROKER: kqd or kafka), its Java process, and fresh topic names.
+
+A session fixture lasts for one batch of files: see batches.py.
+"""
 import itertools
 import os
+import random
 
 import pytest
 
+from batches import Batch, batch_of, queue_position
 from broker import Broker, cores
 from s3 import S3Server
-from scripts import shared_jvm
+from scripts import close_shared_jvm, shared_jvm
 
 KIND = os.environ.get("KQ_BROKER", "kqd")
 # Set by `tests/run soak`: tests that the gate shortens run at full size.
 SOAK = bool(os.environ.get("KQ_SOAK"))
-_numbers = itertools.count()
+SEED = int(os.environ.get("KQ_FIRST_SEED") or 0)
+CURRENT_BATCH = pytest.StashKey[Batch]()
+
+
+def pytest_configure():
+    # The workers inherit this, which fixes the order of their sets.
+    os.environ["PYTHONHASHSEED"] = str(SEED % 2**32)
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items):
+    items.sort(key=lambda item: queue_position(item.path))
+    for item in items:
+        item.add_marker(pytest.mark.xdist_group(batch_of(item.path).name))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item, nextitem):
+    """Runs the last test of a batch as if no test followed, so that pytest tears down the session fixtures."""
+    item.session.stash[CURRENT_BATCH] = batch_of(item.path)
+    if nextitem is not None and batch_of(nextitem.path) != batch_of(item.path):
+        return item.ihook.pytest_runtest_protocol(item=item, nextitem=None)
+    return None
+
+
+@pytest.fixture(scope="session", autouse=True)
+def current_batch(request):
+    """Selects the mode of the batch's brokers, unless the environment does, and stops its JVM at the end."""
+    batch = request.session.stash[CURRENT_BATCH]
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("KQ_THREADED_NODES", os.environ.get("KQ_THREADED_NODES") or batch.threaded_nodes)
+        yield batch
+    close_shared_jvm()
+
+
+@pytest.fixture(autouse=True)
+def seeded_random(request):
+    """Tests draw their data from the module `random`, and kafka-python chooses partitions and brokers with it."""
+    random.seed(f"{SEED} {request.node.name}")
 
 
 @pytest.fixture(scope="session")
@@ -58,9 +101,10 @@ def jvm():
 
 
 @pytest.fixture(scope="session", autouse=True)
-def warming_s3(request, tmp_path_factory):
-    """The S3 server needs a while to warm up, so it starts with the session if any test uses it."""
-    if KIND != "kqd" or not any("s3" in item.fixturenames for item in request.session.items):
+def warming_s3(request, current_batch, tmp_path_factory):
+    """The S3 server needs a while to warm up, so it starts with the batch if any of its tests uses it."""
+    items = (item for item in request.session.items if batch_of(item.path) == current_batch)
+    if KIND != "kqd" or not any("s3" in item.fixturenames for item in items):
         yield None
         return
     server = S3Server(tmp_path_factory.mktemp("s3"))
@@ -76,10 +120,15 @@ def s3(warming_s3):
     return warming_s3.wait_ready()
 
 
+@pytest.fixture(scope="session")
+def topic_numbers():
+    return itertools.count()
+
+
 @pytest.fixture
-def topic(request):
+def topic(request, topic_numbers):
     """A name no other test uses."""
-    return f"{request.node.originalname.removeprefix('test_')[:60]}-{next(_numbers)}"
+    return f"{request.node.originalname.removeprefix('test_')[:60]}-{next(topic_numbers)}"
 
 
 @pytest.hookimpl(wrapper=True)
@@ -90,6 +139,7 @@ def pytest_runtest_makereport(item, call):
         report.sections.append((f"{b.kind} said last", b.tail()))
     if report.failed:
         report.sections.append(("KQD_CORES", ", ".join(f"node {n}: {cores(n)}" for n in (1, 2, 3))))
+        report.sections.append(("KQ_FIRST_SEED", str(SEED)))
         servers = [value for value in getattr(item, "funcargs", {}).values() if hasattr(value, "log_report")]
         report.sections += [("server log", server.log_report()) for server in servers]
     return report

@@ -52,6 +52,7 @@ class Jvm:
         return Result(int(answer[0]), out, err)
 
     def close(self):
-        self.process.stdin.close()
-        self.process.wait(30)
+        # A tool may have left threads behind, or may still run after an interrupt.
+        with self.process:
+            self.process.kill()
         self.log.close()

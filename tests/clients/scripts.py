@@ -61,6 +61,13 @@ def shared_jvm():
     return jvm
 
 
+def close_shared_jvm():
+    """Stops the Java process, if there is one. The next tool gets a new one."""
+    if shared_jvm.cache_info().currsize:
+        shared_jvm().close()
+        shared_jvm.cache_clear()
+
+
 def script_path(name):
     """A link to kq with the script's name, for tests that manage the process themselves."""
     link = _directory() / "bin" / _file_name(name)

@@ -3,7 +3,7 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
-import os
+import random
 import re
 import subprocess
 import threading
@@ -232,7 +232,7 @@ def test_groups_and_queues_beyond_the_divergence_skip_nothing(start):
 
 
 def test_only_the_new_part_is_transferred(start):
-    total, value = 2_000_000_000 if SOAK else 50_000_000, os.urandom(10_000)
+    total, value = 2_000_000_000 if SOAK else 50_000_000, random.randbytes(10_000)
     percent = values(*[value] * (total // len(value) // 100))
     http = {name: f"127.0.0.1:{free_port()}" for name in ("primary", "standby")}
 

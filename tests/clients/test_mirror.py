@@ -1,7 +1,7 @@
 """`kq mirror` between real brokers: what follows the source, what stops a copy, and secured and older sources."""
 import contextlib
 import json
-import os
+import random
 import signal
 import subprocess
 import types
@@ -215,7 +215,7 @@ def test_a_lost_range_and_a_recreated_topic_stop_the_copy(source, target, topic,
 
 def test_the_rate_limit_changes_while_a_watch_shows_the_time_left(source, target, topic, mirror):
     create_topic(source, topic)
-    send(producer(source, **{"batch.size": 20_000}), topic, values(*[os.urandom(10_000)] * 500))
+    send(producer(source, **{"batch.size": 20_000}), topic, values(*[random.randbytes(10_000)] * 500))
     mirror(source, "--max-rate", "100K")
     command = [BIN / "kq", "mirror", "status", topic, "--watch", "--interval", "200ms", "-b", target.bootstrap]
     with subprocess.Popen(["timeout", "60", *command], stdout=subprocess.PIPE, text=True,

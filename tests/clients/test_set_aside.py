@@ -1,9 +1,9 @@
 """Records that a broker sets aside instead of deleting, and the commands for them."""
 
 import contextlib
+import random
 import shutil
 import signal
-import uuid
 
 import backups
 import messages
@@ -414,7 +414,7 @@ def test_a_topic_that_damaged_metadata_has_lost_can_be_copied(start):
 
 
 def test_an_erasure_needs_every_broker_and_leaves_no_copy(bucket, tmp_path):
-    marker = uuid.uuid4().hex
+    marker = random.randbytes(16).hex()
     with contextlib.closing(
         Cluster("kqd", tmp_path, SETTINGS | store(bucket))
     ) as cluster:

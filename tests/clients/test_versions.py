@@ -1,5 +1,5 @@
 """The APIs, versions and feature levels of Kafka 4.4."""
-import uuid
+import random
 
 import pytest
 import raw
@@ -64,7 +64,7 @@ def test_transactional_offsets_by_topic_id(conn, topic):
     assert commit(5, 1) + commit(6, 1) == [ILLEGAL_GENERATION, GROUP_ID_NOT_FOUND]
     epoch = join(conn, topic, topic)["MemberEpoch"]
     assert commit(5, epoch + 1) + commit(6, epoch + 1) == [ILLEGAL_GENERATION, STALE_MEMBER_EPOCH]
-    assert commit(6, epoch, (uuid.uuid4().bytes, topic_id)) == [UNKNOWN_TOPIC_ID, 0]
+    assert commit(6, epoch, (random.randbytes(16), topic_id)) == [UNKNOWN_TOPIC_ID, 0]
     assert call(conn, "EndTxn", **txn, Committed=True)["ErrorCode"] == 0
 
     def committed():

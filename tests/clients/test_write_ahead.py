@@ -1,7 +1,7 @@
 """The write-ahead log of a real kqd: it restores what segments lose in a crash, and a clean stop removes it."""
 import os
+import random
 import time
-import uuid
 
 import confluent_kafka
 import pytest
@@ -24,7 +24,7 @@ class Load:
 
     def round(self):
         """Writes one record to each partition, and returns the values."""
-        values, reports = [uuid.uuid4().hex.encode() for _ in range(PARTITIONS)], []
+        values, reports = [random.randbytes(16).hex().encode() for _ in range(PARTITIONS)], []
         for partition, value in enumerate(values):
             self.producer.produce(self.topic, value, partition=partition, on_delivery=lambda *r: reports.append(r))
         assert self.producer.flush(30) == 0

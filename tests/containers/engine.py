@@ -26,14 +26,23 @@ WRITABLE = ["/etc/kafka", "/etc/confluent", "/var/lib/kq", "/tmp"]
 READY = "Kafka Server started"
 
 
-def isolate(directory):
-    """Moves this process into new namespaces, with a bridge, its own /etc/hosts, and a tmpfs at `directory`."""
-    uid, gid = os.getuid(), os.getgid()
-    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS | CLONE_NEWNET | (CLONE_NEWUSER if uid else 0)):
+def unshare(flags):
+    if ctypes.CDLL(None, use_errno=True).unshare(flags):
         raise OSError(ctypes.get_errno(), "cannot create namespaces (hint: run as root, or allow user namespaces)")
+
+
+def enter_user_namespace():
+    """Gives a user other than root the right to call `isolate`. The process must not have started a thread."""
+    uid, gid = os.getuid(), os.getgid()
     if uid:
+        unshare(CLONE_NEWUSER)
         for name, text in [("setgroups", "deny"), ("uid_map", f"0 {uid} 1"), ("gid_map", f"0 {gid} 1")]:
             pathlib.Path("/proc/self", name).write_text(text)
+
+
+def isolate(directory):
+    """Moves this thread into new namespaces, with a bridge, its own /etc/hosts, and a tmpfs at `directory`."""
+    unshare(CLONE_NEWNS | CLONE_NEWNET)
     run("mount", "--make-rprivate", "/")
     run("mount", "-t", "tmpfs", "tmpfs", directory)
     (directory / "hosts").touch()
