@@ -89,7 +89,9 @@ class Client:
         eventually("all replicas are in sync", in_sync)
 
     def leader(self, topic: str, partition: int) -> Node:
-        leaders = {p["index"]: p["leader"] for p in self.topics()[topic]["partitions"]}
+        with connect(self.cluster.running()[0]) as connection:
+            (described,) = raw.metadata(connection, [topic])[1]
+        leaders = {p["index"]: p["leader"] for p in described["partitions"]}
         assert leaders[partition] in self.cluster.nodes, f"{topic}-{partition} has no leader"
         return self.cluster.nodes[leaders[partition]]
 
@@ -194,20 +196,23 @@ class Client:
 
         return sorted(group.group_id for group in eventually("all groups are loaded", attempt).valid)
 
+    def topic_state(self, topic: dict[str, Any]) -> dict[str, Any]:
+        """`topic` is one of the values of `topics`."""
+        name = topic["name"]
+        partitions = sorted(topic["partitions"], key=lambda p: p["index"])
+        return {
+            "id": topic["id"].hex(),
+            "replicas": [p["replicas"] for p in partitions],
+            "configs": self.configs(TOPIC, name, DYNAMIC_TOPIC, self.cluster.running()[0]),
+            # These topics are compared through their coordinators, which may write to them at any time.
+            "logs": [self.read(name, p["index"]) for p in partitions if not name.startswith(("_", FEATURE_PREFIX))],
+        }
+
     def state(self) -> dict[str, Any]:
         """Everything that clients can see and that a restart must preserve."""
         self.wait_in_sync()
         first = self.cluster.running()[0]
-        topics = {}
-        for name, topic in self.topics().items():
-            partitions = sorted(topic["partitions"], key=lambda p: p["index"])
-            topics[name] = {
-                "id": topic["id"].hex(),
-                "replicas": [p["replicas"] for p in partitions],
-                "configs": self.configs(TOPIC, name, DYNAMIC_TOPIC, first),
-                # These topics are compared through their coordinators, which may write to them at any time.
-                "logs": [self.read(name, p["index"]) for p in partitions if not name.startswith(("_", FEATURE_PREFIX))],
-            }
+        topics = {name: self.topic_state(topic) for name, topic in self.topics().items()}
         with self.admin() as admin:
             cluster_id = admin.describe_cluster().result(TIMEOUT_S).cluster_id
         return {

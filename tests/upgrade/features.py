@@ -117,6 +117,8 @@ class Features:
         settings = {"group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10}
         values: list[list[str]] = [[], []]
         with closing(Consumer({"bootstrap.servers": self.client.cluster.bootstrap, "log_level": 0, **settings})) as consumer:
+            # Otherwise librdkafka looks up the leaders only on its next timer.
+            consumer.list_topics(PAYMENTS, TIMEOUT_S)
             consumer.assign([TopicPartition(PAYMENTS, partition, 0) for partition in (0, 1)])
             unfinished = {0, 1}
             while unfinished:

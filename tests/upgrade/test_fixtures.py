@@ -58,7 +58,7 @@ def write_more(client, state, retries):
 
     # A topic that reuses the name of a deleted one starts empty.
     client.create("deleted", 2)
-    state["topics"]["deleted"] = client.state()["topics"]["deleted"]
+    state["topics"]["deleted"] = client.topic_state(client.topics()["deleted"])
     assert state["topics"]["deleted"]["logs"] == [{"start": 0, "end": 0, "records": []}] * 2
 
     for name, topic in state["topics"].items():
@@ -70,10 +70,12 @@ def write_more(client, state, retries):
 
 def check_transactions(bootstrap, topic, group, end):
     """Aborts one transaction and commits another, on a partition that ends at `end` and a group that already exist."""
-    settings = {"bootstrap.servers": bootstrap, "log_level": 0}
+    settings = {"bootstrap.servers": bootstrap, "log_level": 0, "retry.backoff.ms": 20}
     producer = Producer(settings | {"transactional.id": "after-the-upgrade"})
+    # Otherwise librdkafka looks up the coordinator and the leader only on its next timers.
+    producer.list_topics(topic, TIMEOUT_S)
     producer.init_transactions(TIMEOUT_S)
-    with closing(Consumer(settings | {"group.id": group, "enable.auto.commit": False})) as consumer:
+    with closing(Consumer(settings | {"group.id": group, "enable.auto.commit": False, "fetch.wait.max.ms": 10})) as consumer:
         for value, offset, finish in [("aborted", 1, producer.abort_transaction), ("committed", 2, producer.commit_transaction)]:
             producer.begin_transaction()
             producer.produce(topic, value, "key", partition=0)
@@ -82,6 +84,7 @@ def check_transactions(bootstrap, topic, group, end):
             producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), TIMEOUT_S)
             finish(TIMEOUT_S)
         # By default, librdkafka reads only committed records and waits for stable offsets.
+        consumer.list_topics(topic, TIMEOUT_S)
         consumer.assign([TopicPartition(topic, 0, end)])
         message = consumer.poll(TIMEOUT_S)
         assert message is not None and (message.offset(), message.value()) == (end + 2, b"committed")
