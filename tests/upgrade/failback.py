@@ -34,7 +34,7 @@ def values(cluster: ServiceCluster, topic: str, partition: int = 0) -> list[str]
     return [record[3] for record in cluster.client.read(topic, partition)["records"]]
 
 
-def write_fenced(primary: ServiceCluster, standby: ServiceCluster) -> None:
+def write_fenced(primary: ServiceCluster, standby: ServiceCluster, mirror_flags: str = "") -> None:
     """Ends after the first step of the failback, when only the primary has its unreplicated records."""
     primary.client.create(TOPIC, 1)
     primary.client.create(PAYMENTS, 2)
@@ -42,7 +42,7 @@ def write_fenced(primary: ServiceCluster, standby: ServiceCluster) -> None:
     primary.features.end(primary.features.begin("common", None), True, 5)
     for group in (MOVED_GROUP, IDLE_GROUP):
         primary.client.commit(group, [[TOPIC, 0, 2, ""]])
-    standby.kq(f"mirror create {NAME} --from {primary.bootstrap} -c sync.interval.ms=200")
+    standby.kq(f"mirror create {NAME} --from {primary.bootstrap} -c sync.interval.ms=200 {mirror_flags}")
     for group in (MOVED_GROUP, IDLE_GROUP):
         # The first sync may store a lower offset, because it stops at the end of the copy.
         eventually(f"the offset of {group} is copied", lambda g=group: standby.client.committed(g) == [[TOPIC, 0, 2, ""]])

@@ -15,9 +15,15 @@ from typing import Any
 
 import demotion
 import failback
+import failback_plan
 import generate
+import grace_copies
+import guard_rails
+import owners
 import resource_file
 import restore_points
+import set_aside
+import topic_usage
 import waiting
 import write_ahead
 from generate_services import in_the_past
@@ -43,29 +49,45 @@ def lost_cluster(binaries: Path, directory: Path) -> Expected:
         return restore_points.write(cluster) | {"settings": settings}
 
 
-def three_nodes(binaries: Path, directory: Path) -> Expected:
-    settings = SETTINGS | demotion.SETTINGS
+def node_with_bucket(binaries: Path, directory: Path) -> Expected:
+    settings = SETTINGS | grace_copies.SETTINGS
+    with in_the_past(ServiceCluster(binaries, directory, settings, directory / "bucket")) as cluster:
+        return grace_copies.write(cluster) | {"settings": settings}
+
+
+def three_nodes(write: Callable[[ServiceCluster], Expected], more: dict[str, str], binaries: Path, directory: Path) -> Expected:
+    settings = SETTINGS | more
     with fixture_ports() as ports, in_the_past(ServiceCluster(binaries, directory, settings, None, "raft", ports)) as cluster:
-        return demotion.write(cluster) | {"settings": settings}
+        return write(cluster) | {"settings": settings}
 
 
-def two_clusters(binaries: Path, directory: Path, catches_up: bool) -> Expected:
+def two_clusters(
+    write: Callable[[ServiceCluster, ServiceCluster], Expected], more: dict[str, str], binaries: Path, directory: Path
+) -> Expected:
+    settings = SETTINGS | more
     with fixture_ports() as ports:
-        primary, standby = map(in_the_past, failback.clusters(binaries, directory, SETTINGS, ports))
+        primary, standby = map(in_the_past, failback.clusters(binaries, directory, settings, ports))
         with primary, standby:
-            return failback.write(primary, standby, catches_up) | {"settings": SETTINGS}
+            return write(primary, standby) | {"settings": settings}
 
 
 SCENARIOS: dict[str, Callable[[Path, Path], Expected]] = {
     "write-ahead": partial(one_node, write_ahead.write, {}),
     "restore-points": lost_cluster,
     "waiting": partial(one_node, waiting.write, waiting.SETTINGS),
-    "demotion": three_nodes,
-    "failback-fenced": partial(two_clusters, catches_up=False),
-    "failback-caught-up": partial(two_clusters, catches_up=True),
+    "demotion": partial(three_nodes, demotion.write, demotion.SETTINGS),
+    "failback-fenced": partial(two_clusters, partial(failback.write, catches_up=False), {}),
+    "failback-caught-up": partial(two_clusters, partial(failback.write, catches_up=True), {}),
     "resources": partial(one_node, resource_file.write, {}),
+    # These need release 0.5.0 or later.
+    "set-aside": partial(three_nodes, set_aside.write, set_aside.SETTINGS),
+    "grace-copies": node_with_bucket,
+    "failback-plan": partial(two_clusters, failback_plan.write, failback_plan.SETTINGS),
+    "owners": partial(one_node, owners.write, {}),
+    "guard-rails": partial(one_node, guard_rails.write, guard_rails.SETTINGS),
+    "topic-usage": partial(one_node, topic_usage.write, {}),
 }
-MEMBERS = ("expected.json", "data", "standby/data", "bucket", resource_file.FILE)
+MEMBERS = ("expected.json", "data", "standby/data", "bucket", resource_file.FILE, owners.DIRECTORY)
 
 
 def main() -> None:

@@ -43,6 +43,7 @@ SETTINGS = generate.SETTINGS | {
     "group.streams.session.timeout.ms": "3600000",
     "group.streams.max.session.timeout.ms": "3600000",
 }
+DAY_S = 86_400
 TIERED = {"remote.storage.enable": "true", "local.retention.bytes": "0"}
 MORE_CONFIGS = dict.fromkeys(["orders", "trimmed", "idempotent", "deleted"], TIERED) | {
     # Its backup begins after the compaction, so that the bucket has the same gaps as the log.
@@ -50,11 +51,11 @@ MORE_CONFIGS = dict.fromkeys(["orders", "trimmed", "idempotent", "deleted"], TIE
 }
 
 
-def in_the_past(cluster: ServiceCluster) -> ServiceCluster:
+def in_the_past(cluster: ServiceCluster, days_later: int = 0) -> ServiceCluster:
     """Sets the clock to 2023. A restore would wait for a heartbeat from the future, and whatever can expire does so at once."""
     library = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
     assert library, "the Debian package libfaketime is not installed"
-    offset_s = PAST_MS // 1000 + 3600 - int(time.time())
+    offset_s = PAST_MS // 1000 + 3600 + days_later * DAY_S - int(time.time())
     for node in cluster.nodes.values():
         node.environment |= generate.CLOCK | {"FAKETIME": f"{offset_s:+}", "LD_PRELOAD": str(library)}
     return cluster

@@ -38,6 +38,8 @@ class ServiceCluster(Cluster):
         self.first.settings["schema.registry.security.listener"] = "none"
         self.client = Client(self)
         self.features = Features(self.client)
+        # Parts of the error messages that a scenario provokes on purpose.
+        self.expected_errors: list[str] = []
 
     def __enter__(self) -> Self:
         try:
@@ -49,7 +51,7 @@ class ServiceCluster(Cluster):
         return self
 
     def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
-        errors = self.errors()
+        errors = [line for line in self.errors() if not any(part in line for part in self.expected_errors)]
         super().__exit__(failure)
         assert failure or not errors, errors
 
@@ -64,11 +66,19 @@ class ServiceCluster(Cluster):
         return json.loads(self.kq_text(f"{line} -o json", codes))["data"]
 
     def kq_text(self, line: str, codes: tuple[int, ...] = (0,)) -> str:
-        """Runs kq in the cluster's directory, without the user's profiles. Returns its standard output."""
+        """Returns the command's standard output."""
+        return self.run_kq(line, codes).stdout
+
+    def kq_error(self, line: str, code: int = 1) -> str:
+        """Returns the standard error of a command that must fail."""
+        return self.run_kq(line, (code,)).stderr
+
+    def run_kq(self, line: str, codes: tuple[int, ...]) -> subprocess.CompletedProcess[str]:
+        """Runs kq in the cluster's directory, without the user's profiles."""
         command = [self.binaries / "kq", *line.split(), "-b", self.bootstrap]
         environment = {"HOME": str(self.directory)}
         result = subprocess.run(
             command, cwd=self.directory, env=environment, input="", capture_output=True, text=True, timeout=TIMEOUT_S, check=False
         )
         assert result.returncode in codes, f"kq {line}: exit {result.returncode}\n{result.stdout}{result.stderr}"
-        return result.stdout
+        return result

@@ -3,23 +3,32 @@
 import json
 import subprocess
 
+import bucket
 import demotion
 import failback
+import failback_plan
+import grace_copies
+import guard_rails
+import owners
 import pytest
 import resource_file
 import restore_points
 import schemas
+import set_aside
+import topic_usage
 import waiting
 import write_ahead
 from features import JOBS, PAYMENTS
 from nodes import CURRENT, TIMEOUT_S, eventually, fixture_ports
 from services import ServiceCluster
 from test_fixtures import FIXTURES, RELEASES, check, check_retries, write_more
-from test_services import POLICY_VIOLATION, empty_cluster
+from test_services import POLICY_VIOLATION, RELEASES_BEFORE_0_5, empty_cluster
 
 import mirror
 
 RELEASES_WITHOUT_SCENARIOS = ("8bd6161", "f8c150d9", "3b140b85")
+
+since_0_5 = pytest.mark.parametrize("unpack", [release for release in RELEASES if release not in RELEASES_BEFORE_0_5], indirect=True)
 
 
 @pytest.fixture(params=[release for release in RELEASES if release not in RELEASES_WITHOUT_SCENARIOS])
@@ -165,3 +174,160 @@ def test_exported_file_has_no_drift(unpack, tmp_path):
         assert len(resource_file.diff(cluster, resource_file.DRIFT)) == 1
         cluster.kq(f"apply -f {resource_file.FILE} -y {resource_file.registry_flag(cluster)}")
         assert resource_file.diff(cluster) == []
+
+
+@since_0_5
+def test_set_aside_records_are_kept_until_they_are_discarded_or_expire(unpack, tmp_path):
+    expected = unpack("set-aside")
+    unknown = f"{set_aside.UNKNOWN_TOPIC}-0"
+    assert len(set_aside.removed_replicas(tmp_path)) == 2
+    with fixture_ports() as ports, ServiceCluster(CURRENT, tmp_path, expected["settings"], None, "raft", ports) as cluster:
+        eventually("the removed replicas are deleted", lambda: not set_aside.removed_replicas(tmp_path))
+        eventually("the stored entries are listed", lambda: set_aside.entries(cluster) == expected["entries"])
+        check(cluster.client, expected["state"])
+
+        for name, records in expected["records"].items():
+            assert set_aside.recover(cluster, name) == records, name
+        assert [value for _, _, value, _ in set_aside.recover(cluster, f"{PAYMENTS}-0")] == ["committed"]
+
+        # The grace period counts from the stored time. The restart saves the wait for the next periodic check.
+        cluster.kq("config set cluster log.set.aside.grace.ms=7d")
+        assert cluster.first.stop() == 0
+        cluster.start(CURRENT)
+        cluster.client.wait_in_sync()
+        set_aside.wait_causes(cluster, {unknown: "unknown-replica"})
+
+        cluster.kq(f"set-aside discard {set_aside.listed(cluster)[unknown]['id']} -y")
+        assert set_aside.listed(cluster) == {}
+        assert [*cluster.data.glob("*/*-stray"), *cluster.data.glob(f"*/{unknown}")] == []
+
+
+@since_0_5
+def test_grace_copies_are_restored_until_their_period_ends(unpack, tmp_path):
+    expected = unpack("grace-copies")
+    objects = [path for topic in grace_copies.TOPICS for path in grace_copies.objects(tmp_path / "bucket", topic)]
+    with ServiceCluster(CURRENT, tmp_path, expected["settings"], tmp_path / "bucket") as cluster:
+        check(cluster.client, expected["state"])
+        # The uploads replace the release's manifests, and must carry the grace copies over.
+        for topic in grace_copies.TOPICS:
+            mirror.append(cluster, topic, "after the upgrade")
+        bucket.wait_uploaded(cluster)
+        cluster.crash_and_restart()
+
+        logs = {topic: cluster.client.read(topic, 0) for topic in grace_copies.TOPICS}
+        for topic, log in logs.items():
+            cluster.kq(f"restore {topic} --as recovered-{topic} --latest -y")
+            assert cluster.client.read(f"recovered-{topic}", 0)["records"] == expected["removed"][topic] + log["records"]
+        assert objects and all(path.exists() for path in objects)
+
+        # The grace period counts from the stored time.
+        cluster.kq("config set cluster remote.log.delete.grace.ms=1d")
+        eventually("the grace copies are deleted", lambda: not any(path.exists() for path in objects))
+        for topic, log in logs.items():
+            assert cluster.client.read(topic, 0) == log
+
+
+@since_0_5
+def test_stored_failback_plan_is_resumed(unpack, tmp_path):
+    expected = unpack("failback-plan")
+    topic = failback.TOPIC
+    with fixture_ports() as ports:
+        primary, standby = sides = failback.clusters(CURRENT, tmp_path, expected["settings"], ports)
+        with primary, standby:
+            command = f"mirror failback {failback.NAME}"
+            for side, stored in zip(sides, expected["plans"]):
+                assert failback_plan.plan(side) == stored
+                check_refuses_writes(side)
+            status = standby.kq_text(f"mirror status {failback.NAME} -o json", (0, mirror.UNHEALTHY))
+            assert f"kq {command} -b {standby.bootstrap}" in status
+
+            standby.kq(f"{command} -y")
+            for side, stored in zip(sides, expected["plans"]):
+                finished = failback_plan.plan(side)
+                assert finished["Command"] is None
+                assert finished["Epoch"] > stored["Epoch"]
+
+            mirror.append(primary, topic, "after the failback")
+            check_refuses_writes(standby)
+            mirror.wait_copied(standby, primary, [topic])
+            writes = ["common", "after the failover", "after the failback"]
+            assert failback.values(primary, topic) == [value for value in writes for _ in range(3)]
+            assert failback.values(primary, f"{topic}.unreplicated") == ["unreplicated"] * 3
+            assert primary.client.committed(failback.MOVED_GROUP) == [[topic, 0, 5, ""]]
+
+            # Only the stored plan tells the standby's own resources from those that move.
+            assert failback_plan.OWN_TOPIC not in primary.client.topics()
+            assert mirror.append(standby, failback_plan.OWN_TOPIC, "after the failback") == 3
+            assert failback_plan.acls(primary) == [failback_plan.SHARED_ACL]
+            assert failback_plan.acls(standby) == [failback_plan.OWN_ACL, failback_plan.SHARED_ACL]
+
+            assert set_aside.entries(primary) == expected["set_aside"]
+            assert [value for _, _, value, _ in set_aside.recover(primary, f"{topic}-0")] == ["unreplicated"] * 3
+
+
+@since_0_5
+def test_owners_keep_their_claims(unpack, tmp_path):
+    with ServiceCluster(CURRENT, tmp_path, unpack("owners")["settings"], None) as cluster:
+        # The first request waits until the registry has loaded its topic.
+        schemas.call(cluster, "GET", "/subjects")
+        # A lost claim would be recorded again by its own team, or its resource pruned by the other.
+        for team in owners.TEAMS:
+            assert owners.apply(cluster, team, owners.PRUNE_ALL) == [], team
+
+        rival = tmp_path / owners.DIRECTORY / "rival.toml"
+        for owner, text in [
+            ("worker-flags", '[groups.unpaid]\nconfig."share.delivery.delay.ms" = 1'),
+            ("billing", '[topics.invoices]\nconfig."max.message.bytes" = 80000'),
+        ]:
+            rival.write_text(f'owner = "rival"\n{text}')
+            assert f"managed by {owner}" in cluster.kq_error(owners.apply_command(cluster, "rival"), resource_file.DRIFT)
+        owners.apply(cluster, "rival", "--take-over billing")
+        assert "managed by rival" in cluster.kq_error(owners.apply_command(cluster, "billing"), resource_file.DRIFT)
+
+        # A team that gives up its ACLs removes only those that no other team has declared.
+        (tmp_path / owners.DIRECTORY / "shop.toml").write_text('owner = "shop"\n[users.warehouse]\nacls = []')
+        owners.apply(cluster, "shop")
+        assert [name for _, name, *_ in cluster.features.security(cluster.first)["acls"]] == ["invoices", "shared"]
+
+
+@since_0_5
+def test_guard_rails_refuse_until_they_are_turned_off(unpack, tmp_path):
+    expected = unpack("guard-rails")
+    with ServiceCluster(CURRENT, tmp_path, expected["settings"], None) as cluster:
+        guard_rails.check_refusals(cluster)
+        check(cluster.client, expected["state"])
+
+        cluster.kq(f"config set topic {guard_rails.PROTECTED} {guard_rails.PROTECTION}=false")
+        cluster.kq(f"topic delete {guard_rails.PROTECTED} -y")
+        eventually("the topic is deleted", lambda: guard_rails.PROTECTED not in cluster.client.topics())
+
+
+@since_0_5
+def test_protected_topic_keeps_the_retention_of_the_releases_file(unpack, tmp_path):
+    """The upgrade comes with a shorter default. Only the release's broker registration has the former one."""
+    expected = unpack("guard-rails")
+    stored = expected["state"]["topics"][guard_rails.PROTECTED]
+    with ServiceCluster(CURRENT, tmp_path, expected["settings"] | {"log.retention.ms": "1000"}, None) as cluster:
+        eventually("the other topic is empty", lambda: not cluster.client.read(guard_rails.UNPROTECTED, 0)["records"])
+        found = cluster.client.state()["topics"][guard_rails.PROTECTED]
+        assert found["logs"] == stored["logs"]
+        assert found["configs"] == stored["configs"] | {"retention.ms": "-1"}
+
+
+@since_0_5
+def test_record_of_use_is_continued(unpack, tmp_path):
+    with ServiceCluster(CURRENT, tmp_path, unpack("topic-usage")["settings"], None) as cluster:
+        assert topic_usage.verdicts(cluster, 1) == {"idle": "unknown", "interrupted": "unknown"}
+        rows = topic_usage.unused_since(cluster, 1)
+        assert "recorded for only" in rows["idle"]["reason"]
+        assert "a broker failed" in rows["interrupted"]["reason"]
+        for day, earlier_uses in [(3, []), (5, ["read"]), (7, ["read", "written"])]:
+            assert topic_usage.verdicts(cluster, day) == dict.fromkeys(["idle", "interrupted", *earlier_uses], "unused"), day
+
+        mirror.append(cluster, "idle", "after the upgrade")
+        assert failback.values(cluster, "written") == ["day 6"] * 3
+        # A node that stops with an unrecorded use marks a gap. This change is committed after the records of both uses.
+        cluster.kq("config set topic idle max.message.bytes=70000")
+        cluster.stop()
+        cluster.start(CURRENT)
+        assert topic_usage.verdicts(cluster, 7) == {"interrupted": "unused", "read": "unused"}

@@ -17,13 +17,14 @@ from test_fixtures import FIXTURES, RELEASES, check, check_retries, write_more
 import mirror
 
 RELEASES_WITHOUT_SERVICES = ("8bd6161", "f8c150d9")
+RELEASES_BEFORE_0_5 = (*RELEASES_WITHOUT_SERVICES, "3b140b85", "1dddd6ac")
 POLICY_VIOLATION = 44
 
 
 @pytest.fixture(params=[release for release in RELEASES if release not in RELEASES_WITHOUT_SERVICES])
 def expected(request, tmp_path):
     subprocess.run(["tar", "-xf", FIXTURES / request.param / "services.tar.xz", "-C", tmp_path], check=True, timeout=TIMEOUT_S)
-    return json.loads((tmp_path / "expected.json").read_text())
+    return json.loads((tmp_path / "expected.json").read_text()) | {"release": request.param}
 
 
 @pytest.fixture
@@ -101,9 +102,11 @@ def test_bucket_is_restored_into_an_empty_cluster(expected, tmp_path):
             assert (found["topics"][name]["id"] == state["topics"][name]["id"]) == (kind == "tiered"), name
         assert found["cluster_configs"].items() >= state["cluster_configs"].items()
         assert found["groups"] == state["groups"] | {streams.GROUP: expected["streams"]["offsets"]}
-        # A backup has a share group's start offset, but no acknowledgements above it.
-        start, _ = expected["features"]["share_position"]
-        cluster.features.check(expected["features"] | {"share_position": [start, JOB_COUNT - start]})
+        start, lag = expected["features"]["share_position"]
+        if expected["release"] in RELEASES_BEFORE_0_5:
+            # Their backups have a share group's start offset, but no acknowledgements above it.
+            lag = JOB_COUNT - start
+        cluster.features.check(expected["features"] | {"share_position": [start, lag]})
         # This logs in with a restored password. Tokens are not backed up.
         assert tokens.describe(cluster) == []
         schemas.check(cluster, expected["schemas"])
