@@ -18,7 +18,7 @@
 //!  1  wire  record  config                        formats
 //!  1  removal                                     why records may go, and whether they are set aside
 //!  1  placement                                   which broker gets a replica
-//!  0  types  error  planted  metrics  log_message  random
+//!  0  types  error  planted  metrics  log_message  random  collections
 //! ```
 
 #[allow(clippy::unnecessary_mut_passed, reason = "`cx!` lends one kind of reference to readers and writers")]
@@ -27,6 +27,7 @@ pub mod api;
 pub mod broker;
 mod change_log;
 pub mod client;
+mod collections;
 mod compat;
 pub mod config;
 #[doc(hidden)]

@@ -4,6 +4,7 @@
 
 use super::{Api, Context, ServedBy, throttle};
 use crate::broker::{Broker, respond};
+use crate::collections::CollectMap;
 use crate::config::{self, Described};
 use crate::message;
 use crate::meta::{Command, Created, DryRun, NewTopic, Refusal, Reply};
@@ -97,7 +98,7 @@ pub(super) fn handle(
     let dry_run = if request.validate_only { DryRun::Yes } else { DryRun::No };
     let (topics, throttled) = throttle::admit_new_topics(broker, to, topics, dry_run);
     let requested_configs: BTreeMap<String, Vec<(String, Option<String>)>> =
-        topics.iter().map(|topic| (topic.name.clone(), topic.configs.clone())).collect();
+        topics.iter().map(|topic| (topic.name.clone(), topic.configs.clone())).collect_map();
     let then = move |broker: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let results = match reply {
             Some(Reply::Topics(results)) => results,
@@ -132,7 +133,7 @@ fn topic_result(
         },
         Ok(created) => {
             let overrides = requested_configs.get(&name).into_iter().flatten();
-            let overrides = overrides.filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
+            let overrides = overrides.filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect_map();
             let configs = config::describe_topic(&broker.state.settings, &overrides);
             CreatableTopicResult {
                 name: name.into(),

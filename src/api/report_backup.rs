@@ -4,6 +4,7 @@
 use super::{Api, Context, ServedBy};
 use crate::broker::backup::{Order, Phase, Report};
 use crate::broker::{Broker, cx};
+use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::message;
 use crate::step::Effect;
@@ -82,7 +83,7 @@ pub(super) fn handle(
         completed: Phase::from_code(request.completed_phase),
         leaders: request.leaders,
         has_failed: request.has_failed,
-        defaults: defaults.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+        defaults: defaults.map(|(name, value)| (name.to_owned(), value.to_owned())).collect_map(),
         problem: request.problem.map(Str::into_owned),
     };
     let response = match broker.backups.on_report(cx!(broker, out), report) {

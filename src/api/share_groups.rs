@@ -3,6 +3,7 @@
 
 use crate::broker::{Broker, Callback, Delayed, ShareCoordinator, cx, fan_out, map};
 use crate::change_log::Change;
+use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::group::consumer::Partitions;
@@ -54,8 +55,7 @@ pub(super) fn call_share_coordinator(
         return cx.complete(operation, StateResults::new());
     }
     let keys: Vec<TopicPartition> = commands.keys().copied().collect();
-    let gather =
-        map(operation, move |results: Vec<StateResult>| keys.into_iter().zip(results).collect::<StateResults>());
+    let gather = map(operation, move |results: Vec<StateResult>| keys.into_iter().zip(results).collect_map());
     for (part, ((topic_id, partition), command)) in fan_out(commands.len(), gather).zip(commands) {
         cx.call_share_coordinator(SharePartitionKey { group: Arc::clone(group), topic_id, partition }, command, part);
     }
@@ -72,7 +72,7 @@ pub(super) fn initialize(
     let commands = start_offsets
         .into_iter()
         .map(|(key, start_offset)| (key, StateCommand::Initialize { state_epoch, start_offset }))
-        .collect();
+        .collect_map();
     let id = Arc::clone(&group);
     let record = then(move |broker, results: StateResults, out| {
         let codes: Vec<(TopicPartition, ErrorCode)> = results
@@ -105,7 +105,7 @@ pub(super) fn initialize_with_batches(
             return operation.complete(broker, result, out);
         }
         // A write needs the stored leader epoch.
-        let summaries = batches.keys().map(|key| (*key, StateCommand::Summary)).collect();
+        let summaries = batches.keys().map(|key| (*key, StateCommand::Summary)).collect_map();
         let group = Arc::clone(&id);
         let write = then(move |broker, stored: StateResults, out| {
             let writes = batches.into_iter().map(|(key, batches)| {
@@ -114,7 +114,7 @@ pub(super) fn initialize_with_batches(
                     ShareState { state_epoch, leader_epoch, start_offset: -1, delivery_complete_count: -1, batches };
                 (key, StateCommand::Write(change))
             });
-            call_share_coordinator(broker, &group, writes.collect(), map(operation, Ok), out);
+            call_share_coordinator(broker, &group, writes.collect_map(), map(operation, Ok), out);
         });
         call_share_coordinator(broker, &id, summaries, write, out);
     });

@@ -9,6 +9,7 @@ use super::share::StateCall;
 use super::share::dead_letter::DeadLetters;
 use super::txn::{MarkerWrite, TxnResult};
 use crate::change_log::{Change, ChangeLog};
+use crate::collections::SmallMap;
 use crate::config::internal::{InternalGroupSettings, InternalSettings, InternalTopicSettings};
 use crate::config::streams::StreamsSettings;
 use crate::config::{BrokerSettings, ShareGroupSettings, TopicSettings};
@@ -61,7 +62,7 @@ pub struct NodeState {
     /// State changes that are yet to be logged.
     pub(crate) changes: RefCell<ChangeLog>,
     /// By the index of the log directory. Empty if the driver does not watch them.
-    pub(crate) dir_health: BTreeMap<usize, crate::health::DirHealth>,
+    pub(crate) dir_health: SmallMap<usize, crate::health::DirHealth>,
     /// See [`Input::LogSizes`](crate::step::Input::LogSizes).
     pub(crate) log_sizes: Vec<(LogId, u64)>,
     /// When each broker was last fenced without a controlled shutdown.

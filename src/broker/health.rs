@@ -10,6 +10,7 @@ use super::set_aside::SetAside;
 use super::share::SharePartitionManager;
 use super::{MetadataLog, NodeState, ReplicaManager};
 
+use crate::collections::{SharedSort, SmallMap};
 use crate::health::{DirHealth, Problem};
 use crate::log::DiskSpace;
 use crate::meta::mirror::State as MirrorState;
@@ -32,7 +33,7 @@ pub(crate) struct Evidence {
     /// Why the schema registry has been unable to read its topic for longer than an election takes.
     pub registry_error: Option<String>,
     /// What each dedicated standby controller has last reported, and when. They repeat it with every quorum message.
-    standbys: BTreeMap<NodeId, (Millis, Vec<StandbyProblem>)>,
+    standbys: SmallMap<NodeId, (Millis, Vec<StandbyProblem>)>,
 }
 
 /// A [`Problem`] that another node has reported. Its kind may be one of a later release.
@@ -120,7 +121,7 @@ impl HealthView<'_> {
         problems.extend(self.missing_store());
         problems.extend(self.set_aside.problem(self.state));
         problems.extend(self.share_problems());
-        problems.sort_by_key(|problem| problem.is_warning);
+        problems.shared_sort_by_key(|problem| problem.is_warning);
         problems
     }
 

@@ -2,8 +2,9 @@
 
 use super::Cx;
 use super::purgatory::Callback;
+use crate::collections::SmallMap;
 use crate::types::{Millis, NodeId};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// A channel is reset when its oldest request has waited this long.
 const RESPONSE_TIMEOUT_MS: Millis = 10_000;
@@ -48,20 +49,20 @@ struct Peer<T: PeerCall> {
 /// The calls on one channel, by broker.
 #[derive(Debug)]
 pub struct PeerQueue<T: PeerCall> {
-    peers: BTreeMap<NodeId, Peer<T>>,
+    peers: SmallMap<NodeId, Peer<T>>,
     last_correlation_id: i32,
 }
 
 impl<T: PeerCall> Default for PeerQueue<T> {
     fn default() -> Self {
-        PeerQueue { peers: BTreeMap::new(), last_correlation_id: 0 }
+        PeerQueue { peers: SmallMap::new(), last_correlation_id: 0 }
     }
 }
 
 impl<T: PeerCall> PeerQueue<T> {
     pub fn push(&mut self, node: NodeId, call: T, operation: Callback<T::Output>) {
         let empty = || Peer { queued: VecDeque::new(), in_flight: VecDeque::new() };
-        self.peers.entry(node).or_insert_with(empty).queued.push_back((call, operation));
+        self.peers.get_or_insert_with(node, empty).queued.push_back((call, operation));
     }
 
     /// Takes the next request to send: its destination, correlation id and calls.

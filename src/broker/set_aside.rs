@@ -4,6 +4,7 @@
 use super::Callback;
 use super::context::{Cx, NodeState};
 use super::replica_manager::ReplicaManager;
+use crate::collections::{SharedSort, SmallMap};
 use crate::event::{Level, StorageError};
 use crate::health::Problem;
 use crate::log::{Stray, StrayBatches, StrayCursor, is_stray_dir};
@@ -18,11 +19,11 @@ const READS_MAX: usize = 16;
 #[derive(Debug, Default)]
 pub(crate) struct SetAside {
     /// By log directory, once storage has listed it.
-    strays: BTreeMap<usize, Vec<Stray>>,
+    strays: SmallMap<usize, Vec<Stray>>,
     /// When each directory was last discarded. One that cannot be removed is not tried again at once.
     discarded_at: BTreeMap<(usize, String), Millis>,
     /// When a log directory last made room. Its free space is only known after the next probe.
-    made_room_at: BTreeMap<usize, Millis>,
+    made_room_at: SmallMap<usize, Millis>,
     reads: BTreeMap<u64, Callback<Result<StrayBatches, StorageError>>>,
     /// Each with the number of log directories that have not answered.
     erasures: BTreeMap<u64, (usize, Callback<Result<(), StorageError>>)>,
@@ -134,7 +135,7 @@ impl SetAside {
         let Some(space) = health.space.filter(|_| is_measured) else { return };
         let mut missing =
             (2 * cx.state.internal.healing.reserve_of(space.total_bytes)).saturating_sub(space.usable_bytes);
-        expiring.sort_by_key(|stray| std::cmp::Reverse(stray.set_aside_at));
+        expiring.shared_sort_by_key(|stray| std::cmp::Reverse(stray.set_aside_at));
         while let Some(stray) = expiring.pop().filter(|_| missing > 0) {
             missing = missing.saturating_sub(stray.bytes);
             self.made_room_at.insert(dir, cx.now + cx.state.internal.healing.stall_timeout_ms / 2);

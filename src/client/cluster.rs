@@ -1,6 +1,7 @@
 //! Client-side cache of cluster metadata: brokers, topics and leaders.
 
 use crate::api::metadata::MetadataResponse;
+use crate::collections::{CollectMap, SharedSort};
 use crate::error::ErrorCode;
 use crate::types::{Epoch, NodeId, TopicId};
 use std::collections::BTreeMap;
@@ -79,7 +80,7 @@ impl Cluster {
                 };
                 (known.id, known)
             })
-            .collect();
+            .collect_map();
         for topic in &response.topics {
             let Some(name) = &topic.name else { continue };
             let mut partitions: Vec<Partition> = topic
@@ -95,7 +96,7 @@ impl Cluster {
                     error: ErrorCode::from_code(partition.error_code),
                 })
                 .collect();
-            partitions.sort_by_key(|partition| partition.index);
+            partitions.shared_sort_by_key(|partition| partition.index);
             let known = Topic {
                 name: name.to_string(),
                 id: topic.topic_id,

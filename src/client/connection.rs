@@ -3,6 +3,7 @@
 use super::ClientError;
 use crate::api::api_versions::{ApiVersionsV5, STALE_METADATA, v5::ApiVersionsRequest};
 use crate::api::{Api, read_throttle_time_ms};
+use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Message, Reader, WireError, Writer};
@@ -126,7 +127,7 @@ impl Connection {
         }
         let response = answer.read()?;
         let versions: BTreeMap<i16, Version> =
-            response.api_keys.iter().map(|key| (key.api_key, (key.min_version, key.max_version))).collect();
+            response.api_keys.iter().map(|key| (key.api_key, (key.min_version, key.max_version))).collect_map();
         match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => {
                 self.versions = Some(versions);

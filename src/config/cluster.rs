@@ -6,6 +6,7 @@ use super::listener::{Listener, SecurityProtocol, is_loopback, split_host_port};
 use super::roles::{Roles, bootstrap_servers, own_address};
 use super::setting::{list, parse_bool};
 use super::zookeeper::ZooKeeperSettings;
+use crate::collections::SharedSort;
 use crate::types::Uuid;
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -391,7 +392,7 @@ fn voters(text: &str) -> Result<Vec<Voter>, ConfigError> {
         }
         voters.push(voter);
     }
-    voters.sort_by_key(|voter| voter.id);
+    voters.shared_sort_by_key(|voter| voter.id);
     Ok(voters)
 }
 

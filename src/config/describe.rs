@@ -3,6 +3,7 @@
 use super::broker::BrokerSettings;
 use super::setting::{Dynamic, Setting};
 use super::{group_config, table, topic};
+use crate::collections::SharedSort;
 use std::collections::BTreeMap;
 
 /// The source of a value. The discriminants are Kafka's `ConfigSource` codes.
@@ -72,7 +73,7 @@ pub fn describe_broker(settings: &BrokerSettings) -> Vec<Described> {
             described(setting, value, setting.dynamic == Dynamic::ReadOnly, synonyms)
         })
         .collect();
-    all.sort_by_key(|described| described.name);
+    all.shared_sort_by_key(|described| described.name);
     all
 }
 

@@ -5,6 +5,7 @@
 
 use super::setting::{list, parse_bool};
 use super::{BrokerSettings, table, topic};
+use crate::collections::CollectMap;
 use std::collections::BTreeMap;
 
 pub const MIN_REPLICATION_FACTOR: &str = table::declared("topic.policy.min.replication.factor").name;
@@ -143,7 +144,7 @@ pub(crate) fn retention_in_file(file: &BrokerSettings) -> Configs {
         .into_iter()
         .filter(is_set)
         .map(|name| (name.to_owned(), topic::value(file, &Configs::new(), name)))
-        .collect()
+        .collect_map()
 }
 
 /// The topic configs whose defaults keep fewer records with the file `new` than with `old`.
@@ -162,7 +163,7 @@ pub(crate) fn retention_of(in_file: &Configs, dynamic: [&Configs; 2], overrides:
         let value = overrides.get(name).or(set).or(in_file.get(name)).map(String::as_str);
         Some((name.to_owned(), value.or(topic::find(name)?.default)?.to_owned()))
     };
-    RETENTION.into_iter().filter_map(value).collect()
+    RETENTION.into_iter().filter_map(value).collect_map()
 }
 
 /// Whether a broker setting is the default of one of the topic configs for retention.

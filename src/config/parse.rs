@@ -2,6 +2,7 @@
 
 use super::error::{ConfigError, excerpt, name_excerpt};
 use super::text::{LineIndex, with_pasted_cause};
+use crate::collections::SharedSort;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -132,7 +133,7 @@ pub fn parse_toml(text: &str) -> Result<Vec<Entry>, ConfigError> {
     })?;
     let mut entries = Vec::new();
     flatten("", table.get_ref(), &line_of, &mut entries)?;
-    entries.sort_by_key(|entry| entry.line);
+    entries.shared_sort_by_key(|entry| entry.line);
     Ok(entries)
 }
 

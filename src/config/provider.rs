@@ -6,6 +6,7 @@ use super::java_regex::compile_whole;
 use super::parse::{Entry, parse_properties};
 use super::setting::list;
 use super::text::{Legacy, decode, with_pasted_cause};
+use crate::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
@@ -43,7 +44,8 @@ pub fn resolve(
     is_used: impl Fn(&str) -> bool,
 ) -> Vec<ConfigError> {
     let own = entries.iter().filter(|entry| is_provider_setting(&entry.key));
-    let settings: BTreeMap<String, String> = own.map(|entry| (entry.key.clone(), entry.value.trim().into())).collect();
+    let settings: BTreeMap<String, String> =
+        own.map(|entry| (entry.key.clone(), entry.value.trim().into())).collect_map();
     let mut providers = Providers { settings, environment, references: 0, expanded_bytes: 0 };
     let mut errors = Vec::new();
     for entry in entries.iter_mut().filter(|entry| !is_provider_setting(&entry.key)) {

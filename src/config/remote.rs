@@ -6,6 +6,7 @@ use super::error::ConfigError;
 use super::setting::parse_bool;
 use super::table::remote::{AIVEN, OPTION_PREFIX};
 use super::topic::{self, TopicSettings};
+use crate::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -354,7 +355,7 @@ fn read_store(broker: &BrokerSettings) -> Result<Option<StoreSettings>, ConfigEr
     let (kind, bucket, prefix) = parse_url(&url)?;
     let names = broker.static_values.iter().map(|(name, _)| name).chain(AIVEN.iter().map(|(_, own)| *own));
     let option = |name: &str| Some((name.strip_prefix(OPTION_PREFIX)?.to_owned(), text(name)?));
-    let mut options: BTreeMap<String, String> = names.filter_map(option).collect();
+    let mut options: BTreeMap<String, String> = names.filter_map(option).collect_map();
     if kind == StoreKind::S3 && flag(broker, "rsm.config.storage.aws.certificate.check.enabled") == Some(false) {
         options.entry("allow_invalid_certificates".to_owned()).or_insert_with(|| "true".to_owned());
     }

@@ -31,6 +31,7 @@ use super::config::LogConfig;
 use super::disk::{Disk, DiskResult};
 use super::partition::Log;
 use super::segment::Segment;
+use crate::collections::CollectMap;
 use crate::event::Tombstones;
 use crate::types::{Millis, Offset, ProducerId};
 use std::collections::BTreeMap;
@@ -129,7 +130,7 @@ impl<D: Disk> Log<D> {
         let aborted = aborts
             .filter(|entry| entry.first_offset < self.segments[last].base)
             .map(|entry| ((entry.producer_id, entry.marker_offset), entry.first_offset))
-            .collect();
+            .collect_map();
         self.damage.is_new = false;
         let fails_at_damage = self.damage.is_kept;
         Ok(Some(CompactionPlan {

@@ -13,6 +13,7 @@ use super::recover::{Recovered, SNAPSHOT_BYTES_MAX};
 use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
 use super::segment::open_optional;
 use super::side_writes::SideWrite;
+use crate::collections::CollectMap;
 use crate::record::crc::crc32c;
 use crate::record::producer::Producers;
 use crate::record::transactions::{AbortedTxn, Transactions};
@@ -120,7 +121,7 @@ impl<D: Disk> Log<D> {
         }
         let indexes = self.encode_txn_indexes().map(|(base, bytes)| (base, (bytes.len() as u32, crc32c(&bytes))));
         let upto = self.damage.gap.as_ref().map_or(self.end, |gap| gap.offsets.start.min(self.end));
-        let checkpoint = TxnCheckpoint { from: self.segments[0].base, upto, indexes: indexes.collect() };
+        let checkpoint = TxnCheckpoint { from: self.segments[0].base, upto, indexes: indexes.collect_map() };
         let path = self.txn_checkpoint_path();
         self.side_writes.push(SideWrite::Replace { path, bytes: checkpoint.encode() });
     }

@@ -7,6 +7,7 @@ use super::image::{Image, Overrides, ResourceType, TopicImage};
 use super::kind::Kind;
 use super::rows::TableRow;
 use super::security::SecurityChange;
+use crate::collections::CollectMap;
 use crate::config::remote::{TopicRemoteSettings, check_disabling};
 use crate::config::{BrokerSettings, ConfigError, TopicSettings};
 use crate::record::transactions::Cut;
@@ -217,10 +218,10 @@ impl RestoredTopic {
             is_copying: self.is_copying,
             until: self.until,
             restored_at: self.restored_at,
-            offsets: (0..).zip(self.offsets.iter().cloned()).collect(),
+            offsets: (0..).zip(self.offsets.iter().cloned()).collect_map(),
             point: self.point,
             versions: self.versions.clone(),
-            cuts: cuts.map(|(index, (cut, _))| (index as Partition, cut.clone())).collect(),
+            cuts: cuts.map(|(index, (cut, _))| (index as Partition, cut.clone())).collect_map(),
             is_held: true,
             waited_ms: None,
         }

@@ -6,6 +6,7 @@
 use super::codec::fields::{Text, row};
 use super::rows::TableRow;
 use super::{Image, MetadataRecord};
+use crate::collections::CollectMap;
 use crate::config::security::TokenSettings;
 use crate::error::ErrorCode;
 use crate::security::principal::Principal;
@@ -145,7 +146,7 @@ impl DelegationToken {
             id: self.id.clone(),
             owner: self.owner.name().to_owned(),
             requester: self.requester.name().to_owned(),
-            renewers: renewers.map(|(index, renewer)| (RenewerIndex(index), renewer.name().to_owned())).collect(),
+            renewers: renewers.map(|(index, renewer)| (RenewerIndex(index), renewer.name().to_owned())).collect_map(),
             issued_at: self.issued_at,
             expires_at: self.expires_at,
             renewable_until: self.renewable_until,

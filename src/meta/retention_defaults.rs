@@ -4,6 +4,7 @@
 //! again after a reload. The controller thus knows what each broker applies, whatever its own file says.
 
 use super::{BrokerImage, Image, Overrides, ResourceType};
+use crate::collections::CollectMap;
 use crate::config::BrokerSettings;
 use crate::config::guard_rails::{
     Configs, PROTECTION, check_retention, is_retention_default, keeps_fewer, retention_in_file, retention_of,
@@ -26,7 +27,7 @@ pub(crate) fn is_retention_feature((name, ..): &Feature) -> bool {
 /// The defaults among a broker's features, by topic config.
 pub(crate) fn registered_retention(features: &[Feature]) -> Configs {
     let pairs = features.iter().filter_map(|(name, ..)| name.strip_prefix(PREFIX)?.split_once('='));
-    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect_map()
 }
 
 /// The layers from which one broker takes a topic's retention.
@@ -48,7 +49,7 @@ fn only_retention(dynamic: &Overrides) -> Configs {
         .iter()
         .filter(|(name, _)| is_retention_default(name))
         .map(|(name, value)| (name.clone(), value.clone()))
-        .collect()
+        .collect_map()
 }
 
 impl Image {

@@ -5,6 +5,7 @@
 
 use super::MetadataRecord;
 use super::codec::fields::{Row, Text};
+use crate::collections::CollectMap;
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -150,5 +151,5 @@ impl<R: Row> StoredRow<R> {
 
 /// A row's records are written in the order of the fields' names.
 fn by_name<R: Row>(fields: Vec<R::Field>) -> BTreeMap<String, R::Field> {
-    fields.into_iter().map(|field| (R::encode(&field).0, field)).collect()
+    fields.into_iter().map(|field| (R::encode(&field).0, field)).collect_map()
 }

@@ -11,6 +11,7 @@ use super::source::{Fetched, Purpose, Source};
 use super::task::Plan;
 use crate::api::fetch::{Fetch, FetchResponse};
 use crate::broker::{MirrorInput, ReplicaManager, to_mirrors};
+use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, Read, StorageQuery};
 use crate::log::Truncation;
@@ -32,7 +33,7 @@ const RECONNECT_MS: Millis = 200;
 #[derive(Debug, Default)]
 pub(super) struct Copier {
     copies: BTreeMap<LogId, Copy>,
-    fetchers: BTreeMap<NodeId, Fetcher>,
+    fetchers: SmallMap<NodeId, Fetcher>,
     lookup: Lookup,
     /// The topics by their id at the source. Empty if one has none, so that fetches must use names.
     by_source_id: BTreeMap<TopicId, Arc<str>>,
@@ -155,7 +156,7 @@ impl Copier {
 
     fn mark_changed(&mut self, log: LogId, source_leader: Option<(NodeId, i32)>) {
         if let Some((node, _)) = source_leader {
-            self.fetchers.entry(node).or_default().mark_changed(log);
+            self.fetchers.get_or_insert_default(node).mark_changed(log);
         }
     }
 

@@ -9,6 +9,7 @@ use super::source::{Purpose, Source};
 use super::task::Plan;
 use crate::api::report_mirrors::{MirrorReport, OffsetsPartition, TopicProgress, TopicReport};
 use crate::broker::{GroupCoordinator, MirrorInput, respond, to_mirrors};
+use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::group::command::CommitTopic;
 use crate::group::offsets::LOCAL_COMMIT_EPOCH;
@@ -115,7 +116,7 @@ impl GroupSync {
     }
 
     pub fn set_progress(&mut self, topics: Vec<TopicProgress>) {
-        self.high_watermarks = topics.into_iter().map(|topic| (topic.topic_id, topic.high_watermarks)).collect();
+        self.high_watermarks = topics.into_iter().map(|topic| (topic.topic_id, topic.high_watermarks)).collect_map();
     }
 
     pub fn on_written(&mut self, token: u64, result: &Result<(), String>) {
@@ -285,7 +286,7 @@ impl GroupSync {
         }
         self.clamp_at = cx.now + RETRY_MS / 4;
         let shards = loaded_shards(cx);
-        let mut due = plan.topics.iter().filter(|(_, topic)| topic.state.clamps_groups()).collect::<BTreeMap<_, _>>();
+        let mut due = plan.topics.iter().filter(|(_, topic)| topic.state.clamps_groups()).collect_map();
         let occasions: BTreeSet<Occasion> = due.values().copied().map(occasion).collect();
         self.clamped.retain(|key, _| occasions.contains(key));
         due.retain(|_, topic| self.clamped.get(&occasion(topic)) != Some(&shards));

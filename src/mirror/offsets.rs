@@ -3,6 +3,7 @@
 use super::Cx;
 use super::source::{Purpose, Reply, Source};
 use crate::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::types::{Epoch, NodeId, Offset, Partition};
 use std::collections::BTreeMap;
@@ -23,16 +24,16 @@ pub(super) type Offsets = BTreeMap<(String, Partition), Result<Offset, String>>;
 #[derive(Debug)]
 pub(super) struct OffsetsCall {
     bound: Bound,
-    unanswered: BTreeMap<NodeId, BTreeMap<String, Vec<(Partition, Epoch)>>>,
+    unanswered: SmallMap<NodeId, BTreeMap<String, Vec<(Partition, Epoch)>>>,
     results: Offsets,
 }
 
 impl OffsetsCall {
     /// Each partition comes with its leader and leader epoch.
     pub fn new(bound: Bound, partitions: impl Iterator<Item = ((NodeId, Epoch), String, Partition)>) -> OffsetsCall {
-        let mut call = OffsetsCall { bound, unanswered: BTreeMap::new(), results: Offsets::new() };
+        let mut call = OffsetsCall { bound, unanswered: SmallMap::new(), results: Offsets::new() };
         for ((node, epoch), topic, index) in partitions {
-            call.unanswered.entry(node).or_default().entry(topic).or_default().push((index, epoch));
+            call.unanswered.get_or_insert_default(node).entry(topic).or_default().push((index, epoch));
         }
         call
     }

@@ -6,6 +6,7 @@ use super::{Cx, ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecur
 use crate::api::Api;
 use crate::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use crate::client::{Cluster, Connection, Handshake};
+use crate::collections::CollectMap;
 use crate::config::excerpt;
 use crate::config::mirror::MirrorSettings;
 use crate::types::{Millis, NodeId};
@@ -312,7 +313,8 @@ impl Source {
                 "the source is cluster {id}, but the mirror copies {pinned} (hint: check bootstrap.servers)"
             ));
         }
-        self.brokers = cluster.brokers.values().map(|broker| (broker.id, (broker.host.clone(), broker.port))).collect();
+        self.brokers =
+            cluster.brokers.values().map(|broker| (broker.id, (broker.host.clone(), broker.port))).collect_map();
         Ok(cluster)
     }
 }

@@ -2,6 +2,7 @@
 //! equally well take turns in proportion to their capacity.
 
 use super::{Capacity, Fit, Space, UsableBroker, capacities_differ};
+use crate::collections::SharedSort;
 use crate::random::splitmix;
 use crate::types::NodeId;
 
@@ -48,7 +49,7 @@ fn place_one(all: &mut [Candidate<'_>], factor: usize, seed: &mut u64) -> Vec<No
         all[next].replica_turn += all[next].stride;
         chosen.push(next);
     }
-    chosen.sort_by_key(|at| (!all[*at].broker.active, all[*at].space, all[*at].leader_turn));
+    chosen.shared_sort_by_key(|at| (!all[*at].broker.active, all[*at].space, all[*at].leader_turn));
     all[chosen[0]].leader_turn += all[chosen[0]].stride;
     chosen.into_iter().map(|at| all[at].broker.id).collect()
 }

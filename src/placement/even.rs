@@ -5,6 +5,7 @@
 //! only if its rack has no other broker left.
 
 use super::{Fit, Space, UsableBroker};
+use crate::collections::SharedSort;
 use crate::random::splitmix;
 use crate::types::NodeId;
 use std::collections::BTreeMap;
@@ -47,7 +48,7 @@ fn alternate_racks(brokers: Vec<UsableBroker>, seed: &mut u64) -> Vec<Candidate>
             members.iter().map(|broker| Candidate { id: broker.id, rack, active: broker.active, replicas: 0 });
         ring.extend(candidates.enumerate());
     }
-    ring.sort_by_key(|(turn, _)| *turn);
+    ring.shared_sort_by_key(|(turn, _)| *turn);
     ring.into_iter().map(|(_, candidate)| candidate).collect()
 }
 

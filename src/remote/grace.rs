@@ -11,6 +11,7 @@ use super::manifest::{Manifest, RemoteSegment, decode_page, encode_page};
 use super::read::RemoteLog;
 use super::retention::{Dropped, Retention};
 use super::store::{PutMode, Store, StoreResult};
+use crate::collections::{CollectMap, SharedSort};
 use crate::types::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -58,7 +59,7 @@ impl GraceCopies {
                 format!("{} {since} {}", limits(*former), page.as_deref().unwrap_or_default()),
             )
         });
-        copies.chain(self.retention.map(|retention| (RETENTION_KEY.to_owned(), limits(retention)))).collect()
+        copies.chain(self.retention.map(|retention| (RETENTION_KEY.to_owned(), limits(retention)))).collect_map()
     }
 
     /// Takes its entries out of the stored `configs`.
@@ -176,7 +177,7 @@ pub(super) async fn update(
 pub(crate) async fn with_grace_copies(store: &Store, manifest: &Manifest) -> StoreResult<Manifest> {
     let mut segments = kept_segments(store, manifest).await?;
     segments.retain(|segment| segment.base < manifest.start && segment.end <= manifest.end);
-    segments.sort_by_key(|segment| segment.base);
+    segments.shared_sort_by_key(|segment| segment.base);
     let Some(start) = segments.first().map(|first| first.base) else { return Ok(manifest.clone()) };
     let log = RemoteLog::new(Store::clone(store), Arc::new(manifest.clone()), Cache::default());
     for page in &manifest.pages {

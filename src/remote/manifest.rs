@@ -8,6 +8,7 @@ use super::format::{
 };
 use super::grace::GraceCopies;
 use super::store::{StoreError, StoreErrorKind, StoreResult};
+use crate::collections::CollectMap;
 use crate::record::transactions::AbortedTxn;
 use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId};
 use crate::wire::{Reader, WireError, Writer};
@@ -214,7 +215,7 @@ impl Manifest {
                     name: read_text(r)?,
                     partitions: r.i32()?,
                     replication_factor: r.i16()?,
-                    configs: read_list(r, |r| Ok((read_text(r)?, read_text(r)?)))?.into_iter().collect(),
+                    configs: read_list(r, |r| Ok((read_text(r)?, read_text(r)?)))?.into_iter().collect_map(),
                 },
                 start: r.i64()?,
                 end: r.i64()?,

@@ -3,6 +3,7 @@
 
 use super::manifest::Manifest;
 use super::read::RemoteRead;
+use crate::collections::SharedSort;
 use crate::record::transactions::{AbortedTxn, Cut};
 use crate::record::{Marker, batch};
 use crate::types::{Offset, ProducerId};
@@ -54,7 +55,7 @@ impl RemoteRead {
                 None => batches.extend_from_slice(bytes),
             }
         }
-        aborted.sort_unstable_by_key(|(producer, first_offset)| (*first_offset, *producer));
+        aborted.shared_sort_by_key(|(producer, first_offset)| (*first_offset, *producer));
         aborted.dedup();
         RemoteRead { batches, aborted }
     }

@@ -6,6 +6,7 @@ use super::hold::Held;
 use super::job::{Work, Worker};
 use super::wal::Request;
 use super::{Entry, StorageManager, checkpoint_key, storage_error};
+use crate::collections::CollectMap;
 use crate::log::checkpoint::{CLEANED, HIGH_WATERMARKS, Offsets, RECOVERY_POINTS};
 use crate::log::{Disk, DiskErrorKind, Log, parse_dir_name};
 use crate::planted::Flaw;
@@ -230,7 +231,10 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn log_starts(&self, dir: usize) -> Offsets {
         let start = |entry: &Entry<D>| entry.log.as_ref().map(Log::start).or(entry.start);
         let arriving = self.moves.future_log_starts(dir);
-        self.offsets(dir, start).chain(self.dirs[dir].of_unopened(&self.dirs[dir].log_starts)).chain(arriving).collect()
+        self.offsets(dir, start)
+            .chain(self.dirs[dir].of_unopened(&self.dirs[dir].log_starts))
+            .chain(arriving)
+            .collect_map()
     }
 
     fn recovery_points(&self, dir: usize) -> Offsets {
@@ -239,7 +243,7 @@ impl<D: Disk> StorageManager<D> {
             Some(log) => Some(entry.checkpointed_point(log.end(), log.recordable_recovery_point())),
             None => entry.recovery_point,
         };
-        self.offsets(dir, point).chain(self.dirs[dir].of_unopened(&self.dirs[dir].recovery_points)).collect()
+        self.offsets(dir, point).chain(self.dirs[dir].of_unopened(&self.dirs[dir].recovery_points)).collect_map()
     }
 
     fn cleaner_offsets(&self, dir: usize) -> Offsets {

@@ -8,6 +8,7 @@ use super::recover::OpenJob;
 use super::reserve::{Purpose, Reserve, make_room, release_file};
 use super::set_aside::Strays;
 use super::wal::{self, Background};
+use crate::collections::CollectMap;
 use crate::event::StorageError;
 use crate::log::checkpoint::{
     CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LastRun, MetaProperties, Offsets, RECOVERY_POINTS,
@@ -207,7 +208,7 @@ impl<D: Disk> LogDir<D> {
     pub(super) fn of_unopened(&self, offsets: &Offsets) -> Offsets {
         let keys = self.unopened.iter().filter_map(|name| parse_dir_name(name));
         let keys = keys.map(|(topic, partition)| (topic.to_owned(), partition));
-        keys.filter_map(|key| offsets.get(&key).map(|offset| (key, *offset))).collect()
+        keys.filter_map(|key| offsets.get(&key).map(|offset| (key, *offset))).collect_map()
     }
 
     /// Drops a log's checkpoint entries, so that a later log of the same name does not inherit them.

@@ -2,6 +2,7 @@
 
 use crate::api::share_groups::{StateResults, call_share_coordinator, first_error, initialize_with_batches, then};
 use crate::broker::{Broker, Callback, Cx, ShareCoordinator, cx, map};
+use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::group::share::{Command, CommandResult, MirrorWrite, Reply, TopicPartition};
 use crate::group::{GroupId, Refusal};
@@ -58,7 +59,7 @@ pub(crate) fn write_positions(
     let read = then(move |broker, enabled: Result<(), ShareError>, out| match enabled {
         Ok(()) => {
             let initialized = positions.iter().filter(|(_, position)| position.is_initialized);
-            let commands = initialized.map(|(key, _)| (*key, StateCommand::Summary)).collect();
+            let commands = initialized.map(|(key, _)| (*key, StateCommand::Summary)).collect_map();
             let id = Arc::clone(&group);
             let next = then(move |broker, stored: StateResults, out| match first_error(&stored) {
                 Ok(()) => {
@@ -87,7 +88,7 @@ fn with_batches(group: GroupId, operation: Callback<StateResults>) -> Callback<S
         let stored =
             summaries.into_iter().filter_map(|(key, state)| Some((key, state.ok().filter(|it| it.start_offset >= 0)?)));
         let reads = stored.map(|(key, state)| (key, StateCommand::Read { leader_epoch: state.leader_epoch }));
-        call_share_coordinator(broker, &group, reads.collect(), operation, out);
+        call_share_coordinator(broker, &group, reads.collect_map(), operation, out);
     })
 }
 

@@ -11,6 +11,7 @@ pub use crate::compat::messages::{BrokerHeartbeat, BrokerHeartbeatRequest, LogEn
 
 use super::{Api, Context, ServedBy};
 use crate::broker::{Broker, cx, respond};
+use crate::collections::CollectMap;
 use crate::message;
 use crate::meta::{Command, Heartbeat, Refusal, Reply};
 use crate::step::Effect;
@@ -53,7 +54,7 @@ pub(super) fn handle(
         want_fence: request.want_fence,
         want_shutdown: request.want_shut_down,
         offline_dirs: request.offline_log_dirs,
-        log_ends: request.kq_log_ends.into_iter().map(log_end).collect(),
+        log_ends: request.kq_log_ends.into_iter().map(log_end).collect_map(),
     };
     broker.connections.mark_broker_connection(to.conn, request.broker_id);
     broker.metadata.on_health_report(cx!(broker, out), heartbeat.id, heartbeat.epoch, request.kq_health.into_report());

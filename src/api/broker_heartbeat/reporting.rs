@@ -1,6 +1,7 @@
 //! The complete BrokerHeartbeat request. The health report is a tagged field, which older controllers skip.
 
 use super::LogEnd;
+use crate::collections::CollectMap;
 use crate::log::DiskSpace;
 use crate::message;
 use crate::meta::healing::{DirReport, HealthReport, REPORTED_REPLICAS_MAX};
@@ -120,9 +121,9 @@ impl<'a> Health<'a> {
             dirs: dirs.collect(),
             unreachable: self.unreachable_leaders,
             reachable: self.reachable_leaders,
-            round_trips_ms: self.round_trips.iter().map(|trip| (trip.follower_id, trip.ms)).collect(),
+            round_trips_ms: self.round_trips.iter().map(|trip| (trip.follower_id, trip.ms)).collect_map(),
             damaged: damaged.take(REPORTED_REPLICAS_MAX).collect(),
-            sizes: sizes.take(REPORTED_REPLICAS_MAX).collect(),
+            sizes: sizes.take(REPORTED_REPLICAS_MAX).collect_map(),
             other_bytes_max: known(self.other_bytes_max),
             used_topics: self.used_topics.into_iter().take(REPORTED_TOPICS_MAX).collect(),
         }

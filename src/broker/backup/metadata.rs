@@ -7,6 +7,7 @@ use super::restore::add_security;
 use super::{BackupResult, Decided, Parts, Task, backup_prefix, heartbeat, is_due, no_controller, refusal_of, warn};
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
+use crate::collections::SharedSort;
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -408,7 +409,7 @@ fn key_of(id: Uuid, name: &str) -> String {
 /// The keys of the metadata's versions, newest first.
 async fn versions(store: &Store, id: Uuid) -> StoreResult<Vec<String>> {
     let mut keys = store.list(&key_of(id, "versions/")).await?;
-    keys.sort_unstable_by(|a, b| b.cmp(a));
+    keys.shared_sort_by(|a, b| b.cmp(a));
     Ok(keys)
 }
 

@@ -5,6 +5,7 @@ use super::points::stored;
 use super::{BackupResult, Parts, REQUESTS_MAX, Task, backup_prefix, is_due, refusal_of, warn};
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
+use crate::collections::{CollectMap, SharedSort};
 use crate::group::OFFSETS_TOPIC;
 use crate::meta::backup::{RestoredTopic, TopicBackup};
 use crate::record::crc::crc32c;
@@ -236,7 +237,8 @@ impl OffsetUploader {
     }
 
     fn end_round(&mut self, cx: &Cx<'_, '_>, round: Round) {
-        self.uploaded = round.ended.iter().filter_map(|(shard, ended)| Some((*shard, *ended.as_ref().ok()?))).collect();
+        self.uploaded =
+            round.ended.iter().filter_map(|(shard, ended)| Some((*shard, *ended.as_ref().ok()?))).collect_map();
         match round.ended.into_values().rev().find_map(Result::err) {
             Some(error) => warn(cx, "cannot back up group offsets", "offsets", &refusal_of(error)),
             None => self.synced_at = Some(round.began_at),
@@ -333,8 +335,8 @@ pub(super) fn read_offsets(
     let wanted: BTreeSet<TopicId> = topics.iter().copied().collect();
     let is_own = cx.image.backup_id() == Some(backup);
     origins.retain(|origin| !is_own && origin.point.is_some() && wanted.contains(&origin.source));
-    origins.sort_by_key(|origin| origin.restored_at);
-    let origins = origins.into_iter().map(|origin| (origin.source, origin)).collect();
+    origins.shared_sort_by_key(|origin| origin.restored_at);
+    let origins = origins.into_iter().map(|origin| (origin.source, origin)).collect_map();
     let work = move |store: Store| async move {
         at_points(&store, backup, read(store.clone(), backup, topics).await?, origins).await
     };
@@ -368,7 +370,7 @@ async fn at_points(
         for (known, at_point) in [(&mut all.committed, contents.committed), (&mut all.share, contents.share)] {
             let both = known.drain(..).chain(at_point.into_iter().filter(applies));
             let by_key: BTreeMap<_, _> =
-                both.map(|one| ((one.group.clone(), one.topic_id, one.partition), one)).collect();
+                both.map(|one| ((one.group.clone(), one.topic_id, one.partition), one)).collect_map();
             known.extend(by_key.into_values());
         }
     }

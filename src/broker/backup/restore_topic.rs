@@ -12,6 +12,7 @@ use super::points::stored;
 use super::restore::{self, RestoreRequest, TopicPlan};
 use super::{Decided, Parts, REQUESTS_MAX, accepted, refusal_of};
 use crate::broker::{Callback, Cx, Pool};
+use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::meta::backup::{RestoredTopic, TopicBackup};
 use crate::meta::backup_state::keep_longer;
@@ -128,7 +129,7 @@ impl TopicRestorer {
             // Release 0.3.0 recorded the defaults of the controller, which may be shorter than the brokers' were.
             keep_longer(
                 &mut source.defaults,
-                &own_defaults.into_iter().filter(|(name, _)| name != "cleanup.policy").collect(),
+                &own_defaults.into_iter().filter(|(name, _)| name != "cleanup.policy").collect_map(),
             );
         }
         let (read_source, backup_id) = (source.clone(), request.backup_id);
@@ -239,7 +240,7 @@ impl TopicRestorer {
         let manifests = (0..).zip(&found).filter_map(|(index, found)| Some((index, &found.as_ref()?.0)));
         // A rebuilt manifest has no owner, and no version of its own.
         let manifests = manifests.filter(|(_, manifest)| is_replaceable && !manifest.cluster_id.is_empty());
-        let versions = manifests.map(|(index, manifest)| (index, manifest.version)).collect();
+        let versions = manifests.map(|(index, manifest)| (index, manifest.version)).collect_map();
         let origin = RestoredTopic { source: id, until, point, versions, ..RestoredTopic::default() };
         let restore = Restore { source, name, origin, method, cuts, next_producer_id: backup.image.next_producer_id() };
         let (checked, validate_only) = (restore.clone(), request.validate_only);

@@ -8,11 +8,12 @@ use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::purgatory::{Callback, Token, Waiting};
 use crate::broker::{Caller, DeferredRequest};
+use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::event::PeerChannel;
 use crate::meta::{Command, Created, Refusal, Reply};
 use crate::types::{ConnId, Millis, NodeId};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// APIs from this key on are always sent in an Envelope. A controller that lacks them then refuses the one request,
 /// and keeps the connection that also carries the heartbeats.
@@ -86,7 +87,7 @@ pub enum ResponseMatch {
 pub struct ControllerChannel {
     outbox: VecDeque<ControllerRequest>,
     /// In-flight requests by node, oldest first, which is the order of responses. `None` marks a redirected request.
-    in_flight: BTreeMap<NodeId, InFlightRequests>,
+    in_flight: SmallMap<NodeId, InFlightRequests>,
     /// CreateTopics replies waiting for the topics to appear in the local image.
     delayed_replies: Vec<DelayedCreateReply>,
     /// End of the current backoff; 0 if there is none.
@@ -238,7 +239,7 @@ impl ControllerChannel {
         };
         self.correlation_id = self.correlation_id.wrapping_add(1) & i32::MAX;
         request.correlation_id = self.correlation_id;
-        let queue = self.in_flight.entry(node).or_default();
+        let queue = self.in_flight.get_or_insert_default(node);
         if queue.sent.is_empty() {
             queue.since = cx.now;
         }
@@ -349,7 +350,7 @@ impl ControllerChannel {
     /// Fails all pending requests at shutdown.
     pub fn fail_controller_requests(&mut self, cx: &mut Cx<'_, '_>) {
         let in_flight = std::mem::take(&mut self.in_flight);
-        let sent = in_flight.into_values().flat_map(|queue| queue.sent).flatten();
+        let sent = in_flight.into_iter().flat_map(|(_, queue)| queue.sent).flatten();
         let all: Vec<Token> = self.outbox.drain(..).chain(sent).map(|request| request.token).collect();
         let delayed: Vec<Token> = self.delayed_replies.drain(..).map(|delayed| delayed.token).collect();
         for token in all.into_iter().chain(delayed) {

@@ -3,6 +3,7 @@
 use crate::broker::fetch::Fetch;
 use crate::broker::repair::Repairs;
 use crate::broker::{Cx, NodeState, ReplicaManager};
+use crate::collections::CollectMap;
 use crate::meta::healing::{DirReport, HealthReport, REPORTED_REPLICAS_MAX};
 use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
 use std::cmp::Reverse;
@@ -77,7 +78,7 @@ fn add_largest_sizes(state: &NodeState, replicas: &ReplicaManager, report: &mut 
     }
     report.other_bytes_max = Some(sizes.get(REPORTED_REPLICAS_MAX).map_or(0, |(_, bytes)| *bytes));
     let largest = sizes.into_iter().take(REPORTED_REPLICAS_MAX);
-    report.sizes = largest.filter_map(|(log, bytes)| Some((reported_partition(replicas, log)?, bytes))).collect();
+    report.sizes = largest.filter_map(|(log, bytes)| Some((reported_partition(replicas, log)?, bytes))).collect_map();
 }
 
 fn dir_reports(state: &NodeState, replicas: &ReplicaManager) -> Vec<DirReport> {

@@ -1,6 +1,7 @@
 //! Tracks the address of every other node for each peer channel.
 
 use crate::broker::context::{Cx, Event};
+use crate::collections::{CollectMap, SmallMap};
 
 use crate::broker::metadata_log::bootstrap_servers;
 use crate::event::PeerChannel;
@@ -11,7 +12,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub struct PeerAddresses {
     /// The addresses last passed to the daemon.
-    published: BTreeMap<(NodeId, PeerChannel), (String, u16)>,
+    published: SmallMap<(NodeId, PeerChannel), (String, u16)>,
     /// Broker registrations have changed, so the addresses must be refreshed.
     brokers_changed: bool,
 }
@@ -74,7 +75,7 @@ impl PeerAddresses {
                 let (host, port) = broker.endpoint(&listener.name)?;
                 Some((broker.id, (host.to_owned(), port)))
             })
-            .collect();
+            .collect_map();
         use PeerChannel::{Control, DeadLetters, Fetch, Markers, Share, Verify};
         // In ZooKeeper mode the controller is reached on its inter-broker listener.
         let channels: &[PeerChannel] = match cx.settings.cluster.zookeeper {

@@ -9,6 +9,7 @@ use super::contact::FollowerContact;
 use crate::broker::continuation::StorageCall;
 use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
 use crate::broker::{Cx, ReplicaManager, ReplyTo};
+use crate::collections::CollectMap;
 use crate::event::StorageQuery;
 use crate::planted::Flaw;
 use crate::replica::Leader;
@@ -133,7 +134,7 @@ impl FollowerFetchSessions {
     /// Notes the followers whose sessions have advanced since the last call.
     pub(crate) fn check_contact(&mut self) {
         let sessions = self.by_node.iter().map(|(node, follower)| (*node, (follower.session, follower.next_epoch)));
-        self.contact.check(sessions.collect());
+        self.contact.check(sessions.collect_map());
     }
 
     /// Whether a follower has recently sent a fetch.

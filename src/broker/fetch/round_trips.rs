@@ -1,5 +1,6 @@
 //! Measures how long each follower takes to acknowledge the records that this leader sends it.
 
+use crate::collections::{CollectMap, SmallMap};
 use crate::types::{LogId, Millis, NodeId};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,7 +9,7 @@ const SAMPLES: usize = 5;
 
 #[derive(Debug, Default)]
 pub(crate) struct RoundTrips {
-    by_node: BTreeMap<NodeId, Follower>,
+    by_node: SmallMap<NodeId, Follower>,
 }
 
 #[derive(Debug, Default)]
@@ -23,7 +24,7 @@ impl RoundTrips {
     /// Starts a measurement, unless one is running. One that has lasted `age_max_ms` is abandoned, because the follower
     /// may have left that partition.
     pub fn on_sent(&mut self, now: Millis, node: NodeId, log: LogId, age_max_ms: Millis) {
-        let timed = &mut self.by_node.entry(node).or_default().timed;
+        let timed = &mut self.by_node.get_or_insert_default(node).timed;
         if timed.is_none_or(|(_, since)| now.saturating_sub(since) > age_max_ms) {
             *timed = Some((log, now));
         }
@@ -44,6 +45,6 @@ impl RoundTrips {
             let mut sorted = Vec::from(follower.recent_ms.clone());
             (*node, *sorted.select_nth_unstable(SAMPLES / 2).1)
         });
-        medians.collect()
+        medians.collect_map()
     }
 }

@@ -5,6 +5,7 @@ use crate::broker::continuation::SearchTimeout;
 use crate::broker::purgatory::{Token, Waiting};
 use crate::broker::share::SharePartitionManager;
 use crate::broker::{Callback, Cx, ReplicaManager};
+use crate::collections::SharedSort;
 use crate::error::ErrorCode;
 use crate::event::StorageError;
 use crate::log::{FoundRecord, RecordSearch};
@@ -215,7 +216,7 @@ fn begin(cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, token: u64, search: &Se
     }
     let near = leader.producers().aborted_txns(offsets.start, offsets.start.saturating_add(ABORTED_OFFSETS_MAX));
     let mut aborted: Vec<_> = near.iter().map(|txn| (txn.producer_id, txn.first_offset..txn.marker_offset)).collect();
-    aborted.sort_unstable_by_key(|(producer, offsets)| (*producer, offsets.start));
+    aborted.shared_sort_by_key(|(producer, offsets)| (*producer, offsets.start));
     cx.out.push(Effect::FindRecord { token, log, search: Box::new(RecordSearch { offsets, aborted }) });
     Ok(Begun::Searching(scale))
 }

@@ -4,6 +4,7 @@
 use super::{LagResult, LagTime, POSITIONS_MAX, Position};
 use crate::broker::continuation::LagTimesDue;
 use crate::broker::purgatory::{Purgatory, Waiting};
+use crate::collections::SmallMap;
 use crate::types::{Millis, NodeId, Partition, TopicId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,9 +23,9 @@ fn key_of(position: &Position) -> Key {
 #[derive(Debug, Default)]
 pub(crate) struct LagTimes {
     /// By leader, with the longest unanswered first. No map is empty.
-    queued: BTreeMap<NodeId, BTreeMap<(Millis, Key), Position>>,
+    queued: SmallMap<NodeId, BTreeMap<(Millis, Key), Position>>,
     /// When each request was sent, and its positions.
-    in_flight: BTreeMap<NodeId, (Millis, Vec<Key>)>,
+    in_flight: SmallMap<NodeId, (Millis, Vec<Key>)>,
     /// Each answer, with the time of its arrival.
     received: BTreeMap<Key, (LagTime, Millis)>,
     is_scheduled: bool,
@@ -40,7 +41,7 @@ impl LagTimes {
     pub fn request(&mut self, leader: NodeId, position: Position) {
         let key = key_of(&position);
         let answered_at = self.received.get(&key).map_or(Millis::MIN, |(_, at)| *at);
-        self.queued.entry(leader).or_default().insert((answered_at, key), position);
+        self.queued.get_or_insert_default(leader).insert((answered_at, key), position);
     }
 
     pub fn get(&self, position: &Position) -> Option<LagTime> {

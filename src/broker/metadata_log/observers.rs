@@ -5,6 +5,7 @@
 use super::MetadataLog;
 use crate::broker::ReplyTo;
 use crate::broker::cluster::PeerAddresses;
+use crate::collections::SmallMap;
 use crate::event::DisconnectReason;
 use crate::meta::MetaLog;
 use crate::meta::quorum::Peer;
@@ -24,7 +25,7 @@ pub(super) struct ObserverTransport {
     /// Observers that poll this node.
     sessions: BTreeMap<Peer, ObserverSession>,
     /// Messages that this node, as an observer, has to send.
-    outbox: BTreeMap<NodeId, Vec<Vec<u8>>>,
+    outbox: SmallMap<NodeId, Vec<Vec<u8>>>,
     /// Number of this node's outstanding requests, by destination.
     outstanding: BTreeMap<NodeId, usize>,
 }
@@ -40,7 +41,7 @@ impl ObserverTransport {
     /// Queues the quorum's outgoing messages.
     pub(super) fn enqueue(&mut self, requests: Vec<(NodeId, Vec<u8>)>, responses: Vec<(Peer, Vec<u8>)>) {
         for (node, message) in requests {
-            self.outbox.entry(node).or_default().push(message);
+            self.outbox.get_or_insert_default(node).push(message);
         }
         for (peer, message) in responses {
             let session = self.sessions.entry(peer).or_default();

@@ -4,6 +4,7 @@
 use super::MetadataLog;
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, Token, Waiting};
+use crate::collections::CollectMap;
 use crate::config::key::setting;
 use crate::config::listener::parse_protocol_map;
 use crate::config::setting::list;
@@ -112,7 +113,7 @@ impl MetadataLog {
     fn advertised_controllers(&self) -> BTreeMap<NodeId, (String, u16)> {
         let Some(MetaLog::Quorum(quorum)) = &self.log else { return BTreeMap::new() };
         let voters = quorum.heard_of().iter().chain(quorum.voters()).chain(quorum.moved_voters());
-        voters.filter_map(|voter| Some((voter.node(), voter.address.clone()?))).collect()
+        voters.filter_map(|voter| Some((voter.node(), voter.address.clone()?))).collect_map()
     }
 
     /// Alternates between an unreachable voter's advertised and configured addresses. All voters may have moved at
@@ -247,7 +248,7 @@ fn refusal(change: &VoterChange, error: VoterChangeError, started: bool, voters:
 pub fn bootstrap_servers(settings: &BrokerSettings) -> BTreeMap<NodeId, (String, u16)> {
     let cluster = &settings.cluster;
     let others = cluster.bootstrap_servers.iter().filter(|server| cluster.controller_address.as_ref() != Some(*server));
-    (1..).map(|number: NodeId| -1 - number).zip(others.cloned()).collect()
+    (1..).map(|number: NodeId| -1 - number).zip(others.cloned()).collect_map()
 }
 
 /// Whether the listeners in `controller.listener.names` differ in their security protocol.
@@ -262,5 +263,5 @@ fn has_mixed_protocols(settings: &BrokerSettings) -> bool {
 }
 
 fn configured_controllers(settings: &BrokerSettings) -> BTreeMap<NodeId, (String, u16)> {
-    settings.cluster.voters.iter().map(|voter| (voter.id, (voter.host.clone(), voter.port))).collect()
+    settings.cluster.voters.iter().map(|voter| (voter.id, (voter.host.clone(), voter.port))).collect_map()
 }

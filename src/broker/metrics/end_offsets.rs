@@ -1,6 +1,7 @@
 //! [`EndOffsets`]: the log end offsets of partitions on other brokers, for group lag. They are requested only during a
 //! scrape or for DescribeShareGroupOffsets, with one request in flight to each broker.
 
+use crate::collections::SmallMap;
 use crate::types::{Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,9 +17,9 @@ type TopicPartition = (TopicId, Partition);
 #[derive(Debug, Default)]
 pub(crate) struct EndOffsets {
     /// The partitions to request, by leader. No set is empty.
-    queued: BTreeMap<NodeId, BTreeSet<TopicPartition>>,
+    queued: SmallMap<NodeId, BTreeSet<TopicPartition>>,
     /// When each request in flight was sent.
-    in_flight: BTreeMap<NodeId, Millis>,
+    in_flight: SmallMap<NodeId, Millis>,
     /// Each end offset, with the time of its arrival.
     received: BTreeMap<TopicPartition, (Offset, Millis)>,
 }
@@ -27,7 +28,7 @@ impl EndOffsets {
     /// Queues a partition, unless its end offset has arrived after `since`.
     pub fn request(&mut self, leader: NodeId, partition: TopicPartition, since: Millis) {
         if self.received.get(&partition).is_none_or(|(_, at)| *at <= since) {
-            self.queued.entry(leader).or_default().insert(partition);
+            self.queued.get_or_insert_default(leader).insert(partition);
         }
     }
 

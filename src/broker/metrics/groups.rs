@@ -10,6 +10,7 @@ use super::lag_times::LagTimeScan;
 use super::{SERIES_MAX, Slice, Sources};
 use crate::broker::lag::Position;
 use crate::broker::{HostedPartition, State};
+use crate::collections::CollectMap;
 use crate::group::offsets::Stored;
 use crate::group::{GroupId, Shard};
 use crate::meta::{PartitionImage, TopicImage};
@@ -65,7 +66,11 @@ struct RemoteOffset {
 
 impl GroupScan {
     pub fn new(started_at: Millis) -> Self {
-        GroupScan { started_at, states: STATES.into_iter().map(|state| (state, 0)).collect(), ..GroupScan::default() }
+        GroupScan {
+            started_at,
+            states: STATES.into_iter().map(|state| (state, 0)).collect_map(),
+            ..GroupScan::default()
+        }
     }
 
     /// Returns whether the scan is complete.

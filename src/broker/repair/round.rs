@@ -4,6 +4,7 @@ use super::serve::{Action, ReplicaCall, ReplicaResult, serves_repairs};
 use super::status::{RangeState, log_state};
 use super::{Entry, Operation, Outcome, READ_BYTES_MAX, Repairs, Source, repair_call, retry_interval_ms_max, send};
 use crate::broker::{Cx, HostedPartition, META_LOG, RemoteLogManager, ReplicaManager};
+use crate::collections::SharedSort;
 use crate::error::ErrorCode;
 use crate::health::DamagedRange;
 use crate::record::batch;
@@ -69,7 +70,7 @@ impl Repairs {
             return self.end_round(cx, replicas, log, false);
         };
         let mut others: Vec<NodeId> = known.replicas.iter().copied().filter(|id| *id != cx.node).collect();
-        others.sort_by_key(|id| !known.isr.contains(id));
+        others.shared_sort_by_key(|id| !known.isr.contains(id));
         let has_bucket = remote.settings().is_some() && Mode::of(&hosted.remote.settings).is_some();
         let sources: Vec<Source> =
             others.into_iter().map(Source::Replica).chain(has_bucket.then_some(Source::Bucket)).collect();

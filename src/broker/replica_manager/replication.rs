@@ -4,19 +4,20 @@
 use super::healing_throttle::HealingThrottle;
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
+use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::meta::Image;
 use crate::replica::Throttle;
 use crate::step::Effect;
 use crate::types::{LogId, Millis, NodeId, Offset};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Default)]
 pub(super) struct Replication {
     /// This incarnation's registration has been replayed, so later leader epochs belong to it.
     pub registered: bool,
     /// Followed logs, by leader.
-    pub followed: BTreeMap<NodeId, BTreeSet<LogId>>,
+    pub followed: SmallMap<NodeId, BTreeSet<LogId>>,
     /// When followers in backoff fetch again.
     pub follow_at: BTreeSet<(Millis, LogId)>,
     /// Logs that this node leads and that have followers.
@@ -159,7 +160,7 @@ impl ReplicaManager {
             !logs.is_empty()
         });
         if let Some(leader) = follows {
-            replication.followed.entry(leader).or_default().insert(log);
+            replication.followed.get_or_insert_default(leader).insert(log);
             cx.emit(Event::FollowerChanged(log));
         }
         if leads {

@@ -6,6 +6,7 @@ use super::metadata_delta::effective_min_isr;
 use super::{BatchRejection, HostedPartition, ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::broker::context::NodeState;
+use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::group::OFFSETS_TOPIC;
 use crate::health::DirHealth;
@@ -15,7 +16,6 @@ use crate::share::SHARE_STATE_TOPIC;
 use crate::step::Effect;
 use crate::txn::STATE_TOPIC;
 use crate::types::{LogId, Millis};
-use std::collections::BTreeMap;
 
 /// The number of logs that get a retention check with each report of a full directory.
 const CLEANUPS_PER_REPORT: usize = 100;
@@ -26,7 +26,7 @@ const PAUSE_MS_MAX: Millis = 10 * FOLLOW_BACKOFF_MS;
 #[derive(Debug, Default)]
 pub(super) struct FullDirs {
     /// The log after which each directory's retention checks resume.
-    cursors: BTreeMap<usize, LogId>,
+    cursors: SmallMap<usize, LogId>,
     /// When the batches dropped so far are within the rate.
     dropped_until: Millis,
 }

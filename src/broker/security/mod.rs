@@ -17,6 +17,7 @@ pub(crate) use sessions::Sessions;
 
 use super::context::NodeState;
 use super::{Connections, MetadataLog, ReplyTo, Status};
+use crate::collections::SmallMap;
 use crate::config::BrokerSettings;
 use crate::event::{Level, Peer, PeerChannel};
 use crate::step::Effect;
@@ -55,7 +56,7 @@ pub(crate) struct Security {
     /// Connections that have sent ApiVersions.
     clients: BTreeSet<ConnId>,
     /// When a denial by each peer was last logged.
-    peer_denials: BTreeMap<(NodeId, PeerChannel), Millis>,
+    peer_denials: SmallMap<(NodeId, PeerChannel), Millis>,
     /// Since when this node has known the quorum's leader, while the ACLs are not loaded.
     leader_known_at: Option<Millis>,
 }
@@ -73,7 +74,7 @@ impl Security {
             redispatched: BTreeSet::new(),
             closed: BTreeSet::new(),
             clients: BTreeSet::new(),
-            peer_denials: BTreeMap::new(),
+            peer_denials: SmallMap::new(),
             leader_known_at: None,
         }
     }

@@ -2,6 +2,7 @@
 
 use super::lookup::Lookup;
 use super::{Credentials, Mechanism, OAuthClient, OAuthSettings, SaslSettings, Secret, classes, endpoint, kerberos};
+use crate::collections::{CollectMap, SharedSort};
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::jaas::{self, LoginModule};
 use crate::config::setting::list;
@@ -75,7 +76,7 @@ pub(super) fn credentials(lookup: &Lookup<'_>, mechanism: Mechanism) -> Result<C
     // Kafka takes the password from either module, whatever the mechanism. The mechanism's own module is preferred.
     let own = if mechanism.is_scram() { SCRAM_MODULE } else { PLAIN_MODULE };
     modules.retain(|module| module.class.ends_with(PLAIN_MODULE) || module.class.ends_with(SCRAM_MODULE));
-    modules.sort_by_key(|module| !module.class.ends_with(own));
+    modules.shared_sort_by_key(|module| !module.class.ends_with(own));
     let chosen = modules.iter().find(|module| login(module).is_some());
     let is_token =
         chosen.and_then(|module| option(module, "tokenauth")).is_some_and(|on| on.eq_ignore_ascii_case("true"));
@@ -168,7 +169,7 @@ fn plain_users(lookup: &Lookup<'_>, listener: &str) -> Result<BTreeMap<String, S
     }
     // The first module that has a user decides, so it is inserted last.
     let options = modules.into_iter().rev().flat_map(|module| module.options);
-    Ok(options.filter_map(|(name, password)| Some((name.strip_prefix("user_")?.to_owned(), password))).collect())
+    Ok(options.filter_map(|(name, password)| Some((name.strip_prefix("user_")?.to_owned(), password))).collect_map())
 }
 
 /// Unlike Kafka's default handler, kq never accepts unsigned tokens, and checks issuer and audience by default.

@@ -1,6 +1,7 @@
 //! SyncGroup, Heartbeat, LeaveGroup and membership checks for offset commits.
 
 use super::{ClassicGroup, State};
+use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::group::command::{Identity, Leaver, Sync, Token};
 use crate::group::{Cause, Cx, GroupOutcome, GroupReply, Refusal};
@@ -49,7 +50,7 @@ impl ClassicGroup {
 
     /// Writes the leader's assignment as a snapshot. Waiting members get their assignments once it is committed.
     fn assign(&mut self, cx: &Cx<'_>, assignments: Vec<(String, Vec<u8>)>, out: &mut GroupOutcome) {
-        let shares: BTreeMap<String, Vec<u8>> = assignments.into_iter().collect();
+        let shares: BTreeMap<String, Vec<u8>> = assignments.into_iter().collect_map();
         let share = |id: &str| shares.get(id).map_or(&[][..], Vec::as_slice);
         let sizes = self.members.iter().map(|(id, m)| {
             let metadata = m.metadata(self.protocol.as_deref().unwrap_or_default());

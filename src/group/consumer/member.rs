@@ -1,5 +1,6 @@
 //! A member of a consumer group and the partitions it holds.
 
+use crate::collections::CollectMap;
 use crate::types::{Epoch, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -161,10 +162,13 @@ pub fn held_partitions(held: &Held) -> impl Iterator<Item = (TopicId, Partition)
 
 /// The partitions without their epochs.
 pub fn without_epochs(held: &Held) -> Partitions {
-    held.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
+    held.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect_map()
 }
 
 /// Tags every partition with the assignment epoch `epoch`.
 pub fn with_epoch(partitions: &Partitions, epoch: Epoch) -> Held {
-    partitions.iter().map(|(topic, of)| (*topic, of.iter().map(|partition| (*partition, epoch)).collect())).collect()
+    partitions
+        .iter()
+        .map(|(topic, of)| (*topic, of.iter().map(|partition| (*partition, epoch)).collect_map()))
+        .collect_map()
 }

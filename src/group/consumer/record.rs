@@ -5,6 +5,7 @@
 //! it with the metadata hash.
 
 use super::member::{ClassicMetadata, Held, Member, MemberState, Partitions};
+use crate::collections::CollectMap;
 use crate::message;
 use crate::types::{Epoch, Millis, Uuid};
 use crate::wire::{Bytes, Message, Reader, Str, WireError, Writer};
@@ -362,7 +363,7 @@ pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<(String, Record
             let k = ConsumerGroupTargetAssignmentMemberKey::read(key, 0)?;
             let value = get::<ConsumerGroupTargetAssignmentMemberValue>(value)?;
             let of = |t: TopicPartition| (t.topic_id, t.partitions.into_iter().collect());
-            let target = value.map(|v| v.topic_partitions.into_iter().map(of).collect());
+            let target = value.map(|v| v.topic_partitions.into_iter().map(of).collect_map());
             (k.group_id, Record::Target(k.member_id.into_owned(), target))
         }
         8 => {
@@ -428,9 +429,9 @@ fn current_of(v: ConsumerGroupCurrentMemberAssignmentValue) -> Current {
         let of = |t: TopicPartitions| {
             let epochs = t.assignment_epochs.filter(|epochs| epochs.len() == t.partitions.len());
             let epochs = epochs.unwrap_or_else(|| vec![since; t.partitions.len()]);
-            (t.topic_id, t.partitions.into_iter().zip(epochs).collect())
+            (t.topic_id, t.partitions.into_iter().zip(epochs).collect_map())
         };
-        topics.into_iter().map(of).collect()
+        topics.into_iter().map(of).collect_map()
     };
     Current {
         epoch: v.member_epoch,

@@ -4,6 +4,7 @@
 //! If the subscriptions differ, this holds for each topic and its subscribers.
 
 use super::TopicPartition;
+use crate::collections::CollectMap;
 use crate::group::consumer::Partitions;
 use crate::types::TopicId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,7 +48,7 @@ fn spread(
     // Every member gets `quota` partitions, and `extras` members get one more.
     let (quota, mut extras) = (total / subscribers.len(), total % subscribers.len());
     let topics: BTreeSet<TopicId> = partitions.iter().map(|(topic, _)| *topic).collect();
-    let mut vacancies: BTreeMap<TopicPartition, usize> = partitions.into_iter().map(|key| (key, sharing)).collect();
+    let mut vacancies: BTreeMap<TopicPartition, usize> = partitions.into_iter().map(|key| (key, sharing)).collect_map();
     // Ordered by the count from this call, then by the count from earlier topics, which evens out the extras.
     let mut by_load: BTreeSet<(usize, usize, usize)> = BTreeSet::new();
     for &member in subscribers {

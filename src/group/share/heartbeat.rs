@@ -3,6 +3,7 @@
 use super::assign::{Subscriber, assign};
 use super::record::{Current, Record, Subscription};
 use super::{Initialization, Member, ShareGroup};
+use crate::collections::CollectMap;
 use crate::config::{ShareGroupSettings, ShareSettings};
 use crate::error::ErrorCode;
 use crate::group::consumer::{JOIN_EPOCH, LEAVE_EPOCH, Partitions};
@@ -213,7 +214,7 @@ impl ShareGroup {
     /// The initialized partitions of the subscribed topics.
     fn assignable(&self, cx: &Cx<'_>) -> Partitions {
         let topics = self.subscribed.keys().filter_map(|name| cx.topics.id_of(name));
-        topics.filter_map(|topic| Some((topic, self.state.initialized.get(&topic)?.clone()))).collect()
+        topics.filter_map(|topic| Some((topic, self.state.initialized.get(&topic)?.clone()))).collect_map()
     }
 
     /// Computes the target assignment if it is due. If a new one is imminent, returns the time until then.

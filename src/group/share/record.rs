@@ -1,5 +1,6 @@
 //! Share group records in `__consumer_offsets`: key types 10 to 15, as in Apache Kafka 4.3.
 
+use crate::collections::CollectMap;
 use crate::group::consumer::Partitions;
 use crate::group::record::{BadRecord, decode_value, encode_key, encode_value};
 use crate::message;
@@ -270,7 +271,7 @@ fn to_list(partitions: &Partitions) -> Vec<TopicPartitions> {
 }
 
 fn from_list(topics: Vec<TopicPartitions>) -> Partitions {
-    topics.into_iter().map(|topic| (topic.topic_id, topic.partitions.into_iter().collect())).collect()
+    topics.into_iter().map(|topic| (topic.topic_id, topic.partitions.into_iter().collect())).collect_map()
 }
 
 fn encode_subscription(subscription: &Subscription) -> Vec<u8> {

@@ -5,6 +5,7 @@
 
 use super::task::{Role, TaskId, Tasks};
 use super::topology::TaskRange;
+use crate::collections::SharedSort;
 use crate::types::Offset;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -131,7 +132,7 @@ impl Loads {
         let mut spare = (total % self.tasks.len()).saturating_sub(above_quota);
 
         // In partition order, a member that must give up tasks gives up some of every subtopology.
-        placements.sort_by_key(|placement| placement.task.1);
+        placements.shared_sort_by_key(|placement| placement.task.1);
         for is_owners_turn in [true, false] {
             for placement in placements.iter_mut() {
                 for (claim, member) in placement.claims.clone() {
@@ -147,7 +148,7 @@ impl Loads {
         }
 
         // In subtopology order, the tasks of each subtopology spread over the members.
-        placements.sort_by(|a, b| a.task.cmp(&b.task));
+        placements.shared_sort_by(|a, b| a.task.cmp(&b.task));
         for placement in placements {
             while placement.processes.len() < copies {
                 let member = self.ranks.iter().map(|rank| rank.member).find(|at| self.is_eligible(placement, *at));

@@ -7,6 +7,7 @@ use super::task::{Role, Tasks};
 use super::topology::{Configured, configure};
 use super::wire::{KeyValue, TaskOffset, Topology};
 use super::{Heartbeat, HeartbeatReply, StreamsGroup};
+use crate::collections::CollectMap;
 use crate::config::excerpt;
 use crate::config::streams::StreamsSettings;
 use crate::error::ErrorCode;
@@ -152,7 +153,7 @@ impl StreamsGroup {
                     .iter()
                     .filter(is_known)
                     .map(|entry| ((&entry.subtopology_id, entry.partition), entry))
-                    .collect();
+                    .collect_map();
                 *kept = by_task.into_values().cloned().collect();
             }
         }

@@ -3,6 +3,7 @@
 
 use super::command::{Status, StatusCode};
 use super::wire::{CopartitionGroup, Subtopology, TopicInfo, Topology};
+use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::group::consumer::metadata_hash;
 use crate::group::{Cx, Refusal, Topics};
@@ -184,7 +185,7 @@ fn copartition<'t>(
 ) -> Result<(), Problem> {
     let sources = select(&subtopology.source_topics, &group.source_topics)?;
     let repartitioned = select(&subtopology.repartition_source_topics, &group.repartition_source_topics)?;
-    let mut fixed: Counts<'_> = sources.into_iter().map(|name| (&**name, count_of(topics, counts, name))).collect();
+    let mut fixed: Counts<'_> = sources.into_iter().map(|name| (&**name, count_of(topics, counts, name))).collect_map();
     fixed.extend(
         repartitioned.iter().filter(|topic| topic.partitions > 0).map(|topic| (&*topic.name, topic.partitions)),
     );

@@ -1,6 +1,7 @@
 //! The structures that the requests, responses and records of streams groups have in common. A topology is stored as
 //! it is sent, so [`Topology`] is also Kafka's `StreamsGroupTopologyValue`.
 
+use crate::collections::SharedSort;
 use crate::message;
 use crate::wire::Str;
 use std::collections::BTreeSet;
@@ -67,7 +68,7 @@ impl Topology<'_> {
     /// Sorts the subtopologies by id, so that their order does not make two topologies differ.
     pub(crate) fn into_owned(self) -> Topology<'static> {
         let mut subtopologies: Vec<_> = self.subtopologies.into_iter().map(Subtopology::into_owned).collect();
-        subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
+        subtopologies.shared_sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
         Topology { epoch: self.epoch, subtopologies }
     }
 
@@ -122,7 +123,7 @@ pub fn owned(text: Str<'_>) -> Str<'static> {
 
 /// Sorts the pairs by key, because clients send them in the order of a hash map.
 pub fn owned_pairs(mut pairs: Vec<KeyValue<'_>>) -> Vec<KeyValue<'static>> {
-    pairs.sort_by(|a, b| a.key.cmp(&b.key));
+    pairs.shared_sort_by(|a, b| a.key.cmp(&b.key));
     pairs.into_iter().map(|pair| KeyValue { key: owned(pair.key), value: owned(pair.value) }).collect()
 }
 

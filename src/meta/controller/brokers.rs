@@ -249,7 +249,7 @@ impl Controller {
         };
         let has_log_ends = !log_ends.is_empty();
         let may_allow_election = self.elections.set_log_ends(id, log_ends);
-        let session = self.sessions.entry(id).or_insert(Session {
+        let session = self.sessions.get_or_insert_with(id, || Session {
             epoch,
             last_contact: now,
             confirmed: true,

@@ -1,6 +1,7 @@
 //! The controller's checks of new topics and of registrations against the [guard rails](crate::meta::guard_rails).
 
 use super::{Controller, NewTopic, Refusal, Registration};
+use crate::collections::CollectMap;
 use crate::config::guard_rails::is_protected;
 use crate::event::Level;
 use crate::log_message::LogMessage;
@@ -18,7 +19,7 @@ impl Controller {
         }
         self.state.check_guard_rail_support(self.node, topic.configs.iter().map(|(name, _)| name))?;
         let own: Overrides =
-            topic.configs.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect();
+            topic.configs.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect_map();
         if is_protected(&own) {
             self.state.check_retention_agrees(&topic.name, &own).map_err(violation)?;
         }

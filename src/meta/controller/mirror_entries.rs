@@ -2,6 +2,7 @@
 
 use super::mirror_sync::{accepted, checked};
 use super::{ConfigChange, Controller};
+use crate::collections::CollectMap;
 use crate::config::mirror::MirrorSettings;
 use crate::config::security::Credentials;
 use crate::config::{excerpt, group_config};
@@ -135,7 +136,7 @@ impl Controller {
         let invalid: BTreeMap<String, _> = groups
             .into_iter()
             .filter_map(|(group, settings)| Some((group, group_config::check(&self.settings, &settings).err()?)))
-            .collect();
+            .collect_map();
         updates.retain(|update| !invalid.contains_key(&update.key.resource));
         let (group, why) = invalid.first_key_value()?;
         Some(format!("those of group {} are invalid here: {why}", excerpt(group)))

@@ -2,6 +2,7 @@
 
 use super::mirror_sync::SourceTopic;
 use super::{ConfigChange, Controller, Reply};
+use crate::collections::CollectMap;
 use crate::config::describe_topic;
 use crate::config::guard_rails::{PROTECTION, is_protected, keeps_fewer};
 use crate::meta::MetadataRecord;
@@ -155,7 +156,7 @@ impl Controller {
             let there = source.effective_settings.get(here.name)?;
             (items(there) != items(here.value.as_deref()?)).then(|| (here.name.to_owned(), there.clone()))
         });
-        differing.collect()
+        differing.collect_map()
     }
 }
 

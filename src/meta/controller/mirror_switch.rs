@@ -5,6 +5,7 @@
 
 use super::mirror::{cancel_promotion, refuse};
 use super::{Controller, Refusal};
+use crate::collections::CollectMap;
 use crate::config::excerpt;
 use crate::error::ErrorCode;
 use crate::meta::feature::SWITCH_FEATURE;
@@ -128,7 +129,7 @@ impl Controller {
         let mut row = rows.get_or_default(name).clone();
         match left.or(was_primary.then(Default::default)) {
             Some((topics, entries)) => {
-                row.standby_topics = topics.into_iter().map(|topic| (topic, TopicId::ZERO)).collect();
+                row.standby_topics = topics.into_iter().map(|topic| (topic, TopicId::ZERO)).collect_map();
                 row.standby_entries = entries;
             }
             // A topic may have been excluded since the failover, and the fence drops its row.

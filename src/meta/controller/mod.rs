@@ -61,6 +61,7 @@ pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 use super::image::{BrokerImage, Image, ResourceType};
 use super::security::InitialCredential;
 use super::{InitialFeatures, MetadataRecord, NO_LEADER};
+use crate::collections::SmallMap;
 use crate::config::security::TokenSettings;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
@@ -72,7 +73,6 @@ use context::Context;
 use elect::Elections;
 use observer::Observer;
 use security::Entropy;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Number of producer ids in a block allocated to a broker.
@@ -110,7 +110,7 @@ pub struct Controller {
     /// The time of the last command or tick.
     now: Millis,
     /// In-memory heartbeat state of each broker.
-    sessions: BTreeMap<NodeId, Session>,
+    sessions: SmallMap<NodeId, Session>,
     observer: Observer,
     elections: Elections,
     /// Number of unclean elections performed by this controller.
@@ -150,7 +150,7 @@ impl Controller {
             initial_users_due: false,
             active: false,
             elected_at_startup: false,
-            sessions: BTreeMap::new(),
+            sessions: SmallMap::new(),
             observer: Observer::default(),
             elections: Elections::default(),
             unclean_elections: 0,

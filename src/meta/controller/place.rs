@@ -3,6 +3,7 @@
 use super::Context;
 use super::Controller;
 use super::cordon::is_fully_cordoned;
+use crate::collections::CollectMap;
 use crate::config::internal::HealingSettings;
 use crate::meta::healing::DirReport;
 use crate::meta::{BrokerImage, directory};
@@ -17,7 +18,7 @@ pub(super) fn usage_of(dir: &DirReport) -> Option<Usage> {
 /// The file systems on which a broker may create replicas.
 pub(super) fn usable_file_systems(broker: &BrokerImage, dirs: &[DirReport]) -> BTreeMap<u64, Usage> {
     let usable = dirs.iter().filter(|dir| !dir.is_cordoned && directory::is_online(dir.id, &broker.log_dirs));
-    usable.filter_map(|dir| Some((dir.file_system, usage_of(dir)?))).collect()
+    usable.filter_map(|dir| Some((dir.file_system, usage_of(dir)?))).collect_map()
 }
 
 fn capacity(broker: &BrokerImage, dirs: &[DirReport], limit: DiskLimit) -> Option<Capacity> {

@@ -3,6 +3,7 @@
 use super::Controller;
 use super::command::{ConfigChange, DryRun, NewTopic, Refusal, Reply};
 use super::limits::ReplicaBudget;
+use crate::collections::CollectMap;
 use crate::config::RemoteSettings;
 use crate::error::ErrorCode;
 use crate::meta::MetadataRecord;
@@ -174,7 +175,7 @@ impl Controller {
             || (self.state.backup_state().defaults_agree && self.state.brokers().all(|broker| !broker.fenced));
         let defaults = if are_shared { self.state.retention_defaults(&self.settings) } else { Overrides::new() };
         let differing = source.defaults.iter().filter(|(name, value)| defaults.get(*name) != Some(value));
-        differing.chain(&source.configs).map(|(name, value)| (name.clone(), value.clone())).collect()
+        differing.chain(&source.configs).map(|(name, value)| (name.clone(), value.clone())).collect_map()
     }
 
     /// Sets the configs that have no value yet.

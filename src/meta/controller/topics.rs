@@ -5,6 +5,7 @@ use super::cordon::is_fully_cordoned;
 use super::limits::ReplicaBudget;
 
 use super::{Controller, splitmix};
+use crate::collections::SharedSort;
 use crate::config::{TopicSettings, check_length};
 use crate::error::ErrorCode;
 use crate::meta::MetadataRecord;
@@ -185,7 +186,7 @@ impl Controller {
     }
 
     fn new_partition(&self, id: TopicId, index: Partition, (replicas, mut isr): Placement) -> MetadataRecord {
-        isr.sort_by_key(|broker| self.elections.ranks().of(*broker, self.only_directory(*broker), (id, index)));
+        isr.shared_sort_by_key(|broker| self.elections.ranks().of(*broker, self.only_directory(*broker), (id, index)));
         let directories = replicas.iter().map(|id| self.only_directory(*id)).collect();
         MetadataRecord::new_partition(id, index, replicas, isr, directories)
     }

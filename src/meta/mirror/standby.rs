@@ -2,6 +2,7 @@
 
 use super::entries::{EntryKey, EntryKind};
 use super::{Mirror, MirrorSettings, MirroredAcls, State};
+use crate::collections::CollectMap;
 use crate::meta::feature::SWITCH_FEATURE;
 use crate::meta::{Image, MetadataRecord};
 use crate::types::TopicId;
@@ -28,7 +29,7 @@ impl Image {
             Some(row) => row.state == State::Stopped && is_excluded(&topic.name),
             None => true,
         });
-        own.map(|topic| (topic.name.clone(), topic.id)).collect()
+        own.map(|topic| (topic.name.clone(), topic.id)).collect_map()
     }
 
     /// The ACLs, users, quotas and group settings that were this cluster's own when the mirror `name` stopped, or that

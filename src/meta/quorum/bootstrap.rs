@@ -15,11 +15,12 @@ use super::message::HelloResponse;
 use super::store::{Base, Store, conf};
 use super::voters::{Voter, initial_peer_id, node_of};
 use super::{Peer, Quorum, QuorumConfig, raft_node};
+use crate::collections::SmallMap;
 use crate::config::VOTERS_MAX;
 use crate::event::{DisconnectReason, Level};
 use crate::types::{Millis, NodeId};
 use raft::eraftpb::HardState;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Number of election timeouts after which a majority forms a cluster without the other initial voters.
 const BOOTSTRAP_ELECTION_TIMEOUTS: i64 = 4;
@@ -29,7 +30,7 @@ const BOOTSTRAP_ELECTION_TIMEOUTS: i64 = 4;
 pub(super) struct Bootstrap {
     since: Millis,
     /// Initial voters that do not know of a cluster either.
-    others: BTreeMap<NodeId, HelloResponse>,
+    others: SmallMap<NodeId, HelloResponse>,
     /// Nodes that accept and then close the connection. They may belong to a cluster that this node does not know.
     closed: BTreeSet<NodeId>,
     error_logged: bool,
@@ -37,7 +38,7 @@ pub(super) struct Bootstrap {
 
 impl Bootstrap {
     pub fn new(now: Millis) -> Bootstrap {
-        Bootstrap { since: now, others: BTreeMap::new(), closed: BTreeSet::new(), error_logged: false }
+        Bootstrap { since: now, others: SmallMap::new(), closed: BTreeSet::new(), error_logged: false }
     }
 }
 
@@ -213,7 +214,7 @@ impl Quorum {
         self.voters = voters;
         self.reset_election_timeout();
         self.expedite_election(0);
-        for (id, other) in &others {
+        for (id, other) in others.iter() {
             self.messages.push((*id, self.codec.hello_response(&self.hello_response(other.peer))));
         }
         // The lowest node id campaigns immediately, to avoid waiting for an election timeout.

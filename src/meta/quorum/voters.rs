@@ -6,6 +6,7 @@
 
 use super::Index;
 use super::message::BadMessage;
+use crate::collections::SharedSort;
 use crate::types::{NodeId, Uuid};
 use crate::wire::{Reader, WireError, Writer};
 use protobuf::Message as _;
@@ -179,7 +180,7 @@ pub(super) fn apply(voters: &mut Vec<Voter>, change: &ConfChange) {
     let others = voters.iter().filter(|voter| voter.peer != change.node_id).cloned();
     let mut after: Vec<Voter> = others.chain(added(change)).collect();
     if !after.is_empty() {
-        after.sort_by_key(|voter| (voter.node(), voter.peer));
+        after.shared_sort_by_key(|voter| (voter.node(), voter.peer));
         *voters = after;
     }
 }

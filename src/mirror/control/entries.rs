@@ -6,6 +6,7 @@ use crate::api::describe_client_quotas::DescribeClientQuotas;
 use crate::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use crate::api::export_scram_credentials::{ExportScramCredentials, ExportScramCredentialsRequest};
 use crate::api::list_config_resources::{ListConfigResources, ListConfigResourcesRequest};
+use crate::collections::CollectMap;
 use crate::config::{self, excerpt, group_config};
 use crate::error::ErrorCode;
 use crate::meta::mirror::entries::{EntryKey, EntryKind, Listing, entry_of};
@@ -143,7 +144,7 @@ impl EntryRound {
 }
 
 fn listing_of(changes: impl IntoIterator<Item = SecurityChange>) -> Listing {
-    Listing { entries: changes.into_iter().filter_map(entry_of).collect(), ..Listing::default() }
+    Listing { entries: changes.into_iter().filter_map(entry_of).collect_map(), ..Listing::default() }
 }
 
 /// `right` is the operation on the cluster that the request needs.

@@ -5,6 +5,7 @@ use super::ends::{ByPartition, Ends, EndsReader};
 use super::reports::{Reports, indexes};
 use super::topics::{TopicSync, is_wanted};
 use super::{decide, log};
+use crate::collections::CollectMap;
 use crate::event::Level;
 use crate::meta::mirror::{MirroredTopic, Promotion, State};
 use crate::mirror::Cx;
@@ -254,7 +255,7 @@ fn proceed(cx: &mut Cx<'_, '_>, plan: &Plan, ends: &Ends, is_last: bool) {
             for (name, topic) in topics.iter_mut().filter(|(_, topic)| topic.state == State::Promoting) {
                 topic.finish_replacing(wall_clock);
                 let own = ends.high_watermarks.range((name.clone(), 0)..=(name.clone(), i32::MAX));
-                topic.ends = own.map(|((_, index), end)| (*index, *end)).collect();
+                topic.ends = own.map(|((_, index), end)| (*index, *end)).collect_map();
                 if is_last {
                     (topic.state, topic.is_promoted) = (State::Stopping, true);
                 }

@@ -2,6 +2,7 @@
 
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport, OffsetsPartition, PartitionReport, TopicProgress};
 use crate::broker::NodeState;
+use crate::collections::{CollectMap, SmallMap};
 use crate::group::OFFSETS_TOPIC;
 use crate::meta::Image;
 use crate::meta::mirror::{MirroredTopic, State};
@@ -41,7 +42,7 @@ pub(super) struct BrokerEntry {
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     partitions: BTreeMap<(TopicId, Partition), PartitionEntry>,
-    brokers: BTreeMap<NodeId, BrokerEntry>,
+    brokers: SmallMap<NodeId, BrokerEntry>,
 }
 
 impl Reports {
@@ -91,7 +92,7 @@ impl Reports {
             synced: report.synced.clone(),
             clamped: clamped
                 .map(|topic| ((topic.topic_id, topic.state == State::Truncating as i8), topic.clamped.clone()))
-                .collect(),
+                .collect_map(),
         };
         self.brokers.insert(broker, entry);
     }

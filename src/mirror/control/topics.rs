@@ -4,6 +4,7 @@ use super::entries::EntryRound;
 use super::{decide, log};
 use crate::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use crate::client::{Cluster, Topic};
+use crate::collections::CollectMap;
 use crate::config::excerpt;
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -260,7 +261,7 @@ impl TopicSync {
     ) -> Result<bool, String> {
         let response = reply.read()?;
         let results: BTreeMap<&str, _> =
-            response.results.iter().map(|result| (&*result.resource_name, result)).collect();
+            response.results.iter().map(|result| (&*result.resource_name, result)).collect_map();
         let (factor, wall_clock, mut is_read) = (source.settings.replication_factor, cx.wall_clock(), true);
         for topic in topics {
             let name = topic.name.clone();

@@ -3,6 +3,7 @@
 
 use super::reports::{Reports, indexes};
 use super::{decide, log};
+use crate::collections::CollectMap;
 use crate::event::Level;
 use crate::mirror::Cx;
 use crate::mirror::groups::read::Reader;
@@ -55,7 +56,7 @@ impl Trims {
             if trims.is_empty() {
                 (self.problem, self.behind_since) = Default::default();
             } else if cx.now >= self.idle_until || trims.iter().any(|trim| trim.gap_from.is_some()) {
-                let groups = trims.iter().map(|trim| (trim.topic.clone(), Vec::new())).collect();
+                let groups = trims.iter().map(|trim| (trim.topic.clone(), Vec::new())).collect_map();
                 self.round = Some(Round { trims, reader: Reader::new(Purpose::Trims), groups });
             }
         }

@@ -104,7 +104,7 @@ impl Copier {
                 match cluster.as_ref().map_err(String::clone).and_then(|cluster| leader_of(cluster, copy, pinned)) {
                     Ok(leader) => {
                         copy.source_leader = Some(leader);
-                        self.fetchers.entry(leader.0).or_default().mark_changed(*log);
+                        self.fetchers.get_or_insert_default(leader.0).mark_changed(*log);
                     }
                     Err(why) => copy.interrupt(cx.now + BACKOFF_MS, Some(why)),
                 }

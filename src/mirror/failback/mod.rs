@@ -30,6 +30,7 @@ use crate::api::alter_mirror::{AlterMirrorRequest, MirrorAction, MirrorSetting, 
 use crate::api::manage_switch::{ABORT, END, LIFT_FENCE, PROMOTE};
 use crate::api::produce::{Produce, ProduceRequest};
 use crate::client::Response;
+use crate::collections::CollectMap;
 use crate::config::mirror::{MirrorSettings, SELECTION};
 use crate::error::ErrorCode;
 use crate::types::{Millis, NodeId, Offset, Partition};
@@ -306,7 +307,7 @@ impl Failback {
         }
         settings.extend(self.options.standby_servers.clone().map(|servers| ("bootstrap.servers".to_owned(), servers)));
         let source_settings = self.options.standby_security.clone().map(|all| all.into_iter().map(setting).collect());
-        let mut settings: BTreeMap<_, _> = settings.into_iter().map(|(name, value)| (name, Some(value))).collect();
+        let mut settings: BTreeMap<_, _> = settings.into_iter().map(|(name, value)| (name, Some(value))).collect_map();
         settings.extend(SELECTION.map(|name| (name.to_owned(), survey.standby.settings.get(name).cloned())));
         let settings =
             settings.into_iter().map(|(name, value)| MirrorSetting { name: name.into(), value: value.map(Into::into) });

@@ -6,6 +6,7 @@ use super::survey::metadata;
 use super::{Clusters, Entry, Error};
 use crate::api::create_topics::{CreatableTopic, CreatableTopicConfig};
 use crate::client::{FRAME_BYTES_MAX, Topic};
+use crate::collections::CollectMap;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
 use crate::record::{BatchHeader, Builder, Codec, Record, decode};
 use crate::security::authorizer::SAVED_TOPIC_SUFFIX as SUFFIX;
@@ -102,7 +103,7 @@ fn open_transactions(
             .into_iter()
             .filter(|(first, _)| *first < found.offset)
             .map(|(first, producer)| (producer, first))
-            .collect());
+            .collect_map());
     }
     let mut open = BTreeMap::new();
     passive.scan(clusters, found.start..found.offset, |_, header, _| {

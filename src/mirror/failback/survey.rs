@@ -5,6 +5,7 @@ use super::{Clusters, Error, Options, Side, check};
 use crate::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsRequest, DescribedMirror};
 use crate::api::metadata::{Metadata, MetadataRequest};
 use crate::client::{Cluster, Topic};
+use crate::collections::CollectMap;
 use crate::config::excerpt;
 use crate::config::mirror::{MirrorSettings, NameFilter};
 use crate::mirror::is_internal_topic;
@@ -74,7 +75,7 @@ impl Site {
                 .settings
                 .iter()
                 .filter_map(|setting| Some((setting.name.to_string(), text(&setting.value)?)))
-                .collect(),
+                .collect_map(),
             topics: topics_of(&mirror),
             promotion_step: text(&mirror.promotion_step),
             promotion_refusal: text(&mirror.promotion_refusal),

@@ -9,13 +9,13 @@ use crate::api::describe_share_group_offsets::{
 use crate::api::list_groups::{ListGroups, ListGroupsRequest};
 use crate::api::offset_fetch::{OffsetFetch, OffsetFetchRequest, OffsetFetchRequestGroup};
 use crate::client::ClientError;
+use crate::collections::SmallMap;
 use crate::config::excerpt;
 use crate::error::ErrorCode;
 use crate::mirror::Cx;
 use crate::mirror::source::{Purpose, Reply, Source};
 use crate::types::{NodeId, Offset, Partition};
 use crate::wire::Str;
-use std::collections::BTreeMap;
 
 /// The first version that takes several groups, and the last that is needed.
 const BATCH_VERSION: i16 = 8;
@@ -47,7 +47,7 @@ pub(in crate::mirror) struct Reader {
     /// Holds the share groups back until their states are read.
     states: StateReader,
     /// `None` until the brokers are known. Each has its remaining groups, once it has listed them.
-    brokers: Option<BTreeMap<NodeId, Option<Remaining>>>,
+    brokers: Option<SmallMap<NodeId, Option<Remaining>>>,
     /// The first error. The other groups are still read.
     pub error: Option<String>,
 }

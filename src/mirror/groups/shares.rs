@@ -4,6 +4,7 @@ use super::read::GroupOffsets;
 use super::{GroupSync, Round, Writes, offsets_partitions, shard};
 use crate::api::alter_share_group_offsets::mirrored::{Position, write_positions};
 use crate::broker::{MirrorInput, to_mirrors};
+use crate::collections::CollectMap;
 use crate::config::excerpt;
 use crate::error::ErrorCode;
 use crate::group::partition_of;
@@ -51,7 +52,7 @@ impl GroupSync {
             return;
         }
         let mut starts: BTreeMap<_, _> =
-            offsets.into_iter().map(|(name, index, offset, _)| ((name, index), offset)).collect();
+            offsets.into_iter().map(|(name, index, offset, _)| ((name, index), offset)).collect_map();
         if let Some(states) = &states {
             // A partition without state was added to a topic that the group reads, and begins at its first record.
             let names: BTreeSet<String> = starts.keys().map(|(name, _)| name.clone()).collect();

@@ -3,6 +3,7 @@
 
 use super::read::{GroupOffsets, is_unserved};
 use crate::api::export_share_state::{ExportShareState, ExportShareStateRequest};
+use crate::collections::CollectMap;
 use crate::config::excerpt;
 use crate::error::ErrorCode;
 use crate::mirror::Cx;
@@ -26,7 +27,7 @@ pub(super) struct StateReader {
 
 impl StateReader {
     pub fn new(brokers: impl Iterator<Item = NodeId>) -> StateReader {
-        StateReader { brokers: brokers.map(|id| (id, 0)).collect(), ..StateReader::default() }
+        StateReader { brokers: brokers.map(|id| (id, 0)).collect_map(), ..StateReader::default() }
     }
 
     pub fn add(&mut self, group: GroupOffsets) {

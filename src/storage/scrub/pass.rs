@@ -5,6 +5,7 @@ use super::check::{Check, PACED_BYTES_MIN, Purpose};
 use super::job::Action;
 use super::job::layout_of;
 use super::send_event;
+use crate::collections::SharedSort;
 use crate::event::LogName;
 use crate::log::{Disk, DiskFile, DiskResult, Log, read_optional};
 use crate::step::ScrubEvent;
@@ -245,6 +246,6 @@ fn ranked_logs<D: Disk>(cx: &Cx<'_, D>, dir: usize, salt: i64) -> Vec<(i64, LogI
         entry.as_ref().filter(|entry| entry.dir == dir).map(|entry| (rank(&entry.name, salt), LogId(id)))
     });
     let mut logs: Vec<(i64, LogId)> = ranked.collect();
-    logs.sort_unstable_by_key(|log| std::cmp::Reverse(*log));
+    logs.shared_sort_by_key(|log| std::cmp::Reverse(*log));
     logs
 }

@@ -1,6 +1,7 @@
 //! Finds the complete entries in the files of a write-ahead log, and reads them in order, one at a time.
 
 use super::format::{BLOCK_BYTES, Block, Control, file_name, has_header};
+use crate::collections::SharedSort;
 use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, read_or_zeros};
 use crate::record::crc::crc32c;
 
@@ -42,7 +43,7 @@ impl<F: DiskFile> Entries<F> {
             entries.files.extend(first.map(|first| (first, file)));
         }
         entries.is_whole &= bytes >= control.bytes;
-        entries.files.sort_by_key(|(first, _)| *first);
+        entries.files.shared_sort_by_key(|(first, _)| *first);
         Ok(entries)
     }
 

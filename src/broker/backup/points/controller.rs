@@ -5,12 +5,12 @@ use crate::broker::backup::metadata::MetadataUploader;
 use crate::broker::backup::{BackupResult, Decided, Parts, Task, heartbeat, is_due, refusal_of};
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
+use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::meta::backup_state::{BackupField, keep_longer, set};
 use crate::meta::{Controller, Image, MetadataRecord, NO_LEADER, Refusal, ResourceType};
 use crate::remote::{Store, StoreResult};
 use crate::types::{Millis, NodeId, Uuid};
-use std::collections::BTreeMap;
 
 /// The range of the time between the controller's checks.
 const CHECK_MS_MIN: Millis = 10;
@@ -77,7 +77,7 @@ pub(in crate::broker::backup) enum Outcome {
 struct Tracker {
     round: Option<Round>,
     /// Each broker's last report, with its time.
-    reports: BTreeMap<NodeId, (Millis, Report)>,
+    reports: SmallMap<NodeId, (Millis, Report)>,
     /// The last complete point and its time. Without one, 0 and the time at which this controller took over.
     last: Option<(i64, Millis)>,
     problem: Option<String>,

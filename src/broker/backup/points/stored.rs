@@ -2,6 +2,7 @@
 
 use crate::broker::backup::backup_prefix;
 use crate::broker::backup::offsets::{GroupOffset, read_list_of_offsets, write_list_of_offsets};
+use crate::collections::CollectMap;
 use crate::record::transactions::Cut;
 use crate::remote::format::{confirmed, read_list, read_uuid, seal, unseal, write_list};
 use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
@@ -141,7 +142,7 @@ fn decode_part(key: &str, bytes: &[u8]) -> StoreResult<Contents> {
             uploaded.insert(partition, r.i64()?..r.i64()?);
             Ok((partition, Cut { end: r.i64()?, open: read_list(r, |r| Ok((r.i64()?, r.i64()?)))? }))
         })?;
-        Ok(Contents { committed, share, uploaded, cuts: cuts.into_iter().collect() })
+        Ok(Contents { committed, share, uploaded, cuts: cuts.into_iter().collect_map() })
     })
 }
 

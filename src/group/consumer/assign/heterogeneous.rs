@@ -5,6 +5,7 @@
 //! topic, partitions move from the most loaded to the least loaded subscriber until no topic can be improved.
 
 use super::{Subscriber, all, by_member, owners};
+use crate::collections::SharedSort;
 use crate::group::consumer::member::Partitions;
 use crate::types::{Partition, TopicId};
 use std::cmp::Reverse;
@@ -33,7 +34,7 @@ pub(super) fn assign(members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>
     let mut order: Vec<(TopicId, &Vec<usize>)> = subscribers.iter().map(|(topic, of)| (*topic, of)).collect();
     let load =
         |topic: &TopicId, of: &[usize]| i64::from(counts.get(topic).copied().unwrap_or(0)) * 1000 / of.len() as i64;
-    order.sort_by_key(|(topic, of)| (Reverse(load(topic, of)), of.len(), *topic));
+    order.shared_sort_by_key(|(topic, of)| (Reverse(load(topic, of)), of.len(), *topic));
 
     for (topic, of) in &order {
         let mut least: BTreeSet<(usize, usize)> = of.iter().map(|at| (sizes[*at], *at)).collect();

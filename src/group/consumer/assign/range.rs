@@ -1,6 +1,7 @@
 //! The range assignor: each subscriber of a topic gets a contiguous range of its partitions.
 
 use super::Subscriber;
+use crate::collections::SharedSort;
 use crate::group::consumer::member::Partitions;
 use crate::types::TopicId;
 use std::collections::BTreeMap;
@@ -8,7 +9,7 @@ use std::collections::BTreeMap;
 /// Static members come first, by instance id, so that a restart under a new member id changes nothing (KIP-345).
 pub(super) fn assign(members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>) -> Vec<Partitions> {
     let mut order: Vec<usize> = (0..members.len()).collect();
-    order.sort_by_key(|at| {
+    order.shared_sort_by_key(|at| {
         let member = &members[*at];
         (member.instance_id.is_none(), member.instance_id.unwrap_or(member.id))
     });

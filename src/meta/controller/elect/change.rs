@@ -14,6 +14,7 @@ mod after_crash;
 
 use super::rank::Rank;
 use super::unclean::Absence;
+use crate::collections::SharedSort;
 use crate::meta::controller::replication_policy::ReplicationPolicy;
 use crate::meta::image::PartitionImage;
 use crate::meta::record::PartitionChangeRecord;
@@ -292,7 +293,7 @@ impl<'a> PartitionChangeBuilder<'a> {
         if self.mode != ElectionMode::UncleanAnyReplica || candidates.iter().any(|id| has_copy(*id)) {
             candidates.retain(|id| has_copy(*id));
         }
-        candidates.sort_by_key(|id| (!is_last_known(*id), self.rank(*id), self.removing.contains(id)));
+        candidates.shared_sort_by_key(|id| (!is_last_known(*id), self.rank(*id), self.removing.contains(id)));
         self.policy.logs.most_complete((self.topic, self.index), &candidates, awaits_data)
     }
 

@@ -14,9 +14,9 @@ pub(super) use run::{
 pub(super) use unclean::BrokerLogs;
 
 use super::command::LogEnds;
+use crate::collections::SmallMap;
 use crate::config::BrokerSettings;
 use crate::types::{Millis, NodeId};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// How often partitions without a leader are checked for an unclean election, besides after each change of a broker.
@@ -25,7 +25,7 @@ const UNCLEAN_INTERVAL_MS: Millis = 300_000;
 #[derive(Debug, Default)]
 pub(super) struct Elections {
     /// The log ends from each broker's last heartbeat.
-    log_ends: Arc<BTreeMap<NodeId, LogEnds>>,
+    log_ends: Arc<SmallMap<NodeId, LogEnds>>,
     ranks: Arc<LeaderRanks>,
     /// When the ranks last changed.
     ranked_at: Millis,

@@ -5,6 +5,7 @@
 
 use super::Elections;
 use super::change::{ElectionMode, PartitionChangeBuilder};
+use crate::collections::SmallMap;
 use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::meta::controller::command::IsrChange;
@@ -14,7 +15,7 @@ use crate::meta::healing::isr_size_without_slow;
 use crate::meta::image::PartitionImage;
 use crate::meta::{MetadataRecord, NO_LEADER, directory};
 use crate::types::{Millis, NodeId, Partition, TopicId, Uuid};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A replica's fitness to lead, best first.
@@ -39,7 +40,7 @@ impl Rank {
 
 /// The brokers that have replicas of another rank than [`Rank::Healthy`].
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(in crate::meta::controller) struct LeaderRanks(BTreeMap<NodeId, BrokerRanks>);
+pub(in crate::meta::controller) struct LeaderRanks(SmallMap<NodeId, BrokerRanks>);
 
 #[derive(Debug, Default, PartialEq, Eq)]
 struct BrokerRanks {
@@ -69,7 +70,7 @@ impl LeaderRanks {
 
     /// Logs the brokers that have more damaged replicas than before.
     pub fn log_new_damage(&self, cx: &mut dyn Context, previous: &LeaderRanks) {
-        for (id, broker) in &self.0 {
+        for (id, broker) in self.0.iter() {
             if broker.damaged.len() > previous.0.get(id).map_or(0, |known| known.damaged.len()) {
                 let message = LogMessage::new("damaged replicas are elected last").field("broker", id);
                 cx.log(Level::Warn, message.field("replicas", broker.damaged.len()).finish());
@@ -183,7 +184,7 @@ impl Elections {
 }
 
 pub(in crate::meta::controller) fn current_ranks(cx: &dyn Context, observer: &Observer) -> LeaderRanks {
-    let mut all = BTreeMap::new();
+    let mut all = SmallMap::new();
     for id in cx.image().brokers().map(|broker| broker.id) {
         let best = match cx.image().tables().demotions.get(&id) {
             _ if observer.is_unreachable(id) => Rank::Unreachable,

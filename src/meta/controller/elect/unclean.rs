@@ -5,18 +5,18 @@
 //! only after a crash.
 
 use super::Elections;
+use crate::collections::SmallMap;
 use crate::meta::controller::command::LogEnds;
 use crate::meta::controller::context::Context;
 use crate::meta::directory::is_online;
 use crate::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId, Uuid};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What the controller knows about the logs of the brokers.
 #[derive(Clone, Debug)]
 pub(in crate::meta::controller) struct BrokerLogs {
     /// The log ends from each broker's last heartbeat.
-    ends: Arc<BTreeMap<NodeId, LogEnds>>,
+    ends: Arc<SmallMap<NodeId, LogEnds>>,
     inactive: Vec<InactiveBroker>,
     /// For how long each broker has been unfenced under this controller.
     serving_ms: Vec<(NodeId, Millis)>,

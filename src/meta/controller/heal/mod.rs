@@ -15,6 +15,7 @@ mod tests;
 
 pub(crate) use status::HealingStatus;
 
+use crate::collections::SmallMap;
 use crate::config::internal::HealingSettings;
 use crate::meta::MetadataRecord;
 use crate::meta::controller::context::Context;
@@ -47,7 +48,7 @@ pub(super) struct Healer {
     /// When each fault was first seen.
     faults: BTreeMap<Fault, Millis>,
     /// The file systems that have exceeded the upper limit and are not below the lower one yet, and since when.
-    overused: BTreeMap<(NodeId, u64), Millis>,
+    overused: SmallMap<(NodeId, u64), Millis>,
     /// Moves that the reports may not reflect yet, with the time at which each ended.
     ended: Vec<(Millis, HealingMove)>,
     /// When each broker that is not down yet got its maintenance mark.

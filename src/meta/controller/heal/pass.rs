@@ -10,6 +10,7 @@ use super::report_lag_ms;
 use super::status::{Obstacle, Waits};
 use super::survey::Survey;
 use super::survey::{fault_of, reported_dir};
+use crate::collections::{CollectMap, SharedSort};
 use crate::config::internal::HealingSettings;
 use crate::meta::controller::context::Context;
 use crate::meta::controller::place::usage_of;
@@ -92,7 +93,7 @@ impl Healer {
         });
         if has_ended {
             let with_start = |fault: &Fault| (*fault, self.faults.get(fault).copied().unwrap_or(cx.now()));
-            self.faults = pass.faults.iter().map(with_start).collect();
+            self.faults = pass.faults.iter().map(with_start).collect_map();
             self.find_overused(cx, settings);
             if self.faults.is_empty() && self.overused.is_empty() && !has_narrowed_partitions(cx) {
                 self.waits.clear();
@@ -110,7 +111,7 @@ impl Healer {
             let needs = self.needs(cx, &survey, key, partition);
             for need in &needs {
                 let obstacle = plan_move(cx, &survey, partition, need).err();
-                *pass.waits.entry((need.from, need.cause, obstacle.unwrap_or(Obstacle::Queued))).or_default() += 1;
+                *pass.waits.get_or_insert_default((need.from, need.cause, obstacle.unwrap_or(Obstacle::Queued))) += 1;
                 if obstacle.is_none() {
                     pass.selected.insert((need.urgency, key));
                 }
@@ -148,7 +149,7 @@ impl Healer {
         let faults = replicas().filter_map(|id| fault_of(cx, partition, id));
         let mut needs: Vec<Need> = faults.map(|fault| self.replacement(cx, survey, key, partition, fault)).collect();
         // A replica that has every acknowledged record is given up last.
-        needs.sort_by_key(|need| partition.elr.contains(&need.from) || partition.isr.contains(&need.from));
+        needs.shared_sort_by_key(|need| partition.elr.contains(&need.from) || partition.isr.contains(&need.from));
         if needs.is_empty() && !self.overused.is_empty() {
             needs.extend(replicas().filter_map(|id| self.relief(cx, survey, key, partition, id)));
         }

@@ -2,6 +2,7 @@
 
 use super::Healer;
 use super::marks::stored_healing_state;
+use crate::collections::SmallMap;
 use crate::config::internal::HealingSettings;
 use crate::health::Problem;
 use crate::meta::controller::context::Context;
@@ -35,7 +36,7 @@ pub(super) enum Obstacle {
 }
 
 /// Numbers of replicas.
-pub(super) type Waits = BTreeMap<(NodeId, Cause, Obstacle), usize>;
+pub(super) type Waits = SmallMap<(NodeId, Cause, Obstacle), usize>;
 
 /// Replicas of one broker that wait for the same reason.
 pub(crate) struct Wait {
@@ -132,7 +133,7 @@ impl Healer {
         let mut problems = Vec::new();
         let mut leaving: BTreeMap<NodeId, usize> = BTreeMap::new();
         cx.image().recorded_healing_moves().for_each(|(.., recorded)| *leaving.entry(recorded.from).or_default() += 1);
-        for (&(node, cause, obstacle), &replicas) in &self.waits {
+        for (&(node, cause, obstacle), &replicas) in self.waits.iter() {
             if obstacle == Obstacle::Queued {
                 *leaving.entry(node).or_default() += replicas;
                 continue;

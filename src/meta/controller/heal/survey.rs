@@ -4,6 +4,7 @@ use super::Fault;
 use super::Healer;
 use super::marks::{maintenance, stored_healing_state};
 use super::status::Obstacle;
+use crate::collections::SmallMap;
 use crate::config::internal::HealingSettings;
 use crate::meta::controller::context::Context;
 use crate::meta::controller::cordon::is_fully_cordoned;
@@ -36,7 +37,7 @@ pub(super) struct BrokerLoad {
 
 pub(super) struct Survey {
     pub settings: HealingSettings,
-    pub brokers: BTreeMap<NodeId, BrokerLoad>,
+    pub brokers: SmallMap<NodeId, BrokerLoad>,
     /// Why no move may start.
     pub halt: Option<Obstacle>,
 }
@@ -57,7 +58,9 @@ impl Survey {
     }
 
     pub fn count_new_replica(&mut self, id: NodeId) {
-        self.brokers.entry(id).and_modify(|broker| broker.replicas += 1);
+        if let Some(broker) = self.brokers.get_mut(&id) {
+            broker.replicas += 1;
+        }
     }
 
     pub fn choose_target(
@@ -109,7 +112,7 @@ impl Healer {
         replicas: &BTreeMap<NodeId, usize>,
     ) -> Survey {
         let per_dir = usize::try_from(cx.settings().max_partitions_per_log_dir).unwrap_or(usize::MAX);
-        let mut survey = Survey { settings, brokers: BTreeMap::new(), halt: reason_to_halt(cx, replicas) };
+        let mut survey = Survey { settings, brokers: SmallMap::new(), halt: reason_to_halt(cx, replicas) };
         for broker in cx.image().brokers() {
             let dirs = cx.report(broker.id).map(|report| report.dirs.as_slice()).unwrap_or_default();
             let is_stalled = dirs.iter().any(|dir| dir.is_stalled);
@@ -136,7 +139,8 @@ impl Healer {
 
     /// Notes the file systems that need relief. A broker without a report starts afresh.
     pub(super) fn find_overused(&mut self, cx: &dyn Context, settings: HealingSettings) {
-        let (disk, mut overused) = (settings.disk_limit, BTreeMap::new());
+        let disk = settings.disk_limit;
+        let mut overused = SmallMap::new();
         for broker in cx.image().brokers().filter(|broker| broker.is_active() && disk.percent() < 100) {
             for dir in cx.report(broker.id).into_iter().flat_map(|report| &report.dirs) {
                 let key = (broker.id, dir.file_system);

@@ -6,13 +6,13 @@ mod slowness;
 
 pub(super) use demotion::{operator_marks, slow_mark};
 
+use crate::collections::SmallMap;
 use crate::config::internal::HealingSettings;
 use crate::config::{BrokerSettings, excerpt};
 use crate::meta::controller::context::Context;
 use crate::meta::healing::HealthReport;
 use crate::types::{Millis, NodeId};
 use demotion::MarkChange;
-use std::collections::BTreeMap;
 
 /// How long a broker must stay unreachable, in heartbeat intervals. After a pause, its followers retract sooner.
 const UNREACHABLE_HEARTBEATS: Millis = 2;
@@ -20,8 +20,8 @@ const UNREACHABLE_HEARTBEATS: Millis = 2;
 /// What the active controller has observed of the brokers' health.
 #[derive(Debug, Default)]
 pub(super) struct Observer {
-    reports: BTreeMap<NodeId, ReceivedReport>,
-    histories: BTreeMap<NodeId, FaultHistory>,
+    reports: SmallMap<NodeId, ReceivedReport>,
+    histories: SmallMap<NodeId, FaultHistory>,
     /// A new controller acts once all brokers have had time to report, or leadership would move to the last of them.
     first_review_at: Millis,
     next_review_at: Millis,

@@ -2,6 +2,7 @@
 //! are compared. The election waits a while for all replicas, and then for as many as a write needs.
 
 use super::{ElectionMode, ElectionResult, PartitionChangeBuilder};
+use crate::collections::SharedSort;
 use crate::meta::NO_LEADER;
 use crate::types::NodeId;
 use std::cmp::Reverse;
@@ -24,7 +25,7 @@ impl PartitionChangeBuilder<'_> {
         let may_report = |id: &NodeId| may_lead(*id) || absence(*id).is_some() || Some(*id) == self.leaving;
         let (mut present, missing): (Vec<NodeId>, Vec<NodeId>) =
             self.replicas.iter().copied().filter(may_report).partition(|id| end(*id).is_some());
-        present.sort_by_key(|id| (Reverse(end(*id)), self.rank(*id), self.removing.contains(id)));
+        present.shared_sort_by_key(|id| (Reverse(end(*id)), self.rank(*id), self.removing.contains(id)));
         let Some((member, (epoch, offset))) =
             present.iter().copied().find(is_member).and_then(|id| Some((id, end(id)?)))
         else {

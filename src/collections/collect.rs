@@ -1,0 +1,30 @@
+//! Collects into a `BTreeMap` by insertion. `Iterator::collect` compiles a sort for each call site instead.
+
+use std::collections::BTreeMap;
+
+pub(crate) trait CollectMap: Iterator + Sized {
+    /// Of several values for one key, the last one stays.
+    fn collect_map<K: Ord, V>(self) -> BTreeMap<K, V>
+    where
+        Self: Iterator<Item = (K, V)>,
+    {
+        let mut map = BTreeMap::new();
+        for (key, value) in self {
+            map.insert(key, value);
+        }
+        map
+    }
+}
+
+impl<I: Iterator> CollectMap for I {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_keys_give_the_same_result_as_collect() {
+        let pairs = [(3, 0), (1, 1), (3, 2), (1, 1)];
+        assert_eq!(pairs.into_iter().collect_map(), pairs.into_iter().collect());
+    }
+}
