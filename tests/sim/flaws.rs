@@ -1,12 +1,13 @@
-//! Mutation tests: each breaks one safety rule on purpose. The simulator must detect that within a limited number of
-//! seeds, and the same run must pass without the flaw. `KQ_FLAW` plants one in a replay.
+//! Mutation tests: each breaks one safety rule on purpose. The simulator must detect that in one of the first seeds of a
+//! preset, and the same run must pass without the flaw. `KQ_FLAW` plants one in the other tests.
 
 use crate::run::Run;
+use crate::scenario::presets::Preset;
 use kq::engine::{Flaw, Planted};
-use std::io::{self, Write};
 
-/// The number of seeds within which a flaw or a known failure must show.
-const SEEDS_MAX: u64 = 2_000;
+/// The number of seeds within which a flaw must show. A change of timing in effect draws them again. A preset that detects
+/// its flaw in a quarter of its runs then misses it once in 100,000 changes.
+const SEEDS_MAX: u64 = 40;
 
 pub fn from_env() -> Option<Planted> {
     let name = std::env::var("KQ_FLAW").ok()?;
@@ -15,70 +16,63 @@ pub fn from_env() -> Option<Planted> {
     Some(flaw.unwrap_or_else(|| panic!("KQ_FLAW must be one of {all:?}")).plant())
 }
 
-/// Tries the `recorded` run first. A change to the core or the simulator can outdate it, so the other seeds of its
-/// preset follow.
-pub fn find_run(what: &str, recorded: &str, shows: impl Fn(&Run) -> bool) -> Option<Run> {
-    let first = Run::parse(recorded);
-    if shows(&first) {
-        return Some(first);
-    }
-    let found = (0..SEEDS_MAX).map(|seed| Run::new(first.preset, seed)).find(shows)?;
-    // Unlike `eprintln!`, this is also shown when the test passes.
-    let _ =
-        io::stderr().write_all(format!("{what}: replace \"{recorded}\" with \"{found}\" in tests/sim\n").as_bytes());
-    Some(found)
-}
-
-fn detect(flaw: Flaw, recorded: &str) -> Run {
+fn detect(flaw: Flaw, preset: &str) -> Run {
     let fails_with_flaw = |run: &Run| {
         let _planted = flaw.plant();
         run.attempt().inspect_err(|failure| println!("{failure}")).is_err()
     };
-    let run = find_run(&format!("{flaw:?}"), recorded, |run| fails_with_flaw(run) && run.attempt().is_ok());
-    run.unwrap_or_else(|| panic!("no seed detects {flaw:?}"))
+    let mut runs = (0..SEEDS_MAX).map(|seed| Run::new(Preset::named(preset), seed));
+    let Some(run) = runs.find(fails_with_flaw) else {
+        panic!("{SEEDS_MAX} seeds of {preset} miss {flaw:?} (hint: script its state in tests/sim/scenario/scripts)");
+    };
+    if let Err(failure) = run.attempt() {
+        panic!("the run also fails without {flaw:?}: {failure}");
+    }
+    run
 }
 
 /// A run that fails for as long as the returned flaw is planted.
 pub fn failing_run() -> (Run, Option<Planted>) {
-    (detect(Flaw::VerificationSkipped, "transactions:10"), Some(Flaw::VerificationSkipped.plant()))
+    let run = detect(Flaw::KeyFreedEarly, "waiting-queue");
+    (run, Some(Flaw::KeyFreedEarly.plant()))
 }
 
 macro_rules! flaws {
-    ($($test:ident: $flaw:ident, $recorded:literal;)*) => {
+    ($($test:ident: $flaw:ident, $preset:literal;)*) => {
         $(#[test]
         fn $test() {
-            detect(Flaw::$flaw, $recorded);
+            detect(Flaw::$flaw, $preset);
         })*
     };
 }
 
 flaws! {
-    flaw_old_epoch_resumed: OldEpochResumed, "replication:27";
-    flaw_earlier_fetch_counted: EarlierFetchCounted, "earlier-fetch:9";
-    flaw_joining_not_counted: JoiningNotCounted, "joining-follower:1";
-    flaw_late_answer_taken: LateAnswerTaken, "late-answer:78";
-    flaw_cut_at_high_watermark: CutAtHighWatermark, "replication:5";
-    flaw_too_few_commit: TooFewCommit, "replication:5";
-    flaw_damage_untold: DamageUntold, "lost-synced-data:136";
-    flaw_unclean_stop_trusted: UncleanStopTrusted, "lost-page-cache:653";
-    flaw_checkpoint_before_sync: CheckpointBeforeSync, "storage:337";
-    flaw_future_log_not_synced: FutureLogNotSynced, "storage:78";
-    flaw_sync_overtakes_write: SyncOvertakesWrite, "storage:86";
-    flaw_verification_skipped: VerificationSkipped, "transactions:10";
-    flaw_markers_not_resent: MarkersNotResent, "transactions:2";
-    flaw_marker_not_retried: MarkerNotRetried, "transactions:0";
-    flaw_accept_answered_before_write: AcceptAnsweredBeforeWrite, "queue:3";
-    flaw_unstored_offsets_skipped: UnstoredOffsetsSkipped, "queue:3";
-    flaw_backoff_forgotten: BackoffForgotten, "queue:200";
-    flaw_key_freed_early: KeyFreedEarly, "queue:3";
-    flaw_share_state_ahead_of_log: ShareStateAheadOfLog, "lazy-queue:7";
-    flaw_task_assigned_before_release: TaskAssignedBeforeRelease, "11";
-    flaw_source_producers_kept: SourceProducersKept, "mirror:0";
-    flaw_open_transactions_kept: OpenTransactionsKept, "mirror:2";
-    flaw_manifest_overwritten: ManifestOverwritten, "tiered:9";
-    flaw_local_deleted_before_upload: LocalDeletedBeforeUpload, "tiered:7";
-    flaw_bucket_ignored_by_unclean_leader: BucketIgnoredByUncleanLeader, "unclean-election:0";
-    flaw_write_ahead_freed_before_sync: WriteAheadFreedBeforeSync, "write-ahead:0";
-    flaw_bypass_not_synced: BypassNotSynced, "write-ahead:3";
-    flaw_truncated_records_replayed: TruncatedRecordsReplayed, "write-ahead:1";
+    flaw_old_epoch_resumed: OldEpochResumed, "quick-restart";
+    flaw_earlier_fetch_counted: EarlierFetchCounted, "earlier-fetch";
+    flaw_joining_not_counted: JoiningNotCounted, "joining-follower";
+    flaw_late_answer_taken: LateAnswerTaken, "late-answer";
+    flaw_cut_at_high_watermark: CutAtHighWatermark, "diverged-leader";
+    flaw_too_few_commit: TooFewCommit, "below-min-isr";
+    flaw_damage_untold: DamageUntold, "lost-synced-data";
+    flaw_unclean_stop_trusted: UncleanStopTrusted, "lost-page-cache";
+    flaw_checkpoint_before_sync: CheckpointBeforeSync, "checkpoint";
+    flaw_future_log_not_synced: FutureLogNotSynced, "moved-log";
+    flaw_sync_overtakes_write: SyncOvertakesWrite, "slow-write";
+    flaw_verification_skipped: VerificationSkipped, "late-batches";
+    flaw_markers_not_resent: MarkersNotResent, "transactions";
+    flaw_marker_not_retried: MarkerNotRetried, "transactions";
+    flaw_accept_answered_before_write: AcceptAnsweredBeforeWrite, "queue";
+    flaw_unstored_offsets_skipped: UnstoredOffsetsSkipped, "queue";
+    flaw_backoff_forgotten: BackoffForgotten, "waiting-queue";
+    flaw_key_freed_early: KeyFreedEarly, "waiting-queue";
+    flaw_share_state_ahead_of_log: ShareStateAheadOfLog, "lost-jobs";
+    flaw_task_assigned_before_release: TaskAssignedBeforeRelease, "moving-tasks";
+    flaw_source_producers_kept: SourceProducersKept, "mirror";
+    flaw_open_transactions_kept: OpenTransactionsKept, "mirror";
+    flaw_manifest_overwritten: ManifestOverwritten, "late-manifest";
+    flaw_local_deleted_before_upload: LocalDeletedBeforeUpload, "upload-backlog";
+    flaw_bucket_ignored_by_unclean_leader: BucketIgnoredByUncleanLeader, "unclean-election";
+    flaw_write_ahead_freed_before_sync: WriteAheadFreedBeforeSync, "write-ahead";
+    flaw_bypass_not_synced: BypassNotSynced, "write-ahead";
+    flaw_truncated_records_replayed: TruncatedRecordsReplayed, "write-ahead";
 }

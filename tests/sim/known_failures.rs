@@ -2,8 +2,10 @@
 //! is counted, and fails no test. The fix of a fault removes its entry.
 
 use crate::coverage::Counter;
-use crate::flaws::find_run;
-use crate::run::Failure;
+use crate::run::{Failure, Run};
+
+/// The number of seeds of its preset that are tried when a change has outdated a known failure's run.
+const SEEDS_MAX: u64 = 2_000;
 
 pub struct Known {
     pub name: &'static str,
@@ -28,7 +30,10 @@ pub fn find(failure: &Failure) -> Option<&'static Known> {
 fn known_failures_still_occur() {
     for known in KNOWN {
         let is_same = |failure: Box<Failure>| find(&failure).is_some_and(|found| found.name == known.name);
-        let run = find_run(known.name, known.run, |run| run.attempt().is_err_and(is_same));
+        let recorded = Run::parse(known.run);
+        let preset = recorded.preset;
+        let mut runs = [recorded].into_iter().chain((0..SEEDS_MAX).map(|seed| Run::new(preset, seed)));
+        let run = runs.find(|run| run.attempt().is_err_and(is_same));
         assert!(run.is_some(), "no seed shows \"{}\": remove it from {}", known.name, file!());
     }
 }

@@ -20,6 +20,7 @@ mod ensemble;
 mod faults;
 mod flaws;
 mod known_failures;
+mod one_run;
 mod operators;
 mod quorum;
 mod run;
@@ -32,11 +33,11 @@ mod write_ahead;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-use run::{IS_TRACING, Run, attempt_all};
-use scenario::presets::PRESETS;
+use run::{Run, attempt_all};
+use scenario::presets::{PRESETS, Preset};
 use std::time::Instant;
 
-/// The default number of random seeds. Each preset runs its share of it.
+/// The default number of random seeds. Each preset runs its share of it. tests/run continues from there.
 const SEEDS: u64 = 50;
 
 fn number(name: &str) -> Option<u64> {
@@ -44,19 +45,14 @@ fn number(name: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{name} must be a number, and not {text:?}")))
 }
 
-/// The run that `KQ_SEED` names.
-fn chosen_run() -> Option<Run> {
-    std::env::var("KQ_SEED").ok().map(|text| Run::parse(&text))
-}
-
 #[test]
 fn seeds() {
     let (first, seconds, start) = (number("KQ_FIRST_SEED").unwrap_or(0), number("KQ_SIM_SECONDS"), Instant::now());
     let count = number("KQ_SIM_SEEDS").unwrap_or(if seconds.is_some() { u64::MAX } else { SEEDS });
-    let only = std::env::var("KQ_SIM_PRESET").ok().map(|name| Run::parse(&format!("{name}:0")).preset.name);
-    let runs = (0..count).flat_map(|index| {
-        let presets = PRESETS.iter().filter(move |it| only.map_or(index % it.one_in == 0, |name| name == it.name));
-        presets.map(move |preset| Run::new(preset, first + index))
+    let only = std::env::var("KQ_SIM_PRESET").ok().map(|name| Preset::named(&name).name);
+    let runs = (first..first.saturating_add(count)).flat_map(|seed| {
+        let presets = PRESETS.iter().filter(move |it| only.map_or(seed % it.one_in == 0, |name| name == it.name));
+        presets.map(move |preset| Run::new(preset, seed))
     });
     let report = attempt_all(runs.take_while(|_| seconds.is_none_or(|seconds| start.elapsed().as_secs() < seconds)));
     println!("{}\n{} runs from seed {first}; known failures: {:#?}", report.coverage, report.runs, report.known);
@@ -68,32 +64,4 @@ fn seeds() {
     if std::env::var("KQ_SOAK").is_ok() {
         assert_eq!(report.coverage.unexplained_zeros(), [], "no run has reached these");
     }
-}
-
-/// Prints the scenario and the events of the run in `KQ_SEED`. Without one, it checks that a seed repeats its run.
-#[test]
-fn replay() {
-    let Some(run) = chosen_run() else {
-        for run in
-            PRESETS.iter().map(|preset| Run::new(preset, 0)).chain((1..6).map(|seed| Run::new(&PRESETS[0], seed)))
-        {
-            let counts = |run: &Run| run.attempt().unwrap_or_else(|failure| failure.coverage);
-            assert_eq!(counts(&run), counts(&Run::parse(&run.to_string())), "{run}");
-        }
-        return;
-    };
-    let _planted = flaws::from_env();
-    eprintln!("{}\n{}", run.scenario(), run.scenario().properties(0, 0));
-    IS_TRACING.set(true);
-    eprintln!("{}", run.attempt().unwrap_or_else(|failure| panic!("{failure}")));
-}
-
-/// Prints the smallest scenario that fails like the run in `KQ_SEED`. Without one, it reduces a planted flaw.
-#[test]
-fn reduce() {
-    let (run, _planted) = chosen_run().map_or_else(flaws::failing_run, |run| (run, flaws::from_env()));
-    let reduced = run.attempt().expect_err("only a failure can be reduced").reduce();
-    println!("{reduced}");
-    assert!(Run::parse(&reduced.run.to_string()).attempt().is_err(), "the printed name must repeat the failure");
-    assert!(chosen_run().is_some() || reduced.run.scenario().parts.len() < run.scenario().parts.len());
 }

@@ -1,9 +1,10 @@
 //! Runs seeds: the course of one run, its name for a replay, many runs on all cores, and the reduction of a failure.
 
 use crate::coverage::Coverage;
+use crate::flaws;
 use crate::known_failures;
 use crate::operators::{mirror, restore};
-use crate::scenario::presets::{PRESETS, Preset};
+use crate::scenario::presets::Preset;
 use crate::scenario::{Part, Scenario};
 use crate::world::Cluster;
 use std::cell::Cell;
@@ -56,13 +57,11 @@ impl Run {
 
     pub fn parse(text: &str) -> Run {
         let (name, rest) = text.split_once(':').unwrap_or(("", text));
-        let names = || PRESETS.iter().map(|preset| preset.name).collect::<Vec<_>>();
-        let preset = PRESETS.iter().find(|preset| preset.name == name);
         let mut words = rest.split(",-");
         let seed = words.next().and_then(|word| word.parse().ok());
         let part = |word: &str| Part::all().find(|part| format!("{part:?}") == word);
         Run {
-            preset: preset.unwrap_or_else(|| panic!("{name} is none of the presets {:?}", names())),
+            preset: Preset::named(name),
             seed: seed.unwrap_or_else(|| panic!("{text} is not of the form [PRESET:]SEED[,-PART…]")),
             dropped: words.map(|word| part(word).unwrap_or_else(|| panic!("no part is named {word}"))).collect(),
         }
@@ -136,6 +135,7 @@ pub fn attempt_all(runs: impl Iterator<Item = Run> + Send) -> Report {
     let (runs, report) = (Mutex::new(runs), Mutex::new(Report::default()));
     let next = || runs.lock().expect("no thread panics").next();
     let work = || {
+        let _planted = flaws::from_env();
         while let Some(run) = next() {
             let result = run.attempt();
             let mut report = report.lock().expect("no thread panics");

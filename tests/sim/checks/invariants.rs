@@ -52,6 +52,7 @@ pub struct Observation {
     pub brokers: usize,
     /// Whether all replicas of all partitions are in sync.
     pub in_sync: bool,
+    pub smallest_isr: usize,
 }
 
 impl InvariantChecker {
@@ -76,7 +77,8 @@ impl InvariantChecker {
             self.leaders.range((partition_id, state.epoch + 1)..=(partition_id, Epoch::MAX)).next().is_some()
         };
         let in_sync = broken.is_none() && !view.partitions.iter().any(is_old);
-        self.last = Some(Observation { asked_at: view.asked_at, brokers: view.brokers, in_sync });
+        let smallest_isr = view.partitions.iter().map(|partition| partition.isr.len()).min().unwrap_or(0);
+        self.last = Some(Observation { asked_at: view.asked_at, brokers: view.brokers, in_sync, smallest_isr });
         view.partitions.iter().try_for_each(|state| self.check_leader(state))
     }
 

@@ -29,6 +29,9 @@ impl Faults {
                 Some(_) if matches!(event, StorageEvent::Write(_)) => None,
                 Some(ms) => Some(now + (-now).rem_euclid(ms)),
             },
+            Condition::SlowWrites { host, ms } if host == h && matches!(event, StorageEvent::Write(_)) => {
+                Some(now + (-now).rem_euclid(ms))
+            }
             _ => None,
         })
     }

@@ -44,7 +44,14 @@ pub enum Condition {
     ClosedPort(usize, u16),
     Silent(Vec<u64>),
     /// Fetch responses are held back, and other traffic is not.
-    HeldFetches(Link),
+    HeldFetchResponses(Link),
+    /// The same for a follower's fetch requests.
+    HeldFetchRequests(Link),
+    /// Writes that are jobs take up to this long, and syncs are as fast as usual.
+    SlowWrites {
+        host: usize,
+        ms: Millis,
+    },
     /// Syncs take this long. Without a time, the disk does nothing at all.
     SlowDisk {
         host: usize,
@@ -58,6 +65,11 @@ pub enum Condition {
     /// One in this many requests to the bucket has a fault.
     BucketErrors(i64),
     BucketOutage,
+    /// A host's writes of one object stay on their way to the bucket.
+    HeldPuts {
+        host: usize,
+        key: String,
+    },
 }
 
 pub struct Faults {

@@ -152,7 +152,7 @@ impl Admin {
     fn create(&mut self, cx: &mut Cx<'_>, index: usize) {
         let topic = cx.topics[index].clone();
         let mut configs = Vec::new();
-        if topic.durability == Durability::PageCache {
+        if topic.durability == Durability::PageCache && topic.config("flush.messages").is_none() {
             configs.extend([("flush.messages", "7"), ("flush.ms", "30")]);
         }
         if topic.cleanup == Cleanup::Compact {

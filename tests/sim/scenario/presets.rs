@@ -1,8 +1,9 @@
 //! Presets narrow the draw, so that a rare fault shows sooner. Some replace the usual course of a run with a script.
 
 use super::Part::{self, *};
+use super::Scenario;
 use super::parts::DESTRUCTIVE;
-use super::{Scenario, scripts};
+use super::scripts::{bucket, coordinators, replication, storage};
 use crate::operators::mirror::failback;
 use kq::types::Millis;
 
@@ -95,25 +96,49 @@ pub const PRESETS: &[Preset] = &[
     ),
     preset("configs", &[ChangeConfigs], &[NODE, &[ZooKeeper]], 50),
     script(preset("failback", &[], &[NODE, &[ZooKeeper, Racks]], 40), failback::run),
-    script(preset("earlier-fetch", &[], &[NODE], 25), scripts::earlier_fetch),
-    script(preset("first-read", &[], &[NODE], 25), scripts::first_read),
-    script(preset("joining-follower", &[DedicatedControllers], &[NODE], 25), scripts::joining_follower),
-    script(preset("late-answer", &[], &[NODE], 25), scripts::late_answer),
+    script(preset("earlier-fetch", &[DedicatedControllers], &[NODE], 25), replication::earlier_fetch),
+    script(preset("first-read", &[], &[NODE], 25), replication::first_read),
+    script(preset("joining-follower", &[DedicatedControllers], &[NODE], 25), replication::joining_follower),
+    script(preset("late-answer", &[DedicatedControllers], &[NODE], 25), replication::late_answer),
+    script(preset("diverged-leader", &[DedicatedControllers], &[NODE], 50), replication::diverged_leader),
+    script(preset("quick-restart", &[DedicatedControllers], &[NODE], 50), replication::quick_restart),
+    script(preset("below-min-isr", &[DedicatedControllers], &[NODE], 50), replication::below_min_isr),
     script(
         preset("lost-page-cache", &[DedicatedControllers, RandomSettings, PageCache], &[NODE], 50),
-        scripts::last_replica,
+        replication::last_replica,
     ),
-    script(preset("lost-synced-data", &[DedicatedControllers, LostTails], &[NODE], 50), scripts::last_replica),
+    script(preset("lost-synced-data", &[DedicatedControllers, LostTails], &[NODE], 50), replication::last_replica),
     script(
         preset("unclean-election", &[DedicatedControllers, Bucket, TieredTopics], &[NODE, &[ZooKeeper]], 40),
-        scripts::unclean_election,
+        bucket::unclean_election,
     ),
+    script(preset("late-manifest", &[Bucket, TieredTopics], &[NODE], 50), bucket::late_manifest),
+    script(preset("upload-backlog", &[OneBroker, Bucket, TieredTopics], &[NODE], 50), bucket::upload_backlog),
+    script(preset("checkpoint", &[OneBroker], &[&[SpareCores, RandomSettings]], 50), storage::cut_after_checkpoint),
+    script(preset("moved-log", &[OneBroker, SeveralDirs, MoveDirs], &[NODE], 50), storage::cut_after_move),
+    script(
+        preset("slow-write", &[OneBroker, SpareCores, RandomSettings, NoWriteAheadLog], &[], 50),
+        storage::cut_after_slow_write,
+    ),
+    script(preset("waiting-queue", &[OneBroker, ShareGroup, WaitingRecords], &[NODE], 50), coordinators::waiting_queue),
+    script(
+        preset("lost-jobs", &[OneBroker, ShareGroup, RandomSettings, LazyFlush], &[NODE], 50),
+        coordinators::lost_jobs,
+    ),
+    script(preset("late-batches", &[OneBroker, Transactions], &[NODE], 50), coordinators::late_batches),
+    script(preset("moving-tasks", &[OneBroker, StreamsGroup], &[NODE], 50), coordinators::moving_tasks),
     // These two simulate one layer alone, and take only the seed from the scenario.
     script(preset("quorum", &[], &[], 1), |scenario| crate::quorum::run(scenario.seed)),
     script(preset("write-ahead", &[], &[], 50), |scenario| crate::write_ahead::run(scenario.seed)),
 ];
 
 impl Preset {
+    pub fn named(name: &str) -> &'static Preset {
+        let names: Vec<&str> = PRESETS.iter().map(|preset| preset.name).collect();
+        let preset = PRESETS.iter().find(|preset| preset.name == name);
+        preset.unwrap_or_else(|| panic!("{name} is none of the presets {names:?}"))
+    }
+
     /// The chance of a part that usually has `percent`.
     pub fn percent(&self, part: Part, percent: u64) -> u64 {
         match self.sometimes {

@@ -49,6 +49,16 @@ impl Topic {
         self.purpose == Purpose::Records && self.durability == Durability::Disk
     }
 
+    /// Leaves the active segment in the page cache.
+    pub fn sync_only_at_rolls(&mut self) {
+        self.durability = Durability::PageCache;
+        self.configs.push(("flush.messages", i64::MAX.to_string()));
+    }
+
+    pub fn use_large_segments(&mut self) {
+        self.configs.retain(|(name, _)| *name != "internal.segment.bytes");
+    }
+
     pub fn is_tiered(&self) -> bool {
         self.config("remote.storage.enable").is_some()
     }

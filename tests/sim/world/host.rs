@@ -44,6 +44,8 @@ pub enum StopKind {
     Kill,
     /// Unsynced writes are lost, kept or torn.
     PowerCut,
+    /// Every unsynced write is lost. Connections are reset at once, as after a kill.
+    TotalPowerCut,
     Clean,
 }
 
@@ -325,6 +327,7 @@ impl Cluster {
         for disk in &mut host.disks {
             *disk = match ending {
                 StopKind::PowerCut => disk.power_cut(&mut || self.rng.bits()),
+                StopKind::TotalPowerCut => disk.power_cut_all_lost(),
                 StopKind::Kill | StopKind::Clean => disk.kill(),
             };
         }
@@ -346,7 +349,10 @@ impl Cluster {
         self.disconnect_zk(h, ending == StopKind::Clean);
         self.hang_up_all(h, ending);
         // After a failed sync, data in the page cache may be lost, whether or not the node has seen the failure.
-        if self.brokers == 1 && h == 0 && (ending == StopKind::PowerCut || had_bad_disk) {
+        if self.brokers == 1
+            && h == 0
+            && (matches!(ending, StopKind::PowerCut | StopKind::TotalPowerCut) || had_bad_disk)
+        {
             self.lose_page_cache();
         }
         self.at(self.now + down_ms, Event::Start { host: h });

@@ -194,7 +194,7 @@ impl Cluster {
             return;
         }
         let (forward, back) = (self.is_blocked(conn, way), self.is_blocked(conn, opposite(way)));
-        let late = way == Direction::ToClient && matches!(packet, Packet::Frame(_)) && self.is_late(conn);
+        let late = matches!(packet, Packet::Frame(_)) && self.is_late(conn, way);
         // The handshake needs both directions.
         let waits = forward || (back && matches!(packet, Packet::Syn));
         if forward || back {
@@ -208,9 +208,12 @@ impl Cluster {
         }
     }
 
-    fn is_late(&self, conn: &Conn) -> bool {
-        let Initiator::Node(to, _, PeerChannel::Fetch) = conn.initiator else { return false };
-        self.faults.has(&Condition::HeldFetches((conn.server, to)))
+    fn is_late(&self, conn: &Conn, way: Direction) -> bool {
+        let Initiator::Node(follower, _, PeerChannel::Fetch) = conn.initiator else { return false };
+        self.faults.has(&match way {
+            Direction::ToServer => Condition::HeldFetchRequests((follower, conn.server)),
+            Direction::ToClient => Condition::HeldFetchResponses((conn.server, follower)),
+        })
     }
 
     fn note_stuck(&mut self, id: u64) {

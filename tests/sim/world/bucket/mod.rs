@@ -138,6 +138,11 @@ impl Cluster {
     }
 
     pub fn apply_to_bucket(&mut self, sent: BucketRequest) {
+        if let Request::Put(key, ..) = &sent.request
+            && self.faults.has(&Condition::HeldPuts { host: sent.host, key: key.clone() })
+        {
+            return self.at(self.now + 1, Event::Bucket(sent));
+        }
         let BucketRequest { host, incarnation, request, slot, fault } = sent;
         self.oracle.trace(|| format!("{} bucket: n{} {} ({fault:?})", self.now, host + 1, request.describe()));
         // A loss must not be hidden by an upload that comes too late.

@@ -1,0 +1,106 @@
+//! The steps that scripts are made of. They act on the first partition of the first topic.
+
+use super::NODES;
+use crate::checks::oracle::PartitionId;
+use crate::faults::Condition;
+use crate::world::client_conn::{AnyClient, ClientConn, Stage};
+use crate::world::{CLIENT_LOCATIONS, Cluster, FOREVER_MS, SETTLE_MS_MAX};
+use kq::types::{Millis, NodeId, Offset};
+
+/// Longer than a fetch and its response take, with the leader's wait for records and a follower's retry.
+const FETCH_MS: Millis = 100;
+
+impl Cluster {
+    pub(super) fn partition(&self) -> PartitionId {
+        (self.topics[0].id.expect("the topic was created"), 0)
+    }
+
+    pub(super) fn leader(&self) -> Option<usize> {
+        let id = self.topics[0].id?;
+        let epochs = self.processes().filter_map(|(h, process)| Some((process.node.status().leadership(id, 0)?.0, h)));
+        epochs.max().map(|(_, h)| h)
+    }
+
+    /// The log end offset of a replica, or 0 while its log is not open.
+    pub(super) fn log_end(&self, host: usize) -> Offset {
+        self.local_logs(self.partition()).find(|(h, _)| *h == host).map_or(0, |(_, log)| log.end)
+    }
+
+    pub(super) fn has_unsynced_records(&self, host: usize) -> bool {
+        let mut logs = self.hosts[host].process.iter().flat_map(|process| process.store.manager.logs());
+        logs.any(|(.., log)| log.name().topic == self.topics[0].name && log.recovery_point() < log.end())
+    }
+
+    /// Like [`Cluster::expect`], but returns in the first millisecond in which `done` holds.
+    pub(super) fn stop_when(&mut self, failure: &str, done: impl Fn(&mut Cluster) -> bool) {
+        let limit = self.now + SETTLE_MS_MAX;
+        while self.oracle.violation.is_none() && !done(self) {
+            self.advance(self.now + 1);
+            if self.now > limit {
+                self.oracle.violated(failure.to_owned());
+            }
+        }
+    }
+
+    pub(super) fn hold_fetch_responses(&mut self, leader: usize, follower: usize) {
+        self.impose(Condition::HeldFetchResponses((leader, follower)), FOREVER_MS);
+    }
+
+    pub(super) fn release_fetch_responses(&mut self, leader: usize, follower: usize) {
+        self.heal_where(|condition| *condition == Condition::HeldFetchResponses((leader, follower)));
+    }
+
+    /// Returns the number of the condition.
+    pub(super) fn hold_fetch_requests(&mut self, follower: usize, leader: usize) -> u64 {
+        self.impose(Condition::HeldFetchRequests((follower, leader)), FOREVER_MS)
+    }
+
+    /// Lets every follower that is not held back complete a fetch.
+    pub(super) fn await_fetches(&mut self) {
+        self.advance(self.now + FETCH_MS);
+    }
+
+    /// Cuts a broker off from all nodes and clients. Returns the number of the condition.
+    pub(super) fn isolate(&mut self, host: usize) -> u64 {
+        let others: Vec<usize> = (0..self.hosts.len() + CLIENT_LOCATIONS).filter(|other| *other != host).collect();
+        self.cut(&[host], &others, FOREVER_MS)
+    }
+
+    pub(super) fn await_isr_size(&mut self, size: usize) {
+        self.expect(&format!("the ISR does not get {size} members"), |cluster| {
+            cluster.invariants.last().is_some_and(|seen| seen.smallest_isr == size)
+        });
+    }
+
+    /// Lets producers write for a while.
+    pub(super) fn write_for(&mut self, ms: Millis) {
+        self.busy = true;
+        self.advance(self.now + ms);
+        self.busy = false;
+    }
+
+    /// Lets producers write until a replica has this many more records.
+    pub(super) fn write_to(&mut self, host: usize, records: Offset) {
+        let end = self.log_end(host) + records;
+        self.busy = true;
+        self.stop_when("the log does not grow", |cluster| cluster.log_end(host) >= end);
+        self.busy = false;
+    }
+
+    /// Reorders the partition's replicas, and elects the first one.
+    pub(super) fn elect(&mut self, order: [usize; NODES]) {
+        let is_reassigner = |conn: &ClientConn| matches!(conn.client, AnyClient::Reassigner(_));
+        let index = self.clients.iter().position(is_reassigner).expect("a reassignment client");
+        // The node it was connected to may be paused.
+        self.leave(index);
+        self.connect_client(index, order[0], Stage::Connected);
+
+        let replicas = order.map(|host| host as NodeId + 1);
+        let AnyClient::Reassigner(reassigner) = &mut self.clients[index].client else { unreachable!("it was found") };
+        reassigner.command(replicas.to_vec());
+        self.expect(&format!("the replica order does not change to {replicas:?}"), |cluster| {
+            let client = &cluster.clients[index].client;
+            matches!(client, AnyClient::Reassigner(reassigner) if reassigner.is_command_done())
+        });
+    }
+}
