@@ -2,6 +2,7 @@
 
 use crate::Story;
 use crate::net::address;
+use crate::programs::kq_path;
 use crate::stage::Stage;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -51,7 +52,7 @@ fn lifecycle(stage: &mut Stage) {
         text
     });
     stage.write("numbers", &lines);
-    let mut producer = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut producer = stage.command(kq_path());
     producer.args(["console-producer", "-C", "prod", "-t", "load", "--file", "numbers", "--rate", RATE]);
     let producer = producer.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("a producer");
     let before = pids(stage);

@@ -2,6 +2,7 @@
 
 use crate::Story;
 use crate::private::run;
+use crate::programs::kq_path;
 use crate::stage::{HANG, Stage};
 use crate::tree;
 use rustix::process::Signal;
@@ -225,7 +226,7 @@ fn errors(stage: &mut Stage) {
     fs::write(user.join("ssh_config"), config.replace(&*stage.home.to_string_lossy(), "/mnt/user")).expect("another");
     run("chown", &["-R", "65534:65534", "/mnt/user"]).expect("another user");
     let mut nobody = stage.command("setpriv");
-    nobody.args(["--reuid=65534", "--regid=65534", "--clear-groups", env!("CARGO_BIN_EXE_kq")]);
+    nobody.args(["--reuid=65534", "--regid=65534", "--clear-groups", kq_path()]);
     nobody.args(["dist", "/mnt/some", "-N", "kq2"]).current_dir("/mnt/user");
     nobody.env("HOME", user).env("XDG_RUNTIME_DIR", user).env("KQ_SSH_CONFIG", user.join("ssh_config"));
     let said = nobody.output().expect("kq");
@@ -262,7 +263,7 @@ fn killed(stage: &mut Stage) {
         }
     };
     let slowly = || {
-        let mut kq = stage.command(env!("CARGO_BIN_EXE_kq"));
+        let mut kq = stage.command(kq_path());
         kq.args(["dist", "/mnt/some", "-N", "kq1", "--bwlimit", "1M"]);
         kq.stderr(std::process::Stdio::piped()).stdout(std::process::Stdio::null()).spawn().expect("kq")
     };
@@ -303,7 +304,7 @@ fn limit(stage: &mut Stage) {
             / MIB
     };
     let before = got();
-    let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut command = stage.command(kq_path());
     let mut kq = command.args(["dist", "/mnt/some", "-N", "kq[1-2]", "--bwlimit", "4M"]).spawn().expect("kq");
     while got() < before + 0.1 {
         std::thread::sleep(Duration::from_millis(1));
@@ -396,7 +397,7 @@ fn speed(stage: &mut Stage) {
     let release = Path::new("/mnt/release/bin");
     fs::create_dir_all(release).expect("a folder");
     // Use real executable content, as in a release, repeated to reach the size.
-    let program = fs::read(env!("CARGO_BIN_EXE_kq")).expect("kq");
+    let program = fs::read(kq_path()).expect("kq");
     let size = 100 << 20;
     for name in 0..3 {
         let part: Vec<u8> = program.iter().skip(name << 20).cycle().take(size).copied().collect();

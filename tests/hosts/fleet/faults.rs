@@ -2,6 +2,7 @@
 
 use crate::Story;
 use crate::cluster::{pids, topology};
+use crate::programs::kq_path;
 use crate::stage::{HANG, Stage};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader, Read};
@@ -84,7 +85,7 @@ fn begin(stage: &Stage, args: &[&str], lines: usize) -> Child {
         texts.map(|text| text.matches("\"event\":\"step\"").count()).sum::<usize>()
     };
     let before = count();
-    let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut command = stage.command(kq_path());
     let child = command.args(args).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("kq");
     let deadline = Instant::now() + Duration::from_secs(60);
     while count() < before + lines {
@@ -173,7 +174,7 @@ fn hangs(stage: &mut Stage) {
 
     // Pause all sshd processes on one host and the kq agent on another, once the plan is printed. Earlier agents only
     // compare revisions, which tolerates silent hosts.
-    let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut command = stage.command(kq_path());
     let started = Instant::now();
     let mut kq = command.args(upgrade).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("kq");
     let (mut stderr, mut text) = (BufReader::new(kq.stderr.take().expect("a pipe")), String::new());

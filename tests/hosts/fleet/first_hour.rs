@@ -3,6 +3,7 @@
 use crate::Story;
 use crate::cluster::pids;
 use crate::faults::on;
+use crate::programs::kq_path;
 use crate::release::pack;
 use crate::rolling::eventually;
 use crate::secure::init;
@@ -35,7 +36,7 @@ fn readme(stage: &mut Stage) {
     pack(stage);
     std::fs::create_dir(stage.home.join("target")).expect("a directory");
     symlink("../repo", stage.home.join("target/dist")).expect("a link");
-    symlink(env!("CARGO_BIN_EXE_kq"), stage.home.join("repo/kq")).expect("a link");
+    symlink(kq_path(), stage.home.join("repo/kq")).expect("a link");
     let install = README.lines().find(|line| line.contains("kq install ")).expect("the README installs a release");
     // rustup puts this directory into the PATH of every new shell.
     let installed = stage.home.join(".cargo/bin/kq");
@@ -111,7 +112,7 @@ pub fn follow_readme(stage: &Stage, kq: &Path, launcher: &str) {
 /// Runs a command line on a machine that has `kq` in its `PATH`, and resolves the hosts' names as the file `hosts` says.
 /// By default, that is a copy of the first host's.
 pub fn shell(stage: &Stage, line: &str) -> CommandOutput {
-    shell_with(stage, env!("CARGO_BIN_EXE_kq").as_ref(), "env", line)
+    shell_with(stage, kq_path().as_ref(), "env", line)
 }
 
 fn shell_with(stage: &Stage, kq: &Path, launcher: &str, line: &str) -> CommandOutput {

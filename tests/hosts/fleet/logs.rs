@@ -2,6 +2,7 @@
 
 use crate::Story;
 use crate::diagnostics::check_partial_bundle;
+use crate::programs::kq_path;
 use crate::stage::Stage;
 use kq::event::Level;
 use kqd::logging::Logger;
@@ -76,7 +77,7 @@ fn merged(stage: &mut Stage) {
 fn followed(stage: &mut Stage) {
     let mut loggers = writers(stage);
     write(&mut loggers, 0, 30);
-    let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut command = stage.command(kq_path());
     command.args(["logs", "-f", "-n", "1", "-N", "kq[1-3]"]);
     let mut kq = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kq");
     let mut lines = BufReader::new(kq.stdout.take().expect("stdout is piped")).lines().map(|line| line.expect("text"));

@@ -2,6 +2,7 @@
 
 use crate::net::{address, netns, wire};
 use crate::private::run;
+use crate::programs::{RELEASE_LAYER, kq_path};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
@@ -21,6 +22,14 @@ exec chroot "$2" /usr/sbin/sshd -D -e -h /etc/ssh/kq_host_key -o UsePAM=no -o Pe
   -o MaxStartups=200 -o PidFile=none -o AuthorizedKeysFile=.ssh/authorized_keys -o StrictModes=no
 "#;
 
+/// The files that a machine starts with.
+#[derive(Clone, Copy)]
+pub enum Image {
+    Bare,
+    /// The default `deploy_dir` has the programs of this release, so a deployment need not copy them.
+    WithPrograms,
+}
+
 /// A running machine.
 pub struct Machine {
     /// Starts at 1.
@@ -36,7 +45,7 @@ pub struct Machine {
 
 impl Machine {
     /// Boots a machine. The public key `key.pub` in `home` may log in as root.
-    pub fn boot(home: &Path, id: i32, count: i32) -> Machine {
+    pub fn boot(home: &Path, id: i32, count: i32, image: Image) -> Machine {
         let name = format!("kq{id}");
         let dir = home.join(&name);
         let root = dir.join("root");
@@ -46,7 +55,11 @@ impl Machine {
         for part in ["upper", "work", "root"] {
             fs::create_dir(dir.join(part)).expect("a layer");
         }
-        let layers = format!("lowerdir=/,upperdir={0}/upper,workdir={0}/work", text(&dir));
+        let lower = match image {
+            Image::Bare => "/".to_owned(),
+            Image::WithPrograms => format!("{RELEASE_LAYER}:/"),
+        };
+        let layers = format!("lowerdir={lower},upperdir={0}/upper,workdir={0}/work", text(&dir));
         run("mount", &["-t", "overlay", "overlay", "-o", &layers, &text(&root)]).expect("mount the overlay");
         let hosts: String = (1..=count).map(|id| format!("{} kq{id}\n", address(id))).collect();
         fs::write(root.join("etc/hosts"), format!("127.0.0.1 localhost\n{hosts}")).expect("names");
@@ -74,7 +87,7 @@ impl Machine {
     /// Links kq into root's cache under the name of its agent, which saves the upload. If the machine cannot see the
     /// build directory, kq uploads the agent as usual.
     pub fn link_agent(&self) {
-        let (kq, cache) = (env!("CARGO_BIN_EXE_kq"), self.path("/root/.cache/kq"));
+        let (kq, cache) = (kq_path(), self.path("/root/.cache/kq"));
         let metadata = fs::metadata(kq).expect("kq");
         let modified_ns = metadata.mtime() * 1_000_000_000 + metadata.mtime_nsec();
         let glibc = Command::new("getconf").arg("GNU_LIBC_VERSION").output().expect("getconf").stdout;

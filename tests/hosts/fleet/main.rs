@@ -40,6 +40,7 @@ mod machine;
 mod nspawn;
 mod operators;
 mod platforms;
+mod programs;
 mod reach;
 mod release;
 mod restore;
@@ -58,6 +59,7 @@ mod xcall;
 mod zookeeper;
 mod zookeeper_cluster;
 
+use machine::Image;
 use stage::Stage;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -150,6 +152,34 @@ const WITHOUT_AGENT: &[&str] = &[
     "reach_ps",
 ];
 
+/// Stories that deploy a cluster, but test neither the copying of a release nor a bare host. Their hosts have kq and kqd
+/// from the start.
+const WITH_PROGRAMS: &[&str] = &[
+    "advice_ipv6",
+    "advice_network",
+    "advice_reboot",
+    "boot_by_cron",
+    "cluster_apply",
+    "cluster_two_operators",
+    "operators_data_dirs",
+    "operators_same_name",
+    "operators_share",
+    "recover_other_cluster",
+    "recover_unreachable_hosts",
+    "recover_wiped_hosts",
+    "replace_dead_host",
+    "restore_wiped_cluster",
+    "rolling_interrupted",
+    "rolling_lost_logs",
+    "scale_dead_host",
+    "scale_raft",
+    "scale_zookeeper",
+    "secure_deploy",
+    "secure_new_ca",
+    "self_healing",
+    "top_with_hosts",
+];
+
 /// Long stories that the gate has no time for.
 const SOAK_ONLY: &[&str] =
     &["cluster_hangs", "release_download", "upgrade_killed", "upgrade_stops", "zookeeper_cluster"];
@@ -175,6 +205,7 @@ fn outside(words: &str) -> Result<(), String> {
     let interrupted = private::interrupted()?;
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("fleet-{}", std::process::id()));
     std::fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+    programs::copy_to(&dir)?;
     let enter = |task: &str| private::enter(&dir, &format!("{task} {words}"), Stdio::inherit(), &interrupted);
     let beside = std::thread::scope(|scope| {
         let workers: [_; WORKERS] = std::array::from_fn(|_| scope.spawn(|| enter("beside")));
@@ -183,6 +214,7 @@ fn outside(words: &str) -> Result<(), String> {
     let ended = beside.and(enter("alone"));
     all().for_each(|(name, ..)| drop(std::fs::remove_file(dir.join(format!("{name}.begun")))));
     let _ = std::fs::remove_dir_all(dir.join(release::SHARED_DIR));
+    let _ = std::fs::remove_dir_all(dir.join(programs::DIR));
     if ended.is_ok() || interrupted.load(Ordering::Relaxed) {
         let _ = std::fs::remove_dir_all(&dir);
     } else {
@@ -202,10 +234,12 @@ fn perform(dir: &Path, words: &[&str]) -> ExitCode {
     };
     let (mut passed, mut failed) = (0, Vec::new());
     net::bridge().expect("a bridge");
+    programs::use_from(dir);
     for (name, hosts, story) in STORIES.iter().flat_map(|file| file.iter()).filter(|(name, ..)| is_mine(name)) {
         let started = Instant::now();
         let outcome = catch_unwind(AssertUnwindSafe(|| {
-            let mut stage = Stage::up(&dir.join(name), *hosts);
+            let image = if WITH_PROGRAMS.contains(name) { Image::WithPrograms } else { Image::Bare };
+            let mut stage = Stage::up(&dir.join(name), *hosts, image);
             if !WITHOUT_AGENT.contains(name) {
                 stage.machines.iter().for_each(machine::Machine::link_agent);
             }

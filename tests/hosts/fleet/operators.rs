@@ -4,6 +4,7 @@ use crate::Story;
 use crate::cluster::topology;
 use crate::faults::on;
 use crate::net::address;
+use crate::programs::kq_path;
 use crate::scale::three_of_four;
 use crate::stage::{CommandOutput, Stage};
 use std::fs;
@@ -15,7 +16,7 @@ pub const STORIES: &[Story] =
 fn other(stage: &Stage, name: &str, line: &str) -> CommandOutput {
     let home = stage.home.join(name);
     fs::create_dir_all(&home).expect("a home");
-    let mut kq = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut kq = stage.command(kq_path());
     CommandOutput::run(kq.current_dir(&home).env("KQ_CONFIG_HOME", home.join("config")).args(line.split(' ')))
 }
 

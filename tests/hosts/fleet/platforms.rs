@@ -6,6 +6,7 @@ use crate::cluster::topology;
 use crate::faults::on;
 use crate::first_hour::follow_readme;
 use crate::net::address;
+use crate::programs::kq_path;
 use crate::release::OWN;
 use crate::secure::init;
 use crate::stage::{CommandOutput, Stage};
@@ -19,7 +20,6 @@ pub const STORIES: &[Story] = &[
     ("portable_arm64", 3, portable_arm64),
 ];
 
-const KQ: &str = env!("CARGO_BIN_EXE_kq");
 const DIST: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/../dist");
 
 fn sh(stage: &Stage, script: &str) {
@@ -51,7 +51,7 @@ fn restart_and_secure(stage: &Stage) {
 }
 
 fn old_kernel(stage: &mut Stage) {
-    follow_readme(stage, KQ.as_ref(), limit_system_calls(stage));
+    follow_readme(stage, kq_path().as_ref(), limit_system_calls(stage));
     restart_and_secure(stage);
 }
 
@@ -77,7 +77,7 @@ fn old_glibc(stage: &mut Stage) {
     assert_refused(&format!("kq2 has architecture {other}"), &format!("--target {other}-linux"));
     let bin = format!("kq/targets/{other}-linux/releases/{OWN}/bin");
     fs::create_dir_all(stage.home.join(&bin)).expect("a release");
-    fs::copy(KQ, stage.machines[1].path("/kq")).expect("a copy");
+    fs::copy(kq_path(), stage.machines[1].path("/kq")).expect("a copy");
     stage.write(&format!("{bin}/kq"), "#!/bin/sh\nexec /kq \"$@\"\n");
     stage.write(&format!("{bin}/kqd"), other);
     stage.run("dist").exits_with(0);

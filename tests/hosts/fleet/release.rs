@@ -1,6 +1,7 @@
 //! Releases on the operator's machine: packing, download, verification and atomic installation.
 
 use crate::Story;
+use crate::programs::kq_path;
 use crate::server::{Server, certificate};
 use crate::stage::{CommandOutput, Stage};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
@@ -27,7 +28,7 @@ pub const SHARED_DIR: &str = "shared-releases";
 
 /// Puts a release of this kq and its kqd into `repo`, and returns the archive's path.
 pub fn pack(stage: &Stage) -> PathBuf {
-    copy_shared(stage, OWN, || env!("CARGO_BIN_EXE_kq").into())
+    copy_shared(stage, OWN, || kq_path().into())
 }
 
 /// Puts a second release into `repo`.
@@ -68,7 +69,7 @@ fn archive(version: &str) -> String {
 fn next_programs(stage: &Stage) -> PathBuf {
     let (dir, next) = (stage.home.join("next"), next());
     fs::create_dir_all(&dir).expect("a directory");
-    let own = Path::new(env!("CARGO_BIN_EXE_kq"));
+    let own = Path::new(kq_path());
     // The compiler may inline the first eight bytes of a short string as an integer constant.
     let (short, short_next) = (&format!("kqd {OWN}")[..8], &format!("kqd {next}")[..8]);
     let quoted = |text: &str| text.replace('.', "\\.");
@@ -141,7 +142,7 @@ fn install(stage: &mut Stage) {
 
     // An installation that is killed leaves no visible release and does not block the next one.
     stage.kq(&["uninstall", OWN]).exits_with(0);
-    let mut killed = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut killed = stage.command(kq_path());
     let mut killed = killed.args(["install", "--from-file", file]).stderr(Stdio::null()).spawn().expect("kq");
     until(|| stage.home.join(format!("kq/releases/{OWN}.partial/bin/kqd")).exists());
     killed.kill().expect("kill the process");

@@ -4,6 +4,7 @@ use crate::Story;
 use crate::cluster::topology;
 use crate::installed::installed;
 use crate::net::address;
+use crate::programs::kq_path;
 use crate::release::{next, pack_next};
 use crate::rolling::eventually;
 use crate::scale::{file, rows};
@@ -126,7 +127,7 @@ fn wiped_cluster(stage: &mut Stage) {
     stage.kq(&["console-producer", "-C", "prod", "-t", "prices", "--input", "json", "--file", "prices"]).exits_with(0);
     let line = |number: u32| format!("{{\"partition\":{},\"value\":\"{number}\"}}\n", number % 2);
     stage.write("numbers", &(0..100_000).map(line).collect::<String>());
-    let mut producer = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut producer = stage.command(kq_path());
     producer.args(["console-producer", "-C", "prod", "-t", "orders", "--input", "json", "--file", "numbers"]);
     let mut producer = Producer(producer.args(["--rate", "500"]).stderr(Stdio::null()).spawn().expect("a producer"));
     eventually("the oldest records are only in the bucket", || {

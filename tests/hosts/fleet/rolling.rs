@@ -4,6 +4,7 @@
 use crate::Story;
 use crate::cluster::{pids, topology};
 use crate::faults::on;
+use crate::programs::kq_path;
 use crate::release::OWN;
 use crate::stage::{CommandOutput, HANG, Stage};
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -20,8 +21,6 @@ pub const STORIES: &[Story] = &[
     ("rolling_lost_logs", 3, lost_logs),
     ("rolling_ssh_flags", 2, ssh_flags),
 ];
-
-const KQ: &str = env!("CARGO_BIN_EXE_kq");
 
 #[track_caller]
 pub fn eventually(what: &str, mut is_true: impl FnMut() -> bool) {
@@ -43,7 +42,7 @@ struct Job {
 impl Job {
     fn start(stage: &Stage, args: &[&str]) -> Job {
         let (stdout, stderr) = (stage.home.join("job.out"), stage.home.join("job.err"));
-        let mut command = stage.command(KQ);
+        let mut command = stage.command(kq_path());
         command.args(args).process_group(0);
         command.stdout(File::create(&stdout).expect("a file")).stderr(File::create(&stderr).expect("a file"));
         Job { child: command.spawn().expect("kq"), stdout, stderr, began: Instant::now() }
@@ -71,7 +70,7 @@ impl Job {
 fn on_terminal(stage: &Stage, args: &str, input: &str) -> CommandOutput {
     stage.write("typed", input);
     let mut script = stage.command("script");
-    script.env("SHELL", "/bin/sh").env("KQ", KQ).args(["-qec", &format!("exec \"$KQ\" {args}"), "/dev/null"]);
+    script.env("SHELL", "/bin/sh").env("KQ", kq_path()).args(["-qec", &format!("exec \"$KQ\" {args}"), "/dev/null"]);
     CommandOutput::run(script.stdin(File::open(stage.home.join("typed")).expect("the input")))
 }
 

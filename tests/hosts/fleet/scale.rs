@@ -3,6 +3,7 @@
 use crate::cluster::{pids, topology};
 use crate::load::Load;
 use crate::net::address;
+use crate::programs::kq_path;
 use crate::stage::{HANG, Stage};
 use crate::{Story, zookeeper};
 use std::io::{BufRead, BufReader};
@@ -57,7 +58,7 @@ fn deploy(stage: &Stage) -> String {
 
 /// Kills kq when it prints `line`, then resumes the run.
 pub fn kill_and_resume(stage: &Stage, args: &[&str], line: &str) {
-    let mut kq = stage.command(env!("CARGO_BIN_EXE_kq")).args(args).stderr(Stdio::piped()).spawn().expect("kq");
+    let mut kq = stage.command(kq_path()).args(args).stderr(Stdio::piped()).spawn().expect("kq");
     let mut lines = BufReader::new(kq.stderr.take().expect("a pipe")).lines().map_while(Result::ok);
     let mut printed = Vec::new();
     let found = lines.any(|next| {

@@ -3,6 +3,7 @@
 use crate::cluster::pids;
 use crate::diagnostics::{check_bundle, check_metrics_port};
 use crate::net::address;
+use crate::programs::kq_path;
 use crate::scale::kill_and_resume;
 use crate::stage::Stage;
 use crate::{Story, zookeeper};
@@ -32,7 +33,7 @@ pub fn init(stage: &Stage, flags: &[&str]) {
 
 /// Runs `work` while a producer with these connection flags writes to `orders`, and checks that no send fails.
 fn under_load(stage: &Stage, connection: &[&str], work: impl FnOnce() + Send) {
-    let mut producer = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut producer = stage.command(kq_path());
     producer.args(["console-producer", "-t", "orders"]).args(connection);
     let mut producer = producer.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("a producer");
     let (mut input, mut sent) = (producer.stdin.take().expect("a pipe"), 0);

@@ -1,8 +1,9 @@
 //! The environment of a story: machines, and a user with `kq`, an ssh configuration and a home directory.
 
-use crate::machine::Machine;
+use crate::machine::{Image, Machine};
 use crate::net::address;
 use crate::private::run;
+use crate::programs::kq_path;
 use std::ffi::OsStr;
 use std::fmt::Write;
 use std::fs;
@@ -62,14 +63,16 @@ impl CommandOutput {
 
 impl Stage {
     /// Boots `count` machines and waits for their sshd.
-    pub fn up(home: &Path, count: u8) -> Stage {
+    pub fn up(home: &Path, count: u8, image: Image) -> Stage {
         fs::create_dir_all(home).expect("a home");
         for key in ["key", "host_key"] {
             let file = home.join(key).to_string_lossy().into_owned();
             run("ssh-keygen", &["-q", "-t", "ed25519", "-N", "", "-f", &file]).expect("a key");
         }
         let count = i32::from(count);
-        let machines: Vec<Machine> = (1..=count).map(|id| Machine::boot(home, id, count)).collect();
+        // A fourth machine usually joins a running cluster, as a new one would.
+        let image_of = |id: i32| if id <= 3 { image } else { Image::Bare };
+        let machines: Vec<Machine> = (1..=count).map(|id| Machine::boot(home, id, count, image_of(id))).collect();
         let mut config = String::new();
         for machine in &machines {
             let _ = writeln!(config, "Host {}\n  HostName {}", machine.name, address(machine.id));
@@ -109,7 +112,7 @@ impl Stage {
 
     /// Runs `kq` to completion.
     pub fn kq(&self, args: &[&str]) -> CommandOutput {
-        CommandOutput::run(self.command(env!("CARGO_BIN_EXE_kq")).args(args))
+        CommandOutput::run(self.command(kq_path()).args(args))
     }
 
     /// Runs `kq` with the words of `line` as its arguments.
@@ -119,7 +122,7 @@ impl Stage {
 
     /// Runs `kq` with an additional environment variable.
     pub fn kq_with(&self, name: &str, value: impl AsRef<OsStr>, args: &[&str]) -> CommandOutput {
-        CommandOutput::run(self.command(env!("CARGO_BIN_EXE_kq")).env(name, value).args(args))
+        CommandOutput::run(self.command(kq_path()).env(name, value).args(args))
     }
 
     /// Closes the ssh master connections that `kq` has left open.

@@ -2,6 +2,7 @@
 
 use crate::Story;
 use crate::cluster::topology;
+use crate::programs::kq_path;
 use crate::stage::Stage;
 
 pub const STORIES: &[Story] = &[("top_with_hosts", 1, with_hosts)];
@@ -11,7 +12,7 @@ fn with_hosts(stage: &mut Stage) {
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
     stage.kq(&["topic", "create", "-C", "prod", "load", "-p", "2"]).exits_with(0);
     stage.write("lines", &"some words\n".repeat(100_000));
-    let mut producer = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut producer = stage.command(kq_path());
     producer.args(["console-producer", "-C", "prod", "-t", "load", "--file", "lines", "--rate", "200"]);
     let mut producer = producer.spawn().expect("a producer");
     let shown = |topology: &str| {

@@ -4,6 +4,7 @@ use crate::Story;
 use crate::cluster::{pids, topology};
 use crate::load::Load;
 use crate::net::address;
+use crate::programs::kq_path;
 use crate::release::{OWN, next, pack, pack_next};
 use crate::stage::{CommandOutput, Stage};
 use aws_lc_rs::digest::{SHA256, digest};
@@ -21,6 +22,7 @@ pub const STORIES: &[Story] = &[
     ("soak_upgrade_from_0_2", 3, from_second_release),
     ("soak_upgrade_from_0_3", 3, from_third_release),
     ("soak_upgrade_from_0_4", 3, from_fourth_release),
+    ("soak_upgrade_from_0_5", 3, from_fifth_release),
 ];
 
 /// Installs two releases locally and starts a cluster with the first.
@@ -136,6 +138,10 @@ fn from_third_release(stage: &mut Stage) {
 
 fn from_fourth_release(stage: &mut Stage) {
     upgrade_released(stage, "1dddd6ac", "0.4.0");
+}
+
+fn from_fifth_release(stage: &mut Stage) {
+    upgrade_released(stage, "2703051e", "0.5.0");
 }
 
 /// Deploys with the real kq and kqd of a release. Under load, this build then upgrades the cluster, rolls it back,
@@ -260,7 +266,7 @@ fn hooks(stage: &Stage) {
 
 /// Runs kq and kills it after `lines` progress lines. Returns the last of them, or `None` if kq finished earlier.
 fn killed_after(stage: &Stage, lines: usize, args: &[&str]) -> Option<String> {
-    let mut kq = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut kq = stage.command(kq_path());
     let mut kq = kq.args(args).stderr(Stdio::piped()).spawn().expect("kq");
     let said = BufReader::new(kq.stderr.take().expect("stderr is piped")).lines().map_while(Result::ok);
     let said: Vec<String> = said.filter(|line| line.starts_with(['+', ' '])).take(lines).collect();

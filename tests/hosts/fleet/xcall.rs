@@ -1,6 +1,7 @@
 //! `kq xcall`: runs one command on all hosts.
 
 use crate::Story;
+use crate::programs::kq_path;
 use crate::stage::{HANG, Stage};
 use rustix::process::Signal;
 use std::io::{BufRead, BufReader};
@@ -100,7 +101,7 @@ fn ends(stage: &mut Stage) {
     gone(stage, "sleep 4322");
 
     for (signal, code) in [(Signal::INT, Some(130)), (Signal::KILL, None)] {
-        let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
+        let mut command = stage.command(kq_path());
         command.args(["xcall", "-N", "kq[1-2]", "echo up; sleep 4323 & wait"]);
         let mut kq = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("kq");
         let mut lines = BufReader::new(kq.stdout.take().expect("stdout is piped")).lines();
@@ -125,7 +126,7 @@ fn ends(stage: &mut Stage) {
 fn output(stage: &mut Stage) {
     // Nothing reads kq's stdout, so every buffer on the way is full when dd is stopped and reports its byte count.
     let fill = "yes 0123456789abcde | timeout --foreground -s INT 2 dd bs=4096 iflag=fullblock 2>/root/report; true";
-    let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut command = stage.command(kq_path());
     command.args(["xcall", "-N", "kq1", "--no-prefix", fill]);
     let kq = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kq");
     let started = Instant::now();
@@ -191,7 +192,7 @@ fn many(stage: &mut Stage) {
     let names = |port: &u16| format!("Host many{port}\n  HostName {}\n  Port {port}\n", crate::net::address(1));
     stage.write("ssh_config", &(ports.iter().map(names).collect::<String>() + &own));
 
-    let mut command = stage.command(env!("CARGO_BIN_EXE_kq"));
+    let mut command = stage.command(kq_path());
     command.args(["xcall", "-N", "many[2200-2249]", "--no-prefix", "echo here"]);
     let mut kq = command.stdout(Stdio::piped()).spawn().expect("kq");
     let status = std::path::PathBuf::from(format!("/proc/{}/status", kq.id()));
