@@ -6,7 +6,7 @@
 //! - `KQ_FAULT_ROWS=1,3`: rows of the fault matrix (`mixed` for random faults, `all` for every row)
 //! - `KQ_FAULT_RUNS`: runs per row
 //! - `KQ_FAULT_SECONDS`: duration of a run
-//! - `KQ_FAULT_SEED`: the first seed
+//! - `KQ_FAULT_SEED`: the first seed, by default `KQ_FIRST_SEED` or 0
 //! - `KQ_FAULT_AT_ONCE`: concurrent runs
 //! - `KQD_CORES`: the cores of every broker, which otherwise depend on the seed
 //!
@@ -59,7 +59,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// The file to which a run writes its result.
 const VERDICT: &str = "verdict";
@@ -135,12 +135,11 @@ fn plan() -> Result<Plan, String> {
         let row = ROWS.iter().find(|row| row.number == text.trim());
         found.push(row.ok_or_else(|| format!("KQ_FAULT_ROWS: there is no row {text}"))?);
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |age| age.as_secs());
     Ok(Plan {
         rows: found,
         runs: number("KQ_FAULT_RUNS", 4)?,
         seconds: number("KQ_FAULT_SECONDS", 45)?,
-        seed: number("KQ_FAULT_SEED", now)?,
+        seed: number("KQ_FAULT_SEED", number("KQ_FIRST_SEED", 0)?)?,
         at_once: number("KQ_FAULT_AT_ONCE", 2)?.max(1),
     })
 }
