@@ -2,6 +2,9 @@
 
 On its own, the tool would compile all dependencies twice more for each crate. It gets finished descriptions instead,
 which rustdoc makes with the libraries of the tests' build. ARTIFACTS is a file with cargo's messages about that build.
+
+The tool takes minutes to compile and to run, so accepted.txt keeps a digest of the public API that it last accepted.
+With --unchanged in place of the tool, this succeeds if the API and the release are still those.
 """
 import json
 import os
@@ -13,8 +16,11 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from digest import RUSTDOC_FLAGS, PublicApi
+
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = ("kq", "kq-registry", "kqd")
+ACCEPTED = ROOT / "tests/semver/accepted.txt"
 
 
 def libraries(artifacts):
@@ -46,8 +52,8 @@ def describe(package, deps, built, tree, out):
     externs = {dep["name"]: built[dep["pkg"]] for dep in deps if dep["pkg"] in built and dep["pkg"] != package["id"]}
     subprocess.run(
         ["rustdoc", Path(target["src_path"]).relative_to(ROOT), f"--crate-name={target['name']}", "--crate-type=lib",
-         f"--edition={target['edition']}", "-Zunstable-options", "--output-format=json", "--document-private-items",
-         "--document-hidden-items", "--cap-lints=allow", "-o", out, f"-Ldependency={os.environ['KQ_BIN']}/deps",
+         f"--edition={target['edition']}", "-Zunstable-options", "--output-format=json", *RUSTDOC_FLAGS,
+         "--cap-lints=allow", "-o", out, f"-Ldependency={os.environ['KQ_BIN']}/deps",
          *(f"--extern={name}={file}" for name, file in externs.items())],
         cwd=tree, check=True,
         env=os.environ | {"RUSTC_BOOTSTRAP": "1", "KQD_OPT_LEVEL": "3", "CARGO_PKG_VERSION": package["version"]})
@@ -62,23 +68,43 @@ def main(commit, checker, artifacts):
         ["cargo", "metadata", "--locked", "--format-version=1", "--filter-platform=host-tuple"], cwd=ROOT))
     nodes, built = {node["id"]: node for node in metadata["resolve"]["nodes"]}, libraries(Path(artifacts))
     packages = {package["name"]: package for package in metadata["packages"]}
-    status = 0
-    with tempfile.TemporaryDirectory() as released, ThreadPoolExecutor() as pool:
+    with tempfile.TemporaryDirectory() as released, ThreadPoolExecutor(os.cpu_count()) as pool:
         subprocess.run(["tar", "-xC", released], input=archive.stdout, check=True)
+
+        def describe_all(tree, label):
+            jobs = {}
+            for name in PACKAGES:
+                deps = nodes[packages[name]["id"]]["deps"]
+                source = tree
+                if name == "kqd":
+                    connect = packages["kq-connect"]["id"]
+                    deps = [dep for dep in deps if dep["pkg"] != connect] + nodes[connect]["deps"]
+                    source = inline_connect(tree, Path(released, f"inlined-{label}"))
+                jobs[name] = pool.submit(describe, packages[name], deps, built, source, Path(released, label))
+            return jobs
+
+        new = describe_all(ROOT, "new")
+        digests = f"release {commit}\n"
+        for name, job in new.items():
+            digests += f"{name} {PublicApi(json.loads(job.result().read_bytes())).digest()}\n"
+        if checker == "--unchanged":
+            if ACCEPTED.read_text() != digests:
+                sys.exit(f"the public API is not the one in {ACCEPTED.relative_to(ROOT)}, so it is checked again")
+            print(f"the public API is the one that cargo-semver-checks has accepted against {commit}")
+            return
+
+        old = describe_all(Path(released), "old")
+        status = 0
         for name in PACKAGES:
             print(f"-- {name}", flush=True)
-            package = packages[name]
-            deps, trees = nodes[package["id"]]["deps"], {"old": Path(released), "new": ROOT}
-            if name == "kqd":
-                connect = packages["kq-connect"]["id"]
-                deps = [dep for dep in deps if dep["pkg"] != connect] + nodes[connect]["deps"]
-                trees = {age: inline_connect(tree, Path(released, f"inlined-{age}")) for age, tree in trees.items()}
-            old, new = [pool.submit(describe, package, deps, built, tree, Path(released, out))
-                        for out, tree in trees.items()]
-            # By their versions alone, 0.5.0 would be allowed to break 0.4.0.
+            # By their versions alone, 0.6.0 would be allowed to break 0.5.0.
             status |= subprocess.call([checker, "semver-checks", "--release-type=minor", "--baseline-rustdoc",
-                                       old.result(), "--current-rustdoc", new.result()])
-    sys.exit(status != 0)
+                                       old[name].result(), "--current-rustdoc", new[name].result()])
+    if status != 0:
+        sys.exit(1)
+    if ACCEPTED.read_text() != digests:
+        ACCEPTED.write_text(digests)
+        print(f"wrote {ACCEPTED.relative_to(ROOT)} (hint: commit it, so that the gate need not compile the tool)")
 
 
 if __name__ == "__main__":
