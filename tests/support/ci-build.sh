@@ -5,3 +5,6 @@ if [ -n "${CI:-}" ]; then
   export CARGO_INCREMENTAL=0
   if command -v clippy-driver >/dev/null; then export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/ci-rustc; fi
 fi
+# Tests that mostly wait for processes run at least four at a time, even on fewer cores.
+# shellcheck disable=SC2034 # Both scripts use it.
+WAITING_THREADS=${RUST_TEST_THREADS:-$(($(nproc) > 4 ? $(nproc) : 4))}

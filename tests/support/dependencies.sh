@@ -34,6 +34,7 @@ system_packages() {
   if wants fleet bench portable; then
     [ -x /usr/sbin/sshd ] || need openssh-server "is what the test hosts are reached by"
     command -v ssh >/dev/null || need openssh-client "is what kq reaches hosts with"
+    command -v strip >/dev/null || need binutils "makes the programs smaller for the test hosts"
     command -v sudo >/dev/null || need sudo "lets who is not root on a host set kqd up there"
     [ -x /usr/sbin/cron ] || need cron "starts kqd with a host that has no systemd"
     [ -x /lib/systemd/systemd ] || need systemd "runs the hosts that have it"
@@ -57,7 +58,7 @@ system_packages() {
   if wants clients || { wants hosts && [[ ",${KQ_FAULT_ROWS:-}," =~ ,(all|25), ]]; }; then
     compgen -G '/usr/lib/*/faketime/libfaketime.so.1' >/dev/null || need libfaketime "shifts a broker's or a KDC's clock"
   fi
-  if wants hosts fleet bench portable; then
+  if wants hosts fleet upgrade bench portable; then
     PATH=$PATH:/usr/sbin:/sbin command -v tc >/dev/null || need iproute2 "makes the hosts' network"
     command -v unshare >/dev/null || need util-linux "keeps the hosts' network to itself"
   fi
@@ -244,7 +245,7 @@ downloads() {
     [ -z "${KQ_SOAK:-}" ] || hash kube-apiserver kubectl etcd actionlint docker-compose 2>/dev/null || tool kubernetes "$KUBERNETES"
   fi
   if [ ${#MISSING[@]} = 0 ] && wants portable; then tool sysroots 2.17; fi
-  if [ ${#MISSING[@]} = 0 ] && wants semver; then tool cargo-semver-checks "$CARGO_SEMVER_CHECKS"; fi
+  if [ ${#MISSING[@]} = 0 ] && wants semver && [ -n "${KQ_SOAK:-}" ]; then tool cargo-semver-checks "$CARGO_SEMVER_CHECKS"; fi
 }
 
 prepare() {
