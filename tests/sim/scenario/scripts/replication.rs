@@ -191,9 +191,7 @@ pub fn first_read(scenario: Scenario) -> Result<(), String> {
     play(scenario, "log.scrub.bytes.per.second=0\n", |cluster, Roles { first, lags, last }| {
         cluster.write_for(100);
         cluster.advance(cluster.now + 100);
-        cluster.request_shutdown(first);
-        // The broker may be down for only a few milliseconds. One that does not stop is killed.
-        cluster.stop_when("the broker does not stop", |cluster| cluster.hosts[first].process.is_none());
+        cluster.shut_down(first);
         cluster.faults.victim = first;
         let host = &mut cluster.hosts[first];
         (host.has_lost_data, host.must_notice_damage) = (true, true);
@@ -214,6 +212,10 @@ pub fn first_read(scenario: Scenario) -> Result<(), String> {
             cluster.add_client(AnyClient::Consumer(Consumer::new(0, 0, true).starting_at(partition_id, base)));
         }
         cluster.write_for(300);
+
+        // Another replica leads during each repair, so some damage may not have been read. The scrub must find that.
+        cluster.hosts[first].extra_settings = "";
+        cluster.shut_down(first);
     })
 }
 

@@ -42,6 +42,12 @@ impl Cluster {
         }
     }
 
+    /// Returns while the broker is down, which may be for only a few milliseconds. One that does not stop is killed.
+    pub(super) fn shut_down(&mut self, host: usize) {
+        self.request_shutdown(host);
+        self.stop_when("the broker does not stop", |cluster| cluster.hosts[host].process.is_none());
+    }
+
     pub(super) fn hold_fetch_responses(&mut self, leader: usize, follower: usize) {
         self.impose(Condition::HeldFetchResponses((leader, follower)), FOREVER_MS);
     }
