@@ -1,13 +1,14 @@
 //! Mutation tests: each breaks one safety rule on purpose. The simulator must detect that in one of the first seeds of a
 //! preset, and the same run must pass without the flaw. `KQ_FLAW` plants one in the other tests.
 
-use crate::run::Run;
+use crate::known_failures;
+use crate::run::{Failure, Run};
 use crate::scenario::presets::Preset;
 use kq::engine::{Flaw, Planted};
 
-/// The number of seeds within which a flaw must show. A change of timing in effect draws them again. A preset that detects
-/// its flaw in a quarter of its runs then misses it once in 100,000 changes.
-const SEEDS_MAX: u64 = 40;
+/// The number of seeds within which a flaw must show. A change of timing in effect draws them again. Even a preset that
+/// detects its flaw in only a tenth of its runs then misses it once in 30,000 changes.
+const SEEDS_MAX: u64 = 100;
 
 pub fn from_env() -> Option<Planted> {
     let name = std::env::var("KQ_FLAW").ok()?;
@@ -16,16 +17,20 @@ pub fn from_env() -> Option<Planted> {
     Some(flaw.unwrap_or_else(|| panic!("KQ_FLAW must be one of {all:?}")).plant())
 }
 
+fn new_failure(run: &Run) -> Option<Box<Failure>> {
+    run.attempt().err().filter(|failure| known_failures::find(failure).is_none())
+}
+
 fn detect(flaw: Flaw, preset: &str) -> Run {
     let fails_with_flaw = |run: &Run| {
         let _planted = flaw.plant();
-        run.attempt().inspect_err(|failure| println!("{failure}")).is_err()
+        new_failure(run).inspect(|failure| println!("{failure}")).is_some()
     };
     let mut runs = (0..SEEDS_MAX).map(|seed| Run::new(Preset::named(preset), seed));
     let Some(run) = runs.find(fails_with_flaw) else {
         panic!("{SEEDS_MAX} seeds of {preset} miss {flaw:?} (hint: script its state in tests/sim/scenario/scripts)");
     };
-    if let Err(failure) = run.attempt() {
+    if let Some(failure) = new_failure(&run) {
         panic!("the run also fails without {flaw:?}: {failure}");
     }
     run

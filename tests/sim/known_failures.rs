@@ -1,6 +1,7 @@
 //! The faults of the product that the simulation finds and that are not fixed yet. A run that fails in one of these ways
 //! is counted, and fails no test. The fix of a fault removes its entry.
 
+use crate::checks::exemptions::Exemption;
 use crate::coverage::Counter;
 use crate::run::{Failure, Run};
 
@@ -17,7 +18,12 @@ pub struct Known {
     signs: &'static [&'static str],
 }
 
-const KNOWN: &[Known] = &[];
+const KNOWN: &[Known] = &[Known {
+    name: "a share group is described with the start offset of a log that has lost records",
+    run: "lost-jobs:100",
+    after: &[Counter::Exempt(Exemption::PageCacheLoss)],
+    signs: &["before the first delivery after a loss"],
+}];
 
 pub fn find(failure: &Failure) -> Option<&'static Known> {
     KNOWN.iter().find(|known| {

@@ -152,7 +152,8 @@ impl Cluster {
 
     /// The first violation.
     pub fn result(&self) -> Result<(), String> {
-        self.oracle.violation.clone().map_or(Ok(()), Err)
+        let violation = self.oracle.violation.as_ref().or(self.oracle.shares.stale_description.as_ref());
+        violation.cloned().map_or(Ok(()), Err)
     }
 
     pub fn trace(&self, line: impl FnOnce() -> String) {
