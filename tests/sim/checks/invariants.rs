@@ -33,6 +33,8 @@ pub struct InvariantChecker {
     /// Id of the offsets topic.
     offsets: Option<TopicId>,
     last: Option<Observation>,
+    /// The partitions in the last observation.
+    partitions: Vec<PartitionView>,
     /// Description of a leaderless or under-replicated partition in the last observation.
     broken: String,
 }
@@ -62,7 +64,7 @@ impl InvariantChecker {
     }
 
     /// Records and checks the observer's Metadata response.
-    pub fn record_observation(&mut self, view: &MetadataView) -> Result<(), String> {
+    pub fn record_observation(&mut self, view: MetadataView) -> Result<(), String> {
         let is_replicated = view.partitions.iter().all(|partition| partition.isr.len() == 3);
         let replicas = view.partitions.iter().flat_map(|partition| partition.replicas.iter().copied());
         self.replicated_on = is_replicated.then(|| replicas.collect());
@@ -79,7 +81,14 @@ impl InvariantChecker {
         let in_sync = broken.is_none() && !view.partitions.iter().any(is_old);
         let smallest_isr = view.partitions.iter().map(|partition| partition.isr.len()).min().unwrap_or(0);
         self.last = Some(Observation { asked_at: view.asked_at, brokers: view.brokers, in_sync, smallest_isr });
-        view.partitions.iter().try_for_each(|state| self.check_leader(state))
+        view.partitions.iter().try_for_each(|state| self.check_leader(state))?;
+        self.partitions = view.partitions;
+        Ok(())
+    }
+
+    /// A partition's state in the last observation.
+    pub fn observed(&self, partition_id: PartitionId) -> Option<&PartitionView> {
+        self.partitions.iter().find(|state| (state.id, state.partition) == partition_id)
     }
 
     pub fn last(&self) -> Option<Observation> {

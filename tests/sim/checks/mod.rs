@@ -5,12 +5,14 @@
 //! 3. Service and its usual latency return while a fault lasts ([`service`]).
 //! 4. Health is not good while service is out, and becomes good after the faults.
 //! 5. Memory, files and objects do not leak ([`leaks`]).
+//! 6. Load alone causes no automatic action ([`marks`]).
 
 mod bucket;
 pub mod exemptions;
 pub mod groups;
 pub mod invariants;
 mod leaks;
+mod marks;
 pub mod oracle;
 mod removal;
 mod service;
@@ -33,7 +35,7 @@ impl Cluster {
         self.await_service("after all faults healed");
         // After a restart under load, an unclean election may lose acknowledged records, as the setting allows.
         let is_unclean = self.topics.iter().any(|topic| topic.config("unclean.leader.election.enable").is_some());
-        if self.scenario.stream("restart").one_in(3) && !is_unclean {
+        if self.scenario.stream("restart").one_in(3) && !is_unclean && !self.oracle.is_fault_free {
             self.await_whole();
             self.restart_all();
             self.await_service("after all nodes restarted");

@@ -3,7 +3,7 @@
 use super::Part::{self, *};
 use super::Scenario;
 use super::parts::DESTRUCTIVE;
-use super::scripts::{bucket, coordinators, replication, storage};
+use super::scripts::{bucket, coordinators, load, replication, storage};
 use crate::operators::mirror::failback;
 use kq::types::Millis;
 
@@ -38,6 +38,11 @@ const fn preset(
 
 const fn script(preset: Preset, run: fn(Scenario) -> Result<(), String>) -> Preset {
     Preset { run, ..preset }
+}
+
+/// The bandwidths of these scripts are chosen for the default timeouts, so they must not draw [`RandomSettings`].
+const fn load_script(preset: Preset, run: fn(Scenario) -> Result<(), String>) -> Preset {
+    Preset { run, pace: load::PACE, ..preset }
 }
 
 const GROUPS: Preset = script(
@@ -127,6 +132,10 @@ pub const PRESETS: &[Preset] = &[
     ),
     script(preset("late-batches", &[OneBroker, Transactions], &[NODE], 50), coordinators::late_batches),
     script(preset("moving-tasks", &[OneBroker, StreamsGroup], &[NODE], 50), coordinators::moving_tasks),
+    load_script(preset("backfill", &[], &[&[SpareCores, DedicatedControllers]], 40), load::backfill),
+    load_script(preset("bulk-load", &[DedicatedControllers], &[&[SpareCores, OneBroker]], 40), load::bulk_load),
+    load_script(preset("catch-up", &[], &[&[SpareCores, DedicatedControllers]], 40), load::catch_up),
+    load_script(preset("handover", &[SpareBrokers], &[&[SpareCores, DedicatedControllers]], 20), load::handover),
     // These two simulate one layer alone, and take only the seed from the scenario.
     script(preset("quorum", &[], &[], 1), |scenario| crate::quorum::run(scenario.seed)),
     script(preset("write-ahead", &[], &[], 50), |scenario| crate::write_ahead::run(scenario.seed)),

@@ -41,6 +41,15 @@ pub struct Consumer {
     fetches: u64,
     /// The offset that was last rejected as out of range.
     out_of_range: Option<Offset>,
+    backfill: Option<Backfill>,
+}
+
+/// Makes a consumer read old records repeatedly in large fetches, for as long as the clients are busy.
+#[derive(Clone, Copy)]
+pub struct Backfill {
+    /// The offset at which the consumer returns to the start of the log.
+    pub end: Offset,
+    pub fetch_bytes: i32,
 }
 
 /// The final read of a whole partition.
@@ -69,11 +78,16 @@ impl Consumer {
             leaders_change,
             fetches: 0,
             out_of_range: None,
+            backfill: None,
         }
     }
 
     pub fn starting_at(self, partition_id: Option<PartitionId>, offset: Offset) -> Consumer {
         Consumer { partition_id, offset: Some(offset), ..self }
+    }
+
+    pub fn backfilling(self, backfill: Backfill) -> Consumer {
+        Consumer { backfill: Some(backfill), ..self }
     }
 
     /// Starts the final read.
@@ -210,6 +224,10 @@ impl Client for Consumer {
             self.asked = Some(ConsumerRequest::End(known));
             return;
         }
+        self.backfill = self.backfill.filter(|_| cx.busy);
+        if let Some(backfill) = self.backfill {
+            self.offset = self.offset.filter(|offset| *offset < backfill.end);
+        }
         match self.offset {
             None => {
                 let deleted = cx.oracle.partitions.get(&partition_id).map_or(0, |known| known.trimmed_to);
@@ -217,10 +235,15 @@ impl Client for Consumer {
                 self.asked = Some(ConsumerRequest::Start(deleted));
             }
             Some(offset) => {
+                let partition_max_bytes = match self.backfill {
+                    Some(backfill) => backfill.fetch_bytes,
+                    None if self.audit.is_some() => 1 << 20,
+                    None => 1 + cx.rng.below(3000),
+                };
                 let partition = FetchPartition {
                     partition: partition_id.1,
                     fetch_offset: offset,
-                    partition_max_bytes: if self.audit.is_some() { 1 << 20 } else { 1 + cx.rng.below(3000) },
+                    partition_max_bytes,
                     ..Default::default()
                 };
                 let topic = FetchTopic { topic_id: partition_id.0, partitions: vec![partition], ..Default::default() };

@@ -51,6 +51,12 @@ pub struct Producer {
     pub latency_sum_ms: Millis,
     /// Limits the number of different keys, and makes one of them null.
     pub keys: Option<usize>,
+    /// Bytes added to each key. Padded batches are not compressed.
+    pub padding_bytes: usize,
+    /// The size of the acknowledged batches.
+    pub acked_bytes: usize,
+    /// The producer stops once this many bytes are acknowledged.
+    pub total_bytes: Option<usize>,
 }
 
 impl Producer {
@@ -80,6 +86,9 @@ impl Producer {
             acked: 0,
             latency_sum_ms: 0,
             keys: None,
+            padding_bytes: 0,
+            acked_bytes: 0,
+            total_bytes: None,
         }
     }
 
@@ -94,11 +103,11 @@ impl Producer {
     }
 
     fn fresh(&mut self, cx: &mut Cx<'_>, partition_id: PartitionId) -> Batch {
-        let codec = if cx.rng.one_in(4) { Codec::Lz4 } else { Codec::None };
+        let codec = if cx.rng.one_in(4) && self.padding_bytes == 0 { Codec::Lz4 } else { Codec::None };
         let mut builder = Builder::new(codec, None);
         let mut values = Vec::new();
         for _ in 0..=cx.rng.below(3) {
-            let key = vec![b'.'; cx.rng.below(self.keys.unwrap_or(120))];
+            let key = vec![b'.'; self.padding_bytes + cx.rng.below(self.keys.unwrap_or(120))];
             let value = format!("{}:{}:{}", self.id, self.next_value, key.len());
             self.next_value += 1;
             cx.oracle.sending(partition_id, &value);
@@ -156,6 +165,7 @@ impl Producer {
         let code = ErrorCode::from_code(part.error_code);
         cx.wrong_node |= verdict(code) == Verdict::Elsewhere;
         self.acked += u64::from(code.is_none());
+        self.acked_bytes += if code.is_none() { batch.bytes.len() } else { 0 };
         self.latency_sum_ms += if code.is_none() { cx.now - batch.created_at } else { 0 };
         match code {
             ErrorCode::None => cx.oracle.acked(batch.partition_id, part.base_offset, &batch.values, self.acks),
@@ -225,6 +235,7 @@ impl Client for Producer {
             }
             let batch = match self.queue.pop_front() {
                 Some(batch) => batch,
+                None if self.total_bytes.is_some_and(|total| self.acked_bytes >= total) => break,
                 None if cx.busy && Some(partition_id) == cx.partition_id(self.topic, self.partition) => {
                     self.fresh(cx, partition_id)
                 }

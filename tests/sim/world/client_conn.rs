@@ -375,7 +375,7 @@ impl Cluster {
         act(client.client(), &mut cx);
         let (frames, wake_in, hang_up, elsewhere) = (cx.frames, cx.wake_in, cx.hang_up, cx.wrong_node);
         if let AnyClient::Observer(observer) = client
-            && let Some(Err(what)) = observer.take_view().map(|view| self.invariants.record_observation(&view))
+            && let Some(Err(what)) = observer.take_view().map(|view| self.invariants.record_observation(view))
         {
             self.oracle.violated(what);
         }

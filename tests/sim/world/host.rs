@@ -3,6 +3,7 @@
 use super::bucket::RemoteJobs;
 use super::client_conn::AnyClient;
 use super::storage::Storage;
+use super::volume::Volume;
 use super::{Cluster, Event};
 use crate::checks::exemptions::Exemption;
 use crate::checks::oracle::Durability;
@@ -64,7 +65,11 @@ pub struct Host {
     pub disks: Vec<MemoryDisk>,
     /// Directory ids (KIP-858). A replacement disk gets a new id.
     pub disk_ids: Vec<Uuid>,
+    /// The bandwidth of each disk from the next start on. `None` is unlimited.
+    pub disk_bytes_per_ms: Option<u64>,
     pub process: Option<Process>,
+    /// The operator keeps the node from starting.
+    pub stays_down: bool,
     /// Offset of the host's clock from simulation time, in milliseconds.
     pub skew_ms: Millis,
     /// The process is paused (SIGSTOP) until this time.
@@ -128,7 +133,9 @@ impl Host {
             role: scenario.roles[h],
             disks: (0..scenario.dirs[h]).map(|_| new_disk()).collect(),
             disk_ids: (0..scenario.dirs[h]).map(|_| new_id(rng)).collect(),
+            disk_bytes_per_ms: None,
             process: None,
+            stays_down: false,
             skew_ms: if scenario.has(Part::SkewedClocks) { skew_ms } else { 0 },
             paused_until: 0,
             damage_at_stop: None,
@@ -195,7 +202,7 @@ fn new_id(rng: &mut Rng) -> Uuid {
 impl Cluster {
     /// Starts a process unless one is running.
     pub fn start(&mut self, h: usize) {
-        if self.hosts[h].process.is_some() || self.is_recovering {
+        if self.hosts[h].process.is_some() || self.hosts[h].stays_down || self.is_recovering {
             return;
         }
         self.trace(|| format!("n{} starts", h + 1));
@@ -225,7 +232,7 @@ impl Cluster {
     }
 
     /// Loads the directories and builds the node, as kqd does.
-    fn assemble(&mut self, h: usize) -> DiskResult<(Engine, StorageManager<MemoryDisk>)> {
+    fn assemble(&mut self, h: usize) -> DiskResult<(Engine, StorageManager<Volume>)> {
         let host = &mut self.hosts[h];
         let text = self.scenario.properties(h, host.incarnation) + host.extra_settings;
         let known = host.settings.take().filter(|(former, _)| *former == text);
@@ -252,13 +259,14 @@ impl Cluster {
                 (_, _, unusable_dirs) = (disks.pop(), config.log_dirs.ids.pop(), real_paths[1..].to_vec());
             }
         }
+        let volumes: Vec<Volume> = disks.iter().map(|disk| Volume::new(disk.clone(), host.disk_bytes_per_ms)).collect();
         let mut dirs = Vec::new();
-        for ((disk, path), directory_id) in disks.iter().cloned().zip(&real_paths).zip(config.log_dirs.ids.clone()) {
+        for ((disk, path), directory_id) in volumes.iter().cloned().zip(&real_paths).zip(config.log_dirs.ids.clone()) {
             let meta = MetaProperties { cluster_id: cluster_id.to_text(), node_id: settings.node_id, directory_id };
             let new_meta = Some(meta).filter(|_| disk.open(META_PROPERTIES).is_err());
             disk.guard_syncs();
             let (has_run, accepts_damage) = (new_meta.is_none(), config.accepts_lost_logs || has_peers(&settings));
-            match LogDir::load_with(path.clone(), disk, new_meta, &disks, accepts_damage) {
+            match LogDir::load_with(path.clone(), disk, new_meta, &volumes, accepts_damage) {
                 Err(error) if !dirs.is_empty() && has_run && error.kind != DiskErrorKind::Damaged => {
                     config.log_dirs.ids.retain(|id| *id != directory_id);
                     unusable_dirs.push(path.clone());

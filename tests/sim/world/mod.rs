@@ -5,9 +5,11 @@ pub mod bucket;
 pub mod client_conn;
 mod ensemble;
 pub mod host;
+pub mod links;
 pub mod net;
 mod step;
 pub mod storage;
+mod volume;
 
 use crate::checks::invariants::InvariantChecker;
 use crate::checks::oracle::Oracle;
@@ -24,6 +26,7 @@ use host::Host;
 use kq::engine::Input;
 use kq::event::{ZkEvent, ZkRequest};
 use kq::types::{Millis, Uuid};
+use links::Links;
 use net::{Conn, Direction, Packet};
 use std::collections::{BTreeMap, VecDeque};
 use storage::StorageEvent;
@@ -42,6 +45,7 @@ pub const SETTLE_MS_MAX: Millis = 6_000;
 pub const FOREVER_MS: Millis = 100_000_000;
 
 pub enum Event {
+    Transmit,
     Arrive { conn: u64, way: Direction, packet: Packet },
     Release { conn: u64, way: Direction },
     Stuck { conn: u64, since: Millis },
@@ -81,6 +85,8 @@ pub struct Cluster {
     pub brokers: usize,
     pub conns: BTreeMap<u64, Conn>,
     next_conn: u64,
+    /// `None` if the bandwidth of the network is unlimited.
+    pub links: Option<Links>,
     /// Responses that have arrived on connections from outside. `None` is the end of a connection.
     pub outbox: BTreeMap<u64, VecDeque<Option<Vec<u8>>>>,
     zookeeper: Option<SimZooKeeper>,
@@ -121,6 +127,7 @@ impl Cluster {
             brokers,
             conns: BTreeMap::new(),
             next_conn: 0,
+            links: None,
             outbox: BTreeMap::new(),
             zookeeper: scenario.has(Part::ZooKeeper).then(|| SimZooKeeper::new(brokers, session_ms)),
             store: scenario.has(Part::Bucket).then(SimStore::default),
@@ -271,6 +278,7 @@ impl Cluster {
 
     fn handle_event(&mut self, event: Event) {
         match event {
+            Event::Transmit => self.transmit(),
             Event::Arrive { conn, way, packet } => self.arrive(conn, way, packet),
             Event::Release { conn, way } => self.release(conn, way),
             Event::Stuck { conn, since } => self.stuck(conn, since),

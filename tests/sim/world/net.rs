@@ -33,7 +33,7 @@ pub enum Initiator {
 }
 
 /// Direction within a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Direction {
     /// To the accepting node.
     ToServer,
@@ -73,6 +73,13 @@ pub struct Conn {
     stuck_since: Option<Millis>,
     /// Packets in this direction were lost, and its receiver has not detected the disconnect yet.
     has_gap: [bool; 2],
+}
+
+impl Packet {
+    /// The size of the payload, in bytes.
+    pub fn size(&self) -> usize {
+        if let Packet::Frame(frame) = self { frame.len() } else { 0 }
+    }
 }
 
 impl Conn {
@@ -167,8 +174,13 @@ impl Cluster {
     /// Sends a packet.
     pub fn post(&mut self, id: u64, way: Direction, packet: Packet) {
         let Some(conn) = self.conns.get(&id) else { return };
-        let bytes = if let Packet::Frame(frame) = &packet { frame.len() } else { 0 };
-        let (latency_ms, transfer_ms) = self.faults.delay_ms(self.link(conn, way), bytes);
+        self.enqueue(id, way, self.link(conn, way), packet);
+    }
+
+    /// Schedules the arrival of a packet that has left its sender.
+    pub(super) fn propagate(&mut self, id: u64, way: Direction, packet: Packet) {
+        let Some(conn) = self.conns.get(&id) else { return };
+        let (latency_ms, transfer_ms) = self.faults.delay_ms(self.link(conn, way), packet.size());
         let queued_ms = if transfer_ms > 0 { (conn.last_at[way as usize] - self.now).max(0) } else { 0 };
         let ms = (queued_ms + transfer_ms).min(BACKLOG_MS_MAX).max(self.rng.below(4) + latency_ms);
         self.post_after(id, way, packet, ms);

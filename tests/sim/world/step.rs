@@ -61,6 +61,7 @@ impl Cluster {
             match process.store.submit(now, effect) {
                 Some(Effect::Note { message, .. }) => {
                     coverage::log_message(&message);
+                    self.oracle.check_log_message(h, &message);
                     process.misses_logs |= message.contains("--accept-lost-logs");
                     if Exemption::UnrecordedEpoch.when(message.contains("cannot record new leader epochs")) {
                         self.invariants.forget_batches();
@@ -130,6 +131,7 @@ impl Cluster {
             process.store.set_ready(process.node.status().is_ready());
             for (level, message) in process.store.manager.output().log_events.drain(..) {
                 coverage::log_message(&message);
+                self.oracle.check_log_message(h, &message);
                 self.oracle.trace(|| format!("{} n{} {level:?}: {message}", self.now, h + 1));
             }
             if process.store.manager.all_dirs_offline() {

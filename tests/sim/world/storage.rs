@@ -2,6 +2,7 @@
 //! after another, so a crash can fall between any two jobs or between a job and its completion. Where
 //! writes are jobs too, those of different logs run and complete in any order.
 
+use super::volume::Volume;
 use crate::checks::oracle::PartitionId;
 use crate::rng::Rng;
 use crate::workloads::client::frame;
@@ -10,11 +11,10 @@ use kq::engine::Engine;
 use kq::engine::{Effect, Input};
 use kq::event::LogName;
 use kq::log::DiskFile;
-use kq::log::memory::MemoryDisk;
 use kq::record::{batches, check};
 use kq::storage::{Job, JobResult, Pass, StorageManager, Worker};
 use kq::types::{Epoch, FileRange, LogId, META_LOG, Millis, Offset};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::path::PathBuf;
 
@@ -24,8 +24,10 @@ const WRITE_STALL_MS: Millis = 25;
 pub enum StorageEvent {
     /// A worker takes its next job.
     Run(Worker),
-    Write(Box<Job<MemoryDisk>>),
-    Complete(Box<JobResult<MemoryDisk>>),
+    Write(Box<Job<Volume>>),
+    /// A limited volume has transferred the bytes that a worker's job has synced.
+    Transferred(Worker, Box<JobResult<Volume>>),
+    Complete(Box<JobResult<Volume>>),
     Tick,
 }
 
@@ -62,11 +64,17 @@ pub struct Content {
 
 /// The storage of one run of a node.
 pub struct Storage {
-    pub manager: StorageManager<MemoryDisk>,
+    pub manager: StorageManager<Volume>,
     pass: Pass<'static>,
-    queues: BTreeMap<Worker, VecDeque<Job<MemoryDisk>>>,
-    finished: Vec<JobResult<MemoryDisk>>,
-    finished_writes: Vec<JobResult<MemoryDisk>>,
+    queues: BTreeMap<Worker, VecDeque<Job<Volume>>>,
+    finished: Vec<JobResult<Volume>>,
+    finished_writes: Vec<JobResult<Volume>>,
+    /// Each volume, and the time in microseconds at which its queued transfers end.
+    volumes: Vec<(Volume, u64)>,
+    /// The workers that wait for a transfer.
+    blocked: BTreeSet<Worker>,
+    /// Events that wait for a transfer, with their times on the node's clock.
+    delayed: Vec<(Millis, StorageEvent)>,
     completed_at: Millis,
     tick_at: Option<Millis>,
     names: BTreeMap<LogId, LogName>,
@@ -80,13 +88,16 @@ fn path_of(dir: usize) -> PathBuf {
 }
 
 impl Storage {
-    pub fn new(manager: StorageManager<MemoryDisk>) -> Storage {
+    pub fn new(manager: StorageManager<Volume>) -> Storage {
         Storage {
+            volumes: manager.disks().into_iter().map(|volume| (volume, 0)).collect(),
             manager,
             pass: Pass::default(),
             queues: BTreeMap::new(),
             finished: Vec::new(),
             finished_writes: Vec::new(),
+            blocked: BTreeSet::new(),
+            delayed: Vec::new(),
             completed_at: 0,
             tick_at: None,
             names: BTreeMap::new(),
@@ -136,7 +147,7 @@ impl Storage {
 
     /// Returns the new events with their times. `now` is the world's time; the node's clock is `skew_ms` ahead.
     pub fn schedule(&mut self, now: Millis, skew_ms: Millis, rng: &mut Rng) -> Vec<(Millis, StorageEvent)> {
-        let mut events = Vec::new();
+        let mut events: Vec<_> = self.delayed.drain(..).map(|(at, event)| (at - skew_ms, event)).collect();
         for job in self.manager.output().jobs.drain(..) {
             if job.as_write().is_some() {
                 let delay_end = if rng.one_in(50) { WRITE_STALL_MS } else { 2 };
@@ -173,6 +184,7 @@ impl Storage {
 
     pub fn handle(&mut self, now: Millis, event: StorageEvent, rng: &mut Rng) {
         match event {
+            StorageEvent::Run(worker) if self.blocked.contains(&worker) => self.delayed.push((now + 1, event)),
             StorageEvent::Run(worker) => {
                 let queue = self.queues.get_mut(&worker).expect("a queue");
                 let job = match worker {
@@ -181,7 +193,11 @@ impl Storage {
                     // These have several threads, so any queued job may be the next to finish.
                     _ => queue.remove(rng.below(queue.len() as i64) as usize),
                 };
-                self.finished.push(job.expect("a job").run());
+                self.run_job(now, worker, job.expect("a job"));
+            }
+            StorageEvent::Transferred(worker, result) => {
+                self.blocked.remove(&worker);
+                self.finished.push(*result);
             }
             StorageEvent::Write(job) => self.finished_writes.push(job.run()),
             StorageEvent::Complete(result) => self.manager.complete(now, *result),
@@ -189,6 +205,28 @@ impl Storage {
                 self.tick_at = None;
                 self.manager.tick(now);
             }
+        }
+    }
+
+    /// Runs a job. Its result waits until the bytes that it has synced are transferred, after those of earlier jobs.
+    fn run_job(&mut self, now: Millis, worker: Worker, job: Job<Volume>) {
+        let before_us: Vec<u64> = self.volumes.iter().map(|(volume, _)| volume.transfer_us()).collect();
+        let result = job.run();
+
+        let mut done_at = now;
+        for ((volume, idle_at_us), before_us) in self.volumes.iter_mut().zip(before_us) {
+            let transfer_us = volume.transfer_us() - before_us;
+            if transfer_us > 0 {
+                *idle_at_us = (*idle_at_us).max(now as u64 * 1_000) + transfer_us;
+                done_at = done_at.max((*idle_at_us / 1_000) as Millis);
+            }
+        }
+
+        if done_at == now {
+            self.finished.push(result);
+        } else {
+            self.blocked.insert(worker);
+            self.delayed.push((done_at, StorageEvent::Transferred(worker, Box::new(result))));
         }
     }
 

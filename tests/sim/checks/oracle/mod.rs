@@ -83,6 +83,8 @@ pub struct Oracle {
     gone: BTreeSet<TopicId>,
     /// Leaders change, so only acks=all guarantees durability.
     replicated: bool,
+    /// The run has no fault, so records with `acks=1` must stay too, and nothing may be marked automatically.
+    pub is_fault_free: bool,
     /// The first violation.
     pub violation: Option<String>,
     /// Begins the lines of the trace, if the run has several clusters.
@@ -204,7 +206,7 @@ impl Oracle {
         let durability = self.topics.get(&partition_id.0).map(|(durability, _)| *durability);
         let Some(known) = self.partitions.get_mut(&partition_id) else { return };
         self.acks += values.len() as u64;
-        if self.replicated && acks != -1 {
+        if self.replicated && acks != -1 && !self.is_fault_free {
             return;
         }
         for (offset, value) in (base_offset..).zip(values) {

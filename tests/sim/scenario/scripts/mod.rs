@@ -5,6 +5,7 @@
 
 pub mod bucket;
 pub mod coordinators;
+pub mod load;
 pub mod replication;
 mod steps;
 pub mod storage;
