@@ -10,8 +10,10 @@ use crate::event::{Level, QueryResult, Read, StorageQuery};
 use crate::record::batch;
 use crate::types::{LogId, Millis, Offset, Partition};
 
-/// Maximum size of one read. Other work runs between reads.
-const LOAD_BYTES_MAX: i32 = 1 << 20;
+/// The size of the reads of all loading partitions together, because one pass of the event loop may replay them all.
+const LOAD_BYTES_MAX: usize = 256 << 10;
+/// The smallest share of one partition.
+const LOAD_BYTES_MIN: usize = 4 << 10;
 /// Initial backoff after a failed load. It doubles with each failure.
 const LOAD_BACKOFF_MS_MIN: Millis = 1_000;
 /// Maximum backoff after a failed load.
@@ -62,6 +64,11 @@ impl<S: Shard> CoordinatorRuntime<S> {
 
     /// Reads the next chunk, up to the high watermark.
     pub(super) fn continue_load(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, partition: Partition) {
+        if self.partitions.get(&partition).is_none_or(|state| state.load.is_none()) {
+            return;
+        }
+        let loading = self.partitions.values().filter(|state| state.load.is_some()).count();
+        let share = (LOAD_BYTES_MAX / loading).max(LOAD_BYTES_MIN) as i32;
         let Some(state) = self.partitions.get_mut(&partition) else { return };
         let Some(load) = state.load.as_mut().filter(|load| !load.is_reading && load.retry_at.is_none()) else { return };
         let Ok(leader) = replicas.leader_at(state.log, -1) else { return };
@@ -87,7 +94,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
             self.loaded.push(partition);
         } else if load.next < upto {
             load.is_reading = true;
-            let max_bytes = S::load_buffer_bytes(cx.settings).clamp(1, LOAD_BYTES_MAX) as u32;
+            let max_bytes = S::load_buffer_bytes(cx.settings).clamp(1, share) as u32;
             let read =
                 Read { log: state.log, offset: load.next, upto, max_bytes, at_least_one: true, skip_empty: false };
             cx.query_storage(
