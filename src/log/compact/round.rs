@@ -18,7 +18,7 @@ use crate::types::Offset;
 /// Maximum decompressed size of a batch.
 const DECODED_BYTES_MAX: usize = 256 << 20;
 /// Size of the write buffer for cleaned batches.
-const WRITE_BYTES: usize = 1 << 20;
+const WRITE_BYTES: usize = 2 << 20;
 /// The number of keys that are prefetched together.
 const PREFETCH_RECORDS: usize = 64;
 
@@ -81,6 +81,8 @@ impl<D: Disk> SegmentWriter<D> {
             self.buffer.extend_from_slice(batch);
         }
         if self.buffer.len() >= WRITE_BYTES {
+            // Live traffic's syncs queue behind these writes, so the earlier ones must be done before more are queued.
+            self.file.sync()?;
             self.flush()?;
             self.file.start_writeback();
         }
