@@ -163,6 +163,7 @@ impl Broker {
             Input::Trimmed { log, generation, result } => replicas.trimmed(cx, log, generation, result),
             Input::Carried { log, generation, dir } => replicas.on_future_log_caught_up(cx, log, generation, dir),
             Input::AbortsRemoved { log, generation, markers } => replicas.aborts_removed(log, generation, &markers),
+            Input::CheckpointDue { log, generation } => replicas.on_checkpoint_due(cx, log, generation),
             Input::DirFailed { dir } => replicas.dir_failed(cx, dir),
             Input::DirHealth { dir, health } => {
                 self.health.watched_since.get_or_insert(self.state.now);

@@ -114,6 +114,7 @@ conversions! {
         // The released node returns these from methods of their own.
         step::Effect::Restart { seed: Some(_), .. }
         | step::Effect::RelieveDir { .. }
+        | step::Effect::Checkpoint { .. }
         | step::Effect::Process { .. }
         | step::Effect::Remote(_)
         | step::Effect::Scrub(_)

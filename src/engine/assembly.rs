@@ -26,6 +26,7 @@ pub fn assemble<D: Disk>(mut config: EngineConfig, machine: Machine<D>) -> (Engi
     config.log_dirs.stopped_epoch = storage.stopped_broker_epoch();
     config.log_dirs.has_lost_usage = storage.has_lost_usage();
     storage.watch_dirs();
+    storage.use_log_checkpoints();
     if !has_peers(&config.settings) {
         storage.guard_metadata(config.accepts_damaged_metadata);
     }

@@ -47,6 +47,7 @@ impl<D: Disk> Log<D> {
 
     /// Runs the changes that are still queued, so that none happens after the log is closed, moved or reopened.
     pub(super) fn run_deferred(&mut self) -> DiskResult<()> {
+        self.checkpoints.finish_write();
         for work in std::mem::take(&mut self.deferred).iter().filter_map(Weak::upgrade) {
             match work.run() {
                 Ok(files) => self.dirty.extend(files),

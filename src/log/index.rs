@@ -1,9 +1,11 @@
 //! `Index`: an `.index` or `.timeindex` file, with its newest entries buffered in memory. It costs one write of up to 4
-//! KiB per roughly 2 MB of log and keeps no file open. Index files are not trusted after an unclean shutdown.
+//! KiB per roughly 2 MB of log and keeps no file open. After an unclean shutdown, an index file is trusted only as far
+//! as a [checkpoint](super::resume) covers it.
 
 use super::disk::read_or_zeros;
 use super::disk::{DiskFile, DiskResult};
 use crate::types::{Millis, Offset};
+use crate::wire::{Reader, Writer};
 
 /// Size at which buffered entries are written to the file.
 const TAIL_BYTES_MAX: usize = 4080;
@@ -60,7 +62,8 @@ impl<const W: usize> Index<W> {
         if !self.tail.is_empty() {
             file.write_at(&[self.tail.as_flattened()], self.stored_bytes())?;
             self.stored += self.tail.len() as u32;
-            self.tail.clear();
+            // A rebuilt index had all of its entries here.
+            self.tail = Vec::new();
         }
         Ok(())
     }
@@ -74,6 +77,7 @@ impl<const W: usize> Index<W> {
     pub(super) fn mark_stored(&mut self, bytes: u64) {
         let count = (bytes.saturating_sub(self.stored_bytes()) as usize / W).min(self.tail.len());
         self.tail.drain(..count);
+        self.tail.shrink_to(2 * TAIL_BYTES_MAX / W);
         self.stored += count as u32;
     }
 
@@ -85,6 +89,31 @@ impl<const W: usize> Index<W> {
             file.set_len(bytes)?;
         }
         self.flush(file)
+    }
+
+    /// The leading entries that satisfy `holds`.
+    pub(super) fn prefix_where<F: DiskFile>(
+        &self,
+        open: impl FnOnce() -> DiskResult<F>,
+        holds: impl Fn(&[u8; W]) -> bool,
+    ) -> DiskResult<Self> {
+        let (count, _) = self.search(open, holds)?;
+        let stored = count.min(self.stored);
+        Ok(Index { stored, tail: self.tail[..(count - stored) as usize].to_vec() })
+    }
+
+    /// Encodes the number of entries in the file, and the buffered ones.
+    pub(super) fn encode(&self, w: &mut Writer) {
+        w.u32(self.stored);
+        w.u32(self.tail.len() as u32);
+        w.put(self.tail.as_flattened());
+    }
+
+    pub(super) fn decode(r: &mut Reader<'_>) -> Option<Self> {
+        let stored = r.u32().ok()?;
+        let buffered = r.u32().ok()? as usize;
+        let (tail, _) = r.take(buffered * W).ok()?.as_chunks::<W>();
+        Some(Index { stored, tail: tail.to_vec() })
     }
 
     /// Whether no entries are buffered.
@@ -126,9 +155,18 @@ impl<const W: usize> Index<W> {
         open: impl FnOnce() -> DiskResult<F>,
         holds: impl Fn(&[u8; W]) -> bool,
     ) -> DiskResult<Option<[u8; W]>> {
+        self.search(open, holds).map(|(_, last)| last)
+    }
+
+    /// The number of entries that satisfy `holds`, and the last of them.
+    fn search<F: DiskFile>(
+        &self,
+        open: impl FnOnce() -> DiskResult<F>,
+        holds: impl Fn(&[u8; W]) -> bool,
+    ) -> DiskResult<(u32, Option<[u8; W]>)> {
         if self.is_buffered(&holds) {
             let n = self.tail.partition_point(&holds);
-            return Ok(n.checked_sub(1).map(|i| self.tail[i]));
+            return Ok((self.stored + n as u32, n.checked_sub(1).map(|i| self.tail[i])));
         }
         let file = open()?;
         // Invariant: entry `low - 1` satisfies `holds` (or `low` is 0), and entry `high` does not (or is buffered).
@@ -138,7 +176,7 @@ impl<const W: usize> Index<W> {
             let middle = low + (high - low) / 2;
             let mut entry = [0; W];
             if read_or_zeros(&file, &mut entry, u64::from(middle) * W as u64)? < W {
-                return Ok(found);
+                return Ok((low, found));
             }
             if holds(&entry) {
                 found = Some(entry);
@@ -152,7 +190,7 @@ impl<const W: usize> Index<W> {
         let read = read_or_zeros(&file, block, u64::from(low) * W as u64)?;
         let (entries, _) = block[..read].as_chunks::<W>();
         let n = entries.partition_point(&holds);
-        Ok(n.checked_sub(1).map(|i| entries[i]).or(found))
+        Ok((low + n as u32, n.checked_sub(1).map(|i| entries[i]).or(found)))
     }
 }
 

@@ -29,6 +29,7 @@
 //! <20 digits>.timeindex       its time index
 //! <20 digits>.txnindex        its aborted transactions, if it has any
 //! <20 digits>.snapshot        producer state as of that offset; see `record::producer`
+//! .kq_checkpoint              where a recovery starts to read; see `resume`
 //! .kq_damage, .kq_lost_*      known damage, and the bytes that an operator has given up; see `damage`
 //! *.cleaned, *.swap           compaction in progress; see `compact`
 //! ```
@@ -114,6 +115,7 @@ mod read_positions;
 mod recent_batches;
 mod recover;
 mod replay;
+mod resume;
 mod retain;
 mod retained_batches;
 mod roll;
@@ -153,6 +155,7 @@ pub(crate) use names::{deleted_dir_name, is_same_topic, read_optional, remove_op
 pub use partition::{DirtyFiles, Log};
 pub(crate) use recover::Checks;
 pub use recover::{Opening, Recovered, exists};
+pub(crate) use resume::{CheckpointWrite, LogCheckpoint};
 pub(crate) use roll::PendingRoll;
 pub(crate) use seed::LogSeed;
 pub(crate) use side_writes::{SideResult, SideWrites};

@@ -11,6 +11,7 @@ use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use super::epochs::{SavedEpochs, StagedEpochs};
 use super::names::{INDEX, LOG, METADATA_FILE, TIME_INDEX, metadata_text, segment_path};
 use super::read_positions::ReadPositionCache;
+use super::resume::Checkpoints;
 use super::roll::PendingRoll;
 use super::segment::{Segment, open_or_create, open_segment_file};
 use super::side_writes::SideWrite;
@@ -69,6 +70,7 @@ pub struct Log<D: Disk> {
     pub(super) swap: Option<Box<UnfinishedSwap>>,
     pub(super) epochs: SavedEpochs,
     pub(super) damage: Damage,
+    pub(super) checkpoints: Checkpoints,
     /// `None` until the log has seen a transaction.
     pub(super) transactions: Option<Box<Transactions>>,
     /// The transaction index that was extended since the last sync, with its base offset. Recovery replays the aborts
@@ -188,6 +190,7 @@ impl<D: Disk> Log<D> {
             swap: None,
             epochs: SavedEpochs::default(),
             damage: Damage::default(),
+            checkpoints: Checkpoints::default(),
             transactions: None,
             dirty_txn_index: None,
             indexed_aborts: None,
@@ -384,7 +387,11 @@ impl<D: Disk> Log<D> {
         self.run_deferred()?;
         let last = self.segments.len() - 1;
         self.segments[last].seal();
-        let indexes = self.segments[last].flush_indexes(&self.disk, &self.dir)?;
+        let indexes = match self.segments[last].offsets.stored_bytes() {
+            0 => self.segments[last].flush_indexes(&self.disk, &self.dir)?,
+            // Earlier entries were written without a sync.
+            _ => self.segments[last].overwrite_indexes(&self.disk, &self.dir)?.into(),
+        };
         if self.preallocated {
             self.active.set_len(u64::from(self.segments[last].size))?;
             (self.preallocated, self.active_dirty) = (false, true);
@@ -425,6 +432,7 @@ impl<D: Disk> Log<D> {
             // Run later, it could create its files in a new log of the same name.
             let _ = roll.run();
         }
+        self.checkpoints.finish_write();
         move_away(&self.disk, &self.name)
     }
 

@@ -1,6 +1,7 @@
 //! Opens and recovers an existing log. After a clean shutdown, only the last index entries and the batches after them
 //! are read. Otherwise every batch from the recovery point on is validated, the log is truncated at the first invalid
-//! one, later segments are removed (rule 19), and the indexes of the scanned segments are rebuilt.
+//! one, later segments are removed (rule 19), and the indexes of the scanned segments are rebuilt. The scan starts at
+//! the [checkpoint](super::resume) if there is one in the segment of the recovery point, and otherwise with that segment.
 
 use super::checkpoint::parse_epochs;
 use super::config::LogConfig;
@@ -141,8 +142,10 @@ impl<D: Disk> Log<D> {
         };
         let mut log = Log::with_segments(disk, name, config, segments, file);
         log.preallocated = log.config.preallocate;
+        let mut checkpointed = None;
         if let Some(suspects) = suspects {
             log.load_marks(suspects, end, opening.recovery_point)?;
+            checkpointed = log.load_checkpoint(opening.recovery_point, now)?;
         } else if name.topic_id.is_zero() && log.start < opening.log_start {
             // The metadata log stores no marks, and the damage that a snapshot has replaced must not end it.
             log.mark_segment(0, end, &|damage| damage.end <= opening.log_start)?;
@@ -153,7 +156,7 @@ impl<D: Disk> Log<D> {
             Some(end) => log.end = end,
             None => {
                 found.scanned = true;
-                log.scan(opening.recovery_point, checks, now, &mut found)?;
+                log.scan(opening.recovery_point, checkpointed, checks, now, &mut found)?;
             }
         }
         log.prune_marks(log.end);
@@ -188,7 +191,14 @@ impl<D: Disk> Log<D> {
     }
 
     /// Validates the log from the recovery point on and truncates it at the first invalid batch. Does not sync.
-    fn scan(&mut self, recovery_point: Offset, checks: Checks, now: Millis, found: &mut Recovered) -> DiskResult<()> {
+    fn scan(
+        &mut self,
+        recovery_point: Offset,
+        mut checkpointed: Option<Segment>,
+        checks: Checks,
+        now: Millis,
+        found: &mut Recovered,
+    ) -> DiskResult<()> {
         // Include a segment that ends at the recovery point: if it rolled after the sync, its indexes are unsynced.
         let first = if checks.reads_all { 0 } else { self.segment_floor(recovery_point.saturating_sub(1)) };
         // Invalid bytes below the log start offset must not cost the batches after them.
@@ -207,14 +217,21 @@ impl<D: Disk> Log<D> {
             let length = file.len()?;
             let next_base = self.segments.get(i + 1).map(|next| next.base);
             let epochs = found.epochs.clone();
-            let mut segment = self.scan_segment(&file, base, next_base, now, found)?;
+            let known = checkpointed.take_if(|segment| segment.base == base).unwrap_or(Segment::empty(base, now));
+            let is_resumed = known.size > 0;
+            let mut segment = self.scan_segment(&file, known, next_base, found)?;
+            if is_resumed && self.end < recovery_point {
+                // The indexes may describe batches that are gone.
+                found.epochs.clone_from(&epochs);
+                segment = self.scan_segment(&file, Segment::empty(base, now), next_base, found)?;
+            }
             let is_suspect = u64::from(segment.size) < length && self.end < kept_to;
             if self.damage.is_kept
                 && (is_suspect || self.has_unknown_epoch(&found.epochs[epochs.len()..], recovery_point)?)
                 && self.mark_segment(i, None, &|damage| damage.end <= kept_to)?
             {
                 found.epochs = epochs;
-                segment = self.scan_segment(&file, base, next_base, now, found)?;
+                segment = self.scan_segment(&file, Segment::empty(base, now), next_base, found)?;
             }
             let good = u64::from(segment.size);
             files.push(file.clone());
@@ -249,11 +266,10 @@ impl<D: Disk> Log<D> {
         }
         let last = self.segments.len() - 1;
         for i in first..self.segments.len() {
-            let renewed = match i == last {
-                true => self.segments[i].overwrite_indexes(&self.disk, &self.dir),
-                false => self.segments[i].rewrite_indexes(&self.disk, &self.dir),
-            };
-            match renewed {
+            if i < last {
+                self.segments[i].seal();
+            }
+            match self.segments[i].overwrite_indexes(&self.disk, &self.dir) {
                 Ok(renewed) => files.extend(renewed),
                 // Keep the entries in memory. The files are rebuilt when the log is next opened.
                 Err(error) if error.kind == DiskErrorKind::Full => found.notes.push(format!("{}: {error}", self.dir)),
@@ -279,20 +295,24 @@ impl<D: Disk> Log<D> {
         read_epochs(&self.disk, &self.dir)
     }
 
-    /// Reindexes a segment's valid batches and sets the log end offset after the last one.
+    /// Extends `segment` by the valid batches that follow it in its file, and sets the log end offset after the last one.
     fn scan_segment(
         &mut self,
         file: &D::File,
-        base: Offset,
+        mut segment: Segment,
         next_base: Option<Offset>,
-        now: Millis,
         found: &mut Recovered,
     ) -> DiskResult<Segment> {
-        let mut segment = Segment::empty(base, now);
+        let base = segment.base;
+        let start = u64::from(segment.size);
         let length = file.len()?.min(SEGMENT_BYTES_MAX);
-        let mut walk = BatchScanner::new(file, 0, length, SCAN_BYTES).skipping(self.marks_of(base));
+        let mut walk = BatchScanner::new(file, start, length, SCAN_BYTES).skipping(self.marks_of(base));
         self.end = self.pass_marks(&mut segment, Offset::MAX).unwrap_or(base);
         while let Some((at, head)) = walk.next()? {
+            if at == start && start > 0 {
+                // The checkpoint's fingerprint covers this header.
+                self.end = head.base_offset;
+            }
             let good = walk.batch(at, &head)?.is_some_and(|bytes| batch::check(bytes).is_ok());
             if !good || head.base_offset < self.end || head.last_offset - base > i64::from(i32::MAX) {
                 break;
@@ -316,7 +336,7 @@ impl<D: Disk> Log<D> {
             self.end = self.pass_marks(&mut segment, Offset::MAX).unwrap_or(head.last_offset + 1);
             note_epoch(&mut found.epochs, head.epoch, head.base_offset);
         }
-        found.scanned_bytes += u64::from(segment.size);
+        found.scanned_bytes += u64::from(segment.size) - start;
         Ok(segment)
     }
 
@@ -335,6 +355,7 @@ impl<D: Disk> Log<D> {
     /// Truncates the log fully and starts it at `start`.
     pub(super) fn restart_at(&mut self, start: Offset, now: Millis) -> DiskResult<()> {
         self.replace_segments(start, now)?;
+        self.drop_checkpoints_above(-1)?;
         self.drop_snapshots_above(-1)
     }
 

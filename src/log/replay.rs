@@ -1,4 +1,4 @@
-//! Rebuilds producer state from a snapshot and the batches after it.
+//! Rebuilds producer state from a snapshot or a [checkpoint](super::resume), and the batches after it.
 
 use super::disk::{Disk, DiskResult};
 use super::names::{SNAPSHOT, is_txn_file, read_optional, remove_optional, segment_path};
@@ -19,6 +19,7 @@ impl<D: Disk> Log<D> {
     /// Rebuilds producer state from the newest valid snapshot and all later batches. Returns the offset from which
     /// it replayed them: the state has no earlier aborts.
     pub(super) fn load_producers(&mut self, found: &mut Recovered) -> DiskResult<Offset> {
+        self.drop_checkpoints_above(self.end)?;
         loop {
             if let Some(from) = self.replay_producers(found)? {
                 return Ok(from);
@@ -36,6 +37,7 @@ impl<D: Disk> Log<D> {
         }
         let mut snapshots = snapshot_offsets(&names);
         let mut from = self.segments[0].base;
+        let mut has_snapshot = false;
         while let Some(offset) = snapshots.pop() {
             let path = segment_path(&self.dir, offset, SNAPSHOT);
             if offset > self.end {
@@ -45,7 +47,9 @@ impl<D: Disk> Log<D> {
             let bytes = read_optional(&self.disk, &path, SNAPSHOT_BYTES_MAX)?.unwrap_or_default();
             match Producers::decode(&bytes) {
                 Ok(producers) => {
-                    (found.producers, from) = (producers, offset);
+                    found.producers = producers;
+                    from = offset;
+                    has_snapshot = true;
                     break;
                 }
                 Err(why) => {
@@ -54,14 +58,38 @@ impl<D: Disk> Log<D> {
                 }
             }
         }
+        let mut checkpoint = self.newest_checkpoint();
+        if let Some((offset, producers)) = &mut checkpoint {
+            // At the same offset, the later state is the one that has forgotten producers.
+            let is_later =
+                *offset > from || (*offset == from && (!has_snapshot || producers.len() <= found.producers.len()));
+            if is_later {
+                found.producers = std::mem::take(producers);
+                from = *offset;
+            }
+        }
         if from < self.segments[0].base && found.producers.first_open_txn().is_some() {
             // Their markers may have been in the deleted segments. The replay reopens those that have batches left.
             found.producers = found.producers.without_transactions();
         }
         // An Apache Kafka snapshot has only each producer's last batch, but earlier ones may still be retried.
         let look_back = if found.scanned { LOOK_BACK_BYTES } else { LOOK_BACK_CLEAN_BYTES };
-        let (first, mut position) = self.position_before(from, look_back)?;
+        let mut start = self.position_before(
+            from,
+            if checkpoint.as_ref().is_some_and(|(at, _)| *at == from) { 0 } else { look_back },
+        )?;
         let mut older = Producers::new();
+        let mut older_end = 0;
+        if let Some((offset, producers)) = checkpoint {
+            let position = self.position_before(offset, 0)?;
+            if position >= start {
+                start = position;
+                older = producers;
+                older_end = offset;
+            }
+        }
+
+        let (first, mut position) = start;
         let mut promoted_at = promotion_offset(&self.epochs.entries);
         for i in first..self.segments.len() {
             let (file, size) = (self.segment_file(self.segments[i].base)?, u64::from(self.segments[i].size));
@@ -74,12 +102,14 @@ impl<D: Disk> Log<D> {
                 next = after;
                 found.replayed_batches += u64::from(head.base_offset >= from);
                 if let Some(offset) = promoted_at.take_if(|offset| head.last_offset >= *offset) {
-                    older.forget_mirrored();
+                    if offset >= older_end {
+                        older.forget_mirrored();
+                    }
                     if offset >= from {
                         found.producers.forget_mirrored();
                     }
                 }
-                if head.producer_id < 0 {
+                if head.producer_id < 0 || head.base_offset < older_end {
                     continue;
                 }
                 if let Some((header, bytes)) = walk.header_and_control_batch(at, &head)? {
@@ -97,6 +127,11 @@ impl<D: Disk> Log<D> {
         // Expired producers are kept here: the broker expires them, because it must know which they are.
         found.producers.remember_earlier(&older);
         Ok(Some(from))
+    }
+
+    fn newest_checkpoint(&self) -> Option<(Offset, Producers)> {
+        let checkpoint = self.checkpoints.newest_up_to(self.end).filter(|it| it.offset >= self.segments[0].base)?;
+        Some((checkpoint.offset, Producers::decode_whole(&checkpoint.producers).ok()?))
     }
 
     /// `from` is the offset of the snapshot.

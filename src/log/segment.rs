@@ -4,7 +4,7 @@ use super::config::LogConfig;
 use super::disk::{Disk, DiskFile, DiskResult};
 use super::index::{OffsetIndex, TimeIndex, offset_entry, read_offset_entry, read_time_entry, time_entry};
 use super::names::{CLEANED, INDEX, LOG, SWAP, TIME_INDEX, segment_path};
-use super::scanner::{BatchScanner, BatchSummary, HEADER_SCAN_BYTES};
+use super::scanner::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
 use crate::types::{Millis, Offset};
 
 /// Maximum segment size, because index positions are signed 32-bit integers.
@@ -96,6 +96,50 @@ impl Segment {
             }
             _ => false,
         }
+    }
+
+    /// Sets the largest timestamp to that of the last time index entry.
+    pub(super) fn set_indexed_max(&mut self, max: Option<(Millis, Offset)>) {
+        self.max = max;
+        self.last_time = max.map_or(-1, |(timestamp, _)| timestamp);
+    }
+
+    /// This segment, cut before its last indexed batch that ends below `offset`. Tracking the batches from that one on
+    /// gives the same indexes as tracking all. The result is empty if the indexes do not match the batches.
+    pub(super) fn rewound<D: Disk>(&self, disk: &D, dir: &str, offset: Offset) -> DiskResult<Segment> {
+        let mut segment = Segment::empty(self.base, self.created);
+        let offset_index = || self.open_file(disk, dir, INDEX);
+        let time_index = || self.open_file(disk, dir, TIME_INDEX);
+
+        let offsets =
+            self.offsets.prefix_where(offset_index, |e| self.base + i64::from(read_offset_entry(e).0) < offset)?;
+        let Some((relative, position)) = offsets.last(offset_index)?.map(|e| read_offset_entry(&e)) else {
+            return Ok(segment);
+        };
+        let times = self.times.prefix_where(time_index, |e| read_time_entry(e).1 <= i64::from(relative))?;
+        let max =
+            times.last(time_index)?.map(|e| read_time_entry(&e)).map(|(timestamp, at)| (timestamp, self.base + at));
+
+        let file = self.open_file(disk, dir, LOG)?;
+        let head_at = |position: u32| BatchScanner::new(&file, position.into(), self.size.into(), HEADER_BYTES).next();
+        let matches = head_at(position)?.is_some_and(|(_, head)| {
+            head.last_offset == self.base + i64::from(relative)
+                && head.max_timestamp <= max.map_or(-1, |(timestamp, _)| timestamp)
+        });
+        if position == 0 || !matches {
+            return Ok(segment);
+        }
+
+        segment.size = position;
+        segment.offsets = offsets;
+        segment.times = times;
+        segment.has_untimed = self.has_untimed;
+        segment.set_indexed_max(max);
+        segment.first_timestamp = match self.first_timestamp {
+            None => Some(head_at(0)?.map_or(-1, |(_, head)| head.max_timestamp)),
+            known => known,
+        };
+        Ok(segment)
     }
 
     /// Adds a time index entry for the segment's largest timestamp. Called when the segment is closed.
@@ -192,16 +236,11 @@ impl Segment {
     /// Seals the segment and recreates both index files from the entries in memory.
     pub(super) fn rewrite_indexes<D: Disk>(&mut self, disk: &D, dir: &str) -> DiskResult<[D::File; 2]> {
         self.seal();
-        self.renew_indexes(disk, dir)
-    }
-
-    /// Recreates both index files without sealing the segment.
-    pub(super) fn renew_indexes<D: Disk>(&mut self, disk: &D, dir: &str) -> DiskResult<[D::File; 2]> {
         self.write_indexes(disk, dir, "")
     }
 
-    /// Like [`Segment::renew_indexes`], but in place, because freeing a file's blocks may wait for the disk. A crash
-    /// may leave a mix of old and new entries, so this is only for a segment that recovery would scan again.
+    /// Makes both files match the indexes, in place, and keeps their stored entries. A crash may leave a mix of old and
+    /// new entries after those, so this is only for a segment that recovery would scan again.
     pub(super) fn overwrite_indexes<D: Disk>(&mut self, disk: &D, dir: &str) -> DiskResult<[D::File; 2]> {
         let offsets = open_or_create(disk, &segment_path(dir, self.base, INDEX))?;
         self.offsets.overwrite(&offsets)?;
@@ -280,8 +319,10 @@ impl Segment {
             }
         }
         self.since_index_bytes = self.size - position;
-        self.last_time = max.map_or(-1, |(timestamp, _)| timestamp);
-        (self.offsets, self.times, self.max, self.indexed) = (offset_index, time_index, max, true);
+        self.set_indexed_max(max);
+        self.offsets = offset_index;
+        self.times = time_index;
+        self.indexed = true;
         Ok(true)
     }
 

@@ -224,7 +224,7 @@ impl<D: Disk> Log<D> {
         self.complete_swap()?;
         let i = self.segment_floor(offsets.start);
         // The truncation stops at the same batch, or at the same damage.
-        let (kept, end) = self.index_batches(i, offsets.start)?;
+        let (kept, end) = self.index_up_to(i, offsets.start)?;
         offsets.start = offsets.start.min(end).max(self.start);
         let bytes = u64::from(kept.size)..u64::from(self.segments[i].size);
         let write = |log: &mut Self| {

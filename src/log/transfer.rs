@@ -23,6 +23,7 @@ fn is_replaced(name: &str) -> bool {
         || is_snapshot
         || is_txn_file(name)
         || name == super::damage::MARKS_FILE
+        || name == super::resume::CHECKPOINT_FILE
 }
 
 /// A log copy in progress.

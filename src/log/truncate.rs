@@ -27,6 +27,7 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error, including no space for the leader epoch checkpoint. The log must then be reopened.
     pub fn apply_truncation(&mut self, truncation: Truncation, now: Millis) -> DiskResult<()> {
+        self.checkpoints.finish_write();
         // A swap that was completed later would bring back truncated records.
         self.complete_swap()?;
         match truncation {
@@ -47,8 +48,7 @@ impl<D: Disk> Log<D> {
         }
         let i = self.segment_floor(to);
         let file = self.segment_file(self.segments[i].base)?;
-        // Rebuild the indexes from the remaining batches.
-        let (mut segment, mut end) = self.index_batches(i, to)?;
+        let (mut segment, mut end) = self.index_up_to(i, to)?;
         // A damaged header must not take the intact batches after it.
         if end < to && self.damage.is_kept && self.mark_segment(i, Some(self.end), &|found| found.end <= to)? {
             (segment, end) = self.index_batches(i, to)?;
@@ -63,7 +63,7 @@ impl<D: Disk> Log<D> {
             }
         }
         file.set_len(u64::from(segment.size))?;
-        segment.renew_indexes(&self.disk, &self.dir)?;
+        self.dirty.extend(segment.overwrite_indexes(&self.disk, &self.dir)?);
         self.segments[i] = segment;
         self.sizes_bytes = self.segments.iter().map(|s| u64::from(s.size)).sum();
         (self.active, self.end) = (file, end);
@@ -128,6 +128,7 @@ impl<D: Disk> Log<D> {
                 remove_optional(&self.disk, &segment_path(&self.dir, offset, ext))?;
             }
         }
+        self.drop_checkpoints_above(end)?;
         self.epochs.entries.retain(|(_, offset)| *offset < end);
         // Rewrite the checkpoint even if unchanged, because an older staged version may be about to replace it.
         self.epochs.due = true;

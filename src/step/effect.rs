@@ -128,6 +128,15 @@ pub enum Effect<'a> {
         /// The state, in the snapshot file's format.
         bytes: Vec<u8>,
     },
+    /// Keep the producer state, so that a truncation or a recovery need not read the earlier batches.
+    Checkpoint {
+        log: LogId,
+        generation: u32,
+        checkpoint: crate::log::LogCheckpoint,
+        high_watermark: Offset,
+        /// Producers have expired, and a replay from an earlier checkpoint would bring them back.
+        is_urgent: bool,
+    },
     /// Write a log's leader epoch checkpoint.
     SaveEpochs {
         log: LogId,

@@ -144,6 +144,11 @@ pub enum Input<'a> {
         dir: usize,
         health: Box<crate::health::DirHealth>,
     },
+    /// The log has grown enough for an `Effect::Checkpoint`.
+    CheckpointDue {
+        log: LogId,
+        generation: u32,
+    },
     /// The size of each open log on its disk.
     LogSizes(Vec<(LogId, u64)>),
     Scrub(Box<super::ScrubEvent>),

@@ -128,6 +128,7 @@ impl<D: Disk> StorageManager<D> {
         self.counters.append_writes += 1;
         self.counters.batches_appended += batches as u64;
         self.out.inputs.push(Input::Appended { log, generation, result: Ok(Appended { end, rolled: false }) });
+        self.request_checkpoint_if_due(log, generation);
     }
 
     /// Returns the error for the node, which itself logs an append that failed for lack of space.

@@ -129,7 +129,11 @@ impl<D: Disk> StorageManager<D> {
                 }
                 None => Input::Synced { log, generation, result: result.map(|()| end) },
             };
+            let is_opened = matches!(input, Input::Opened { .. });
             self.out.inputs.push(input);
+            if is_opened {
+                self.request_checkpoint_if_due(log, generation);
+            }
         }
         for (name, renamed) in result.renamed {
             self.renamed_for_deletion(dir, name, renamed);
@@ -175,8 +179,12 @@ impl<D: Disk> StorageManager<D> {
             }
             self.release_name(now, &name);
         }
-        for (log, outcome) in result.truncated {
-            self.truncated(log, outcome);
+        for log in result.truncations.into_iter().map(Box::new) {
+            // Without the lowered recovery point, recovery after a crash would trust a half-truncated log.
+            match &checkpoint_error {
+                Some(error) => self.truncated(log, Err(error.clone())),
+                None => self.spawn(Worker::Recovery(dir), Work::Truncate(log)),
+            }
         }
         for mut job in result.opens {
             if checkpoint_error.is_none() {

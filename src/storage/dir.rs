@@ -4,6 +4,7 @@ use super::delete::DirRemoval;
 use super::flush::{Flusher, LogOffset, Task};
 use super::gather::Gathering;
 use super::ignore_missing;
+use super::log_checkpoints::CheckpointQueue;
 use super::recover::OpenJob;
 use super::reserve::{Purpose, Reserve, make_room, release_file};
 use super::set_aside::Strays;
@@ -36,6 +37,7 @@ pub struct LogDir<D: Disk> {
     pub(super) replayed: wal::Replayed,
     pub(super) wal: Background<D::File>,
     pub(super) gathering: Gathering,
+    pub(super) log_checkpoints: CheckpointQueue,
     /// As of startup.
     pub(super) recovery_points: Offsets,
     /// As of startup.
@@ -149,6 +151,7 @@ impl<D: Disk> LogDir<D> {
             replayed,
             wal: Background::new(),
             gathering: Gathering::default(),
+            log_checkpoints: CheckpointQueue::default(),
             recovery_points,
             log_starts: read_offsets(&disk, LOG_STARTS)?,
             cleaner_offsets: read_offsets(&disk, CLEANED)?,

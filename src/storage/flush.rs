@@ -1,7 +1,7 @@
 //! Group commit: one round makes everything that waits in a log directory durable.
 //!
 //! A round runs the logs' deferred file operations, writes small appends to the [write-ahead log](super::wal), syncs
-//! other data, renames deleted logs, writes checkpoints and truncates logs, in that order.
+//! other data, renames deleted logs and writes checkpoints, in that order.
 //!
 //! After a failed sync every later round fails too: Linux reports the error once and then treats
 //! the lost pages as clean.
@@ -78,7 +78,7 @@ pub(super) enum Task<D: Disk> {
     CancelWrite(SharedJob<WriteJob<D>>),
     /// Rename a deleted log's directory. The flusher does it so that no sync of the log is in progress.
     Delete(String, Box<Log<D>>),
-    /// Truncate a log once the checkpoints of this round are written.
+    /// Hand a log back for its truncation once the checkpoints of this round are written.
     Truncate(Box<TruncatedLog<D>>),
     /// Report that the checkpoints of this round are written, which a future log waits for.
     Promote {
@@ -149,7 +149,7 @@ pub(super) struct FlushResult<D: Disk> {
     pub erased: Vec<u64>,
     /// The old and the new name of each deleted log's directory.
     pub renamed: Vec<(String, String)>,
-    pub truncated: Vec<(Box<TruncatedLog<D>>, DiskResult<()>)>,
+    pub truncations: Vec<TruncatedLog<D>>,
     pub promotions: Vec<(LogId, u64)>,
     pub opens: Vec<OpenJob<D>>,
     pub wal: Option<RoundReport<D::File>>,
@@ -184,7 +184,7 @@ impl<D: Disk> FlushJob<D> {
             released: Vec::new(),
             erased: Vec::new(),
             renamed: Vec::new(),
-            truncated: Vec::new(),
+            truncations: Vec::new(),
             promotions: Vec::new(),
             opens: Vec::new(),
             wal: None,
@@ -196,7 +196,7 @@ impl<D: Disk> FlushJob<D> {
             DirtySet { files: Vec::new(), dirs: Vec::new(), epochs: Vec::new(), tails: Vec::new(), everything: false };
         let (mut appends, mut cancelled, mut requests) = (Vec::new(), BTreeSet::new(), Vec::new());
         let (mut log_starts, mut checkpoints) = (None, Vec::new());
-        let (mut deletions, mut truncations) = (Vec::new(), Vec::new());
+        let mut deletions = Vec::new();
         if result.failure.is_none() {
             result.failure = self.in_use.ensure(disk).err();
         }
@@ -255,7 +255,7 @@ impl<D: Disk> FlushJob<D> {
                 }
                 Task::CancelWrite(write) => write.cancel(),
                 Task::Delete(name, log) => deletions.push((name, log)),
-                Task::Truncate(log) => truncations.push(log),
+                Task::Truncate(log) => result.truncations.push(*log),
                 Task::Promote { log, id } => result.promotions.push((log, id)),
                 Task::Open(job) => result.opens.push(*job),
                 Task::Probe => has_probe = true,
@@ -291,7 +291,6 @@ impl<D: Disk> FlushJob<D> {
             };
             result.checkpoint_failure = files.try_for_each(|(name, offsets)| write(name, offsets)).err();
         }
-        truncations.into_iter().for_each(|log| result.truncate(log));
         // Writing a checkpoint syncs the log directory, so its IO errors are reported only once as well.
         let checkpoint_error = result.checkpoint_failure.clone().filter(|error| error.kind == DiskErrorKind::Io);
         flusher.failure = result.failure.clone().or(checkpoint_error);
@@ -329,20 +328,6 @@ impl<D: Disk> FlushResult<D> {
             // The directory goes offline, so nothing has to wait for these names.
             self.released.extend(names);
         }
-    }
-
-    fn truncate(&mut self, mut log: Box<TruncatedLog<D>>) {
-        // Without the lowered recovery point, recovery after a crash would trust a half-truncated log.
-        let outcome = match self.failure.as_ref().or(self.checkpoint_failure.as_ref()) {
-            Some(error) => Err(error.clone()),
-            None => log.truncate(),
-        };
-        if let Err(error) = &outcome
-            && error.kind != DiskErrorKind::Full
-        {
-            self.failure.get_or_insert_with(|| error.clone());
-        }
-        self.truncated.push((log, outcome));
     }
 }
 

@@ -68,6 +68,8 @@ pub(super) enum Held {
         offset: Offset,
         bytes: Vec<u8>,
     },
+    /// The write of the checkpoint that the log has chosen.
+    StoreCheckpoint,
     /// The result of a round of compaction.
     Swap {
         generation: u32,
@@ -270,6 +272,7 @@ impl<D: Disk> StorageManager<D> {
                     self.dirs[dir].tasks.push(Task::Deferred(snapshot));
                 }
             }
+            Held::StoreCheckpoint => self.store_log_checkpoint(now, log),
             Held::Swap { generation, result } => self.compacted(now, log, generation, *result),
             Held::Promote { id, error } => self.future_log_checkpointed(now, log, id, error),
         }

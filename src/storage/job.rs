@@ -17,7 +17,7 @@ use super::wal::{BackgroundJob, BackgroundResult};
 use super::write::WriteJob;
 use crate::event::QueryResult;
 use crate::event::StorageError;
-use crate::log::{Disk, DiskResult, PendingRoll, Transfer};
+use crate::log::{CheckpointWrite, Disk, DiskResult, PendingRoll, Transfer};
 use crate::record::inspect::LogValidator;
 use crate::record::job::{RecordJob, RecordJobResult};
 use crate::types::FileRange;
@@ -34,7 +34,7 @@ pub enum Worker {
     Flusher(usize),
     /// Creates the files of new segments. Appends wait for it, so it shares no thread with syncs or recovery.
     Roller(usize),
-    /// Opens, recovers and deletes logs, and checkpoints the write-ahead log, on
+    /// Opens, recovers, truncates and deletes logs, and checkpoints them and the write-ahead log, on
     /// `num.recovery.threads.per.data.dir` threads.
     Recovery(usize),
     /// Copies logs into the directory, one at a time so that the first ones finish early.
@@ -139,7 +139,9 @@ pub(super) enum Work<D: Disk> {
     WriteAhead(Box<BackgroundJob<D>>),
     Roll { log: LogId, id: u64, files: PendingRoll<D> },
     Open(Box<OpenJob<D>>),
+    Truncate(Box<TruncatedLog<D>>),
     Reload(Box<TruncatedLog<D>>),
+    StoreCheckpoint { dir: usize, write: CheckpointWrite },
     Copy(Box<CopyJob<D>>),
     Space(SpaceJob<D>),
     Promote { log: LogId, id: u64, job: SharedJob<PromoteJob<D>> },
@@ -176,6 +178,11 @@ pub(super) enum Outcome<D: Disk> {
     Rolled {
         log: LogId,
         id: u64,
+    },
+    Truncated(Box<TruncatedLog<D>>, DiskResult<()>),
+    CheckpointStored {
+        dir: usize,
+        result: DiskResult<()>,
     },
     Copied(Box<FutureLog<D>>),
     CopyPaused(Box<CopyJob<D>>),
@@ -257,6 +264,11 @@ impl<D: Disk> Job<D> {
                 Outcome::Rolled { log, id }
             }
             Work::Open(job) => job.run(),
+            Work::StoreCheckpoint { dir, write } => Outcome::CheckpointStored { dir, result: write.run() },
+            Work::Truncate(mut log) => {
+                let result = log.truncate();
+                Outcome::Truncated(log, result)
+            }
             Work::Reload(log) => Outcome::Opened(Box::new(log.reload())),
             Work::Copy(job) => job.run(),
             Work::Space(job) => Outcome::Space(job.run()),

@@ -24,6 +24,7 @@ mod flush;
 mod gather;
 mod hold;
 mod job;
+mod log_checkpoints;
 mod lookup;
 mod monitoring;
 mod moves;
@@ -116,6 +117,8 @@ pub struct StorageManager<D: Disk> {
     /// Appends and index writes are jobs.
     uses_writers: bool,
     wal_limits: wal::Limits,
+    /// `None` if the node takes no log checkpoints.
+    checkpoint_interval_bytes: Option<u64>,
     timers: Timers,
     /// No other node has replicas.
     is_standalone: bool,
@@ -199,6 +202,7 @@ impl<D: Disk> StorageManager<D> {
             loaded: Vec::new(),
             holds: hold::Holds::default(),
             uses_writers: false,
+            checkpoint_interval_bytes: None,
             wal_limits: wal::Limits { total_bytes: internal.write_ahead_max_bytes, scales_bulk: false },
             timers: Timers {
                 checkpoint_delay_ms: internal.checkpoint_delay_ms,
@@ -265,10 +269,12 @@ impl<D: Disk> StorageManager<D> {
         self.timers.checkpoint_delay_ms = delay_ms;
     }
 
-    /// Lets the small loads of a simulation bypass a small write-ahead log.
+    /// Lets the small loads of a simulation bypass a small write-ahead log, and reach log checkpoints.
     #[doc(hidden)]
     pub fn scale_bulk_thresholds(&mut self) {
         self.wal_limits.scales_bulk = true;
+        self.checkpoint_interval_bytes =
+            self.checkpoint_interval_bytes.and(Some(log_checkpoints::SCALED_INTERVAL_BYTES));
     }
 
     /// Replaces `log.write.ahead.max.bytes`, before the first append.
@@ -289,6 +295,9 @@ impl<D: Disk> StorageManager<D> {
                 pass.appends.push(batch::PendingAppend { log, generation, base_offset, epoch, batch });
             }
             Effect::Sync { log, generation } => pass.syncs.push((log, generation)),
+            Effect::Checkpoint { log, generation, checkpoint, high_watermark, is_urgent } => {
+                self.add_checkpoint(now, (log, generation), checkpoint, high_watermark, is_urgent);
+            }
             Effect::Scrub(command) => {
                 self.scrubber.on_command(cx!(self), now, *command);
                 self.run_scrubber(now);
@@ -390,6 +399,8 @@ impl<D: Disk> StorageManager<D> {
             }
             Outcome::Written { log, id, .. } | Outcome::Rolled { log, id } => self.job_done(now, log, id),
             Outcome::WriteAhead(done) => self.write_ahead_job_done(now, *done),
+            Outcome::CheckpointStored { dir, result } => self.log_checkpoint_stored(now, dir, result),
+            Outcome::Truncated(log, result) => self.truncated(log, result),
             Outcome::Copied(future) => self.moves.copied(cx!(self), *future),
             Outcome::CopyPaused(job) => self.moves.copy_paused(cx!(self), now, job),
             Outcome::Space(sample) => self.space_job_done(now, sample),
@@ -423,6 +434,7 @@ impl<D: Disk> StorageManager<D> {
             .chain(self.watch.check_at)
             .chain(self.moves.deadline())
             .chain(self.dirs.iter().filter_map(|dir| dir.reserve.sample_at))
+            .chain(self.dirs.iter().filter_map(|dir| dir.log_checkpoints.deadline()))
             .chain(self.cleaner.deadline())
             .chain(self.scrubber.deadline())
             .chain(self.dirs.iter().filter(|dir| dir.online).filter_map(|dir| dir.wal.deadline()))
@@ -436,7 +448,9 @@ impl<D: Disk> StorageManager<D> {
         self.check_dirs(now);
         if self.timers.checkpoint_at.take_if(|at| *at <= now).is_some() {
             self.checkpoint_recovery_points();
+            self.choose_log_checkpoints(now);
         }
+        self.store_due_log_checkpoints(now);
         if self.timers.retry_at.take_if(|at| *at <= now).is_some() {
             self.retry_checkpoints();
         }

@@ -296,6 +296,7 @@ impl<D: Disk> StorageManager<D> {
             entry.unsynced_recovery = Some(Box::new(opened));
         } else {
             self.out.inputs.push(Input::Opened { log, generation, result: Ok(opened) });
+            self.request_checkpoint_if_due(log, generation);
         }
         self.scrubber.watch_damage(cx!(self), log);
         if log == META_LOG {

@@ -2,6 +2,7 @@
 
 use super::dir::sync_everything;
 use super::flush::Flusher;
+use super::log_checkpoints::only_disk_failure;
 use super::{StorageManager, checkpoint_key};
 use crate::log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, write_clean_shutdown_of, write_offsets};
 use crate::log::{Disk, DiskErrorKind, DiskResult};
@@ -76,7 +77,9 @@ impl<D: Disk> StorageManager<D> {
         let starts = self.log_starts(dir);
         // The clean-shutdown file vouches for every log that has a recovery point.
         let mut points = if state.was_clean { state.of_unopened(&state.recovery_points) } else { Offsets::new() };
-        let (mut epochs, mut all_closed) = (Vec::new(), true);
+        let mut epochs = Vec::new();
+        let mut checkpoints = Vec::new();
+        let mut all_closed = true;
         for (index, entry) in self.entries.iter_mut().enumerate() {
             let Some(entry) = entry.as_mut().filter(|entry| entry.dir == dir) else {
                 continue;
@@ -86,6 +89,7 @@ impl<D: Disk> StorageManager<D> {
                 points.extend(entry.recovery_point.map(|point| (checkpoint_key(&entry.name), point)));
                 continue;
             };
+            checkpoints.extend(open.last_checkpoint(state.recorded_high_watermark(&entry.name)));
             let end = if together {
                 epochs.extend(open.finish()?.epochs);
                 open.end()
@@ -103,6 +107,7 @@ impl<D: Disk> StorageManager<D> {
         }
         write_offsets(&disk, RECOVERY_POINTS, &points)?;
         write_offsets(&disk, LOG_STARTS, &starts)?;
+        checkpoints.iter().try_for_each(|write| only_disk_failure(write.run()))?;
         // A log that was not open was not closed either, so the next startup has to recover it.
         if all_closed { write_clean_shutdown_of(&disk, self.dirs[dir].last_run) } else { Ok(()) }
     }

@@ -1,7 +1,7 @@
 //! Truncating a follower's log where it diverges from the leader's.
 //!
-//! The flusher first checkpoints a recovery point at the start of the affected segment, so that recovery after a crash
-//! scans from there, and then truncates. Another job rebuilds the producer state.
+//! The flusher first records a recovery point at the log's stored checkpoint, or else at the start of the affected
+//! segment, so that recovery after a crash scans from there. Other jobs then truncate and rebuild the producer state.
 
 use super::flush::Task;
 use super::job::{Work, Worker};
@@ -69,11 +69,16 @@ impl<D: Disk> StorageManager<D> {
             }
             return self.out.inputs.push(Input::Opened { log, generation, result: Err(not_open) });
         };
-        let affected_segment = match truncation {
-            Truncation::From(to) => open.segments().map(|(base, _)| base).take_while(|base| *base <= to).last(),
+        let intact_end = match truncation {
+            Truncation::From(to) => open
+                .segments()
+                .map(|(base, _)| base)
+                .chain(open.stored_checkpoint())
+                .filter(|offset| *offset <= to)
+                .max(),
             Truncation::All(_) => None,
         };
-        entry.recovery_point = affected_segment.map(|base| base.min(open.recovery_point()));
+        entry.recovery_point = intact_end.map(|offset| offset.min(open.recovery_point()));
         entry.in_job = true;
         // After a crash, a log that ends below its checkpointed high watermark would count as damaged.
         let (Truncation::From(end) | Truncation::All(end)) = truncation;

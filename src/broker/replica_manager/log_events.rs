@@ -221,6 +221,11 @@ impl ReplicaManager {
         }
     }
 
+    pub fn on_checkpoint_due(&self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
+        let hosted = self.hosted(log).filter(|hosted| hosted.generation == generation);
+        cx.out.extend(hosted.and_then(|hosted| hosted.checkpoint(false)));
+    }
+
     /// Stops reporting the aborted transactions with these marker offsets, whose batches compaction has removed.
     pub fn aborts_removed(&mut self, log: LogId, generation: u32, markers: &[Offset]) {
         let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.generation == generation) else { return };
@@ -406,7 +411,9 @@ impl ReplicaManager {
                 return;
             }
             remaining -= 1;
-            hosted.expire_producers(cx.now, expire_ms);
+            if hosted.remove_idle_producers(cx.now, expire_ms) {
+                cx.out.extend(hosted.checkpoint(true));
+            }
             if self.postponed_retention.is_some() {
                 continue;
             }

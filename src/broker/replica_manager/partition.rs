@@ -7,10 +7,11 @@ use crate::config::TopicSettings;
 use crate::config::internal::InternalTopicSettings;
 use crate::error::ErrorCode;
 use crate::event::{LogName, StorageError};
-use crate::log::LogConfig;
+use crate::log::{LogCheckpoint, LogConfig};
 use crate::record::BatchHeader;
 use crate::record::producer::Producers;
 use crate::replica::{Durability, Follower, IsrChange, Leader};
+use crate::step::Effect;
 use crate::types::{Epoch, Millis, Offset, ProducerId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -173,12 +174,30 @@ impl HostedPartition {
 
     /// Expires producers that have been idle for `expire_ms`.
     pub fn expire_producers(&mut self, now: Millis, expire_ms: i64) {
+        self.remove_idle_producers(now, expire_ms);
+    }
+
+    /// Like [`HostedPartition::expire_producers`], and returns whether there were any.
+    pub(super) fn remove_idle_producers(&mut self, now: Millis, expire_ms: i64) -> bool {
         let last = match &mut self.state {
             State::Online(leader) => leader.expire_producers(now, expire_ms),
             State::Following(follower) => follower.expire_producers(now, expire_ms),
             State::Opening | State::Offline(_) => None,
         };
         self.producers_complete_from = self.producers_complete_from.max(last.map_or(0, |last| last.saturating_add(1)));
+        last.is_some()
+    }
+
+    /// The effect that takes a checkpoint at the end of the log, if that is open.
+    pub(super) fn checkpoint<'a>(&self, is_urgent: bool) -> Option<Effect<'a>> {
+        let (replica, _) = self.open_replica()?;
+        Some(Effect::Checkpoint {
+            log: replica.log(),
+            generation: self.generation,
+            checkpoint: LogCheckpoint { offset: replica.end(), producers: replica.producers().encode_whole() },
+            high_watermark: replica.high_watermark(),
+            is_urgent,
+        })
     }
 
     /// The leader state.

@@ -17,7 +17,7 @@ pub(crate) use mend::{Mend, PendingMend};
 pub(super) use verifier::visit_intact;
 
 use super::deferred::DeferredIo;
-use super::disk::{Disk, DiskResult};
+use super::disk::{Disk, DiskErrorKind, DiskResult};
 use super::names::{read_optional, remove_optional, replace_file};
 use super::partition::Log;
 use super::scanner::{BatchScanner, HEADER_SCAN_BYTES};
@@ -206,10 +206,25 @@ impl<D: Disk> Log<D> {
 
     /// Indexes segment `i` again, up to offset `to` or an invalid header that has no mark. Also returns its end offset.
     pub(super) fn index_batches(&mut self, i: usize, to: Offset) -> DiskResult<(Segment, Offset)> {
-        let (base, size) = (self.segments[i].base, u64::from(self.segments[i].size));
+        self.index_batches_after(Segment::empty(self.segments[i].base, self.segments[i].created), i, to)
+    }
+
+    /// Like [`Log::index_batches`], but keeps the index entries below `to`, and reads only the batches after them.
+    pub(super) fn index_up_to(&mut self, i: usize, to: Offset) -> DiskResult<(Segment, Offset)> {
+        let rewound = self.ensure_indexed(i).and_then(|()| self.segments[i].rewound(&self.disk, &self.dir, to));
+        match rewound {
+            Ok(segment) if self.marks_of(segment.base).is_empty() => self.index_batches_after(segment, i, to),
+            Err(error) if error.kind == DiskErrorKind::Io => Err(error),
+            Ok(_) | Err(_) => self.index_batches(i, to),
+        }
+    }
+
+    /// Extends `segment`, which is the first part of segment `i`.
+    fn index_batches_after(&mut self, mut segment: Segment, i: usize, to: Offset) -> DiskResult<(Segment, Offset)> {
+        let Segment { base, size, .. } = self.segments[i];
         let file = self.segment_file(base)?;
-        let mut segment = Segment::empty(base, self.segments[i].created);
-        let mut walk = BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES).skipping(self.marks_of(base));
+        let mut walk =
+            BatchScanner::new(&file, segment.size.into(), size.into(), HEADER_SCAN_BYTES).skipping(self.marks_of(base));
         let mut end = self.pass_marks(&mut segment, to).unwrap_or(base);
         while let Some((_, head)) = walk.next()? {
             if head.last_offset >= to {

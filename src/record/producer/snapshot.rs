@@ -56,6 +56,40 @@ impl Producers {
         w.into_bytes()
     }
 
+    /// Encodes a snapshot together with what its format lacks, so that no earlier batch has to be replayed.
+    pub(crate) fn encode_whole(&self) -> Vec<u8> {
+        let snapshot = self.encode();
+        let mut w = Writer::new();
+        w.u32(snapshot.len() as u32);
+        w.put(&snapshot);
+        for producer in self.by_id.values() {
+            let (marker_offset, marker_epoch) = producer.last_marker.unwrap_or((-1, -1));
+            w.i64(producer.id);
+            w.i32(producer.first_sequence);
+            w.i64(marker_offset);
+            w.i16(marker_epoch);
+        }
+        w.into_bytes()
+    }
+
+    /// Decodes the result of [`Producers::encode_whole`]. Like a replay, it has only the producers that are in the log.
+    pub(crate) fn decode_whole(bytes: &[u8]) -> Result<Producers, RecordError> {
+        let mut r = Reader::new(bytes);
+        let length = r.u32()? as usize;
+        let mut producers = Producers::decode(r.take(length)?)?;
+        while r.remaining() > 0 {
+            let id = r.i64()?;
+            let first_sequence = r.i32()?;
+            let last_marker = Some((r.i64()?, r.i16()?)).filter(|(offset, _)| *offset >= 0);
+            if let Some(producer) = producers.by_id.get_mut(&id) {
+                producer.first_sequence = first_sequence;
+                producer.last_marker = last_marker;
+            }
+        }
+        producers.by_id.retain(|_, producer| !producer.is_only_expected() || producer.txn_first_offset.is_some());
+        Ok(producers)
+    }
+
     /// Decodes a Kafka `.snapshot` file with one or more entries per producer.
     ///
     /// # Errors
