@@ -1,12 +1,14 @@
 //! `kq config`, `kq feature` and `kq broker`.
 
-use crate::broker::brokers;
-use crate::transcript::{check, check_kqd, kq};
+use crate::broker::{brokers, start_kqd};
+use crate::transcript::{check, check_on, kq};
 use expect_test::expect;
 
 #[test]
 fn features_of_the_cluster() {
-    check_kqd(
+    // The downgrade would disable the consumer protocol for other tests on the shared kqd.
+    check_on(
+        &start_kqd("features", &[]),
         "feature list
          feature downgrade group.version=0 --dry-run
          feature downgrade group.version=0
@@ -170,7 +172,8 @@ fn brokers_and_their_directories() {
         assert!(list.starts_with(&format!("1\t{}\t", broker.address.replace(':', "\t"))), "{list}");
         let dirs = run("broker logdirs -o tsv");
         assert!(dirs.starts_with(&format!("1\t{}", broker.data)) && dirs.contains("\tonline\t"), "{dirs}");
-        assert!(run("broker logdirs --by topic -o tsv").contains("carried\t2\t0\n"));
+        let topics = run("broker logdirs --by topic -o tsv");
+        assert!(topics.contains("carried\t2\t0\n"), "{}: {topics}", broker.name);
         assert!(run("broker logdirs 1 --by partition -o tsv").contains("1\tcarried\t1\t0\t"));
         let value: serde_json::Value = serde_json::from_str(&run("broker describe 1 -o json")).unwrap();
         let dir = value["data"]["logdirs"][0]["log_dir"].as_str().unwrap_or_default();
@@ -191,7 +194,9 @@ fn brokers_and_their_directories() {
 
 #[test]
 fn a_cluster_setting_takes_effect_at_once() {
-    check_kqd(
+    // Other tests on the shared kqd would see the setting in their topics.
+    check_on(
+        &start_kqd("cluster-setting", &[]),
         "config set cluster log.cleaner.delete.retention.ms=7200000
          config get cluster
          config get broker 1 log.cleaner.delete.retention.ms

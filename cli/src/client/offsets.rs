@@ -91,7 +91,7 @@ impl Kafka {
         }
     }
 
-    fn offsets_at(
+    pub(super) fn offsets_at(
         &mut self,
         leader: NodeId,
         asked: &[TopicPartition],

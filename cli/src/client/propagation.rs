@@ -1,5 +1,6 @@
 //! Waits until brokers have applied a committed metadata change, so that the next command sees it on any of them.
 
+use super::offsets::{EARLIEST, PartitionResults, TopicPartition};
 use super::{Kafka, To, request_topics};
 use crate::failure::Failure;
 use kq::api::metadata::{Metadata, MetadataRequest};
@@ -8,6 +9,8 @@ use std::time::Duration;
 
 /// Maximum wait for all brokers together.
 const PROPAGATION_WAIT_MAX: Duration = Duration::from_secs(2);
+/// Maximum wait for leaders to create the logs of new partitions.
+const LOG_CREATION_WAIT_MAX: Duration = Duration::from_secs(10);
 
 impl Kafka {
     /// Polls each node until `is_applied` returns true or fails. The change is committed, so neither an unreachable
@@ -24,6 +27,28 @@ impl Kafka {
                     && retry.pause(format_args!("broker {node} has not applied the change yet"))
                 {}
             }
+        });
+    }
+
+    /// Waits until the leaders serve all partitions of these cached topics. A broker lists a new partition in its
+    /// metadata before it has created the log. The partitions exist, so no failure of this check is an error.
+    pub(crate) fn await_logs<S: AsRef<str>>(&mut self, topics: &[S]) {
+        let mut partitions: Vec<TopicPartition> = Vec::new();
+        for topic in topics.iter().filter_map(|name| self.topic(name.as_ref()).ok()) {
+            partitions.extend(topic.partitions.iter().map(|partition| (topic.name.clone(), partition.index)));
+        }
+
+        let _ = self.with_timeout(LOG_CREATION_WAIT_MAX, |kafka| {
+            kafka.call_leaders(&partitions, |kafka, leader, asked| {
+                let results: PartitionResults<()> = match kafka.offsets_at(leader, asked, EARLIEST) {
+                    Ok(offsets) => {
+                        offsets.into_iter().map(|(partition, offset)| (partition, offset.map(drop))).collect()
+                    }
+                    // Skip this leader: the client may be unable to reach its advertised address at all.
+                    Err(_) => asked.iter().map(|partition| (partition.clone(), Ok(()))).collect(),
+                };
+                Ok(results)
+            })
         });
     }
 

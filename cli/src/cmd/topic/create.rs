@@ -86,7 +86,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     if args.wait {
         let there = rows.iter().filter(|row| matches!(row.result.as_str(), "created" | "exists"));
-        kafka.await_topics(&there.map(|row| row.topic.clone()).collect::<Vec<_>>())?;
+        let names: Vec<String> = there.map(|row| row.topic.clone()).collect();
+        kafka.await_topics(&names)?;
+        kafka.await_logs(&names);
     }
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, args.names.len())

@@ -79,6 +79,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     args.change.confirm_delete(ui, "topic", &names, "all records")?;
     kafka.reset_deadline();
     let (rows, failures) = delete(&mut kafka, &names, args.if_exists)?;
+    // The deletion reaches the brokers asynchronously, and the next command should not list the topics.
+    let deleted: Vec<String> = rows.iter().filter(|row| row.result == "deleted").map(|row| row.topic.clone()).collect();
+    if !deleted.is_empty() {
+        kafka.await_partition_counts(&deleted, |count| count == 0);
+    }
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, names.len())
 }
