@@ -3636,7 +3636,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             break
         }
         'kq;bench;compare' {
-            [CompletionResult]::new('--row', '--row', [CompletionResultType]::ParameterName, 'Run only this row (benchmark); may be repeated [default: all]')
+            [CompletionResult]::new('--row', '--row', [CompletionResultType]::ParameterName, 'Run only this row (benchmark); may be repeated [default: all but the day rows]')
             [CompletionResult]::new('--brokers', '--brokers', [CompletionResultType]::ParameterName, 'Number of brokers: 1, or 3 for a replicated cluster, which has its own set of rows')
             [CompletionResult]::new('--only', '--only', [CompletionResultType]::ParameterName, 'Measure only this broker')
             [CompletionResult]::new('--rounds', '--rounds', [CompletionResultType]::ParameterName, 'Number of runs per row and broker')
@@ -3647,6 +3647,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('--data-dir', '--data-dir', [CompletionResultType]::ParameterName, 'Directory for broker data, on the disk to measure [default: the system''s temporary directory]')
             [CompletionResult]::new('--kqd', '--kqd', [CompletionResultType]::ParameterName, 'kqd binary to measure [default: the kqd built into kq]')
             [CompletionResult]::new('--broker-dir', '--broker-dir', [CompletionResultType]::ParameterName, 'With --brokers 3, the directory for one broker''s data; give it three times for a disk each [default: --data-dir]')
+            [CompletionResult]::new('--day-scale', '--day-scale', [CompletionResultType]::ParameterName, 'Size of the data in the day rows, from 0.01 to 1 [default: 1]')
             [CompletionResult]::new('--python', '--python', [CompletionResultType]::ParameterName, 'Python with the confluent-kafka package, for the steady and syncs rows [env: KQ_PYTHON] [default: python3]')
             [CompletionResult]::new('--kafka-jars', '--kafka-jars', [CompletionResultType]::ParameterName, 'Directory with the Apache Kafka jars [env: KAFKA_JARS] [default: the cache directory of tests/run]')
             [CompletionResult]::new('--bare-server', '--bare-server', [CompletionResultType]::ParameterName, 'Also run the rows tiny, 16k-16 and 1m-4 on this build of tests/bench/bare_server.c, and compare kqd with it')

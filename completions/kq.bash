@@ -1279,14 +1279,14 @@ _kq() {
             return 0
             ;;
         kq__subcmd__bench__subcmd__compare)
-            opts="-o -v -q -h --row --brokers --only --rounds --seconds --warm-seconds --warm-max-seconds --warm-bytes --data-dir --kqd --broker-dir --python --kafka-jars --bare-server --svg --markdown --output --quiet --color --help"
+            opts="-o -v -q -h --row --brokers --only --rounds --seconds --warm-seconds --warm-max-seconds --warm-bytes --data-dir --kqd --broker-dir --day-scale --python --kafka-jars --bare-server --svg --markdown --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --row)
-                    COMPREPLY=($(compgen -W "steady-1 steady-100 steady-1000 full-tool-3 full-tool-30 full-16k-1 full-16k-30 full-16k-300 tiny tiny-synced 16k-1 16k-16 16k-16-lz4 16k-16-zstd 16k-16-synced 1m-4 1m-4-synced fetch-64k fetch-1m serial-tiny serial-16k serial-1m serial-fetch-64k serial-fetch-1m cold-read open-loop tls-16k tls-zstd tls-fetch tls-fetch-16k acls producer-tool producer-tool-1000 partitions-5000 partitions-50000 compaction memory start kill kill-wal topic-list mirror-backlog mirror-lag mirror-idle group-join group-commits group-load consumer-tool txn share share-waiting share-keys 1m-2 syncs leader coordinator create idle" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "steady-1 steady-100 steady-1000 full-tool-3 full-tool-30 full-16k-1 full-16k-30 full-16k-300 tiny tiny-synced 16k-1 16k-16 16k-16-lz4 16k-16-zstd 16k-16-synced 1m-4 1m-4-synced fetch-64k fetch-1m serial-tiny serial-16k serial-1m serial-fetch-64k serial-fetch-1m cold-read open-loop tls-16k tls-zstd tls-fetch tls-fetch-16k acls producer-tool producer-tool-1000 partitions-5000 partitions-50000 compaction memory start kill kill-wal topic-list mirror-backlog mirror-lag mirror-idle group-join group-commits group-load consumer-tool txn share share-waiting share-keys 1m-2 syncs leader coordinator create idle day day-backfill day-bulk day-compaction day-scrub day-retention day-reassignment day-restart day-kill day-catch-up" -- "${cur}"))
                     return 0
                     ;;
                 --brokers)
@@ -1326,6 +1326,10 @@ _kq() {
                     return 0
                     ;;
                 --broker-dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --day-scale)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

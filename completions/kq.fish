@@ -3298,7 +3298,7 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from e2e" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from e2e" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from e2e" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l row -d 'Run only this row (benchmark); may be repeated [default: all]' -r -f -a "steady-1\t''
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l row -d 'Run only this row (benchmark); may be repeated [default: all but the day rows]' -r -f -a "steady-1\t''
 steady-100\t''
 steady-1000\t''
 full-tool-3\t''
@@ -3355,7 +3355,17 @@ syncs\t''
 leader\t''
 coordinator\t''
 create\t''
-idle\t''"
+idle\t''
+day\t''
+day-backfill\t''
+day-bulk\t''
+day-compaction\t''
+day-scrub\t''
+day-retention\t''
+day-reassignment\t''
+day-restart\t''
+day-kill\t''
+day-catch-up\t''"
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l brokers -d 'Number of brokers: 1, or 3 for a replicated cluster, which has its own set of rows' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l only -d 'Measure only this broker' -r -f -a "kqd\t'kq\'s broker'
 kafka\t'Apache Kafka'"
@@ -3367,6 +3377,7 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l data-dir -d 'Directory for broker data, on the disk to measure [default: the system\'s temporary directory]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l kqd -d 'kqd binary to measure [default: the kqd built into kq]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l broker-dir -d 'With --brokers 3, the directory for one broker\'s data; give it three times for a disk each [default: --data-dir]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l day-scale -d 'Size of the data in the day rows, from 0.01 to 1 [default: 1]' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l python -d 'Python with the confluent-kafka package, for the steady and syncs rows [env: KQ_PYTHON] [default: python3]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l kafka-jars -d 'Directory with the Apache Kafka jars [env: KAFKA_JARS] [default: the cache directory of tests/run]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l bare-server -d 'Also run the rows tiny, 16k-16 and 1m-4 on this build of tests/bench/bare_server.c, and compare kqd with it' -r -F

@@ -15,7 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 /// Time allowed for a broker to become ready. Kafka needs about 15 seconds after kill -9.
@@ -134,6 +134,12 @@ impl BrokerSetup {
         std::fs::write(&path, text + settings).map_err(cannot_write(&path))
     }
 
+    pub(super) fn replace_in_config(&self, from: &str, to: &str) -> Result<(), Failure> {
+        let path = self.config();
+        let text = std::fs::read_to_string(&path).map_err(cannot_write(&path))?;
+        std::fs::write(&path, text.replace(from, to)).map_err(cannot_write(&path))
+    }
+
     /// The broker's log directory.
     pub fn data(&self) -> PathBuf {
         self.dir.join("data")
@@ -216,7 +222,7 @@ impl BrokerSetup {
         })
     }
 
-    fn output(&self) -> PathBuf {
+    pub(super) fn output(&self) -> PathBuf {
         self.dir.join("output.log")
     }
 }
@@ -292,6 +298,11 @@ impl Broker {
     /// Bytes read from the disk so far, if the kernel counts them.
     pub fn disk_read_bytes(&self) -> Option<f64> {
         field(&self.proc("io"), "read_bytes:")
+    }
+
+    /// `None` while the process is running.
+    pub(super) fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.child.0.try_wait().ok().flatten()
     }
 
     /// Shuts the broker down cleanly.

@@ -1,4 +1,4 @@
-//! Counts the writes of the block devices that hold the brokers' data.
+//! Counts the reads and writes of the block devices that hold the brokers' data.
 
 use super::bench::Bench;
 use super::disk::sync_filesystem;
@@ -33,6 +33,13 @@ pub(crate) fn count_writes<T>(
         bytes: after.bytes - before.bytes,
     });
     Ok((result, writes))
+}
+
+/// A counter of the bytes read from the device `MAJOR:MINOR`.
+pub(super) fn read_bytes(device: &str) -> Option<f64> {
+    let text = std::fs::read_to_string(format!("/sys/dev/block/{device}/stat")).ok()?;
+    let sectors: f64 = text.split_whitespace().nth(2)?.parse().ok()?;
+    Some(sectors * SECTOR_BYTES)
 }
 
 fn sync_and_count(dirs: &[PathBuf]) -> Option<Writes> {

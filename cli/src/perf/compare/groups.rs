@@ -56,7 +56,10 @@ fn link(broker: &Broker) -> Result<Link, Failure> {
 }
 
 /// Runs `work` on `count` threads and returns all results, or the first failure.
-fn run_threads<T: Send>(count: usize, work: impl Fn(usize) -> Result<T, Failure> + Sync) -> Result<Vec<T>, Failure> {
+pub(super) fn run_threads<T: Send>(
+    count: usize,
+    work: impl Fn(usize) -> Result<T, Failure> + Sync,
+) -> Result<Vec<T>, Failure> {
     thread::scope(|scope| {
         let work = &work;
         let threads: Vec<_> = (0..count).map(|index| scope.spawn(move || work(index))).collect();

@@ -115,12 +115,48 @@ pub enum Measure {
     TransactionSyncs,
     /// A transaction over 30 partitions that is aborted, and three writes.
     AbortSyncs,
+    /// Duration of an event of the day.
+    EventTime,
+    /// 99th percentile of a light producer's wait with acks=1.
+    AcksOneP99,
+    /// The longest such wait.
+    AcksOneLongest,
+    /// 99th percentile of a light producer's wait with acks=all.
+    AcksAllP99,
+    /// The longest such wait.
+    AcksAllLongest,
+    /// 99th percentile of the time until a light record reaches its consumer.
+    EndToEndP99,
+    /// The longest such time.
+    EndToEndLongest,
+    /// Records that were acknowledged with acks=1 and cannot be read.
+    AcksOneLost,
+    /// The same with acks=all.
+    AcksAllLost,
+    /// Megabytes read from the volumes of all brokers.
+    VolumeRead,
+    /// The sum of the next six.
+    AutomaticActions,
+    /// Automatic demotions of a broker.
+    Demotions,
+    /// Demotions that also take the broker out of its ISRs.
+    SlowMarks,
+    /// How often a log directory was declared stalled.
+    StalledDirs,
+    /// Replicas that self-healing started to move.
+    HealingMoves,
+    /// Replicas that left an ISR although the event did not ask for it.
+    IsrShrinks,
+    /// Leader changes that the event did not ask for.
+    LeaderChanges,
+    /// Steps of an event that timed out or could not be verified.
+    EventFailures,
 }
 
 use Measure::*;
 
 /// All metrics, in output order.
-pub const MEASURES: [Measure; 56] = [
+pub const MEASURES: [Measure; 74] = [
     RequestsPerSec,
     RecordsPerSec,
     CommitsPerSec,
@@ -177,6 +213,24 @@ pub const MEASURES: [Measure; 56] = [
     CommitSyncs,
     TransactionSyncs,
     AbortSyncs,
+    EventTime,
+    AcksOneP99,
+    AcksOneLongest,
+    AcksAllP99,
+    AcksAllLongest,
+    EndToEndP99,
+    EndToEndLongest,
+    AcksOneLost,
+    AcksAllLost,
+    VolumeRead,
+    AutomaticActions,
+    Demotions,
+    SlowMarks,
+    StalledDirs,
+    HealingMoves,
+    IsrShrinks,
+    LeaderChanges,
+    EventFailures,
 ];
 
 impl Measure {
@@ -239,6 +293,24 @@ impl Measure {
             CommitSyncs => "commit_syncs",
             TransactionSyncs => "transaction_syncs",
             AbortSyncs => "abort_syncs",
+            EventTime => "event_s",
+            AcksOneP99 => "acks_1_p99_ms",
+            AcksOneLongest => "acks_1_longest_ms",
+            AcksAllP99 => "acks_all_p99_ms",
+            AcksAllLongest => "acks_all_longest_ms",
+            EndToEndP99 => "end_to_end_p99_ms",
+            EndToEndLongest => "end_to_end_longest_ms",
+            AcksOneLost => "acks_1_lost_records",
+            AcksAllLost => "acks_all_lost_records",
+            VolumeRead => "volume_read_mb",
+            AutomaticActions => "automatic_actions",
+            Demotions => "demotions",
+            SlowMarks => "slow_marks",
+            StalledDirs => "stalled_dirs",
+            HealingMoves => "healing_moves",
+            IsrShrinks => "isr_shrinks",
+            LeaderChanges => "leader_changes",
+            EventFailures => "failed_steps",
         }
     }
 
@@ -301,6 +373,24 @@ impl Measure {
             CommitSyncs => ("offset commit", "syncs"),
             TransactionSyncs => ("transaction", "syncs"),
             AbortSyncs => ("abort and three writes", "syncs"),
+            EventTime => ("duration", "s"),
+            AcksOneP99 => ("acks=1 p99", "ms"),
+            AcksOneLongest => ("acks=1 longest wait", "ms"),
+            AcksAllP99 => ("acks=all p99", "ms"),
+            AcksAllLongest => ("acks=all longest wait", "ms"),
+            EndToEndP99 => ("end-to-end p99", "ms"),
+            EndToEndLongest => ("end-to-end longest wait", "ms"),
+            AcksOneLost => ("acks=1 lost records", ""),
+            AcksAllLost => ("acks=all lost records", ""),
+            VolumeRead => ("read from the volumes", "MB"),
+            AutomaticActions => ("automatic actions", ""),
+            Demotions => ("demotions", ""),
+            SlowMarks => ("slow marks", ""),
+            StalledDirs => ("stalled directories", ""),
+            HealingMoves => ("healing moves", ""),
+            IsrShrinks => ("unplanned ISR shrinks", ""),
+            LeaderChanges => ("unplanned leader changes", ""),
+            EventFailures => ("failed steps", ""),
         }
     }
 

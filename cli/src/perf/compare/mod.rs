@@ -6,6 +6,7 @@ pub mod broker;
 pub mod broker_config;
 pub mod child;
 pub mod compaction;
+pub(crate) mod day;
 pub(crate) mod device;
 pub mod disk;
 pub mod events;

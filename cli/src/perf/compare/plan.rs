@@ -1,5 +1,6 @@
 //! Definitions of workloads, durability settings and hardware baselines.
 
+use super::day::rows::Event;
 use kq::record::Codec;
 
 /// How durable a record is when it is acknowledged.
@@ -159,6 +160,8 @@ pub enum Workload {
     TopicList,
     /// A workload on a replicated three-broker cluster.
     Cluster(ClusterWorkload),
+    /// One event on a full, busy cluster, which all such rows share.
+    Day(Event),
 }
 
 impl Workload {
@@ -193,6 +196,7 @@ impl Workload {
             | Workload::GroupLoad(_)
             | Workload::ShareWaiting(..)
             | Workload::ShareKeys(..)
+            | Workload::Day(_)
             | Workload::Cluster(_) => &[],
         }
     }

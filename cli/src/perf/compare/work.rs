@@ -131,6 +131,7 @@ pub fn sample(
             let site = || BrokerSetup::new(bench, kind, Durability::PageCache, row.name);
             groups::load(bench, (row.name, kind), site, groups, kept)
         }
+        Workload::Day(_) => unreachable!("the day rows run together, in `day::run`"),
         Workload::Cluster(ClusterWorkload::Syncs) if kind == Kind::Kafka => Ok(None),
         Workload::Cluster(work) => trio::sample(bench, kind, work, &mut running.cluster, &mut running.notes).map(Some),
     }

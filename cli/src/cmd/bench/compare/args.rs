@@ -3,6 +3,7 @@
 use crate::args::OutputArgs;
 use crate::perf::compare::bench::RunArgs;
 use crate::perf::compare::broker::Kind;
+use crate::perf::compare::day;
 use crate::perf::compare::rows::ROWS;
 use crate::perf::compare::trio;
 use std::path::PathBuf;
@@ -13,10 +14,11 @@ use std::path::PathBuf;
         kq bench compare                                  # all rows; takes about an hour\n  \
         kq bench compare --row tiny --row 16k-16 --rounds 3\n  \
         kq bench compare --brokers 3                      # three-broker clusters\n  \
+        kq bench compare --row day                        # events on a full, busy cluster; needs root\n  \
         kq bench compare --only kqd --row tiny --rounds 1   # a single workload, for profiling\n  \
         kq bench compare -o json --svg compare.svg > compare.json")]
 pub struct Args {
-    /// Run only this row (benchmark); may be repeated [default: all]
+    /// Run only this row (benchmark); may be repeated [default: all but the day rows]
     #[arg(long = "row", value_name = "NAME", value_parser = clap::builder::PossibleValuesParser::new(names()))]
     pub rows: Vec<String>,
     /// Number of brokers: 1, or 3 for a replicated cluster, which has its own set of rows
@@ -33,6 +35,9 @@ pub struct Args {
     /// With --brokers 3, the directory for one broker's data; give it three times for a disk each [default: --data-dir]
     #[arg(long = "broker-dir", value_name = "DIR", value_parser = existing_file)]
     pub broker_dirs: Vec<PathBuf>,
+    /// Size of the data in the day rows, from 0.01 to 1 [default: 1]
+    #[arg(long, value_name = "FACTOR", value_parser = scale)]
+    pub(super) day_scale: Option<f64>,
     /// Python with the confluent-kafka package, for the steady and syncs rows [env: KQ_PYTHON] [default: python3]
     #[arg(long, value_name = "FILE")]
     pub python: Option<PathBuf>,
@@ -52,15 +57,20 @@ pub struct Args {
     pub output: OutputArgs,
 }
 
-/// The distinct names of all single-broker and cluster rows.
+/// The distinct names of all single-broker, cluster and day rows.
 fn names() -> Vec<&'static str> {
     let mut names: Vec<&str> = ROWS.iter().map(|row| row.name).collect();
     names.extend(trio::rows::ROWS.iter().map(|row| row.name).filter(|name| ROWS.iter().all(|row| row.name != *name)));
+    names.extend(day::rows::names());
     names
 }
 
 fn existing_file(text: &str) -> Result<PathBuf, String> {
     std::fs::canonicalize(text).map_err(|error| error.to_string())
+}
+
+fn scale(text: &str) -> Result<f64, String> {
+    text.parse::<f64>().ok().filter(|scale| (0.01..=1.0).contains(scale)).ok_or_else(|| "expected 0.01 to 1".into())
 }
 
 fn brokers(text: &str) -> Result<u16, String> {

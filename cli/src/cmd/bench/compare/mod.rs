@@ -2,6 +2,7 @@
 //! durability settings, and reports medians, ratios and targets.
 
 mod args;
+mod day;
 mod table;
 
 use crate::perf::compare::limits;
@@ -29,7 +30,9 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.text(report::SCHEMA);
     }
-    let rows = selected_rows(args)?;
+    let day_rows = day::selected_rows(args)?;
+    let is_day = !day_rows.is_empty();
+    let rows = if is_day { day_rows } else { selected_rows(args)? };
     if !args.broker_dirs.is_empty() && (args.brokers == 1 || args.broker_dirs.len() != usize::from(args.brokers)) {
         return Err(Failure::usage("--broker-dir needs --brokers 3 and one directory for each broker")
             .hint("give it three times, or use --data-dir for a single disk"));
@@ -49,24 +52,13 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         .map(|name| format!("TCP congestion control: {} on both ends (the system default)", name.trim()))
         .collect();
     notes.iter().for_each(|note| ui.note(note));
-    let mut outcomes: Vec<Outcome> = Vec::new();
-    let mut failures: Vec<Failure> = Vec::new();
-    let mut running = RunningBrokers::default();
-    for index in execution_order(&rows) {
-        let (outcome, failed) = run_row(ui, &bench, args, rows[index], &mut running);
-        outcomes.push(outcome);
-        outcomes.sort_by_key(|outcome| rows.iter().position(|row| row.name == outcome.row.name));
-        failures.extend(failed);
-        // The files keep the finished rows even if this process is killed. The last call reports an error.
-        let _ = write(args, &outcomes);
-        if let Err(interrupted) = check_interrupt(&bench.stop) {
-            failures.push(interrupted);
-            break;
-        }
-    }
+    let (outcomes, mut failures) =
+        if is_day { day::run(ui, &bench, args, &rows)? } else { run_rows(ui, &bench, args, &rows) };
     match ui.format() {
         Format::Json | Format::Yaml => {
-            ui.document(report::document(&outcomes, bench.seconds, args.rounds, &notes))?;
+            let seconds = if is_day { bench.steady_seconds } else { bench.seconds };
+            let rounds = if is_day { 1 } else { args.rounds };
+            ui.document(report::document(&outcomes, seconds, rounds, &notes))?;
         }
         format => {
             let all = matches!(format, Format::Wide | Format::Tsv);
@@ -101,6 +93,25 @@ fn write(args: &Args, outcomes: &[Outcome]) -> Result<(), Failure> {
         std::fs::write(path, text).map_err(failed)?;
     }
     Ok(())
+}
+
+fn run_rows(ui: &Ui, bench: &Bench<'_>, args: &Args, rows: &[&'static Row]) -> (Vec<Outcome>, Vec<Failure>) {
+    let mut outcomes: Vec<Outcome> = Vec::new();
+    let mut failures: Vec<Failure> = Vec::new();
+    let mut running = RunningBrokers::default();
+    for index in execution_order(rows) {
+        let (outcome, failed) = run_row(ui, bench, args, rows[index], &mut running);
+        outcomes.push(outcome);
+        outcomes.sort_by_key(|outcome| rows.iter().position(|row| row.name == outcome.row.name));
+        failures.extend(failed);
+        // The files keep the finished rows even if this process is killed. The last call reports an error.
+        let _ = write(args, &outcomes);
+        if let Err(interrupted) = check_interrupt(&bench.stop) {
+            failures.push(interrupted);
+            break;
+        }
+    }
+    (outcomes, failures)
 }
 
 /// Runs all rounds of one row, alternating between the brokers. A broker that fails leaves the row, and its earlier
@@ -182,9 +193,5 @@ fn run_row(
 }
 
 fn progress_line(row: &Row, round: u32, kind: Kind, sample: &Sample) -> String {
-    let values: Vec<String> = sample
-        .iter()
-        .map(|(measure, value)| format!("{} {}", measure.label_and_unit().0, measure.show(*value)))
-        .collect();
-    format!("{} {round} {kind}: {}", row.name, values.join(", "))
+    format!("{} {round} {kind}: {}", row.name, report::sample_text(sample))
 }

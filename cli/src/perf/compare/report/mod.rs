@@ -2,7 +2,7 @@
 
 use super::measure::Measure;
 use super::rows::Row;
-use super::target::{Finding, Goal, Verdict, median};
+use super::target::{Finding, Goal, Sample, Verdict, median};
 use super::warm_up::COMPILING_MAX;
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -48,6 +48,15 @@ pub fn lines(outcomes: &[Outcome], all: bool) -> Vec<ReportLine<'_>> {
 
 pub fn shown(measure: Measure, value: Option<f64>) -> String {
     value.map_or_else(|| "-".into(), |value| measure.show(value))
+}
+
+/// All metrics of one run, on one line.
+pub(crate) fn sample_text(sample: &Sample) -> String {
+    let values: Vec<String> = sample
+        .iter()
+        .map(|(measure, value)| format!("{} {}", measure.label_and_unit().0, measure.show(*value)))
+        .collect();
+    values.join(", ")
 }
 
 pub fn times(ratio: Option<f64>) -> String {
