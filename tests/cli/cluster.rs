@@ -142,7 +142,7 @@ fn move_election_and_health_output_has_a_schema() {
             was        integer or null: previous leader
             leader     integer or null: current leader
             preferred  integer or null: preferred leader (the first replica)
-            result     string: elected, unneeded, planned (--dry-run), or the Kafka error name
+            result     string: elected, pending, unneeded, planned (--dry-run), or the Kafka error name
             exit 0
             $ kq cluster health -o schema
             summary:

@@ -176,7 +176,9 @@ def test_reassignments_and_elections(cluster, tools, ours, tmp_path):
         wait_for_replicas(cluster, "moved", [2, 1], [3, 2])
         assert tool.reassign("--verify", forth).count("is completed") == 2
         assert "Successfully" in tool(*elect, "preferred", "--topic", "moved", "--partition", "0")
+        cluster.wait_for(lambda: cluster.partitions("moved")[0][0] == 2, "broker 2 leads")
         assert "already elected" in tool(*elect, "PREFERRED", "--path-to-json-file", forth)
+        cluster.wait_for(lambda: cluster.partitions("moved")[1][0] == 3, "broker 3 leads")
         tool(*elect, "unclean", "--path-to-json-file", forth, "--admin.config", "/dev/null")
         tool.reassign("--execute", back)
         wait_for_replicas(cluster, "moved", [1, 2], [2, 3])

@@ -235,10 +235,9 @@ pub fn bad_directory(stage: &mut Stage, _: &mut Rng, time: Duration) {
         let Some((id, partition)) = on_second_disk(stage, round) else {
             return stage.history.wrong(format!("no partition of {TOPIC} is on a second disk"));
         };
-        let others = (1..=BROKERS).filter(|other| *other != id);
-        stage.reassign(TOPIC, partition, &[id].into_iter().chain(others).collect::<Vec<i32>>());
-        stage.elect(TOPIC, partition);
-        until(TIMEOUT, || stage.leader(partition) == id);
+        if let Err(why) = stage.move_leader(TOPIC, partition, id) {
+            return stage.history.wrong(why);
+        }
         stall(stage, id, partition);
         stage.log(&format!("the second disk of broker {id} fails"));
         stage.host(id).drives[1].cut_power();

@@ -18,6 +18,7 @@ pub mod eligible;
 pub mod features;
 pub mod groups;
 pub mod guard_rails;
+pub(crate) mod handover;
 pub mod heal;
 pub mod health;
 pub mod json_files;

@@ -199,7 +199,8 @@ impl Kafka {
         }
     }
 
-    /// Triggers leader elections. `kind` is Kafka's election type: 0 for preferred, 1 for unclean.
+    /// Triggers leader elections. `kind` is Kafka's election type: 0 for preferred, 1 for unclean. Leadership may
+    /// move after the response: see [`Kafka::await_elections`].
     ///
     /// # Errors
     /// See [`Kafka::reassign`].

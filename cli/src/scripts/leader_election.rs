@@ -6,6 +6,7 @@ use super::consumer_groups::hash_order::hash_order;
 use super::options::{self, ClusterOptions};
 use super::partition_lists::{join, partition_name, reason, topics_of};
 use crate::client::configs::Bootstrap;
+use crate::client::handover::warn_of_pending;
 use crate::client::json_files;
 use crate::client::offsets::TopicPartition;
 use crate::client::topic_admin::elect::{Kind, elect, scope};
@@ -77,10 +78,12 @@ fn run(ui: &mut Ui, options: &Options) -> Result<(), Failure> {
         kafka.refresh(&topics_of(&named))?;
         named
     };
-    let results = elect(&mut kafka, kind, &partitions)?;
+    let (results, pending) = elect(&mut kafka, kind, &partitions)?;
+    warn_of_pending(&*ui, &pending);
     let (mut elected, mut unneeded, mut errors) = (Vec::new(), Vec::new(), Vec::new());
     for partition in hash_order(results.keys().cloned()) {
         match &results[&partition] {
+            Ok(()) if pending.contains(&partition) => {}
             Ok(()) => elected.push(partition),
             Err(failure) if failure.code == ErrorCode::ElectionNotNeeded.name() => unneeded.push(partition),
             Err(failure) => errors.push((partition, failure)),

@@ -2,6 +2,7 @@
 
 use super::snapshot::replica_sizes;
 use super::{Goal, PartitionChange, Progress, RebalancePlan};
+use crate::client::handover::{HANDOVER_WAIT_MAX, Pending, accepted};
 use crate::client::moves::{Reassignments, ReplicationFactorPolicy};
 use crate::client::offsets::TopicPartition;
 use crate::client::placement::Assignments;
@@ -60,9 +61,11 @@ struct Execution<'a> {
     rejection: Option<Failure>,
     /// The fewest partitions seen without their preferred leader.
     unelected: usize,
+    /// Accepted elections whose handover outlasted the wait.
+    handovers: Pending,
 }
 
-/// Runs a plan, and leaves the latest metadata of all topics in the client's cache.
+/// Runs a plan, and leaves the latest metadata of all topics in the client's cache. Returns the pending handovers.
 ///
 /// # Errors
 /// See [`super::execute`].
@@ -71,7 +74,7 @@ pub fn run(
     plan: &RebalancePlan,
     goal: &Goal,
     report: &mut dyn FnMut(&Progress) -> bool,
-) -> Result<(), Failure> {
+) -> Result<Pending, Failure> {
     let mut pending: Vec<Entry<'_>> =
         plan.partitions.iter().filter(|(_, change)| change.target != change.basis).collect();
     pending.sort_by_key(|(_, change)| !change.was_moving());
@@ -91,6 +94,7 @@ pub fn run(
         throttled_topics: BTreeSet::new(),
         rejection: None,
         unelected: usize::MAX,
+        handovers: Pending::new(),
     };
     let result = execution.run_steps(kafka);
     if result.is_err() {
@@ -100,7 +104,7 @@ pub fn run(
             let _ = throttle::remove_unused(kafka, &[], &goal.drain);
         }
     }
-    result
+    result.map(|()| execution.handovers)
 }
 
 impl<'a> Execution<'a> {
@@ -312,7 +316,8 @@ impl<'a> Execution<'a> {
         })
     }
 
-    /// Done when the metadata shows every partition led by its preferred replica, unless that is demoted.
+    /// Done when the metadata shows every partition led by its preferred replica, unless that is demoted or
+    /// takes too long to catch up.
     fn elect_leaders(&mut self, kafka: &mut Kafka) -> Result<Status, Failure> {
         kafka.refresh_all()?;
         let demoted = kafka.demotions()?;
@@ -331,14 +336,20 @@ impl<'a> Execution<'a> {
         if unelected.is_empty() {
             return Ok(Status::Done);
         }
+        let mut handovers = Pending::new();
         for batch in eligible.chunks(ELECTION_PARTITIONS_MAX) {
             kafka.reset_deadline();
             // The next poll repeats any election that fails.
-            kafka.elect(PREFERRED_ELECTION, batch)?;
+            handovers.extend(accepted(&kafka.elect(PREFERRED_ELECTION, batch)?));
         }
         if unelected.len() < self.unelected {
             self.unelected = unelected.len();
             return Ok(Status::Advanced);
+        }
+        unelected.retain(|partition| !handovers.contains(partition));
+        if unelected.is_empty() && self.advanced_at.elapsed() >= HANDOVER_WAIT_MAX {
+            self.handovers = handovers;
+            return Ok(Status::Done);
         }
         self.wait_up_to(ELECTION_WAIT_MAX, || {
             let message = format!("cannot elect the preferred leader of {}", format_partitions(&unelected));

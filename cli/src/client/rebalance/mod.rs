@@ -7,6 +7,7 @@ mod snapshot;
 
 pub use snapshot::broker_down;
 
+use super::handover::Pending;
 use super::offsets::TopicPartition;
 use super::placement::Assignments;
 use super::reassignment::format_partitions;
@@ -192,7 +193,7 @@ pub fn plan(kafka: &mut Kafka, goal: &Goal) -> Result<RebalancePlan, Failure> {
 
 /// Sets the throttle, submits the reassignments in batches, waits for them and for any others in progress, removes the
 /// throttle, elects the preferred leaders and waits until the metadata shows them. On success the drained brokers have
-/// no replicas, even of topics that were created meanwhile.
+/// no replicas, even of topics that were created meanwhile. Returns the elections whose handover is still pending.
 ///
 /// `report` is called about twice a second. If it returns false, no further reassignments are submitted, and those in
 /// progress continue with the throttle.
@@ -205,8 +206,8 @@ pub fn execute(
     plan: &RebalancePlan,
     goal: &Goal,
     report: &mut dyn FnMut(&Progress) -> bool,
-) -> Result<(), Failure> {
-    execution::run(kafka, plan, goal, report)?;
+) -> Result<Pending, Failure> {
+    let mut pending = execution::run(kafka, plan, goal, report)?;
     let mut replans = 0;
     while let Some(id) = drained_broker_in_use(kafka, goal) {
         if replans == REPLANS_MAX {
@@ -215,9 +216,9 @@ pub fn execute(
         }
         replans += 1;
         let remainder = self::plan(kafka, goal)?;
-        execution::run(kafka, &remainder, goal, report)?;
+        pending = execution::run(kafka, &remainder, goal, report)?;
     }
-    Ok(())
+    Ok(pending)
 }
 
 /// Returns a drained broker that has a replica according to the cached metadata.

@@ -1,15 +1,12 @@
 //! Runs leader elections, or predicts their failures for a dry run.
 
 use crate::client::Kafka;
+use crate::client::handover::{Pending, accepted};
 use crate::client::moves::Results;
 use crate::client::offsets::{TopicPartition, select_partitions};
 use crate::failure::Failure;
 use kq::client::Partition;
 use kq::error::ErrorCode;
-use std::time::{Duration, Instant};
-
-/// Time allowed for a new leader to appear in broker metadata.
-const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Election type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -31,12 +28,19 @@ impl Kind {
     }
 }
 
-/// Runs the elections and waits briefly for the new leaders.
-pub fn elect(kafka: &mut Kafka, kind: Kind, wanted: &[TopicPartition]) -> Result<Results, Failure> {
-    let kind = if kind == Kind::Unclean { 1 } else { 0 };
-    let results = kafka.elect(kind, wanted)?;
-    await_new_leaders(kafka, &results)?;
-    Ok(results)
+/// Runs the elections and waits for the new leaders. Also returns the accepted elections whose handover is pending.
+pub fn elect(kafka: &mut Kafka, kind: Kind, wanted: &[TopicPartition]) -> Result<(Results, Pending), Failure> {
+    let election_type = if kind == Kind::Unclean { 1 } else { 0 };
+    let results = kafka.elect(election_type, wanted)?;
+
+    // Callers also show the current leaders of the partitions whose election was refused.
+    let mut names: Vec<&String> = results.keys().map(|partition| &partition.0).collect();
+    names.dedup();
+    kafka.refresh(&names)?;
+
+    let pending = kafka.await_elections(kind, accepted(&results))?;
+    // An unclean election has no handover, so only the broker's metadata can be behind.
+    Ok((results, if kind == Kind::Unclean { Pending::new() } else { pending }))
 }
 
 /// Returns the failures that the elections would have.
@@ -97,24 +101,4 @@ pub fn scope(
 /// Returns the partition's leader from the cached metadata.
 pub fn leader_of(kafka: &Kafka, partition: &TopicPartition) -> Option<i32> {
     kafka.partition(partition)?.leader
-}
-
-/// Waits briefly for the new leaders to appear in the metadata.
-fn await_new_leaders(kafka: &mut Kafka, results: &Results) -> Result<(), Failure> {
-    let mut names: Vec<&String> = results.keys().map(|partition| &partition.0).collect();
-    names.dedup();
-    let before: Vec<(TopicPartition, Option<i32>)> = results
-        .iter()
-        .filter(|(_, result)| result.is_ok())
-        .map(|(partition, _)| (partition.clone(), leader_of(kafka, partition)))
-        .collect();
-    let until = Instant::now() + METADATA_TIMEOUT;
-    loop {
-        kafka.refresh(&names)?;
-        let all_changed = before.iter().all(|(partition, leader)| leader_of(kafka, partition) != *leader);
-        if all_changed || Instant::now() >= until {
-            return Ok(());
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
 }

@@ -1,6 +1,7 @@
 //! Plans, starts, awaits and cancels the reassignments of selected topics.
 
 use crate::client::Kafka;
+use crate::client::handover::{Pending, warn_of_pending};
 use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
 use crate::client::offsets::TopicPartition;
 use crate::client::placement::{Assignments, Storage};
@@ -158,7 +159,9 @@ pub fn execute(
         let limit = rate.map(|rate| Throttle { rate, before: &origins, after: &moving });
         results = start(reporter, kafka, &reassignments.collect(), factor, limit)?;
     }
+    let mut pending = Pending::new();
     if request.cancel && request.yes {
+        pending = kafka.await_cancellations(&results)?;
         throttle::remove_leftover(reporter, kafka, &topics);
     }
     let refused = |partition: &TopicPartition| matches!(results.get(partition), Some(Err(_)));
@@ -173,6 +176,8 @@ pub fn execute(
             Err(failure) => late = Some(failure),
         }
     }
+    pending.retain(|partition| !arrived.contains_key(partition));
+    warn_of_pending(reporter, &pending);
     match (rate, &mut late) {
         (Some(_), None) => {
             throttle::remove_unused(kafka, &topics, &[])?;
@@ -188,6 +193,7 @@ pub fn execute(
     }
     let word = |partition: &TopicPartition, target: &Vec<i32>| match results.get(partition) {
         Some(Err(failure)) => failure.code.clone(),
+        _ if pending.contains(partition) => "moving".to_string(),
         _ if request.cancel && request.yes => "called-off".to_string(),
         _ if same(partition, target) => "same".to_string(),
         _ if arrived.contains_key(partition) => arrived[partition].to_string(),

@@ -4,6 +4,7 @@ use crate::args::CommonArgs;
 use crate::client::decommission::{
     DecommissionState, await_leaders, cancel_moves, fetch_state, leaving, move_replicas, plan_remaining,
 };
+use crate::client::handover::warn_of_pending;
 use crate::client::moves::Results;
 use crate::client::offsets::TopicPartition;
 use crate::client::placement::Assignments;
@@ -88,6 +89,10 @@ fn show(
     results: &Results,
     word: &str,
 ) -> Result<(), Failure> {
+    ui.rows(COLUMNS, &rows_of(state, to, results, word))
+}
+
+fn rows_of(state: &DecommissionState, to: &Assignments, results: &Results, word: &str) -> Vec<Row> {
     let row = |(partition, after): (&TopicPartition, &Vec<i32>)| Row {
         partition: partition.clone(),
         before: state.hosted.get(partition).cloned().unwrap_or_default(),
@@ -99,8 +104,7 @@ fn show(
             None => word.into(),
         },
     };
-    let rows: Vec<Row> = to.iter().map(row).collect();
-    ui.rows(COLUMNS, &rows)
+    to.iter().map(row).collect()
 }
 
 fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, state: &DecommissionState) -> Result<(), Failure> {
@@ -113,13 +117,19 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, state: &DecommissionState
         return Ok(());
     }
     let results = cancel_moves(kafka, &origins)?;
+    let pending = kafka.await_cancellations(&results)?;
     let mut topics: Vec<String> = origins.keys().map(|partition| partition.0.clone()).collect();
     topics.dedup();
     if !topics.is_empty() {
         // A move or a rebalance may have started these reassignments with a throttle.
         throttle::remove_leftover(ui, kafka, &topics);
     }
-    show(ui, state, &origins, &results, "called-off")?;
+    let mut rows = rows_of(state, &origins, &results, "called-off");
+    for row in rows.iter_mut().filter(|row| pending.contains(&row.partition)) {
+        row.result = "moving".into();
+    }
+    ui.rows(COLUMNS, &rows)?;
+    warn_of_pending(&*ui, &pending);
     let total = origins.len();
     Failure::of_many(results.into_values().filter_map(Result::err).collect(), total)
 }

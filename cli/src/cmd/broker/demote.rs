@@ -3,6 +3,7 @@
 use super::list::COLUMNS;
 use crate::args::CommonArgs;
 use crate::client::brokers::rows_with_marks;
+use crate::client::handover::warn_of_pending;
 use crate::client::reassignment::format_partitions;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -44,14 +45,15 @@ fn run(ui: &mut Ui, ctx: &Ctx, common: &CommonArgs, id: i32, is_demoted: bool) -
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &common.connect, common.timeout.get())?;
-    let led = kafka.set_demoted(id, is_demoted)?;
+    let leadership = kafka.set_demoted(id, is_demoted)?;
     let mut rows = rows_with_marks(&mut kafka)?;
     rows.retain(|row| row.broker.id == id);
     ui.rows(COLUMNS, &rows)?;
-    if is_demoted && !led.is_empty() {
+    warn_of_pending(&*ui, &leadership.pending);
+    if is_demoted && !leadership.kept.is_empty() {
         ui.warn(format!(
             "broker {id} still leads {}: no other replica is in sync and fit to lead",
-            format_partitions(&led)
+            format_partitions(&leadership.kept)
         ));
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
+use crate::client::handover::{Pending, warn_of_pending};
 use crate::client::offsets::TopicPartition;
 use crate::client::rebalance::{self, BrokerChange, Goal, Progress, RebalancePlan, THROTTLE_DEFAULT};
 use crate::client::{Kafka, reassignment_file, throttle};
@@ -122,15 +123,17 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.confirm("rebalance the cluster?")?;
     }
     let result = execute(ui, &mut kafka, args, &plan, &goal);
-    if result.is_ok() {
-        ui.note("the cluster is balanced");
+    match &result {
+        Ok(pending) if pending.is_empty() => ui.note("the cluster is balanced"),
+        Ok(pending) => warn_of_pending(&*ui, pending),
+        Err(_) => {}
     }
     let shown = show_result(ui, &plan, if result.is_ok() { "rebalanced" } else { "unfinished" });
     result.and(shown)
 }
 
 /// Runs the plan with a progress bar, until Ctrl-C or `--timeout`.
-fn execute(ui: &Ui, kafka: &mut Kafka, args: &Args, plan: &RebalancePlan, goal: &Goal) -> Result<(), Failure> {
+fn execute(ui: &Ui, kafka: &mut Kafka, args: &Args, plan: &RebalancePlan, goal: &Goal) -> Result<Pending, Failure> {
     let stop = stop_flag()?;
     let started = Instant::now();
     let is_late = || args.common.timeout.get().is_some_and(|timeout| started.elapsed() >= timeout);

@@ -1,6 +1,7 @@
 //! `kq topic elect-leaders`.
 
 use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::handover::{Pending, warn_of_pending};
 use crate::client::moves::Results;
 use crate::client::offsets::TopicPartition;
 use crate::client::topic_admin::elect::{Kind, elect, leader_of, predict_failures, scope};
@@ -60,7 +61,7 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("was", "integer or null: previous leader", |r| json!(r.before)),
     Column::new("leader", "integer or null: current leader", |r| json!(r.after)),
     Column::new("preferred", "integer or null: preferred leader (the first replica)", |r| json!(r.preferred)),
-    Column::new("result", "string: elected, unneeded, planned (--dry-run), or the Kafka error name", |r| {
+    Column::new("result", "string: elected, pending, unneeded, planned (--dry-run), or the Kafka error name", |r| {
         json!(r.result)
     }),
 ];
@@ -80,6 +81,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         .map(|(topic_partition, _)| topic_partition.clone())
         .collect();
     let mut results = Results::new();
+    let mut pending = Pending::new();
     if !args.change.dry_run && !wanted.is_empty() {
         if args.kind == Kind::Unclean {
             let what = format!("run an unclean election for {}, which may lose acknowledged records?", {
@@ -91,7 +93,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             args.change.confirm(ui, &what)?;
             kafka.reset_deadline();
         }
-        results = elect(&mut kafka, args.kind, &wanted)?;
+        (results, pending) = elect(&mut kafka, args.kind, &wanted)?;
     }
     if args.change.dry_run {
         results = predict_failures(&kafka, args.kind, &scope);
@@ -104,6 +106,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             continue;
         }
         let result = match results.remove(topic_partition) {
+            Some(Ok(())) if pending.contains(topic_partition) => "pending".to_string(),
             Some(Ok(())) => "elected".to_string(),
             Some(Err(failure)) if failure.code == ErrorCode::ElectionNotNeeded.name() => "unneeded".into(),
             Some(Err(failure)) => {
@@ -119,6 +122,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         rows.push(Row { partition: topic_partition.clone(), before: before.leader, after: now, preferred, result });
     }
     ui.rows(COLUMNS, &rows)?;
+    warn_of_pending(&*ui, &pending);
     if wanted.is_empty() && ui.is_for_people() {
         ui.note(match args.kind {
             Kind::Preferred => "every partition is led by its preferred replica",

@@ -2,7 +2,9 @@
 //! reach the client ports.
 
 use super::{AgentRequest, Link};
+use crate::client::handover::Pending;
 use crate::client::offsets::TopicPartition;
+use crate::client::topic_admin::elect;
 use crate::client::{Kafka, UNREACHABLE, quorum};
 use crate::failure::{Failure, Kind};
 use crate::fleet::topology::BrokerAccess;
@@ -53,6 +55,9 @@ pub struct Tally {
     /// Per demoted broker: partitions that prefer it.
     #[serde(default)]
     pub demoted: BTreeMap<i32, usize>,
+    /// Partitions whose leader still waits for the preferred replica to catch up.
+    #[serde(default)]
+    pub(crate) pending: Pending,
 }
 
 /// The preferred replica of a partition that it does not lead.
@@ -81,7 +86,7 @@ impl AgentRequest for Elect {
         let (began, mut elected) = (Instant::now(), BTreeSet::new());
         loop {
             kafka.reset_deadline();
-            let result = attempt(&mut kafka, &mut elected);
+            let result = attempt(&mut kafka, &mut elected, self.within.saturating_sub(began.elapsed()));
             let waited = began.elapsed();
             match result {
                 Ok(Some(tally)) if tally.out_of_sync.is_empty() || waited > SYNC_TIMEOUT.min(self.within) => {
@@ -100,21 +105,32 @@ impl AgentRequest for Elect {
 }
 
 /// Requests an election for each partition that its preferred replica does not lead, and adds the successful ones to
-/// `elected`. Returns `None` while the broker's metadata is behind the controller's.
-fn attempt(kafka: &mut Kafka, elected: &mut BTreeSet<TopicPartition>) -> Result<Option<Tally>, Failure> {
+/// `elected`. Waits for new handovers for less than `time_left`. Returns `None` if another attempt must confirm them,
+/// or while the broker's metadata is behind the controller's.
+fn attempt(
+    kafka: &mut Kafka,
+    elected: &mut BTreeSet<TopicPartition>,
+    time_left: Duration,
+) -> Result<Option<Tally>, Failure> {
     kafka.refresh_all()?;
     let demoted = kafka.demotions()?;
     let candidates = candidates(kafka);
     // Replicas that appear to be offline are included, because only the controller's view is current.
     let partitions: Vec<TopicPartition> = candidates.keys().cloned().collect();
     let (mut tally, mut is_current) = (Tally::default(), true);
+    let mut started = Pending::new();
     for batch in partitions.chunks(PARTITIONS_PER_REQUEST_MAX) {
         kafka.reset_deadline();
         for (partition, result) in kafka.elect(PREFERRED, batch)? {
             let Some(candidate) = candidates.get(&partition) else { continue };
             match result {
+                // An earlier attempt has waited for this handover.
+                Ok(()) if elected.contains(&partition) => {
+                    tally.pending.insert(partition);
+                }
                 Ok(()) => {
-                    elected.insert(partition);
+                    elected.insert(partition.clone());
+                    started.insert(partition);
                     is_current = false;
                 }
                 Err(failure) if failure.code == ErrorCode::PreferredLeaderNotAvailable.name() => {
@@ -132,7 +148,8 @@ fn attempt(kafka: &mut Kafka, elected: &mut BTreeSet<TopicPartition>) -> Result<
             }
         }
     }
-    tally.elected = elected.len();
+    kafka.with_timeout(time_left, |kafka| kafka.await_elections(elect::Kind::Preferred, started))?;
+    tally.elected = elected.iter().filter(|partition| !candidates.contains_key(*partition)).count();
     Ok(is_current.then_some(tally))
 }
 

@@ -4,6 +4,7 @@
 //! A `None` frame precedes the response.
 
 use super::{AgentRequest, Link};
+use crate::client::handover::describe_pending;
 use crate::client::rebalance::{self, Goal, Progress};
 use crate::failure::Failure;
 use crate::fleet::host::Agent;
@@ -68,13 +69,14 @@ impl Rebalance {
 
     fn run(&self, link: &mut Link) -> Result<Moved, Failure> {
         let mut kafka = self.access.client(self.within)?;
-        let plan = rebalance::plan(&mut kafka, &self.goal)?;
+        let mut plan = rebalance::plan(&mut kafka, &self.goal)?;
         if !self.dry_run {
             let mut report = |progress: &Progress| {
                 let sent = link.send_json(&Some(progress)).and_then(|()| link.flush());
                 sent.and_then(|()| link.receive_json()).unwrap_or(false)
             };
-            rebalance::execute(&mut kafka, &plan, &self.goal, &mut report)?;
+            let pending = rebalance::execute(&mut kafka, &plan, &self.goal, &mut report)?;
+            plan.warnings.extend(describe_pending(&pending));
         }
         Ok(Moved { replicas: plan.replica_moves(), bytes: plan.bytes(), warnings: plan.warnings })
     }

@@ -1,5 +1,6 @@
 //! Step: move leadership back to the preferred replicas. A restarted broker leads no partitions until then.
 
+use crate::client::handover::describe_pending;
 use crate::failure::Failure;
 use crate::fleet::agent::election::{Elect, Election, Tally};
 use crate::fleet::plan::{HostContext, Step};
@@ -42,9 +43,12 @@ fn describe(tally: &Tally) -> String {
             skipped.push(format!("the preferred replica of {} is {state} on broker {broker}", partitions(*count)));
         }
     }
-    let changed = format!("{} changed leader", partitions(tally.elected));
+    let mut changed = format!("{} changed leader", partitions(tally.elected));
+    if let Some(pending) = describe_pending(&tally.pending) {
+        changed = format!("{changed}; {pending}");
+    }
     match (tally.elected, skipped.is_empty()) {
-        (0, true) => "every partition is led by its preferred replica".to_owned(),
+        (0, true) if tally.pending.is_empty() => "every partition is led by its preferred replica".to_owned(),
         (_, true) => changed,
         (_, false) => format!("{changed}; {}: run `kq topic elect-leaders` later", skipped.join("; ")),
     }
@@ -53,6 +57,12 @@ fn describe(tally: &Tally) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pending_handover_is_reported() {
+        let tally = Tally { pending: [("a".to_owned(), 0)].into(), ..Tally::default() };
+        assert!(describe(&tally).starts_with("0 partitions changed leader; leadership of a-0 has not moved yet"));
+    }
 
     #[test]
     fn replicas_that_cannot_lead_are_reported_by_broker() {

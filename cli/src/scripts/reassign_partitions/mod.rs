@@ -8,6 +8,7 @@ use super::consumer_groups::hash_order::hash_order;
 use super::options;
 use super::partition_lists::{join, partition_name, reason, topics_of};
 use crate::client::configs::Bootstrap;
+use crate::client::handover::warn_of_pending;
 use crate::client::log_dir_moves::{self, Replica, ReplicaDirs, brokers_of, locate};
 use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
 use crate::client::placement::{Assignments, Storage};
@@ -271,11 +272,16 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan, bootst
     } else {
         let results = kafka.reassign(&reassignments, ReplicationFactorPolicy::MayChange)?;
         check_results(ui, &results, |count| format!("Error cancelling partition reassignment{} for:", plural(count)))?;
-        let names = join(reassignments.keys().map(partition_name), ",");
-        print(
-            ui,
-            &format!("Successfully cancelled partition reassignment{} for: {names}", plural(reassignments.len())),
-        )?;
+        let pending = kafka.await_cancellations(&results)?;
+        warn_of_pending(&*ui, &pending);
+        let cancelled: Vec<_> = reassignments.into_keys().filter(|partition| !pending.contains(partition)).collect();
+        if !cancelled.is_empty() {
+            let names = join(cancelled.iter().map(partition_name), ",");
+            print(
+                ui,
+                &format!("Successfully cancelled partition reassignment{} for: {names}", plural(cancelled.len())),
+            )?;
+        }
     }
     if bootstrap == Bootstrap::Controllers {
         ui.warn("to remove throttles and cancel moves between log directories, repeat this with --bootstrap-server");
