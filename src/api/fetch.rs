@@ -9,6 +9,7 @@
 
 mod aborted;
 mod follower;
+mod old_records;
 mod read_replica;
 mod remote;
 mod replica;
@@ -157,6 +158,7 @@ struct DelayedFetch {
     confirmed_leaders: Option<Vec<LogId>>,
     /// A log that is read up to its last stable offset, however many aborted transactions that includes.
     unlimited: Option<LogId>,
+    reads_old_records: bool,
     remote: remote::RemoteResults,
 }
 
@@ -198,6 +200,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
             return cx.to.reply(&response, out);
         }
     };
+    broker.fetch.old_reads.end_turn(cx.to.conn);
     let bytes_max = broker.state.settings.fetch_max_bytes.min(broker.security.quotas.fetch_bytes_max(cx.to));
     let fetch = DelayedFetch {
         to: cx.to,
@@ -212,6 +215,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest
         parts,
         confirmed_leaders: None,
         unlimited: None,
+        reads_old_records: false,
         remote: remote::RemoteResults::new(),
     };
     attempt(broker, fetch, out);
@@ -263,7 +267,7 @@ fn attempt(broker: &mut Broker, fetch: DelayedFetch, out: &mut Vec<Effect<'_>>) 
     if !unconfirmed.is_empty() && fetch.confirmed_leaders.is_none() {
         return LeadershipChecks::confirm_partitions(cx!(broker, out), &broker.replicas, &unconfirmed, Box::new(fetch));
     }
-    let Some(fetch) = remote::fill(broker, fetch, &mut plans, out) else { return };
+    let Some(mut fetch) = remote::fill(broker, fetch, &mut plans, out) else { return };
     let remote_bytes: u64 = plans.iter().map(|c| bytes_of(&c.data)).sum();
     if let Some(first) = plans.iter_mut().find_map(|c| c.read.as_mut()) {
         first.at_least_one = remote_bytes == 0;
@@ -271,6 +275,9 @@ fn attempt(broker: &mut Broker, fetch: DelayedFetch, out: &mut Vec<Effect<'_>>) 
     let reads: Vec<Read> = plans.iter().filter_map(|c| c.read).collect();
     if reads.is_empty() {
         return respond_or_delay(broker, fetch, plans, out);
+    }
+    if old_records::must_wait(broker, &mut fetch, &reads) {
+        return broker.fetch.old_reads.delay_until_turn(cx!(broker, out), fetch.to.conn, Box::new(fetch));
     }
     let max_bytes = u64::from(fetch.max_bytes).saturating_sub(remote_bytes) as u32;
     broker.query_storage(StorageQuery::Locate { reads, max_bytes }, Box::new(LocatingFetch { fetch, plans }), out);
@@ -483,6 +490,9 @@ fn send_response(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionP
         return fetch.to.reply(&response, out);
     }
     broker.clients.count(now, fetch.to.conn, Measure::BytesOut, bytes);
+    if fetch.reads_old_records {
+        broker.replicas.count_old_read(bytes);
+    }
     if let SessionMode::Open = fetch.session {
         let parts = || fetch.parts.iter().cloned().collect();
         response.session_id = broker.fetch.sessions.open(now, fetch.to.conn, parts).unwrap_or(0);

@@ -102,8 +102,13 @@ impl Connections {
 
     /// Whether this is the connection's active Produce request.
     pub fn is_active(&self, conn: ConnId, slot: u64) -> bool {
+        self.active_slot(conn) == Some(slot)
+    }
+
+    /// The connection's first Produce request that waits to be appended.
+    pub(crate) fn active_slot(&self, conn: ConnId) -> Option<u64> {
         let queue = self.by_id.get(&conn).and_then(|c| c.queues[OrderingClass::Produce as usize].as_ref());
-        queue.is_some_and(|queue| queue.slot == slot)
+        queue.map(|queue| queue.slot)
     }
 
     /// Whether a connection is closed but still has queued Produce requests.

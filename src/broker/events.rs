@@ -130,8 +130,13 @@ impl Broker {
                 // Retention must not start earlier, because its settings may still be changing during replay.
                 self.replicas.begin_retention(cx!(self, out));
                 self.groups.activate_loaded(cx!(self, out), &mut self.replicas);
+                self.replicas.check_handovers(self.state.now);
             }
             Event::TransferQuorumLeadership => self.metadata.transfer_quorum_leadership(cx!(self, out)),
+            Event::ReadyToStop => {
+                let node = NodeView { replicas: &self.replicas, metadata: &self.metadata };
+                self.cluster.lifecycle.begin_shutdown(cx!(self, out), node);
+            }
             Event::ShutDown => self.cluster.channel.fail_controller_requests(cx!(self, out)),
         }
     }

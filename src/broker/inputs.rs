@@ -90,6 +90,7 @@ timers! {
     }
     stage(cx) {
         None => broker.cluster.channel.release_delayed_replies(cx);
+        broker.fetch.old_reads.deadline() => broker.fetch.old_reads.tick(cx);
         None => broker.replicas.send_proposals(cx);
         None => broker.replicas.send_resignations(cx);
         None => broker.cluster.peers.poll_peers(cx);
@@ -149,7 +150,7 @@ impl Broker {
 
     pub(crate) fn on_input(&mut self, input: Input<'_>, out: &mut Vec<Effect<'_>>) {
         let cx = cx!(self, out);
-        let Broker { replicas, metadata, cluster, .. } = self;
+        let Broker { replicas, metadata, .. } = self;
         match input {
             Input::Opened { log: META_LOG, result, .. } => {
                 metadata.opened_metadata(cx, replicas.dirs().metadata_dir_id(), result);
@@ -186,7 +187,7 @@ impl Broker {
                 self.lag_searches.on_found(cx, (replicas, &self.share_partitions), token, result);
             }
             Input::Ensemble(event) => metadata.on_zookeeper_event(cx, event),
-            Input::Stop => cluster.lifecycle.begin_shutdown(cx, NodeView { replicas, metadata }),
+            Input::Stop => replicas.prepare_stop(cx),
             Input::Disconnected { conn } => self.on_disconnect(conn, out),
             Input::PeerLost { node, channel, loss } => self.on_peer_lost(node, channel, loss, out),
             Input::FetchProgress { node } => self.fetch.fetcher.on_progress(cx.now, node),

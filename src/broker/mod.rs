@@ -34,6 +34,7 @@ mod step_aside;
 pub(crate) mod telemetry;
 mod topic_creation;
 mod txn;
+mod window;
 
 pub use crate::compat::group::GroupResult;
 pub use crate::compat::renamed::broker::*;
@@ -56,7 +57,7 @@ pub(crate) use cluster::{
 pub(crate) use context::{Cx, NodeState, cx};
 pub(crate) use continuation::to_mirrors;
 pub(crate) use coordinator::{GroupCoordinator, PartitionEnds};
-pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch};
+pub(crate) use fetch::{Backlog, FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch};
 pub(crate) use metadata_log::MetadataLog;
 pub(crate) use metrics::request_failure_note;
 pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};
@@ -64,7 +65,7 @@ pub(crate) use peer_queue::PeerQueue;
 pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, wait_ms};
 pub(crate) use remote::{ReadFailure, ReadResult, RemoteLogManager};
 pub(crate) use replica_manager::{
-    AppendInfo, BatchRejection, ReplicaManager, TxnProducer, VerificationGuard, WaitFor, validation_rules,
+    AppendInfo, AppendWait, BatchRejection, ReplicaManager, TxnProducer, VerificationGuard, WaitFor, validation_rules,
 };
 pub(crate) use security::{Access, Caller};
 pub(crate) use share::dead_letter::{DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch};
@@ -202,6 +203,8 @@ impl Broker {
                 followers: fetch::FollowerFetchSessions::default(),
                 fetcher: fetch::ReplicaFetcher::default(),
                 round_trips: Default::default(),
+                windows: Default::default(),
+                old_reads: Default::default(),
             },
             groups: GroupCoordinator::new([seed[0].rotate_left(23), seed[1].rotate_left(41)]),
             txns: TxnCoordinator::default(),

@@ -143,6 +143,7 @@ impl Broker {
                 MirroredTopicField::State(_) | MirroredTopicField::Id(_),
             )) => self.replicas.update_mirror_state(cx!(self, out), topic),
             MetadataRecord::Table(TableRecord::Demotion(..)) => self.replicas.check_all_isrs(),
+            MetadataRecord::Table(TableRecord::Handovers(..)) => self.replicas.check_handovers(self.state.now),
             MetadataRecord::FeatureLevel(_) => self.check_cluster_id(out),
             _ => {}
         }
@@ -187,6 +188,7 @@ impl Broker {
         // Apply configs before the remaining partition changes, which were based on them.
         self.apply_all_configs(out);
         self.replicas.reconcile_all(cx!(self, out));
+        self.replicas.check_handovers(self.state.now);
         self.route(out);
     }
 

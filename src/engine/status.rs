@@ -130,6 +130,16 @@ impl<'e> Status<'e> {
         self.broker.connections.decompressed_bytes(conn)
     }
 
+    /// The slot of a connection's first request that waits to be appended. The later ones wait too.
+    pub fn first_delayed_append(&self, conn: ConnId) -> Option<u64> {
+        self.broker.connections.active_slot(conn)
+    }
+
+    /// Whether requests may be waiting for a disk or a handover before they are appended.
+    pub fn delays_appends(&self) -> bool {
+        self.broker.replicas.may_delay_appends()
+    }
+
     /// The impact of stopping this broker, according to its metadata.
     pub fn before_restart(&self) -> BeforeRestart {
         self.broker.cache().before_restart()

@@ -49,6 +49,8 @@ pub(crate) const SWITCH_FEATURE: &str = "kq.mirror.switch";
 pub(crate) const RECONCILE_FEATURE: &str = "kq.share.reconcile";
 /// A broker that registers this serves the DescribeLagTimes API.
 pub(crate) const LAG_TIMES_FEATURE: &str = "kq.lag.times";
+/// A broker that registers this offers a partition whose handover is pending.
+pub(crate) const HANDOVER_FEATURE: &str = "kq.leader.handover";
 
 impl super::Image {
     pub(crate) fn all_brokers_support(&self, feature: &str) -> bool {

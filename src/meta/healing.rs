@@ -64,6 +64,18 @@ pub(crate) struct HealthReport {
     pub other_bytes_max: Option<u64>,
     /// The topics whose use is yet to be recorded.
     pub used_topics: Vec<TopicId>,
+    pub moved: MovedBytes,
+    pub offers: Vec<super::handover::Offer>,
+}
+
+/// The record bytes that a broker has moved since its start. Releases before 0.6.0 report none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct MovedBytes {
+    /// Received and appended.
+    pub written: u64,
+    pub sent: u64,
+    /// The part of `sent` that was old, and has probably come from the disk.
+    pub read: u64,
 }
 
 impl HealthReport {

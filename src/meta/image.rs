@@ -329,6 +329,7 @@ impl Image {
                 if let Some(topic) = self.topics.remove(&r.topic_id) {
                     self.names.remove(&topic.name);
                     self.tables.topic_usage.forget(&topic.id);
+                    self.tables.handovers.forget(&topic.id);
                     self.partition_count -= topic.partitions.len();
                     self.configs.remove(&(ResourceType::Topic, topic.name));
                 }

@@ -107,9 +107,9 @@ impl Kind {
             // A copy has clients of its own.
             Kind::Table(Table::TopicUsage) => (Omitted, Untouched),
             // These concern this cluster's brokers.
-            Kind::Table(Table::Demotion | Table::HealingState | Table::HealingMoves | Table::TopicHistory) => {
-                (Omitted, Untouched)
-            }
+            Kind::Table(
+                Table::Demotion | Table::HealingState | Table::HealingMoves | Table::TopicHistory | Table::Handovers,
+            ) => (Omitted, Untouched),
         }
     }
 

@@ -12,6 +12,7 @@ pub mod directory;
 pub mod feature;
 mod first_use;
 pub(crate) mod guard_rails;
+pub(crate) mod handover;
 pub(crate) mod healing;
 pub(crate) mod healing_move;
 mod image;

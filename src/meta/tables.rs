@@ -13,6 +13,7 @@ use super::backup_state::{BackupState, ClusterKey};
 use super::codec::fields::{Row, Text, parse_key};
 use super::codec::{bad_field, stored_field, unknown_record};
 use super::delegation_token::{OwnedTokens, TokenRow};
+use super::handover::Handovers;
 use super::healing::{Demotion, HealingMoves, HealingState};
 use super::mirror::{Mirror, MirrorSource, MirroredAcls, MirroredTopic};
 use super::owners::Owners;
@@ -150,6 +151,8 @@ tables! {
     owners: Owners(String, Owners) = 105, secret: false;
     /// When topics were last used.
     topic_usage: TopicUsage(TopicId, TopicUsage) = 106, secret: false;
+    /// The planned changes of leader that wait for their successor.
+    handovers: Handovers(TopicId, Handovers) = 107, secret: false;
 }
 
 impl Tables {

@@ -277,6 +277,10 @@ impl Isr {
         self.member_followers().map(|f| (f.node, f.caught_up_at.max(f.leader_end_at_fetch.1)))
     }
 
+    pub(super) fn is_member_within(&self, node: NodeId, now: Millis, lag_ms: Millis, end: Offset) -> bool {
+        self.member_followers().any(|follower| follower.node == node && !follower.is_behind(now, lag_ms, end))
+    }
+
     pub(super) fn are_all_behind(&self, now: Millis, lag_max_ms: i64, end: Offset) -> bool {
         self.members.len() > 1 && self.member_followers().all(|follower| follower.is_behind(now, lag_max_ms, end))
     }

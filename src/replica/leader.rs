@@ -89,7 +89,8 @@ pub struct Leader {
     /// The leader epoch, which is written into every batch.
     pub epoch: Epoch,
     /// The log end offset when this epoch began.
-    epoch_start: Offset,
+    pub(super) epoch_start: Offset,
+    pub(super) produced: super::succession::Produced,
     /// When this node became the leader.
     since: Millis,
     pub(super) local: Local,
@@ -125,6 +126,7 @@ impl Leader {
             generation,
             epoch: assignment.leader_epoch,
             epoch_start: local.end,
+            produced: Default::default(),
             since: now,
             local,
             isr: Isr::new(now, assignment),

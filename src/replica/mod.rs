@@ -5,6 +5,7 @@ mod follower;
 mod isr;
 mod leader;
 mod local;
+mod succession;
 #[cfg(test)]
 mod tests;
 mod throttle;

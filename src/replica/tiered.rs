@@ -49,6 +49,11 @@ impl Leader {
 }
 
 impl Follower {
+    /// See [`Leader::request_sync`].
+    pub(crate) fn request_sync(&mut self) -> bool {
+        self.local.request_sync()
+    }
+
     /// The first offset of the partition, local or remote.
     pub(crate) fn log_start(&self) -> Offset {
         self.local.log_start()

@@ -5,9 +5,9 @@ use super::dir::LogDir;
 use super::hold::Held;
 use super::job::{Work, Worker};
 use super::{StorageManager, checkpoint_key};
+use crate::event::LogName;
 use crate::log::{Disk, DiskErrorKind, DiskResult, LogCheckpoint};
 use crate::step::Input;
-use crate::event::LogName;
 use crate::types::{LogId, META_LOG, Millis, Offset};
 use std::collections::VecDeque;
 

@@ -4,7 +4,8 @@ use super::LogEnd;
 use crate::collections::CollectMap;
 use crate::log::DiskSpace;
 use crate::message;
-use crate::meta::healing::{DirReport, HealthReport, REPORTED_REPLICAS_MAX};
+use crate::meta::handover::{Offer, OfferKind};
+use crate::meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX};
 use crate::meta::topic_usage::REPORTED_TOPICS_MAX;
 use crate::types::Uuid;
 use crate::wire::Str;
@@ -32,6 +33,17 @@ message! {
         other_bytes_max: i64 [0.., default -1],
         round_trips: Vec<RoundTrip> [0.., tag 0],
         used_topics: Vec<Uuid> [0.., tag 1],
+        written_bytes: i64 [0.., tag 2],
+        sent_bytes: i64 [0.., tag 3],
+        read_bytes: i64 [0.., tag 4],
+        offers: Vec<HandoverOffer> [0.., tag 5],
+    }
+    struct HandoverOffer {
+        topic_id: Uuid [0..],
+        partition_index: i32 [0..],
+        partition_epoch: i32 [0..],
+        kind: i8 [0..],
+        successors: Vec<i32> [0..],
     }
     struct RoundTrip {
         follower_id: i32 [0..],
@@ -83,6 +95,13 @@ impl<'a> Health<'a> {
             partition_index,
             size_bytes: signed(bytes),
         });
+        let offers = report.offers.iter().map(|offer| HandoverOffer {
+            topic_id: offer.topic,
+            partition_index: offer.partition,
+            partition_epoch: offer.partition_epoch,
+            kind: offer.kind as i8,
+            successors: offer.successors.clone(),
+        });
         Health {
             dirs: dirs.collect(),
             unreachable_leaders: report.unreachable.clone(),
@@ -96,6 +115,10 @@ impl<'a> Health<'a> {
                 .collect(),
             other_bytes_max: report.other_bytes_max.map_or(-1, signed),
             used_topics: report.used_topics.clone(),
+            written_bytes: signed(report.moved.written),
+            sent_bytes: signed(report.moved.sent),
+            read_bytes: signed(report.moved.read),
+            offers: offers.collect(),
         }
     }
 
@@ -117,6 +140,15 @@ impl<'a> Health<'a> {
         let damaged = self.damaged.iter().map(|replica| (replica.topic_id, replica.partition_index));
         let sizes =
             self.sizes.iter().filter_map(|size| Some(((size.topic_id, size.partition_index), known(size.size_bytes)?)));
+        let offers = self.offers.into_iter().filter_map(|offer| {
+            Some(Offer {
+                topic: offer.topic_id,
+                partition: offer.partition_index,
+                partition_epoch: offer.partition_epoch,
+                kind: OfferKind::from_code(offer.kind)?,
+                successors: offer.successors,
+            })
+        });
         HealthReport {
             dirs: dirs.collect(),
             unreachable: self.unreachable_leaders,
@@ -126,6 +158,12 @@ impl<'a> Health<'a> {
             sizes: sizes.take(REPORTED_REPLICAS_MAX).collect_map(),
             other_bytes_max: known(self.other_bytes_max),
             used_topics: self.used_topics.into_iter().take(REPORTED_TOPICS_MAX).collect(),
+            moved: MovedBytes {
+                written: known(self.written_bytes).unwrap_or(0),
+                sent: known(self.sent_bytes).unwrap_or(0),
+                read: known(self.read_bytes).unwrap_or(0),
+            },
+            offers: offers.collect(),
         }
     }
 }

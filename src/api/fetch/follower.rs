@@ -4,7 +4,8 @@ use super::{EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse,
 use crate::api::Context;
 use crate::broker::WakeReason;
 use crate::broker::{
-    Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, cx, diverging_epoch, is_prefix_of_leader,
+    Backlog, Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, cx, diverging_epoch,
+    is_prefix_of_leader,
 };
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, Read, StorageQuery};
@@ -69,7 +70,10 @@ fn admit(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect
 fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect<'_>>) {
     let (id, number) = wanted.session;
     let session = match number {
-        0 => Ok(broker.fetch.followers.begin(&wanted)),
+        0 => {
+            broker.fetch.windows.reset(wanted.node);
+            Ok(broker.fetch.followers.begin(&wanted))
+        }
         1.. if broker.fetch.followers.advance(&wanted) => Ok(id),
         1.. if broker.fetch.followers.session(wanted.node) == Some(id) => Err(ErrorCode::InvalidFetchSessionEpoch),
         _ => Err(ErrorCode::FetchSessionIdNotFound),
@@ -88,6 +92,7 @@ fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect
                 let (log, is_prefix) = (leader.log, is_prefix_of_leader(leader, &position));
                 broker.fetch.followers.set_position(fetch.request.node, log, position);
                 broker.fetch.round_trips.on_position(broker.state.now, fetch.request.node, log);
+                broker.fetch.windows.on_position(&broker.state, fetch.request.node, log);
                 if is_prefix {
                     // Only a previous incarnation of the node is rejected here, and sending it data is harmless.
                     let has = (position.start, position.offset);
@@ -126,6 +131,7 @@ struct PartitionResult {
     data: PartitionData<'static>,
     /// More records may be available than `data` holds.
     more: bool,
+    backlog: Option<Backlog>,
 }
 
 /// The local leader for a follower's fetch. Both must be in the same leader epoch.
@@ -149,14 +155,20 @@ fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut 
     }
     let mut reads: Vec<Read> = Vec::new();
     let mut part_indexes: Vec<usize> = Vec::new();
+    let mut budget = broker.fetch.windows.budget(&broker.state, node, fetch.request.max_bytes);
     for (log, open) in broker.fetch.followers.take_due(node) {
         let (data, read) = check(broker, node, &open.position);
         let (allowed_at, quota_bytes) = broker.replicas.follower_quota(cx!(broker, out), log, node);
         let more = read.is_some();
+        let lag_bytes =
+            read.map_or(0, |read| broker.replicas.estimate_bytes(&broker.state, log, read.upto - read.offset));
+        let backlog = Backlog::of(&broker.state, lag_bytes, is_awaited(broker, node, log));
         if allowed_at > broker.state.now && more {
             // Throttled: respond when the quota allows more, so that the follower fetches again.
             fetch.request.deadline = fetch.request.deadline.min(allowed_at);
-        } else if let Some(read) = read {
+        } else if let Some(read) = read
+            && backlog.is_none_or(|backlog| budget.take(backlog, lag_bytes.min(read.max_bytes.into())))
+        {
             reads.push(Read {
                 at_least_one: reads.is_empty(),
                 skip_empty: false,
@@ -166,7 +178,7 @@ fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut 
             part_indexes.push(fetch.parts.len());
         }
         let generation = broker.replicas.hosted(log).map_or(0, |hosted| hosted.generation);
-        fetch.parts.push(PartitionResult { log, generation, pending: open, data, more });
+        fetch.parts.push(PartitionResult { log, generation, pending: open, data, more, backlog });
     }
     if reads.is_empty() {
         return respond_or_delay(broker, fetch, out);
@@ -317,12 +329,12 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
     for (position, code) in fetch.refused {
         add(&mut response, &position, error_partition(&position, code));
     }
-    for PartitionResult { log, pending: open, data, more, .. } in fetch.parts {
+    for PartitionResult { log, pending: open, data, more, backlog, .. } in fetch.parts {
         if completes_fetch(&data) {
             broker.replicas.record_bytes_sent(cx!(broker, out), log, node, super::bytes_of(&data));
             broker.fetch.followers.complete(node, log);
             if super::bytes_of(&data) > 0 {
-                time_round_trip(broker, node, log);
+                on_records_sent(broker, node, log, backlog, super::bytes_of(&data));
             }
             add(&mut response, &open.position, data);
             continue;
@@ -338,10 +350,25 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
     fetch.request.to.reply(&response, out);
 }
 
-/// Other replicas than those that writes wait for may be throttled. A slow broker is timed until it keeps up.
-fn time_round_trip(broker: &mut Broker, node: NodeId, log: LogId) {
+/// Whether writes wait for the node's replica.
+fn is_awaited(broker: &Broker, node: NodeId, log: LogId) -> bool {
+    broker.replicas.leader_at(log, -1).is_ok_and(|leader| leader.waits_for(node))
+}
+
+fn on_records_sent(broker: &mut Broker, node: NodeId, log: LogId, backlog: Option<Backlog>, bytes: u64) {
+    let is_awaited = is_awaited(broker, node, log);
     let Broker { state, replicas, fetch, .. } = broker;
-    if replicas.leader_at(log, -1).is_ok_and(|leader| leader.waits_for(node)) || state.image.is_slow_broker(node) {
+    if let Some(backlog) = backlog {
+        fetch.windows.on_sent(state, node, log, backlog, bytes);
+    }
+    if is_awaited {
+        fetch.old_reads.on_replication(state);
+    } else {
+        replicas.count_old_read(bytes);
+    }
+
+    // Other replicas than those that writes wait for may be throttled. A slow broker is timed until it keeps up.
+    if is_awaited || state.image.is_slow_broker(node) {
         fetch.round_trips.on_sent(state.now, node, log, state.internal.healing.stall_timeout_ms);
     }
 }

@@ -3,7 +3,7 @@
 //! A batch is not read again if the summary from a network thread shows that it meets its topic's rules.
 
 use super::verify::verify;
-use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, append_and_respond};
+use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, admit, append_and_respond};
 use crate::broker::{Broker, Delayed, OrderingClass, VerificationGuard, validation_rules};
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, StorageQuery};
@@ -26,6 +26,8 @@ pub(super) struct Checks {
     pub summary: Option<ValidationSummary>,
     /// A lower bound of the decompression budget that the request's batches need.
     pub decompressed_bytes: usize,
+    /// The request has waited for the syncs of a log directory.
+    pub has_had_turn: bool,
 }
 
 impl Checks {
@@ -111,6 +113,11 @@ pub(super) fn validate_and_append<'a>(
         let is_unchanged = checks.validated.values().all(|result| matches!(result, Ok(None)));
         broker.connections.set_decompressed_bytes(to.conn, if is_unchanged { checks.decompressed_bytes } else { 0 });
         let Some((request, checks)) = verify(broker, sender, request, checks, out) else { return };
+        if broker.replicas.may_delay_appends()
+            && let Some(wait) = admit::find_wait(broker, sender, &request, &checks)
+        {
+            return admit::delay(broker, wait, sender, request, checks, out);
+        }
         append_and_respond(broker, sender, request, checks, out);
         return broker.connections.release(to.conn, to.slot, out);
     }

@@ -2,6 +2,8 @@
 
 mod contact;
 mod follower_sessions;
+mod follower_windows;
+mod old_reads;
 mod replica_fetcher;
 mod round_trips;
 mod session_cache;
@@ -10,6 +12,7 @@ pub use contact::{CONTACT_CHECKS, contact_timeout_ms};
 pub use follower_sessions::{
     FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, diverging_epoch, is_prefix_of_leader,
 };
+pub(crate) use follower_windows::Backlog;
 pub use replica_fetcher::{FetchPart, ReplicaFetcher, ResponseFreshness, SentFetch};
 pub use session_cache::{Session, SessionKey, SessionPart, Sessions, next_epoch};
 
@@ -19,6 +22,8 @@ pub struct Fetch {
     pub followers: FollowerFetchSessions,
     pub fetcher: ReplicaFetcher,
     pub(crate) round_trips: round_trips::RoundTrips,
+    pub(crate) windows: follower_windows::FollowerWindows,
+    pub(crate) old_reads: old_reads::OldReads,
 }
 
 impl Fetch {

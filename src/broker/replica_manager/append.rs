@@ -1,6 +1,7 @@
 //! The one append path of a leader, for producers' batches and coordinators' batches alike.
 
 use super::space::lacks_space;
+use super::unsynced::Appender;
 use super::{ReplicaManager, SequenceRange};
 use crate::broker::backup::is_being_restored;
 use crate::broker::context::Cx;
@@ -12,7 +13,7 @@ use crate::record::inspect::{ValidationError, ValidationResult, ValidationRules}
 use crate::record::{Codec, RecordError, ValidationSummary};
 use crate::replica::{Accepted, Leader};
 use crate::step::Effect;
-use crate::types::{LogId, Millis, Offset};
+use crate::types::{LogId, Millis, Offset, TopicId};
 use std::borrow::Cow;
 
 /// Where an accepted batch is in the log.
@@ -62,7 +63,7 @@ impl ReplicaManager {
         let leader = hosted.leader_mut()?;
         let accepted = leader.accept_internal(cx.now, &header, &batch);
         let end = append(cx, leader, accepted, &header, batch.into()).end;
-        self.traffic.count_accepted(topic, accepted, size);
+        self.count_accepted(cx, (topic, log), accepted, size, Appender::Broker);
         Ok(end)
     }
 
@@ -169,11 +170,27 @@ impl ReplicaManager {
         let leader = hosted.leader_mut()?;
         let accepted = leader.accept(now, &header)?;
         let mut info = append(cx, leader, accepted, &header, bytes);
-        self.traffic.count_accepted(topic, accepted, size);
+        leader.note_produced(info.end, acks);
+        self.count_accepted(cx, (topic, log), accepted, size, Appender::Producer);
         if settings.timestamp_type != TimestampType::LogAppendTime {
             info.timestamp = -1;
         }
         Ok(info)
+    }
+
+    #[inline]
+    fn count_accepted(
+        &mut self,
+        cx: &Cx<'_, '_>,
+        (topic, log): (TopicId, LogId),
+        accepted: Accepted,
+        bytes: usize,
+        appender: Appender,
+    ) {
+        self.traffic.count_accepted(topic, accepted, bytes);
+        if let Accepted::Append { base, end, .. } = accepted {
+            self.count_unsynced(cx.state, log, (base, end), bytes as u64, appender);
+        }
     }
 
     /// Tracks the sequence gap left by a retriable error, and makes the next batch's sequence error retriable too.

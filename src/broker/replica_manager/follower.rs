@@ -1,5 +1,6 @@
 //! Follower replicas: applies the leader's fetch responses to the local logs.
 
+use super::unsynced::Appender;
 use super::{Damage, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 
@@ -104,6 +105,11 @@ impl ReplicaManager {
         let generation = hosted.generation;
         if new_epoch {
             cx.out.push(Effect::SaveEpochs { log, generation, epochs: follower.epochs().entries().to_vec() });
+        }
+        if let Some(first) = batches.first() {
+            let offsets = (first.base, follower.end());
+            let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
+            self.count_unsynced(cx.state, log, offsets, bytes, Appender::Broker);
         }
         cx.out.extend(batches.into_iter().map(|ReplicatedBatch { base, epoch, bytes }| Effect::Append {
             log,

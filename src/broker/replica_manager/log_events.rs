@@ -140,7 +140,8 @@ impl ReplicaManager {
     }
 
     /// Reacts to a log's appended or flushed offset advancing.
-    fn on_log_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, moved: Moved) {
+    fn on_log_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, mut moved: Moved) {
+        moved.sync = moved.sync || self.request_sync_for_window(log);
         let hosted = self.expect_hosted(log);
         let flush_at = hosted.flush_deadline();
         let (leads, safe_for) = match &hosted.state {
@@ -170,6 +171,7 @@ impl ReplicaManager {
         if hosted.generation != generation {
             return;
         }
+        let synced = *result.as_ref().unwrap_or(&0);
         let moved = match (result, &mut hosted.state) {
             (Ok(end), State::Online(leader)) => leader.synced_to(cx.now, end),
             (Ok(end), State::Following(follower)) => follower.synced_to(cx.now, end),
@@ -177,6 +179,7 @@ impl ReplicaManager {
             // A failed fsync is never retried: unflushed data may be lost even if the next one succeeds.
             (Err(fault), _) => return self.take_offline(cx, log, fault),
         };
+        self.count_synced(cx.state, log, synced);
         self.on_log_progress(cx, log, moved);
     }
 

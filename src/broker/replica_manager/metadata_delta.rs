@@ -14,7 +14,7 @@ use crate::remote::Retention;
 use crate::removal::Deletion;
 use crate::replica::{Assignment, Durability, Follower, Leader, Moved};
 use crate::step::Effect;
-use crate::types::{LogId, NodeId, Partition, TopicId};
+use crate::types::{LogId, NodeId, Offset, Partition, TopicId};
 
 /// The effective `min.insync.replicas` of a partition.
 pub(super) fn effective_min_isr(settings: &TopicSettings, partition: Option<&PartitionImage>) -> usize {
@@ -140,6 +140,7 @@ impl ReplicaManager {
         }
         self.fail_waiters(cx, log, code);
         let opening = std::mem::take(&mut self.expect_hosted_mut(log).until_open);
+        self.count_synced(cx.state, log, Offset::MAX);
         self.hosted[log.0 as usize] = None;
         self.resignations.forget(log);
         self.update_role_index(cx, log);
@@ -234,6 +235,7 @@ impl ReplicaManager {
     /// Makes a newly opened log a leader or follower according to the current image.
     pub(super) fn take_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId, mut opened: Opened) {
         opened.producers.mark_all_active(cx.now);
+        self.count_synced(cx.state, log, Offset::MAX);
         let hosted = self.expect_hosted(log);
         let (generation, durability) = (hosted.generation, hosted.durability());
         let known = if hosted.high_watermark >= 0 { hosted.high_watermark } else { opened.high_watermark };

@@ -1,11 +1,13 @@
 //! [`ReplicaManager`]: this node's replicas, their leader or follower state, and the operations that wait on them.
 
+mod admission;
 mod append;
 mod cleanup;
 mod crash;
 mod damage;
 mod delayed;
 mod follower;
+mod handover;
 mod healing_throttle;
 mod holds;
 mod isolation;
@@ -26,7 +28,9 @@ mod tiered;
 mod traffic;
 mod transactions;
 mod truncation;
+mod unsynced;
 
+pub(crate) use admission::AppendWait;
 pub use append::{AppendInfo, BatchRejection, validation_rules};
 pub use damage::Damage;
 pub use delayed::{Reader, WaitFor};
@@ -65,6 +69,8 @@ pub struct ReplicaManager {
     pre_leadership_batches: pre_leadership::PreLeadershipBatches,
     rejected_sequences: RejectedSequences,
     traffic: traffic::Traffic,
+    unsynced: unsynced::UnsyncedDirs,
+    handovers: handover::Handovers,
     flush_watch: BTreeSet<(Millis, LogId)>,
     retention_at: Option<Millis>,
     /// When retention is due, if the next pass only expires idle producers.
@@ -83,7 +89,13 @@ impl ReplicaManager {
 
     pub fn deadline(&self) -> Option<Millis> {
         let flush = self.flush_watch.first().map(|(at, _)| *at);
-        let timers = [self.replication.deadline(), self.proposals.deadline(), self.dirs.deadline()];
+        let timers = [
+            self.replication.deadline(),
+            self.proposals.deadline(),
+            self.dirs.deadline(),
+            self.unsynced.admit_at,
+            self.handovers.deadline(),
+        ];
         [flush, self.retention_at, self.compaction.deadline(), self.reopen_at].into_iter().chain(timers).flatten().min()
     }
 
@@ -98,6 +110,12 @@ impl ReplicaManager {
         }
         if self.reopen_at.is_some_and(|at| at <= cx.now) {
             self.retry_failed_opens(cx);
+        }
+        if self.unsynced.is_congested || self.unsynced.admit_at.is_some() {
+            self.unsynced.admit(cx);
+        }
+        if self.handovers.deadline().is_some_and(|at| at <= cx.now) {
+            self.poll_handovers(cx);
         }
         self.tick_replication(cx);
         self.poll_isr_checks(cx);

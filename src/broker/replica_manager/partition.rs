@@ -100,6 +100,7 @@ pub struct HostedPartition {
     /// The state of the topic, while a mirror keeps it read-only.
     pub(super) mirror_state: Option<crate::meta::mirror::State>,
     pub(crate) remote: RemoteState,
+    pub(super) unsynced: super::unsynced::UnsyncedLog,
 }
 
 impl HostedPartition {
@@ -136,6 +137,7 @@ impl HostedPartition {
             producers_complete_from: ProducerId::MAX,
             mirror_state: None,
             remote: RemoteState::default(),
+            unsynced: Default::default(),
         }
     }
 

@@ -21,7 +21,7 @@ pub(super) struct Replication {
     /// When followers in backoff fetch again.
     pub follow_at: BTreeSet<(Millis, LogId)>,
     /// Logs that this node leads and that have followers.
-    led: BTreeSet<LogId>,
+    pub led: BTreeSet<LogId>,
     /// Replication throttles for the leader side and the follower side.
     pub leader_throttle: Throttle,
     pub follower_throttle: Throttle,
@@ -135,6 +135,9 @@ impl ReplicaManager {
     /// Updates the sets of led and followed logs after a role change.
     pub(super) fn update_role_index(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         self.update_remote_role(cx, log);
+        if self.hosted(log).is_some_and(|hosted| hosted.open_replica().is_none()) {
+            self.count_synced(cx.state, log, Offset::MAX);
+        }
         let issued = cx.image.next_producer_id();
         let partition = self.hosted(log).and_then(|h| cx.image.partition(h.name.topic_id, h.name.partition));
         if partition.is_some_and(|known| known.recovering && known.leader == cx.node)

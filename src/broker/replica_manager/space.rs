@@ -4,8 +4,8 @@
 use super::cleanup::request_cleanup;
 use super::metadata_delta::effective_min_isr;
 use super::{BatchRejection, HostedPartition, ReplicaManager, State};
-use crate::broker::context::Cx;
 use crate::broker::context::NodeState;
+use crate::broker::context::Cx;
 use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::group::OFFSETS_TOPIC;
@@ -38,10 +38,13 @@ pub(super) fn full_dir<'s>(cx: &Cx<'s, '_>, hosted: &HostedPartition) -> Option<
 
 /// Whether a replica's directory is full, and it may not use the reserve.
 pub(super) fn lacks_space(cx: &Cx<'_, '_>, hosted: &HostedPartition) -> bool {
+    full_dir(cx, hosted).is_some() && !is_internal(cx.state, hosted)
+}
+
+/// Whether a coordinator or the schema registry writes the replica's topic.
+pub(super) fn is_internal(state: &NodeState, hosted: &HostedPartition) -> bool {
     let topic = hosted.name.topic.as_str();
-    full_dir(cx, hosted).is_some()
-        && ![OFFSETS_TOPIC, STATE_TOPIC, SHARE_STATE_TOPIC].contains(&topic)
-        && !cx.state.internal.is_registry_topic(topic)
+    [OFFSETS_TOPIC, STATE_TOPIC, SHARE_STATE_TOPIC].contains(&topic) || state.internal.is_registry_topic(topic)
 }
 
 impl ReplicaManager {

@@ -1,6 +1,7 @@
 //! Counts the bytes and records that the local replicas receive and send.
 
 use super::ReplicaManager;
+use crate::meta::healing::MovedBytes;
 use crate::replica::Accepted;
 use crate::types::{LogId, TopicId};
 use std::collections::BTreeMap;
@@ -18,12 +19,17 @@ pub(super) struct Traffic {
     pub topics: BTreeMap<TopicId, TopicTraffic>,
     pub replication_bytes_in: u64,
     pub replication_bytes_out: u64,
+    produced_bytes: u64,
+    consumed_bytes: u64,
+    /// The bytes of old records that were sent to consumers and followers, probably from the disk.
+    old_bytes: u64,
 }
 
 impl Traffic {
     /// Counts a batch that a leader has accepted, unless it is a duplicate.
     pub fn count_accepted(&mut self, topic: TopicId, accepted: Accepted, bytes: usize) {
         if let (Accepted::Append { base, end, .. }, Some(traffic)) = (accepted, self.topics.get_mut(&topic)) {
+            self.produced_bytes += bytes as u64;
             traffic.bytes_in += bytes as u64;
             traffic.records_in += end.abs_diff(base);
         }
@@ -36,6 +42,20 @@ impl ReplicaManager {
         let topic = self.hosted(log).map(|hosted| hosted.name.topic_id);
         if let Some(traffic) = topic.and_then(|topic| self.traffic.topics.get_mut(&topic)) {
             traffic.bytes_out += bytes;
+            self.traffic.consumed_bytes += bytes;
+        }
+    }
+
+    pub(crate) fn count_old_read(&mut self, bytes: u64) {
+        self.traffic.old_bytes += bytes;
+    }
+
+    pub(crate) fn moved_bytes(&self) -> MovedBytes {
+        let traffic = &self.traffic;
+        MovedBytes {
+            written: traffic.produced_bytes + traffic.replication_bytes_in,
+            sent: traffic.consumed_bytes + traffic.replication_bytes_out,
+            read: traffic.old_bytes,
         }
     }
 

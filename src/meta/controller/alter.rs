@@ -92,8 +92,8 @@ impl Controller {
         let built = change.build(&|id, directory| self.may_serve(id, directory));
         let (mut state, leader) = (partition.clone(), partition.leader);
         if let Some(change) = built {
-            state.replay(&change.0);
-            records.push(self.accept_change(&name, change));
+            change.record.iter().for_each(|record| state.replay(record));
+            records.extend(self.accept_change(&name, change));
         }
         if state.leader != leader {
             // The leader removed itself from the ISR, added a better leader, or completed a reassignment.

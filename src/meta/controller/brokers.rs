@@ -391,6 +391,7 @@ impl Controller {
             counted && (p.replicas != [id] || matches!(leave, RemovalReason::Fenced))
         };
         let available = self.available_brokers(id);
+        let offers = self.stop_offers.remove(&id).unwrap_or_default();
         let alter = |change: &mut PartitionChangeBuilder<'_>, rules: &ReplicationPolicy| {
             let lost = match leave {
                 RemovalReason::UncleanRestart(before, registration) => {
@@ -399,6 +400,7 @@ impl Controller {
                 RemovalReason::Fenced | RemovalReason::ControlledShutdown | RemovalReason::CleanRestart(_) => false,
             };
             change.lost = lost.then_some(id);
+            change.offer = offers.get(&change.partition()).cloned();
             // All replicas may have crashed together. They stay in the ISR until an election has compared their logs.
             let is_sound = |other: &NodeId| available.contains(other) && !change.has_crashed(*other);
             let keeps_isr_membership = crashed && !lost && !change.isr.iter().any(is_sound);

@@ -1,12 +1,11 @@
 //! What the controller lends to its components: self-healing, elections and the observer. They see nothing else of it.
 
 use super::Controller;
-use super::elect::Cleanness;
+use super::elect::{BuiltChange, Cleanness};
 use super::replication_policy::ReplicationPolicy;
 use crate::config::BrokerSettings;
 use crate::event::Level;
 use crate::meta::healing::HealthReport;
-use crate::meta::record::PartitionChangeRecord;
 use crate::meta::{Image, MetadataRecord};
 use crate::types::{Millis, NodeId, Partition, Uuid};
 
@@ -29,10 +28,15 @@ pub(super) trait Context {
     fn replication_policy(&self, topic: &str) -> ReplicationPolicy;
     fn apply(&mut self, records: Vec<MetadataRecord>);
     fn log(&mut self, level: Level, message: String);
-    fn reassign_for_healing(&mut self, topic: String, index: Partition, target: Vec<NodeId>) -> Option<MetadataRecord>;
+    fn reassign_for_healing(
+        &mut self,
+        topic: String,
+        index: Partition,
+        target: Vec<NodeId>,
+    ) -> Option<Vec<MetadataRecord>>;
 
-    /// Returns the record of a change. An unclean election is logged and counted.
-    fn accept_change(&mut self, topic: &str, change: (PartitionChangeRecord, Cleanness)) -> MetadataRecord;
+    /// Returns the records of a change. An unclean election is logged and counted.
+    fn accept_change(&mut self, topic: &str, change: BuiltChange) -> Vec<MetadataRecord>;
 }
 
 impl Context for Controller {
@@ -88,16 +92,17 @@ impl Context for Controller {
         Controller::log(self, level, message);
     }
 
-    fn reassign_for_healing(&mut self, topic: String, index: Partition, target: Vec<NodeId>) -> Option<MetadataRecord> {
+    fn reassign_for_healing(
+        &mut self,
+        topic: String,
+        index: Partition,
+        target: Vec<NodeId>,
+    ) -> Option<Vec<MetadataRecord>> {
         Controller::reassign_for_healing(self, topic, index, target)
     }
 
-    fn accept_change(
-        &mut self,
-        topic: &str,
-        (record, cleanness): (PartitionChangeRecord, Cleanness),
-    ) -> MetadataRecord {
-        if cleanness == Cleanness::Unclean {
+    fn accept_change(&mut self, topic: &str, change: BuiltChange) -> Vec<MetadataRecord> {
+        if let (Some(record), Cleanness::Unclean) = (&change.record, change.cleanness) {
             let message = format!(
                 "unclean election: broker {} is the new leader of {topic}-{}; any acknowledged records that it does \
                  not have are lost",
@@ -106,6 +111,6 @@ impl Context for Controller {
             self.log(Level::Error, message);
             self.unclean_elections += 1;
         }
-        MetadataRecord::PartitionChange(record)
+        change.into_records(&self.state)
     }
 }

@@ -74,7 +74,7 @@ impl Controller {
         (records, Reply::Assigned(results))
     }
 
-    fn assign_one(&mut self, id: NodeId, assignment: DirectoryAssignment) -> Result<Option<MetadataRecord>, ErrorCode> {
+    fn assign_one(&mut self, id: NodeId, assignment: DirectoryAssignment) -> Result<Vec<MetadataRecord>, ErrorCode> {
         let topic = self.state.topic_by_id(assignment.topic).ok_or(ErrorCode::UnknownTopicId)?;
         let known =
             self.state.partition(assignment.topic, assignment.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -83,7 +83,7 @@ impl Controller {
         }
         let (before, name) = (known.directory(id), topic.name.clone());
         if before == assignment.directory {
-            return Ok(None);
+            return Ok(Vec::new());
         }
         let is_recreated = !self.is_directory_online(id, before) && self.is_directory_online(id, assignment.directory);
         let may_have_more = |other: NodeId| {
@@ -114,7 +114,7 @@ impl Controller {
             (true, true) => {}
         }
         let built = change.build(&|id, directory| self.may_serve(id, directory));
-        Ok(built.map(|change| self.accept_change(&name, change)))
+        Ok(built.map(|change| self.accept_change(&name, change)).unwrap_or_default())
     }
 }
 

@@ -20,7 +20,7 @@ impl Controller {
             return;
         }
         self.now = now;
-        if self.observer.receive(now, id, epoch, report) {
+        if self.observer.receive(now, id, epoch, report, &self.settings) {
             self.review_brokers();
         }
     }

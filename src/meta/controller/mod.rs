@@ -21,6 +21,7 @@ mod dirs;
 mod elect;
 mod features;
 mod guard_rails;
+mod handover;
 pub(crate) mod heal;
 mod history;
 
@@ -113,6 +114,8 @@ pub struct Controller {
     sessions: SmallMap<NodeId, Session>,
     observer: Observer,
     elections: Elections,
+    /// From each broker's last heartbeat.
+    stop_offers: SmallMap<NodeId, handover::StopOffers>,
     /// Number of unclean elections performed by this controller.
     pub unclean_elections: u64,
 
@@ -153,6 +156,7 @@ impl Controller {
             sessions: SmallMap::new(),
             observer: Observer::default(),
             elections: Elections::default(),
+            stop_offers: SmallMap::new(),
             unclean_elections: 0,
 
             token_check_at: None,
@@ -215,6 +219,7 @@ impl Controller {
         self.active = false;
         self.initial_users_due = false;
         self.sessions.clear();
+        self.stop_offers.clear();
         self.elections = Elections::default();
         self.abandon()
     }
@@ -308,7 +313,8 @@ impl Controller {
     fn apply(&mut self, records: Vec<MetadataRecord>) {
         for record in records {
             let history = [self.history_of(&record), self.usage_of(&record)].concat();
-            for record in std::iter::once(record).chain(history) {
+            let handover = self.end_of_handover(&record);
+            for record in std::iter::once(record).chain(history).chain(handover) {
                 self.state.apply(&record);
                 self.pending_records.push(record);
             }

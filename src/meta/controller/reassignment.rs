@@ -28,7 +28,7 @@ impl Controller {
         for wanted in partitions {
             let (topic, partition) = (wanted.topic.clone(), wanted.partition);
             let result = if seen.insert((topic.clone(), partition)) {
-                self.reassign_one(wanted, factor_change, Some(&mut budget)).map(|record| records.extend(record))
+                self.reassign_one(wanted, factor_change, Some(&mut budget)).map(|changes| records.extend(changes))
             } else {
                 let message = format!("Partition {topic}-{partition} appears more than once in this request.");
                 Err(Refusal::new(ErrorCode::InvalidRequest, message))
@@ -44,9 +44,9 @@ impl Controller {
         topic: String,
         partition: Partition,
         target: Vec<NodeId>,
-    ) -> Option<MetadataRecord> {
+    ) -> Option<Vec<MetadataRecord>> {
         let wanted = Reassignment { topic, partition, replicas: Some(target) };
-        self.reassign_one(wanted, FactorChange::Forbidden, None).ok().flatten()
+        self.reassign_one(wanted, FactorChange::Forbidden, None).ok().filter(|records| !records.is_empty())
     }
 
     /// Self-healing passes no `budget`, because it counts the replicas in slices. It never elects uncleanly, and its
@@ -56,7 +56,7 @@ impl Controller {
         wanted: Reassignment,
         factor_change: FactorChange,
         budget: Option<&mut ReplicaBudget>,
-    ) -> Result<Option<MetadataRecord>, Refusal> {
+    ) -> Result<Vec<MetadataRecord>, Refusal> {
         let Reassignment { topic: name, partition: index, replicas } = wanted;
         let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
         let topic = self.state.topic(&name).ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
@@ -110,6 +110,7 @@ impl Controller {
             budget.reserve(self, &[(added, Vec::new())])?;
         }
         let target_replicas = change.replicas.clone();
+        let has_working_leader = change.has_working_leader(&|id, directory| self.may_serve(id, directory));
         change.isr.retain(|id| target_replicas.contains(id));
         if change.isr.is_empty() && !partition.isr.is_empty() {
             if !may_be_unclean {
@@ -129,8 +130,14 @@ impl Controller {
             );
             return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
         }
+        if has_working_leader && !target_replicas.contains(&partition.leader) && !change.isr.is_empty() {
+            // A dropped replica that leads stays until its handover, without counting for the replication factor.
+            for ids in [&mut change.replicas, &mut change.isr, &mut change.adding, &mut change.removing] {
+                ids.push(partition.leader);
+            }
+        }
         let built = change.build(&|id, directory| self.may_serve(id, directory));
-        Ok(built.map(|change| self.accept_change(&name, change)))
+        Ok(built.map(|change| self.accept_change(&name, change)).unwrap_or_default())
     }
 
     pub(super) fn ongoing(&self, chosen: PartitionSelection) -> Vec<OngoingReassignment> {

@@ -14,7 +14,7 @@ use crate::config::security::{InitialUser, Mechanism};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
-use crate::meta::feature::LAG_TIMES_FEATURE;
+use crate::meta::feature::{HANDOVER_FEATURE, LAG_TIMES_FEATURE};
 use crate::meta::feature::{
     IDENTITY_FEATURE, RECONCILE_FEATURE, REPAIR_FEATURE, SLOW_REPLICAS_FEATURE, SWITCH_FEATURE,
 };
@@ -67,6 +67,7 @@ pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (
         GUARD_RAILS_FEATURE,
         USAGE_FEATURE,
         LAG_TIMES_FEATURE,
+        HANDOVER_FEATURE,
     ];
     protocols.chain(own.map(|name| (name.to_owned(), 1, 1)))
 }

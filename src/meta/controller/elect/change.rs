@@ -11,15 +11,19 @@
 //! ELR members have every acknowledged record, and the first of them to return may lead.
 
 mod after_crash;
+mod handover;
 
 use super::rank::Rank;
 use super::unclean::Absence;
 use crate::collections::SharedSort;
 use crate::meta::controller::replication_policy::ReplicationPolicy;
+use crate::meta::handover::{Offer, successor_record};
 use crate::meta::image::PartitionImage;
 use crate::meta::record::PartitionChangeRecord;
-use crate::meta::{LEADER_UNCHANGED, NO_LEADER, directory};
-use crate::types::{NodeId, Partition, TopicId, Uuid};
+use crate::meta::rows::TableRow;
+use crate::meta::topic_history::{TopicHistory, TopicHistoryField};
+use crate::meta::{Image, LEADER_UNCHANGED, MetadataRecord, NO_LEADER, directory};
+use crate::types::{Epoch, NodeId, Partition, TopicId, Uuid};
 
 /// How a change chooses the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +51,7 @@ enum ElectionResult {
 }
 
 /// The target state of a partition.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(in crate::meta::controller) struct PartitionChangeBuilder<'a> {
     topic: TopicId,
     index: Partition,
@@ -65,6 +69,8 @@ pub(in crate::meta::controller) struct PartitionChangeBuilder<'a> {
     pub new_directories: Vec<(NodeId, Uuid)>,
     /// A broker that is being fenced or registers again, which the image does not show yet.
     pub(super) leaving: Option<NodeId>,
+    /// The leader's consent to its replacement.
+    pub offer: Option<Offer>,
     elr: Vec<NodeId>,
     last_known: Vec<NodeId>,
 }
@@ -91,6 +97,7 @@ impl<'a> PartitionChangeBuilder<'a> {
             lost: None,
             new_directories: Vec::new(),
             leaving: None,
+            offer: None,
             elr: was.elr.clone(),
             last_known: was.last_known_elr.clone(),
         }
@@ -110,14 +117,17 @@ impl<'a> PartitionChangeBuilder<'a> {
         })
     }
 
-    /// Returns the record and whether the election was unclean, or `None` if nothing changes. `may_lead` takes a broker
-    /// and the log directory of its replica.
-    pub fn build(mut self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> Option<(PartitionChangeRecord, Cleanness)> {
-        self.complete_reassignment();
+    /// Returns `None` if nothing changes. `may_lead` takes a broker and the log directory of its replica.
+    pub fn build(mut self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> Option<BuiltChange> {
+        let successor = self.awaited_successor(may_lead);
+        if successor.is_none() || !self.removing.contains(&self.current.leader) {
+            self.complete_reassignment();
+        }
         self.update_elr();
         let mut leader = LEADER_UNCHANGED;
         let mut cleanness = Cleanness::Clean;
-        let found = self.elect(may_lead);
+        let found =
+            if successor.is_some() { ElectionResult::InSync(self.current.leader) } else { self.elect(may_lead) };
         let elected = match found {
             ElectionResult::InSync(id) | ElectionResult::Eligible(id) | ElectionResult::Unclean(id) => id,
             ElectionResult::NoLeader => NO_LEADER,
@@ -152,6 +162,7 @@ impl<'a> PartitionChangeBuilder<'a> {
             leader = self.current.leader;
         }
         let was = self.current;
+        let unverified_epoch = (elected != was.leader && self.abandons_tail(elected)).then_some(was.leader_epoch + 1);
         let directories: Vec<Uuid> = self.replicas.iter().map(|id| self.directory(*id)).collect();
         let same_directory =
             self.replicas == was.replicas && self.replicas.iter().all(|id| self.directory(*id) == was.directory(*id));
@@ -174,7 +185,15 @@ impl<'a> PartitionChangeBuilder<'a> {
             topic_id: self.topic,
             ..PartitionChangeRecord::default()
         };
-        (record != unchanged).then_some((record, cleanness))
+        let record = (record != unchanged).then_some(record);
+        let partition = (self.topic, self.index);
+        (record.is_some() || successor.is_some()).then_some(BuiltChange {
+            partition,
+            record,
+            cleanness,
+            successor,
+            unverified_epoch,
+        })
     }
 
     /// Completes a reassignment once all adding replicas are in sync and at least one ISR member remains (KIP-455),
@@ -186,7 +205,7 @@ impl<'a> PartitionChangeBuilder<'a> {
         let remaining =
             |ids: &[NodeId]| -> Vec<NodeId> { ids.iter().copied().filter(|id| !self.removing.contains(id)).collect() };
         let (isr, replicas) = (remaining(&self.isr), remaining(&self.replicas));
-        if isr.is_empty() || replicas.is_empty() || !self.adding.iter().all(|id| isr.contains(id)) {
+        if isr.is_empty() || replicas.is_empty() || !remaining(&self.adding).iter().all(|id| isr.contains(id)) {
             return;
         }
         if self.leaves_too_few(&replicas) {
@@ -251,7 +270,7 @@ impl<'a> PartitionChangeBuilder<'a> {
         // A replica that is being removed leads only if no other replica can.
         let first = |wanted: &dyn Fn(NodeId) -> bool| {
             let candidates = self.replicas.iter().copied().filter(|id| wanted(*id));
-            candidates.min_by_key(|id| (self.rank(*id), self.removing.contains(id)))
+            candidates.min_by_key(|id| (!self.is_complete_successor(*id), self.rank(*id), self.removing.contains(id)))
         };
         let preferred =
             self.replicas.first().copied().filter(|id| self.mode == ElectionMode::Preferred && in_sync(*id));
@@ -303,6 +322,32 @@ impl<'a> PartitionChangeBuilder<'a> {
 
     fn drops_a_replica(&self) -> bool {
         self.current.replicas.iter().any(|id| !self.replicas.contains(id))
+    }
+}
+
+/// A change to a partition, the beginning of a handover, or both.
+#[derive(Debug)]
+pub(in crate::meta::controller) struct BuiltChange {
+    partition: (TopicId, Partition),
+    pub record: Option<PartitionChangeRecord>,
+    pub cleanness: Cleanness,
+    /// The replica that is elected once the leader offers the partition.
+    pub successor: Option<NodeId>,
+    /// The new leader epoch, if the replicas are to set aside what its leader lacks.
+    unverified_epoch: Option<Epoch>,
+}
+
+impl BuiltChange {
+    /// There are none if it only repeats a pending handover.
+    pub fn into_records(self, image: &Image) -> Vec<MetadataRecord> {
+        let (topic, index) = self.partition;
+        // The change of the partition may end the earlier handover.
+        let is_new = self.record.is_some() || self.successor != image.successor(topic, index);
+        let handover = self.successor.filter(|_| is_new).map(|id| successor_record(topic, index, Some(id)));
+        let history = self
+            .unverified_epoch
+            .map(|epoch| TopicHistory::record(topic, TopicHistoryField::UnverifiedEpoch((index, Some(epoch)))));
+        self.record.map(MetadataRecord::PartitionChange).into_iter().chain(handover).chain(history).collect()
     }
 }
 

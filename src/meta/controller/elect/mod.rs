@@ -5,7 +5,7 @@ mod rank;
 mod run;
 mod unclean;
 
-pub(super) use change::{Cleanness, ElectionMode, PartitionChangeBuilder};
+pub(super) use change::{BuiltChange, Cleanness, ElectionMode, PartitionChangeBuilder};
 pub(super) use rank::{LeaderRanks, current_ranks};
 pub(super) use run::{
     change_where, change_without, decide_elect, elect_preferred_everywhere, elect_where_unclean_is_allowed,

@@ -163,11 +163,12 @@ impl Elections {
                 }
                 let sound = change.isr.iter().filter(|id| !is_slow(id) && rank(**id) < Rank::Damaged && can_lead(id));
                 if sound.count() >= isr_size_without_slow(partition.effective_min_isr(rules.min_isr_for(NO_LEADER))) {
-                    change.isr.retain(|id| !is_slow(id));
+                    // A slow leader leaves at the first review after its handover.
+                    change.isr.retain(|id| !is_slow(id) || (*id == leader && rules.hands_over));
                 }
                 // An ISR member can lead, so the election is clean.
                 let built = change.build(&|id, directory| cx.may_serve(id, directory));
-                records.extend(built.map(|(record, _)| MetadataRecord::PartitionChange(record)));
+                records.extend(built.into_iter().flat_map(|change| change.into_records(cx.image())));
             }
         }
         records

@@ -25,7 +25,7 @@ pub(in crate::meta::controller) fn decide_elect(
         if !seen.insert((topic.clone(), index)) {
             continue;
         }
-        let result = elect_one(cx, &topic, index, election).map(|record| records.push(record));
+        let result = elect_one(cx, &topic, index, election).map(|changes| records.extend(changes));
         if !(all && result.as_ref().is_err_and(|refusal| refusal.code == ErrorCode::ElectionNotNeeded)) {
             results.push((topic, index, result));
         }
@@ -38,7 +38,7 @@ fn elect_one(
     name: &str,
     index: Partition,
     election: Election,
-) -> Result<MetadataRecord, Refusal> {
+) -> Result<Vec<MetadataRecord>, Refusal> {
     let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
     let topic = cx.image().topic(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;
     let partition =
@@ -59,6 +59,8 @@ fn elect_one(
         Election::Unclean => ElectionMode::UncleanNow,
     };
     let mut built = change.build(&|id, directory| cx.may_serve(id, directory));
+    // A pending handover to another replica is not what was asked for.
+    built.take_if(|built| built.successor.is_some_and(|id| partition.replicas.first() != Some(&id)));
     let has_copy = |id: &NodeId| !partition.adding.contains(id) && cx.may_serve(*id, partition.directory(*id));
     if built.is_none() && election == Election::Unclean && partition.replicas.iter().any(has_copy) {
         let message = "The replicas have not reported the ends of their logs yet. Try again in a moment.";
@@ -155,7 +157,7 @@ pub(in crate::meta::controller) fn change_without(
             }
         }
     }
-    built.into_iter().map(|(topic, change)| cx.accept_change(&topic, change)).collect()
+    built.into_iter().flat_map(|(topic, change)| cx.accept_change(&topic, change)).collect()
 }
 
 pub(in crate::meta::controller) fn every_partition(cx: &dyn Context) -> Vec<(String, Partition)> {

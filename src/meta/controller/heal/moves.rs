@@ -34,7 +34,7 @@ impl Healer {
             if let Some(reason) = self.reason_to_cancel(cx, running, recorded, settings)
                 && let Some(change) = swap_replica(cx, topic, index, recorded.to, recorded.from)
             {
-                cx.apply(vec![change, row(topic, index, None)]);
+                cx.apply(change.into_iter().chain([row(topic, index, None)]).collect());
                 log_move(cx, &format!("self-healing cancelled a move because {reason}"), topic, index, recorded);
             }
         }
@@ -69,19 +69,19 @@ pub(super) fn start_move(cx: &mut dyn Context, topic: TopicId, index: Partition,
     let Some(change) = swap_replica(cx, topic, index, planned.from, planned.to) else { return false };
     // The row comes first, so that the new replica is throttled from its first fetch.
     let spread = record_spread(cx, topic, index, planned);
-    cx.apply(spread.into_iter().chain([row(topic, index, Some(planned.stored())), change]).collect());
+    cx.apply(spread.into_iter().chain([row(topic, index, Some(planned.stored()))]).chain(change).collect());
     log_move(cx, "self-healing is moving a replica", topic, index, planned);
     true
 }
 
-/// The record that gives `new` the place of `old` among the target replicas.
+/// The records that give `new` the place of `old` among the target replicas.
 fn swap_replica(
     cx: &mut dyn Context,
     topic: TopicId,
     index: Partition,
     old: NodeId,
     new: NodeId,
-) -> Option<MetadataRecord> {
+) -> Option<Vec<MetadataRecord>> {
     let name = cx.image().topic_by_id(topic)?.name.clone();
     let others = cx.image().partition(topic, index)?.replicas.iter().filter(|id| **id != new);
     let target = others.map(|id| if *id == old { new } else { *id }).collect();

@@ -3,6 +3,7 @@
 
 mod demotion;
 mod slowness;
+mod throughput;
 
 pub(super) use demotion::{operator_marks, slow_mark};
 
@@ -22,6 +23,7 @@ const UNREACHABLE_HEARTBEATS: Millis = 2;
 pub(super) struct Observer {
     reports: SmallMap<NodeId, ReceivedReport>,
     histories: SmallMap<NodeId, FaultHistory>,
+    throughput: throughput::Throughput,
     /// A new controller acts once all brokers have had time to report, or leadership would move to the last of them.
     first_review_at: Millis,
     next_review_at: Millis,
@@ -41,6 +43,8 @@ struct FaultHistory {
     /// Lasts until a follower reaches it again, or its mark ends.
     is_unreachable: bool,
     slow_since: Option<Millis>,
+    /// When its load last explained its long waits.
+    busy_at: Option<Millis>,
     good_since: Option<Millis>,
     /// The number of recent automatic demotions.
     demotions: u32,
@@ -62,8 +66,20 @@ impl Observer {
 
     /// Takes a broker's report, and returns whether the brokers are due for a review. A report without sizes keeps the
     /// previous ones.
-    pub fn receive(&mut self, now: Millis, id: NodeId, epoch: i64, mut report: HealthReport) -> bool {
+    pub fn receive(
+        &mut self,
+        now: Millis,
+        id: NodeId,
+        epoch: i64,
+        mut report: HealthReport,
+        settings: &BrokerSettings,
+    ) -> bool {
         let previous = self.reports.remove(&id).filter(|previous| previous.epoch == epoch);
+        if previous.is_none() {
+            self.throughput.retain(|other| other != id);
+        }
+        self.throughput.record(now, id, report.moved, HealingSettings::of(settings).stall_timeout_ms);
+
         let previous = previous.map(|previous| previous.report).unwrap_or_default();
         let is_urgent = previous.damaged != report.damaged
             || !previous.stalled_dirs().map(|dir| dir.id).eq(report.stalled_dirs().map(|dir| dir.id));
@@ -79,6 +95,7 @@ impl Observer {
         self.next_review_at = now.saturating_add(settings.cluster.broker_heartbeat_interval_ms.max(1) / 2);
         self.reports.retain(|id, _| brokers.contains(id));
         self.histories.retain(|id, _| brokers.contains(id));
+        self.throughput.retain(|id| brokers.contains(&id));
     }
 
     /// Judges one broker. Its [`Observer::conclude`] comes before the next broker's review, which depends on it.

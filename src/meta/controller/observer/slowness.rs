@@ -1,4 +1,6 @@
 //! Finds a broker whose disk or network is persistently much slower than those of the others.
+//!
+//! Load alone causes long waits too, so a broker is slow only while it also moves [few bytes](super::throughput).
 
 use super::{FaultHistory, Observer};
 use crate::config::excerpt;
@@ -36,7 +38,26 @@ impl Observer {
     ) -> Option<Slowness> {
         let since = history.slow_since.take().unwrap_or(cx.now());
         let floor_ms = stall_timeout_ms / FLOOR_DIVISOR;
-        let slowness = self.slow_disk(cx, id, floor_ms).or_else(|| self.slow_replication(cx, id, floor_ms))?;
+        let load = |id: NodeId| self.throughput.load(id, stall_timeout_ms);
+        let (slowness, is_busy) = match self.slow_disk(cx, id, floor_ms) {
+            Some(slowness) => (slowness, load(id).is_disk_busy),
+            None => {
+                let slowness = self.slow_replication(cx, id, floor_ms)?;
+                // The followers of a sound leader may all be busy with other brokers' traffic.
+                let mut followers = self.report(cx, id).into_iter().flat_map(|report| report.round_trips_ms.keys());
+                let is_busy =
+                    load(id).is_busy() || (!slowness.delays_writes && followers.all(|id| load(*id).is_busy()));
+                (slowness, is_busy)
+            }
+        };
+        if is_busy {
+            history.busy_at = Some(cx.now());
+        }
+        // The reports have the waits of a load for up to a stall timeout after its end.
+        if history.busy_at.is_some_and(|at| cx.now().saturating_sub(at) <= stall_timeout_ms) {
+            return None;
+        }
+
         history.slow_since = Some(since);
         // The other brokers take over the load, which must not get them demoted in turn.
         let mut marks = cx.image().tables().demotions.iter();

@@ -1,0 +1,26 @@
+//! Recognizes a consumer that is far behind, and makes it give way to replication.
+
+use super::DelayedFetch;
+use crate::broker::Broker;
+use crate::event::Read;
+
+/// Limits the response of a fetch that reads old records, because nothing can overtake it once it is sent. Returns
+/// whether the fetch has to wait for its turn.
+#[inline]
+pub(super) fn must_wait(broker: &Broker, fetch: &mut DelayedFetch, reads: &[Read]) -> bool {
+    let state = &broker.state;
+    let Some(threshold) = broker.fetch.old_reads.threshold_bytes(state).filter(|_| !fetch.reads_old_records) else {
+        return false;
+    };
+    let lags = reads.iter().map(|read| broker.replicas.estimate_bytes(state, read.log, read.upto - read.offset));
+    if lags.fold(0, u64::saturating_add) <= threshold {
+        return false;
+    }
+
+    // The largest batch that the consumer allows still fits behind another partition's records.
+    let largest_read = reads.iter().map(|read| read.max_bytes).max().unwrap_or(0);
+    fetch.max_bytes = fetch.max_bytes.min(largest_read.saturating_mul(2).max(threshold as u32));
+    fetch.min_bytes = fetch.min_bytes.min(1);
+    fetch.reads_old_records = true;
+    broker.fetch.windows.late_at().is_some_and(|at| state.now - at < state.internal.healing.stall_timeout_ms)
+}

@@ -1,0 +1,61 @@
+//! Delays a request before its append, during a handover or while its disk has too many unsynced bytes. The request
+//! blocks later Produce requests on its connection meanwhile, so that batches keep their order.
+
+use super::validate::{Checks, owned, request_bytes, validate_and_append};
+use super::{ProduceRequest, Sender};
+use crate::broker::{AppendWait, Broker, Delayed, OrderingClass, PartitionStatus, cx, wait_ms};
+use crate::step::Effect;
+
+/// What the request has to wait for, if anything.
+#[cold]
+pub(super) fn find_wait(
+    broker: &mut Broker,
+    sender: Sender,
+    request: &ProduceRequest<'_>,
+    checks: &Checks,
+) -> Option<AppendWait> {
+    let mut batches = Vec::new();
+    for (t, topic) in request.topic_data.iter().enumerate() {
+        let Ok(id) = checks.topic_of(broker, sender.to.version, t, topic) else { continue };
+        for data in &topic.partition_data {
+            let bytes = data.records.as_ref().map_or(0, |records| records.bytes().len() as u64);
+            batches.extend(broker.replicas.find(id, data.index).map(|log| (log, bytes)));
+        }
+    }
+
+    match broker.replicas.wait_for_handover(&broker.state, &batches) {
+        None if !checks.has_had_turn && !broker.connections.is_overloaded() => {
+            broker.replicas.wait_for_syncs(&broker.state, sender.to.conn, &batches)
+        }
+        wait => wait,
+    }
+}
+
+#[cold]
+pub(super) fn delay(
+    broker: &mut Broker,
+    wait: AppendWait,
+    sender: Sender,
+    request: ProduceRequest<'_>,
+    mut checks: Checks,
+    out: &mut Vec<Effect<'_>>,
+) {
+    checks.has_had_turn |= matches!(wait, AppendWait::Syncs { .. });
+    let deadline = broker.state.now.saturating_add(wait_ms(request.timeout_ms, true));
+    broker.connections.acquire(OrderingClass::Produce, sender.to.conn, sender.to.slot, request_bytes(&request));
+    let delayed = Box::new(DelayedAppend { sender, request: owned(request), checks });
+    broker.replicas.delay_append(cx!(broker, out), wait, deadline, delayed);
+}
+
+struct DelayedAppend {
+    sender: Sender,
+    request: ProduceRequest<'static>,
+    checks: Checks,
+}
+
+/// A request whose wait times out continues too, because old producers do not retry.
+impl Delayed<Vec<PartitionStatus>> for DelayedAppend {
+    fn complete(self: Box<Self>, broker: &mut Broker, _: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>) {
+        validate_and_append(broker, self.sender, self.request, self.checks, out);
+    }
+}

@@ -1,0 +1,71 @@
+//! Puts replication to in-sync followers before consumers of old records.
+//!
+//! TCP shares a full link equally among its connections, so a dozen such consumers leave a follower almost nothing. While
+//! replication is late, they take turns, and only a few have a response on its way. A turn ends with the consumer's next
+//! fetch, so they still use whatever replication leaves, on a link of any speed.
+
+use crate::broker::context::{Cx, NodeState};
+use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
+use crate::broker::window::QueueLimits;
+use crate::types::{ConnId, Millis};
+use std::collections::VecDeque;
+
+/// One in this many consumers has a turn, which is their guaranteed share.
+const CONSUMERS_PER_TURN: usize = 8;
+/// A turn ends after this many queue times, because its consumer may be slow or done.
+const TURN_QUEUES: Millis = 2;
+/// A consumer reads old records if it lags by this many of the smallest windows. Its responses are no larger.
+const OLD_FLOORS: u64 = 3;
+
+#[derive(Debug, Default)]
+pub(crate) struct OldReads {
+    /// Until when this broker counts as replicating to in-sync followers.
+    replicating_until: Millis,
+    /// The consumers that have a turn, each with its end, oldest first.
+    turns: VecDeque<(ConnId, Millis)>,
+    waiting: VecDeque<(ConnId, Token)>,
+}
+
+impl OldReads {
+    pub fn on_replication(&mut self, state: &NodeState) {
+        self.replicating_until = state.now.saturating_add(state.internal.healing.stall_timeout_ms);
+    }
+
+    /// The lag in bytes from which a consumer reads old records. `None` if there is no replication to give way to.
+    #[inline]
+    pub fn threshold_bytes(&self, state: &NodeState) -> Option<u64> {
+        (state.now < self.replicating_until).then(|| OLD_FLOORS * QueueLimits::of(state).floor_bytes)
+    }
+
+    pub fn delay_until_turn(&mut self, cx: &mut Cx<'_, '_>, conn: ConnId, operation: Callback<WakeReason>) {
+        let deadline = cx.now + 2 * CONSUMERS_PER_TURN as Millis * turn_ms(cx.state);
+        let token = cx.purgatory.put(Waiting::Fetch { logs: Vec::new(), operation }, Some(deadline));
+        self.waiting.push_back((conn, token));
+    }
+
+    /// The consumer has received its last response.
+    #[inline]
+    pub fn end_turn(&mut self, conn: ConnId) {
+        if !self.turns.is_empty() {
+            self.turns.retain(|(other, _)| *other != conn);
+        }
+    }
+
+    pub fn deadline(&self) -> Option<Millis> {
+        self.turns.front().map(|(_, end)| *end)
+    }
+
+    pub fn tick(&mut self, cx: &mut Cx<'_, '_>) {
+        while self.turns.pop_front_if(|(_, end)| *end <= cx.now).is_some() {}
+
+        let turns_max = (self.turns.len() + self.waiting.len()).div_ceil(CONSUMERS_PER_TURN);
+        while let Some((conn, token)) = self.waiting.pop_front_if(|_| self.turns.len() < turns_max) {
+            self.turns.push_back((conn, cx.now + turn_ms(cx.state)));
+            cx.complete_fetch(token, WakeReason::Grown);
+        }
+    }
+}
+
+fn turn_ms(state: &NodeState) -> Millis {
+    TURN_QUEUES * QueueLimits::of(state).queue_ms
+}

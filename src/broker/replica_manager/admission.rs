@@ -1,0 +1,63 @@
+//! Decides whether a producer's request may be appended now. It waits during a [handover](super::handover), and if it
+//! would add to too many [unsynced](super::unsynced) bytes.
+
+use super::ReplicaManager;
+use super::space::is_internal;
+use crate::broker::context::{Cx, NodeState};
+use crate::broker::purgatory::{Callback, PartitionStatus, Waiting};
+use crate::collections::SmallMap;
+use crate::types::{ConnId, LogId, Millis};
+
+/// What a request waits for before it is appended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum AppendWait {
+    Handover(LogId),
+    Syncs { dir: usize, bytes: u64 },
+}
+
+impl ReplicaManager {
+    /// Whether any request may have to wait.
+    #[inline]
+    pub(crate) fn may_delay_appends(&self) -> bool {
+        self.unsynced.is_congested || self.handovers.is_active()
+    }
+
+    /// `batches` has the log and the size of each batch of the request.
+    pub(crate) fn wait_for_handover(&self, state: &NodeState, batches: &[(LogId, u64)]) -> Option<AppendWait> {
+        batches.iter().map(|(log, _)| *log).find(|log| self.is_paused(state, *log)).map(AppendWait::Handover)
+    }
+
+    pub(crate) fn wait_for_syncs(
+        &mut self,
+        state: &NodeState,
+        conn: ConnId,
+        batches: &[(LogId, u64)],
+    ) -> Option<AppendWait> {
+        let mut by_dir: SmallMap<usize, u64> = SmallMap::new();
+        for &(log, bytes) in batches {
+            if let Some(hosted) = self.hosted(log).filter(|hosted| hosted.leader().is_ok() && !hosted.is_suspended())
+                && let Some(dir) = hosted.dir.filter(|_| !is_internal(state, hosted))
+            {
+                *by_dir.get_or_insert_default(dir) += bytes;
+            }
+        }
+        let (dir, bytes) =
+            by_dir.into_iter().find(|(dir, bytes)| self.unsynced.is_over_limit(state, *dir, conn, *bytes))?;
+        Some(AppendWait::Syncs { dir, bytes })
+    }
+
+    pub(crate) fn delay_append(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        wait: AppendWait,
+        deadline: Millis,
+        operation: Callback<Vec<PartitionStatus>>,
+    ) {
+        let parts = cx.purgatory.open_parts(1);
+        let token = cx.purgatory.put(Waiting::Partitions { parts, open: 1, operation }, Some(deadline));
+        match wait {
+            AppendWait::Handover(log) => self.handovers.enqueue(log, token),
+            AppendWait::Syncs { dir, bytes } => self.unsynced.enqueue(dir, token, bytes),
+        }
+    }
+}

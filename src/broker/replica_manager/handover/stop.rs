@@ -1,0 +1,91 @@
+//! The handover of all partitions before a controlled shutdown. It always proceeds, so the partitions that lag pause at
+//! once. The others pause only for the last moment.
+
+use super::{Timing, can_wait, followers, offer};
+use crate::broker::context::{Cx, Event, NodeState};
+use crate::broker::replica_manager::ReplicaManager;
+use crate::event::Level;
+use crate::meta::handover::{Offer, OfferKind};
+use crate::replica::Leader;
+use crate::types::Millis;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Stop {
+    CatchingUp { deadline: Millis },
+    Paused { deadline: Millis, since: Millis },
+    Offered { since: Millis },
+}
+
+impl Stop {
+    pub fn pauses(self, state: &NodeState, leader: &Leader) -> bool {
+        match self {
+            Stop::CatchingUp { .. } => !has_near_successor(state, leader),
+            Stop::Paused { .. } => true,
+            Stop::Offered { since } => state.now < since + Timing::of(state).attempt_ms,
+        }
+    }
+}
+
+fn has_near_successor(state: &NodeState, leader: &Leader) -> bool {
+    followers(leader).any(|node| leader.is_nearly_caught_up(node, state.now, Timing::of(state).lag_ms))
+}
+
+impl ReplicaManager {
+    /// Emits [`Event::ReadyToStop`] once the successors have the acknowledged records, or the deadline has passed.
+    pub(crate) fn prepare_stop(&mut self, cx: &mut Cx<'_, '_>) {
+        let cluster = &cx.settings.cluster;
+        if !cluster.is_cluster() || !cluster.controlled_shutdown_enable || !cx.status.is_ready() {
+            return cx.emit(Event::ReadyToStop);
+        }
+        self.handovers.stop = Some(Stop::CatchingUp { deadline: cx.now + Timing::of(cx.state).deadline_ms });
+        self.poll_handovers(cx);
+    }
+
+    pub(super) fn is_stop_offered(&self) -> bool {
+        matches!(self.handovers.stop, Some(Stop::Offered { .. }))
+    }
+
+    /// The offers for the partitions in which not every ISR member is known to have the acknowledged records.
+    pub(super) fn stop_offers(&self, state: &NodeState) -> Vec<Offer> {
+        if !self.is_stop_offered() {
+            return Vec::new();
+        }
+        let led = self.replication.led.iter().filter_map(|log| self.hosted(*log));
+        let has_choice = |leader: &Leader| leader.isr().len() > 1 && !leader.has_committed_acknowledged();
+        let uncommitted = led.filter(|hosted| hosted.leader().is_ok_and(has_choice));
+        uncommitted.filter_map(|hosted| offer(state, hosted, OfferKind::Stop)).collect()
+    }
+
+    pub(super) fn advance_stop(&mut self, cx: &mut Cx<'_, '_>) {
+        let timing = Timing::of(cx.state);
+        if let Some(Stop::CatchingUp { deadline }) = self.handovers.stop
+            && (cx.now >= deadline - timing.lag_ms
+                || self.count_leaders(cx, |it| !has_near_successor(cx.state, it)) == 0)
+        {
+            self.handovers.stop = Some(Stop::Paused { deadline, since: cx.now });
+        }
+        let Some(Stop::Paused { deadline, since }) = self.handovers.stop else { return };
+
+        // If all followers have the log, the controller is free to spread the leaders.
+        let uneven = self.count_leaders(cx, |leader| !followers(leader).all(|node| leader.has_produced(node)));
+        let lagging = self.count_leaders(cx, |leader| !followers(leader).any(|node| leader.has_acknowledged(node)));
+        if (uneven > 0 && cx.now < since + timing.grace_ms) || (lagging > 0 && cx.now < deadline) {
+            return;
+        }
+        if lagging > 0 {
+            let message = format!(
+                "stopping although no follower of {lagging} partitions has caught up; records that their new leaders \
+                 lack are set aside when this broker returns (hint: kq set-aside list)"
+            );
+            cx.log(Level::Warn, message);
+        }
+        self.handovers.stop = Some(Stop::Offered { since: cx.now });
+        cx.emit(Event::ReadyToStop);
+    }
+
+    /// Counts among the leaders that wait for a successor.
+    fn count_leaders(&self, cx: &Cx<'_, '_>, holds: impl Fn(&Leader) -> bool) -> usize {
+        let waiting = self.replication.led.iter().filter(|log| self.hosted(**log).is_some_and(|it| can_wait(cx, it)));
+        waiting.filter(|log| self.replaceable_leader(**log).is_some_and(&holds)).count()
+    }
+}

@@ -1,0 +1,54 @@
+//! Planned changes of leader (rule 34). The controller records the successor, and elects it once the leader has offered
+//! the partition in a heartbeat.
+
+use super::codec::fields::row;
+use super::rows::TableRow;
+use super::{Image, MetadataRecord};
+use crate::types::{Epoch, NodeId, Partition, TopicId};
+use std::collections::BTreeMap;
+
+row! {
+    /// The pending handovers of one topic.
+    struct Handovers, enum HandoverField {
+        successors: BTreeMap<Partition, NodeId> => Successor("successor:"),
+    }
+}
+
+/// A leader's promise to acknowledge no more records that are not committed. It holds until the partition epoch changes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Offer {
+    pub topic: TopicId,
+    pub partition: Partition,
+    pub partition_epoch: Epoch,
+    pub kind: OfferKind,
+    /// The ISR members that have every acknowledged record.
+    pub successors: Vec<NodeId>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OfferKind {
+    /// One of the successors may take over.
+    Ready = 0,
+    /// The leader has a fault and waits no longer, so any ISR member may take over.
+    Overdue = 1,
+    /// The leader is shutting down, and its promise holds in every partition epoch.
+    Stop = 2,
+}
+
+impl OfferKind {
+    pub fn from_code(code: i8) -> Option<OfferKind> {
+        [OfferKind::Ready, OfferKind::Overdue, OfferKind::Stop].into_iter().find(|kind| *kind as i8 == code)
+    }
+}
+
+impl Image {
+    /// The successor in a partition's pending handover.
+    pub(crate) fn successor(&self, topic: TopicId, partition: Partition) -> Option<NodeId> {
+        self.tables().handovers.get(&topic)?.successors.get(&partition).copied()
+    }
+}
+
+/// The record that begins a handover, or ends it for `None`.
+pub(crate) fn successor_record(topic: TopicId, partition: Partition, successor: Option<NodeId>) -> MetadataRecord {
+    Handovers::record(topic, HandoverField::Successor((partition, successor)))
+}

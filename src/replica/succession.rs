@@ -1,0 +1,51 @@
+//! Which followers could take over from a leader without losing a record.
+
+use super::Leader;
+use crate::types::{Millis, NodeId, Offset};
+
+/// Where the producers' batches end in a leader's log.
+#[derive(Debug, Default)]
+pub(super) struct Produced {
+    end: Offset,
+    /// The same for those whose producers do not wait for the ISR.
+    acknowledged_end: Offset,
+}
+
+impl Leader {
+    #[inline]
+    pub(crate) fn note_produced(&mut self, end: Offset, acks: i16) {
+        self.produced.end = self.produced.end.max(end);
+        if acks >= 0 {
+            self.produced.acknowledged_end = self.produced.end;
+        }
+    }
+
+    /// Whether every ISR member has all acknowledged records.
+    pub(crate) fn has_committed_acknowledged(&self) -> bool {
+        self.high_watermark() >= self.acknowledged_end()
+    }
+
+    /// Whether an ISR member has all acknowledged records.
+    pub(crate) fn has_acknowledged(&self, node: NodeId) -> bool {
+        self.has_reached(node, self.acknowledged_end())
+    }
+
+    /// Whether it also has those whose producers still wait.
+    pub(crate) fn has_produced(&self, node: NodeId) -> bool {
+        self.has_reached(node, self.acknowledged_end().max(self.produced.end))
+    }
+
+    /// Whether an ISR member lacks at most the records of the last `lag_ms`.
+    pub(crate) fn is_nearly_caught_up(&self, node: NodeId, now: Millis, lag_ms: Millis) -> bool {
+        self.has_acknowledged(node) || self.isr.is_member_within(node, now, lag_ms, self.appended())
+    }
+
+    /// An earlier leader may have acknowledged any record from before this epoch.
+    fn acknowledged_end(&self) -> Offset {
+        self.produced.acknowledged_end.max(self.epoch_start)
+    }
+
+    fn has_reached(&self, node: NodeId, offset: Offset) -> bool {
+        self.high_watermark() >= offset || self.in_sync_range(node).is_some_and(|(_, end)| end >= offset)
+    }
+}
