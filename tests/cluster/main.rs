@@ -13,6 +13,7 @@ mod probes;
 mod reload;
 mod setup;
 
+mod checkpoints;
 mod cold_reads;
 mod config_files;
 mod config_resources;

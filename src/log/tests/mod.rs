@@ -5,6 +5,7 @@ mod crash;
 mod damage;
 mod lookup;
 mod repair;
+mod resume;
 mod retention;
 mod seed;
 mod transactions;

@@ -47,6 +47,11 @@ impl Disk {
         self.disk.image().into_iter().any(|(_, bytes)| bytes.windows(value.len()).any(|part| part == value.as_bytes()))
     }
 
+    pub fn has_set_aside(&self, value: &str) -> bool {
+        let mut strays = self.disk.image().into_iter().filter(|(path, _)| path.contains("-stray/"));
+        strays.any(|(_, bytes)| bytes.windows(value.len()).any(|part| part == value.as_bytes()))
+    }
+
     pub fn bytes_of(&mut self, chunks: &[Chunk]) -> Vec<u8> {
         let mut bytes = Vec::new();
         for chunk in chunks {

@@ -1,6 +1,7 @@
 //! Deterministic tests of a three-node cluster, from the first start to leader failover. The simulator covers random
 //! faults.
 
+mod acks_one;
 mod deletions;
 mod disk;
 mod elections;

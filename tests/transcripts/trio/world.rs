@@ -50,6 +50,8 @@ pub enum Hold {
     RepliesFrom(NodeId, PeerChannel),
     /// The results of a node's appends to partitions.
     Appends(NodeId),
+    /// The results of a node's syncs of partitions.
+    Syncs(NodeId),
 }
 
 #[derive(Default)]
@@ -491,8 +493,12 @@ impl World {
         }
         // Storage completions are delivered immediately, in order, unless they are held.
         while let Some(done) = self.nodes.get_mut(&id).and_then(|node_slot| node_slot.disk.next_completion()) {
-            if matches!(done, Input::Appended { log, .. } if log != META_LOG) && self.holds.contains(&Hold::Appends(id))
-            {
+            let is_held = match done {
+                Input::Appended { log, .. } => log != META_LOG && self.holds.contains(&Hold::Appends(id)),
+                Input::Synced { log, .. } => log != META_LOG && self.holds.contains(&Hold::Syncs(id)),
+                _ => false,
+            };
+            if is_held {
                 self.held.push(InFlight::Completion { to: id, input: Box::new(done) });
             } else {
                 self.step(id, done);

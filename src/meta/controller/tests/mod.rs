@@ -1,9 +1,11 @@
 //! Scripted controller tests, grouped by the replication rules that they cover.
 
 mod after_crash;
+mod busy;
 mod demotions;
 mod dirs;
 mod features;
+mod handovers;
 mod lifecycle;
 mod limits;
 mod proposals;
