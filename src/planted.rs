@@ -77,6 +77,8 @@ flaws! {
     KeyFreedEarly,
     /// A new leader keeps the share state of records that its log has lost.
     ShareStateAheadOfLog,
+    /// The controller replaces a working leader without a handover, as it does beside a broker of release 0.5.0.
+    HandoverSkipped,
 }
 
 #[cfg(feature = "flaws")]
@@ -88,15 +90,16 @@ thread_local! {
 /// While this guard lives, every node and job that runs on this thread has the bug.
 #[cfg(feature = "flaws")]
 #[derive(Debug)]
-pub struct Planted(());
+pub struct Planted {
+    earlier: u64,
+}
 
 #[cfg(feature = "flaws")]
 impl Flaw {
     /// Injects this bug.
     #[must_use]
     pub fn plant(self) -> Planted {
-        PLANTED.set(PLANTED.get() | 1 << self as u32);
-        Planted(())
+        Planted { earlier: PLANTED.replace(PLANTED.get() | 1 << self as u32) }
     }
 
     pub(crate) fn remove(self) {
@@ -120,6 +123,6 @@ impl Flaw {
 #[cfg(feature = "flaws")]
 impl Drop for Planted {
     fn drop(&mut self) {
-        PLANTED.set(0);
+        PLANTED.set(PLANTED.get() & self.earlier);
     }
 }

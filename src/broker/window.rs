@@ -3,7 +3,7 @@
 use super::NodeState;
 use crate::types::Millis;
 
-const QUEUE_MS_MAX: Millis = 150;
+const QUEUE_MS_MAX: Millis = 100;
 /// A queue takes at most the stall timeout divided by this.
 const STALL_DIVISOR: Millis = 100;
 /// The rate that the smallest window assumes.
@@ -11,6 +11,8 @@ const FLOOR_BYTES_PER_MS: u64 = 8 << 10;
 const LIGHT_DIVISOR: u64 = 16;
 /// A device may slow down at any time, for example when a cloud volume has used up its credits.
 const LIMIT_BYTES_MAX: u64 = 64 << 20;
+/// For the same reason, a window starts again from its floor after it has been empty for this long.
+const IDLE_MS: Millis = 1_000;
 
 /// The times and sizes that separate live traffic from bulk traffic.
 #[derive(Clone, Copy, Debug)]
@@ -64,6 +66,9 @@ impl Window {
     #[inline]
     pub fn add(&mut self, now: Millis, bytes: u64) {
         if self.queued_bytes == 0 {
+            if now - self.measurement.since > IDLE_MS {
+                self.limit_bytes = 0;
+            }
             self.measurement = Measurement { since: now, ..Measurement::default() };
         }
         self.queued_bytes += bytes;

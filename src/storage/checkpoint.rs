@@ -83,6 +83,7 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn flushed(&mut self, now: Millis, mut result: FlushResult<D>) {
         let dir = result.dir;
         self.dirs[dir].is_writing_starts &= result.advanced_starts.is_empty();
+        self.dirs[dir].log_checkpoints.awaits_recovery_points &= !result.has_recorded_recovery_points;
         let is_bypassed = result.wal.as_ref().is_some_and(|report| report.is_bypassed);
         self.dirs[dir].gathering.note_round(now, result.jobs, is_bypassed);
         self.watch_round(now, &mut result);

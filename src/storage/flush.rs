@@ -15,7 +15,7 @@ use super::reserve::{Purpose, make_room, release_part};
 use super::truncate::TruncatedLog;
 use super::wal::{Limits, Load, Request, RoundReport, WriteAheadLog, sync_tails};
 use super::write::WriteJob;
-use crate::log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, write_offsets};
+use crate::log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, RECOVERY_POINTS, write_offsets};
 use crate::log::synced_end;
 use crate::log::{
     DeferredIo, DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs, TailAppend,
@@ -159,6 +159,7 @@ pub(super) struct FlushResult<D: Disk> {
     pub failure: Option<DiskError>,
     /// Only the checkpoints were not written, so `advanced_starts` and `released` do not count.
     pub checkpoint_failure: Option<DiskError>,
+    pub has_recorded_recovery_points: bool,
 }
 
 impl<D: Disk> FlushJob<D> {
@@ -191,6 +192,7 @@ impl<D: Disk> FlushJob<D> {
             deferred_errors: Vec::new(),
             failure: flusher.failure.clone(),
             checkpoint_failure: None,
+            has_recorded_recovery_points: false,
         };
         let mut dirty_set =
             DirtySet { files: Vec::new(), dirs: Vec::new(), epochs: Vec::new(), tails: Vec::new(), everything: false };
@@ -290,6 +292,8 @@ impl<D: Disk> FlushJob<D> {
                 }
             };
             result.checkpoint_failure = files.try_for_each(|(name, offsets)| write(name, offsets)).err();
+            result.has_recorded_recovery_points =
+                result.checkpoint_failure.is_none() && checkpoints.iter().any(|(name, _)| *name == RECOVERY_POINTS);
         }
         // Writing a checkpoint syncs the log directory, so its IO errors are reported only once as well.
         let checkpoint_error = result.checkpoint_failure.clone().filter(|error| error.kind == DiskErrorKind::Io);

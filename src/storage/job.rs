@@ -141,7 +141,7 @@ pub(super) enum Work<D: Disk> {
     Open(Box<OpenJob<D>>),
     Truncate(Box<TruncatedLog<D>>),
     Reload(Box<TruncatedLog<D>>),
-    StoreCheckpoint { dir: usize, write: CheckpointWrite },
+    StoreCheckpoint { dir: usize, log: LogId, write: CheckpointWrite },
     Copy(Box<CopyJob<D>>),
     Space(SpaceJob<D>),
     Promote { log: LogId, id: u64, job: SharedJob<PromoteJob<D>> },
@@ -182,6 +182,7 @@ pub(super) enum Outcome<D: Disk> {
     Truncated(Box<TruncatedLog<D>>, DiskResult<()>),
     CheckpointStored {
         dir: usize,
+        log: LogId,
         result: DiskResult<()>,
     },
     Copied(Box<FutureLog<D>>),
@@ -264,7 +265,7 @@ impl<D: Disk> Job<D> {
                 Outcome::Rolled { log, id }
             }
             Work::Open(job) => job.run(),
-            Work::StoreCheckpoint { dir, write } => Outcome::CheckpointStored { dir, result: write.run() },
+            Work::StoreCheckpoint { dir, log, write } => Outcome::CheckpointStored { dir, log, result: write.run() },
             Work::Truncate(mut log) => {
                 let result = log.truncate();
                 Outcome::Truncated(log, result)

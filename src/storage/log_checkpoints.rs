@@ -6,7 +6,7 @@ use super::hold::Held;
 use super::job::{Work, Worker};
 use super::{StorageManager, checkpoint_key};
 use crate::event::LogName;
-use crate::log::{Disk, DiskErrorKind, DiskResult, LogCheckpoint};
+use crate::log::{Disk, DiskErrorKind, DiskResult, Log, LogCheckpoint};
 use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis, Offset};
 use std::collections::VecDeque;
@@ -24,12 +24,14 @@ const URGENT_DIVISOR: Millis = 8;
 pub(super) struct CheckpointQueue {
     logs: VecDeque<LogId>,
     is_writing: bool,
+    /// The flusher has yet to record the recovery points without which the new checkpoints do not count.
+    pub awaits_recovery_points: bool,
     pause_end: Millis,
 }
 
 impl CheckpointQueue {
     pub fn deadline(&self) -> Option<Millis> {
-        (!self.logs.is_empty() && !self.is_writing).then_some(self.pause_end)
+        (!self.logs.is_empty() && !self.is_writing && !self.awaits_recovery_points).then_some(self.pause_end)
     }
 }
 
@@ -73,15 +75,15 @@ impl<D: Disk> StorageManager<D> {
     }
 
     /// Chooses the checkpoints that the recovery points, which are about to be recorded, allow.
-    pub(super) fn choose_log_checkpoints(&mut self, now: Millis) {
+    pub(super) fn choose_log_checkpoints(&mut self) {
         for (log, entry) in (0..).map(LogId).zip(&mut self.entries) {
             let Some(super::Entry { dir, log: Some(open), .. }) = entry.as_deref_mut() else { continue };
             let dir = &mut self.dirs[*dir];
             let was_queued = open.has_chosen_checkpoint();
             if open.choose_checkpoint(dir.recorded_high_watermark(open.name())) && !was_queued {
                 dir.log_checkpoints.logs.push_back(log);
-                dir.log_checkpoints.pause_end = now + PAUSE_MS;
             }
+            dir.log_checkpoints.awaits_recovery_points = true;
         }
     }
 
@@ -111,13 +113,17 @@ impl<D: Disk> StorageManager<D> {
             }
         }
         self.dirs[dir].log_checkpoints.is_writing = true;
-        self.spawn(Worker::Recovery(dir), Work::StoreCheckpoint { dir, write });
+        self.spawn(Worker::Recovery(dir), Work::StoreCheckpoint { dir, log, write });
     }
 
-    pub(super) fn log_checkpoint_stored(&mut self, now: Millis, dir: usize, result: DiskResult<()>) {
+    pub(super) fn log_checkpoint_stored(&mut self, now: Millis, dir: usize, log: LogId, result: DiskResult<()>) {
         let queue = &mut self.dirs[dir].log_checkpoints;
         queue.is_writing = false;
         queue.pause_end = now + PAUSE_MS;
+        if result.as_ref().is_err_and(|error| error.kind == DiskErrorKind::Full) {
+            self.log_mut(log).into_iter().for_each(Log::store_checkpoint_again);
+            self.schedule_checkpoint(now);
+        }
         if let Err(error) = only_disk_failure(result) {
             self.disk_failed(dir, &error);
         }

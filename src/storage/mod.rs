@@ -399,7 +399,7 @@ impl<D: Disk> StorageManager<D> {
             }
             Outcome::Written { log, id, .. } | Outcome::Rolled { log, id } => self.job_done(now, log, id),
             Outcome::WriteAhead(done) => self.write_ahead_job_done(now, *done),
-            Outcome::CheckpointStored { dir, result } => self.log_checkpoint_stored(now, dir, result),
+            Outcome::CheckpointStored { dir, log, result } => self.log_checkpoint_stored(now, dir, log, result),
             Outcome::Truncated(log, result) => self.truncated(log, result),
             Outcome::Copied(future) => self.moves.copied(cx!(self), *future),
             Outcome::CopyPaused(job) => self.moves.copy_paused(cx!(self), now, job),
@@ -448,7 +448,7 @@ impl<D: Disk> StorageManager<D> {
         self.check_dirs(now);
         if self.timers.checkpoint_at.take_if(|at| *at <= now).is_some() {
             self.checkpoint_recovery_points();
-            self.choose_log_checkpoints(now);
+            self.choose_log_checkpoints();
         }
         self.store_due_log_checkpoints(now);
         if self.timers.retry_at.take_if(|at| *at <= now).is_some() {

@@ -56,6 +56,7 @@ flaws! {
     flaw_earlier_fetch_counted: EarlierFetchCounted, "earlier-fetch";
     flaw_joining_not_counted: JoiningNotCounted, "joining-follower";
     flaw_late_answer_taken: LateAnswerTaken, "late-answer";
+    flaw_handover_skipped: HandoverSkipped, "handover";
     flaw_cut_at_high_watermark: CutAtHighWatermark, "diverged-leader";
     flaw_too_few_commit: TooFewCommit, "below-min-isr";
     flaw_damage_untold: DamageUntold, "lost-synced-data";

@@ -94,8 +94,8 @@ pub struct EventLoop {
     backlog: Vec<Staged>,
     /// Requests that are kept to push back on their connections; see [`EventLoop::account_for_copies`].
     pinned: Vec<SharedBytes>,
-/// The same for requests whose copies wait in the core, each with its connection and the slot after it.
-delayed: Vec<(ConnId, u64, SharedBytes)>,
+    /// The same for requests whose copies wait in the core, each with its connection and the slot after it.
+    delayed: Vec<(ConnId, u64, SharedBytes)>,
     completions: Vec<Completion>,
     spare_inputs: Vec<Input<'static>>,
 }
@@ -148,7 +148,7 @@ impl EventLoop {
             staged_requests: 0,
             backlog: Vec::new(),
             pinned: Vec::new(),
-delayed: Vec::new(),
+            delayed: Vec::new(),
             completions: Vec::new(),
             spare_inputs: Vec::new(),
         })

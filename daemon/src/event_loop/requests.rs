@@ -172,9 +172,11 @@ impl EventLoop {
             let is_produce = |frame| frames.bytes(frame).starts_with(&Produce::KEY.to_be_bytes());
             if is_pinning && frames.frames.iter().any(is_produce) {
                 self.pinned.push(frames.buffer);
-            } else if self.node.status().delays_appends() && self.node.status().first_delayed_append(frames.conn).is_some() {
-self.delayed.push((frames.conn, frames.first_slot + frames.frames.len() as u64, frames.buffer));
-}
+            } else if self.node.status().delays_appends()
+                && self.node.status().first_delayed_append(frames.conn).is_some()
+            {
+                self.delayed.push((frames.conn, frames.first_slot + frames.frames.len() as u64, frames.buffer));
+            }
         }
         self.stage = stage;
     }
@@ -184,9 +186,9 @@ self.delayed.push((frames.conn, frames.first_slot + frames.frames.len() as u64, 
     /// pushes back on all producers.
     pub(super) fn account_for_copies(&mut self) -> bool {
         let status = self.node.status();
-self.delayed.retain(|(conn, end, _)| status.first_delayed_append(*conn).is_some_and(|slot| slot < *end));
+        self.delayed.retain(|(conn, end, _)| status.first_delayed_append(*conn).is_some_and(|slot| slot < *end));
 
-let unwritten = self.executor.storage.unshared_bytes();
+        let unwritten = self.executor.storage.unshared_bytes();
         self.executor.network.budget.set_deferred(self.node.status().deferred_request_bytes() + unwritten);
         if unwritten <= UNWRITTEN_COPIES_BYTES_MAX {
             self.pinned.clear();

@@ -15,7 +15,7 @@ const CONSUMERS_PER_TURN: usize = 8;
 /// A turn ends after this many queue times, because its consumer may be slow or done.
 const TURN_QUEUES: Millis = 2;
 /// A consumer reads old records if it lags by this many of the smallest windows. Its responses are no larger.
-const OLD_FLOORS: u64 = 3;
+const OLD_FLOORS: u64 = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct OldReads {

@@ -4,8 +4,8 @@
 use super::cleanup::request_cleanup;
 use super::metadata_delta::effective_min_isr;
 use super::{BatchRejection, HostedPartition, ReplicaManager, State};
-use crate::broker::context::NodeState;
 use crate::broker::context::Cx;
+use crate::broker::context::NodeState;
 use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::group::OFFSETS_TOPIC;

@@ -45,6 +45,7 @@ pub(super) struct Checkpoints {
     /// The one in the file, once `write` has succeeded.
     stored: Option<Arc<LogCheckpoint>>,
     write: Weak<Deferred<DiskResult<()>>>,
+    has_write_failed: bool,
 }
 
 impl Checkpoints {
@@ -105,7 +106,8 @@ impl<D: Disk> Log<D> {
     fn choose_checkpoint_up_to(&mut self, high_watermark: Offset, synced: Offset) -> bool {
         let checkpoints = &mut self.checkpoints;
         let newest = checkpoints.newest_up_to(high_watermark.max(checkpoints.high_watermark).min(synced));
-        checkpoints.chosen = newest.filter(|it| checkpoints.stored.as_ref() != Some(it)).cloned();
+        checkpoints.chosen =
+            newest.filter(|it| checkpoints.has_write_failed || checkpoints.stored.as_ref() != Some(it)).cloned();
         checkpoints.chosen.is_some()
     }
 
@@ -140,12 +142,18 @@ impl<D: Disk> Log<D> {
         }
 
         self.checkpoints.stored = Some(Arc::clone(&checkpoint));
+        self.checkpoints.has_write_failed = false;
         Some(StoredCheckpoint {
             epoch: epoch_before(&self.epochs.entries, checkpoint.offset),
             has_transactions: self.has_transactions(),
             segment: segment.clone(),
             checkpoint,
         })
+    }
+
+    /// Lets the last checkpoint be chosen again, because its write has failed.
+    pub(crate) fn store_checkpoint_again(&mut self) {
+        self.checkpoints.has_write_failed = true;
     }
 
     /// The offset of the stored checkpoint.

@@ -13,6 +13,7 @@ use crate::error::ErrorCode;
 use crate::meta::NO_LEADER;
 use crate::meta::feature::HANDOVER_FEATURE;
 use crate::meta::image::{BrokerImage, ResourceType, TopicImage};
+use crate::planted::Flaw;
 use crate::types::NodeId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -96,7 +97,7 @@ impl Controller {
             logs: self.elections.logs(self),
             ranks: self.elections.ranks(),
             has_mirror: self.state.mirror_state(topic).is_some(),
-            hands_over: self.state.all_brokers_support(HANDOVER_FEATURE),
+            hands_over: self.state.all_brokers_support(HANDOVER_FEATURE) && !Flaw::HandoverSkipped.is_planted(),
             static_min_isr,
             flush_is_static: by_file(&FLUSH),
         }

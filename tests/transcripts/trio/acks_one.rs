@@ -5,7 +5,7 @@ use super::*;
 use kq::event::PeerChannel;
 
 /// The smallest window of unsynced bytes, with default settings.
-const FLOOR_BYTES: usize = 150 * (8 << 10);
+const FLOOR_BYTES: usize = 100 * (8 << 10);
 /// How long a stop waits for its successors, with default settings.
 const STOP_DEADLINE_MS: Millis = 3_000;
 

@@ -108,5 +108,6 @@ impl Cluster {
             let client = &cluster.clients[index].client;
             matches!(client, AnyClient::Reassigner(reassigner) if reassigner.is_command_done())
         });
+        self.expect("the first replica is not elected", |cluster| cluster.leader() == Some(order[0]));
     }
 }

@@ -38,8 +38,11 @@ impl PartitionChangeBuilder<'_> {
             offer.successors.contains(&id)
                 && match offer.kind {
                     OfferKind::Ready => false,
-                    OfferKind::Overdue => self.rank(id) < self.rank(self.current.leader),
-                    OfferKind::Stop => self.rank(id).takes_writes(),
+                    // Among equals, a leader that keeps its replica would stay.
+                    OfferKind::Overdue if self.replicas.contains(&self.current.leader) => {
+                        self.rank(id) < self.rank(self.current.leader)
+                    }
+                    OfferKind::Overdue | OfferKind::Stop => self.rank(id).takes_writes(),
                 }
         })
     }
