@@ -90,19 +90,19 @@ thread_local! {
 /// While this guard lives, every node and job that runs on this thread has the bug.
 #[cfg(feature = "flaws")]
 #[derive(Debug)]
-pub struct Planted {
-    earlier: u64,
-}
+pub struct Planted(());
 
 #[cfg(feature = "flaws")]
 impl Flaw {
     /// Injects this bug.
     #[must_use]
     pub fn plant(self) -> Planted {
-        Planted { earlier: PLANTED.replace(PLANTED.get() | 1 << self as u32) }
+        PLANTED.set(PLANTED.get() | 1 << self as u32);
+        Planted(())
     }
 
-    pub(crate) fn remove(self) {
+    /// Removes this bug alone.
+    pub fn remove(self) {
         PLANTED.set(PLANTED.get() & !(1 << self as u32));
     }
 
@@ -123,6 +123,6 @@ impl Flaw {
 #[cfg(feature = "flaws")]
 impl Drop for Planted {
     fn drop(&mut self) {
-        PLANTED.set(PLANTED.get() & self.earlier);
+        PLANTED.set(0);
     }
 }

@@ -10,7 +10,7 @@ use crate::workloads::producer::Producer;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS};
-use kq::engine::{Flaw, Planted};
+use kq::engine::Flaw;
 use kq::types::Offset;
 
 /// A fetch that is held back neither times out nor changes the ISR.
@@ -30,14 +30,26 @@ struct Roles {
 }
 
 /// Lets a script elect a replica that lags, as an election during a rolling upgrade from release 0.5.0 does.
-fn allow_lagging_leaders() -> Planted {
-    Flaw::HandoverSkipped.plant()
+struct WithoutHandovers;
+
+impl WithoutHandovers {
+    fn begin() -> Self {
+        // That guard would also remove the flaw under test.
+        std::mem::forget(Flaw::HandoverSkipped.plant());
+        WithoutHandovers
+    }
+}
+
+impl Drop for WithoutHandovers {
+    fn drop(&mut self) {
+        Flaw::HandoverSkipped.remove();
+    }
 }
 
 /// A former leader fetches from the end of a tail that its successor has overwritten. That offset must not count for the
 /// high watermark, because the former leader can be elected again before it has truncated.
 pub fn earlier_fetch(scenario: Scenario) -> Result<(), String> {
-    let _planted = allow_lagging_leaders();
+    let _guard = WithoutHandovers::begin();
     play(scenario, LONG_TIMEOUTS, |cluster, Roles { first, lags, last }| {
         cluster.hold_fetch_responses(first, lags);
         cluster.hold_fetch_responses(first, last);
@@ -65,7 +77,7 @@ pub fn earlier_fetch(scenario: Scenario) -> Result<(), String> {
 /// A leader with a shorter log asks a follower to truncate, and loses leadership before the response arrives.
 /// Truncating at that point would remove committed records.
 pub fn late_answer(scenario: Scenario) -> Result<(), String> {
-    let _planted = allow_lagging_leaders();
+    let _guard = WithoutHandovers::begin();
     play(scenario, LONG_TIMEOUTS, |cluster, Roles { first, lags, last }| {
         cluster.hold_fetch_responses(first, lags);
         cluster.write_to(last, RECORDS);
