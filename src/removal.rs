@@ -57,7 +57,7 @@ pub(crate) struct Tail {
     pub first_offset: Offset,
     pub first_epoch: Epoch,
     pub high_watermark: Offset,
-    /// The last leader epoch that began with an unclean election, or with a leader that had crashed.
+    /// The last leader epoch that began with an unclean election, a leader that had crashed, or an incomplete handover.
     pub unverified_epoch: Option<Epoch>,
     /// The metadata counts the replica as having every committed record, as a member of the ISR or ELR.
     pub is_eligible: bool,

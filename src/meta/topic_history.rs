@@ -11,7 +11,8 @@ row! {
         deleted_at: Option<Millis> => DeletedAt("deleted.at"),
         /// The partitions that a reassignment has removed from a broker, each with the broker's id.
         moved: BTreeSet<(Partition, i64)> => Moved("moved:"),
-        /// The last leader epoch that began with an unclean election, or with a leader that had crashed.
+        /// The last leader epoch that began with an unclean election, a leader that had crashed, or an incomplete
+        /// handover.
         unverified_epochs: BTreeMap<Partition, Epoch> => UnverifiedEpoch("unverified:"),
     }
 }

@@ -56,6 +56,10 @@ impl ReplicaManager {
                     !is_damaged(&opened, hosted.durability()) && is_damaged(&opened, Durability::Disk);
                 if opened.unclean {
                     hosted.completeness = Completeness::Unknown;
+                } else if !cx.status.logs_loaded() && !super::space::is_internal(cx.state, hosted) {
+                    let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
+                    hosted.stopped_in_epoch =
+                        known.filter(|known| known.leader == cx.node).map(|known| known.leader_epoch);
                 }
                 if opened.unclean && opened.end > 0 {
                     self.stopped_cleanly = false;

@@ -100,6 +100,9 @@ pub struct HostedPartition {
     /// The state of the topic, while a mirror keeps it read-only.
     pub(super) mirror_state: Option<crate::meta::mirror::State>,
     pub(crate) remote: RemoteState,
+    /// The last leader epoch in which this node led, if it stopped cleanly without a successor, as it does when a whole
+    /// cluster stops. Records up to that epoch may have been acknowledged although no other replica has them.
+    pub(super) stopped_in_epoch: Option<Epoch>,
     pub(super) unsynced: super::unsynced::UnsyncedLog,
 }
 
@@ -137,6 +140,7 @@ impl HostedPartition {
             producers_complete_from: ProducerId::MAX,
             mirror_state: None,
             remote: RemoteState::default(),
+            stopped_in_epoch: None,
             unsynced: Default::default(),
         }
     }

@@ -39,7 +39,10 @@ impl ReplicaManager {
             first_offset,
             first_epoch: follower.epochs().of(first_offset),
             high_watermark: follower.high_watermark(),
-            unverified_epoch: cx.image.unverified_epoch(name.topic_id, name.partition),
+            unverified_epoch: cx
+                .image
+                .unverified_epoch(name.topic_id, name.partition)
+                .max(hosted.stopped_in_epoch.map(|epoch| epoch + 1)),
             is_eligible: is_member
                 && hosted.damage == Damage::None
                 && !self.resignations.is_report_refused(log, follower.epoch),

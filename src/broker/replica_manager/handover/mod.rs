@@ -85,7 +85,7 @@ impl ReplicaManager {
 
     /// Whether producers have to wait before they append to a log.
     pub(super) fn is_paused(&self, state: &NodeState, log: LogId) -> bool {
-        let Some(leader) = self.replaceable_leader(log) else { return false };
+        let Some(leader) = self.replaceable_leader(state, log) else { return false };
         let is_paused = match self.handovers.pending.get(&log) {
             Some((Stage::Paused, _)) => true,
             Some((Stage::Offered(_), since)) => state.now < since + Timing::of(state).attempt_ms,
@@ -96,10 +96,10 @@ impl ReplicaManager {
 
     /// Whether another replica may have been elected already, so that only committed records may be acknowledged.
     #[inline]
-    pub(crate) fn has_open_offer(&self, log: LogId) -> bool {
+    pub(crate) fn has_open_offer(&self, state: &NodeState, log: LogId) -> bool {
         self.handovers.is_active()
             && (self.is_stop_offered() || matches!(self.handovers.pending.get(&log), Some((Stage::Offered(_), _))))
-            && self.replaceable_leader(log).is_some()
+            && self.replaceable_leader(state, log).is_some()
     }
 
     /// The offers for the next heartbeat.
@@ -223,10 +223,12 @@ impl ReplicaManager {
         (has_fault && paused_ms >= timing.deadline_ms).then_some(OfferKind::Overdue)
     }
 
-    /// The local leader of a log that has another ISR member.
-    fn replaceable_leader(&self, log: LogId) -> Option<&Leader> {
+    /// The local leader of a log for which the controller could elect another replica now.
+    fn replaceable_leader(&self, state: &NodeState, log: LogId) -> Option<&Leader> {
         let hosted = self.hosted(log).filter(|hosted| !hosted.is_suspended())?;
-        hosted.leader().ok().filter(|leader| leader.isr().len() > 1)
+        let known = state.image.partition(hosted.name.topic_id, hosted.name.partition)?;
+        let is_active = |id: &NodeId| state.image.broker(*id).is_some_and(|broker| broker.is_active());
+        hosted.leader().ok().filter(|_| known.isr.len() > 1 || known.elr.iter().any(is_active))
     }
 }
 

@@ -27,7 +27,13 @@ impl Stop {
 }
 
 fn has_near_successor(state: &NodeState, leader: &Leader) -> bool {
-    followers(leader).any(|node| leader.is_nearly_caught_up(node, state.now, Timing::of(state).lag_ms))
+    leader.has_committed_acknowledged()
+        || followers(leader).any(|node| leader.is_nearly_caught_up(node, state.now, Timing::of(state).lag_ms))
+}
+
+/// A replica in the ELR counts once it has rejoined the ISR.
+fn has_complete_successor(leader: &Leader) -> bool {
+    leader.has_committed_acknowledged() || followers(leader).any(|node| leader.has_acknowledged(node))
 }
 
 impl ReplicaManager {
@@ -45,14 +51,13 @@ impl ReplicaManager {
         matches!(self.handovers.stop, Some(Stop::Offered { .. }))
     }
 
-    /// The offers for the partitions in which not every ISR member is known to have the acknowledged records.
+    /// The offers for the partitions that have acknowledged records which are not committed.
     pub(super) fn stop_offers(&self, state: &NodeState) -> Vec<Offer> {
         if !self.is_stop_offered() {
             return Vec::new();
         }
         let led = self.replication.led.iter().filter_map(|log| self.hosted(*log));
-        let has_choice = |leader: &Leader| leader.isr().len() > 1 && !leader.has_committed_acknowledged();
-        let uncommitted = led.filter(|hosted| hosted.leader().is_ok_and(has_choice));
+        let uncommitted = led.filter(|hosted| hosted.leader().is_ok_and(|leader| !leader.has_committed_acknowledged()));
         uncommitted.filter_map(|hosted| offer(state, hosted, OfferKind::Stop)).collect()
     }
 
@@ -68,7 +73,7 @@ impl ReplicaManager {
 
         // If all followers have the log, the controller is free to spread the leaders.
         let uneven = self.count_leaders(cx, |leader| !followers(leader).all(|node| leader.has_produced(node)));
-        let lagging = self.count_leaders(cx, |leader| !followers(leader).any(|node| leader.has_acknowledged(node)));
+        let lagging = self.count_leaders(cx, |leader| !has_complete_successor(leader));
         if (uneven > 0 && cx.now < since + timing.grace_ms) || (lagging > 0 && cx.now < deadline) {
             return;
         }
@@ -86,6 +91,6 @@ impl ReplicaManager {
     /// Counts among the leaders that wait for a successor.
     fn count_leaders(&self, cx: &Cx<'_, '_>, holds: impl Fn(&Leader) -> bool) -> usize {
         let waiting = self.replication.led.iter().filter(|log| self.hosted(**log).is_some_and(|it| can_wait(cx, it)));
-        waiting.filter(|log| self.replaceable_leader(**log).is_some_and(&holds)).count()
+        waiting.filter(|log| self.replaceable_leader(cx.state, **log).is_some_and(&holds)).count()
     }
 }

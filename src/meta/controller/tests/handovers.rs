@@ -219,8 +219,8 @@ fn an_overdue_offer_prefers_a_complete_successor_or_records_the_unverified_epoch
 }
 
 #[test]
-fn a_stop_prefers_a_complete_successor_or_records_the_unverified_epoch() {
-    for (successors, leader, unverified) in [(vec![3], 3, None), (Vec::new(), 2, Some(1))] {
+fn a_stop_prefers_a_complete_successor_and_records_the_epoch_unless_all_are_complete() {
+    for (successors, leader, unverified) in [(vec![2, 3], 2, None), (vec![3], 3, Some(1)), (Vec::new(), 2, Some(1))] {
         let controller = &mut cluster(&[1, 2, 3]);
         send_offer(controller, OfferKind::Stop, &successors);
         controller.submit(0, 1, Command::Heartbeat(Heartbeat { want_shutdown: true, ..heartbeat(1) }));

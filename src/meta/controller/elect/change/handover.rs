@@ -51,6 +51,10 @@ impl PartitionChangeBuilder<'_> {
     pub(super) fn abandons_tail(&self, elected: NodeId) -> bool {
         let leader = self.current.leader;
         match &self.offer {
+            // The successor may be stopping too, and pass the partition on before it knows of it.
+            Some(offer) if offer.kind == OfferKind::Stop => {
+                self.current.isr.iter().chain([&elected]).any(|id| *id != leader && !offer.successors.contains(id))
+            }
             Some(offer) => !offer.successors.contains(&elected),
             None => self.policy.hands_over && self.leaving != Some(leader) && !self.rank(leader).takes_writes(),
         }
