@@ -27,6 +27,8 @@ pub struct DirHealth {
     pub allocation_error: Option<String>,
     /// It holds the metadata log.
     pub has_metadata: bool,
+    /// About how many bytes fetches have loaded from the disk since the start.
+    pub loaded_bytes: u64,
 }
 
 /// Offsets of a replica that cannot be read.

@@ -490,9 +490,6 @@ fn send_response(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionP
         return fetch.to.reply(&response, out);
     }
     broker.clients.count(now, fetch.to.conn, Measure::BytesOut, bytes);
-    if fetch.reads_old_records {
-        broker.replicas.count_old_read(bytes);
-    }
     if let SessionMode::Open = fetch.session {
         let parts = || fetch.parts.iter().cloned().collect();
         response.session_id = broker.fetch.sessions.open(now, fetch.to.conn, parts).unwrap_or(0);

@@ -74,7 +74,7 @@ pub(crate) struct MovedBytes {
     /// Received and appended.
     pub written: u64,
     pub sent: u64,
-    /// The part of `sent` that was old, and has probably come from the disk.
+    /// Loaded from the disk for fetches.
     pub read: u64,
 }
 

@@ -171,8 +171,13 @@ impl<D: Disk> StorageManager<D> {
                     query.skipped.insert(read.log);
                 }
                 None => {
-                    bytes += open.size_bytes().min(u64::from(read.max_bytes));
+                    let size = open.size_bytes();
+                    bytes += size.min(u64::from(read.max_bytes));
                     cold.push(*read);
+                    if let Some(dir) = self.entry(read.log).map(|entry| entry.dir) {
+                        // A read counts as cold once half of what was loaded ahead is used up.
+                        self.dirs[dir].health.loaded_bytes += size.min(u64::from(read.max_bytes) + ahead_bytes / 2);
+                    }
                 }
             }
         }

@@ -357,14 +357,12 @@ fn is_awaited(broker: &Broker, node: NodeId, log: LogId) -> bool {
 
 fn on_records_sent(broker: &mut Broker, node: NodeId, log: LogId, backlog: Option<Backlog>, bytes: u64) {
     let is_awaited = is_awaited(broker, node, log);
-    let Broker { state, replicas, fetch, .. } = broker;
+    let Broker { state, fetch, .. } = broker;
     if let Some(backlog) = backlog {
         fetch.windows.on_sent(state, node, log, backlog, bytes);
     }
     if is_awaited {
         fetch.old_reads.on_replication(state);
-    } else {
-        replicas.count_old_read(bytes);
     }
 
     // Other replicas than those that writes wait for may be throttled. A slow broker is timed until it keeps up.

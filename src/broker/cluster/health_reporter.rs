@@ -60,7 +60,7 @@ impl HealthReporter {
             HealthReport { dirs: dir_reports(state, replicas), unreachable, reachable, damaged, ..Default::default() };
         report.round_trips_ms =
             fetch.round_trips.medians_ms(state.now.saturating_sub(state.internal.healing.stall_timeout_ms));
-        report.moved = replicas.moved_bytes();
+        report.moved = replicas.moved_bytes(state);
         let recipient = (cx.status.controller, cx.status.broker_epoch);
         let knows_sizes = !state.log_sizes.is_empty() || replicas.all_hosted().next().is_none();
         let has_sizes = knows_sizes && cx.status.is_ready();

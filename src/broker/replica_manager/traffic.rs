@@ -1,6 +1,7 @@
 //! Counts the bytes and records that the local replicas receive and send.
 
 use super::ReplicaManager;
+use crate::broker::context::NodeState;
 use crate::meta::healing::MovedBytes;
 use crate::replica::Accepted;
 use crate::types::{LogId, TopicId};
@@ -21,8 +22,6 @@ pub(super) struct Traffic {
     pub replication_bytes_out: u64,
     produced_bytes: u64,
     consumed_bytes: u64,
-    /// The bytes of old records that were sent to consumers and followers, probably from the disk.
-    old_bytes: u64,
 }
 
 impl Traffic {
@@ -46,16 +45,12 @@ impl ReplicaManager {
         }
     }
 
-    pub(crate) fn count_old_read(&mut self, bytes: u64) {
-        self.traffic.old_bytes += bytes;
-    }
-
-    pub(crate) fn moved_bytes(&self) -> MovedBytes {
+    pub(crate) fn moved_bytes(&self, state: &NodeState) -> MovedBytes {
         let traffic = &self.traffic;
         MovedBytes {
             written: traffic.produced_bytes + traffic.replication_bytes_in,
             sent: traffic.consumed_bytes + traffic.replication_bytes_out,
-            read: traffic.old_bytes,
+            read: state.dir_health.values().map(|health| health.loaded_bytes).sum(),
         }
     }
 

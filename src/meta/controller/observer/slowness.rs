@@ -38,17 +38,16 @@ impl Observer {
     ) -> Option<Slowness> {
         let since = history.slow_since.take().unwrap_or(cx.now());
         let floor_ms = stall_timeout_ms / FLOOR_DIVISOR;
+        let slowness = self.slow_disk(cx, id, floor_ms).or_else(|| self.slow_replication(cx, id, floor_ms))?;
+
         let load = |id: NodeId| self.throughput.load(id, stall_timeout_ms);
-        let (slowness, is_busy) = match self.slow_disk(cx, id, floor_ms) {
-            Some(slowness) => (slowness, load(id).is_disk_busy),
-            None => {
-                let slowness = self.slow_replication(cx, id, floor_ms)?;
-                // The followers of a sound leader may all be busy with other brokers' traffic.
-                let mut followers = self.report(cx, id).into_iter().flat_map(|report| report.round_trips_ms.keys());
-                let is_busy =
-                    load(id).is_busy() || (!slowness.delays_writes && followers.all(|id| load(*id).is_busy()));
-                (slowness, is_busy)
-            }
+        let is_busy = if slowness.delays_writes {
+            // Records that it sends from the page cache do not explain why it is slow to store others.
+            load(id).is_disk_busy
+        } else {
+            // The followers of a sound leader may all be busy with other brokers' traffic.
+            let mut followers = self.report(cx, id).into_iter().flat_map(|report| report.round_trips_ms.keys());
+            load(id).is_busy() || followers.all(|id| load(*id).is_disk_busy)
         };
         if is_busy {
             history.busy_at = Some(cx.now());

@@ -49,7 +49,7 @@ impl Throughput {
 
         if samples[0].0 <= start {
             let rates = rates(samples[0], (now, moved));
-            // Reads may have come from the page cache, so they do not show what a disk can do.
+            // Many volumes read much faster than they write.
             self.disk_rate = self.disk_rate.max(rates.written);
             self.network_rate = self.network_rate.max(rates.written.max(rates.sent));
         }
