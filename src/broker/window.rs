@@ -43,6 +43,7 @@ pub(crate) struct Window {
     measurement: Measurement,
     /// The shortest measurement, which is the part of the delay that no smaller window removes.
     shortest_ms: Option<Millis>,
+    recent_ms: Millis,
 }
 
 /// Times the bytes that were queued at one moment.
@@ -56,6 +57,11 @@ struct Measurement {
 impl Window {
     pub fn limit_bytes(&self, limits: QueueLimits) -> u64 {
         self.limit_bytes.max(limits.floor_bytes)
+    }
+
+    /// About the longest time that the queue has recently taken.
+    pub fn recent_ms(&self) -> Millis {
+        self.recent_ms
     }
 
     /// A request of any size may be added while this is not zero.
@@ -102,6 +108,7 @@ impl Window {
         let lowest = if elapsed_ms > allowed_ms { 0 } else { limit / 4 * 3 };
         self.limit_bytes = sustained.clamp(lowest, highest);
         self.shortest_ms = Some(shortest_ms);
+        self.recent_ms = elapsed_ms.max(self.recent_ms * 3 / 4);
         self.measurement = Measurement { since: now, bytes: self.queued_bytes, completed_bytes: 0 };
     }
 }

@@ -63,7 +63,7 @@ impl ReplicaManager {
         let leader = hosted.leader_mut()?;
         let accepted = leader.accept_internal(cx.now, &header, &batch);
         let end = append(cx, leader, accepted, &header, batch.into()).end;
-        self.count_accepted(cx, (topic, log), accepted, size, Appender::Broker);
+        self.count_accepted(cx, (topic, log), accepted, size, Appender::Uncounted);
         Ok(end)
     }
 
@@ -171,7 +171,8 @@ impl ReplicaManager {
         let accepted = leader.accept(now, &header)?;
         let mut info = append(cx, leader, accepted, &header, bytes);
         leader.note_produced(info.end, acks);
-        self.count_accepted(cx, (topic, log), accepted, size, Appender::Producer);
+        let appender = if acks < 0 || leader.has_followers() { Appender::Producer } else { Appender::LoneProducer };
+        self.count_accepted(cx, (topic, log), accepted, size, appender);
         if settings.timestamp_type != TimestampType::LogAppendTime {
             info.timestamp = -1;
         }

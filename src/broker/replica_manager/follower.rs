@@ -109,7 +109,10 @@ impl ReplicaManager {
         if let Some(first) = batches.first() {
             let offsets = (first.base, follower.end());
             let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
-            self.count_unsynced(cx.state, log, offsets, bytes, Appender::Broker);
+            let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
+            let is_in_sync = known.is_some_and(|known| known.isr.contains(&cx.node));
+            let appender = if is_in_sync { Appender::Leader } else { Appender::Uncounted };
+            self.count_unsynced(cx.state, log, offsets, bytes, appender);
         }
         cx.out.extend(batches.into_iter().map(|ReplicatedBatch { base, epoch, bytes }| Effect::Append {
             log,

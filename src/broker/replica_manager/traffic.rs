@@ -38,8 +38,10 @@ impl Traffic {
 impl ReplicaManager {
     /// Counts record bytes in a response to a consumer.
     pub(crate) fn count_consumed(&mut self, log: LogId, bytes: u64) {
-        let topic = self.hosted(log).map(|hosted| hosted.name.topic_id);
-        if let Some(traffic) = topic.and_then(|topic| self.traffic.topics.get_mut(&topic)) {
+        let Some(hosted) = self.hosted_mut(log) else { return };
+        hosted.unsynced.has_consumers = true;
+        let topic = hosted.name.topic_id;
+        if let Some(traffic) = self.traffic.topics.get_mut(&topic) {
             traffic.bytes_out += bytes;
             self.traffic.consumed_bytes += bytes;
         }
