@@ -19,6 +19,11 @@ row! {
     }
 }
 
+/// Nothing is slow that takes less than the stall timeout divided by this.
+pub(crate) const SLOW_FLOOR_DIVISOR: Millis = 30;
+/// A slow broker takes this many times as long as the median of the others.
+pub(crate) const SLOW_FACTOR: Millis = 5;
+
 /// The size of an ISR that does not need a slow replica.
 pub(crate) fn isr_size_without_slow(min_isr: usize) -> usize {
     min_isr.max(2)
@@ -74,8 +79,8 @@ pub(crate) struct MovedBytes {
     /// Received and appended.
     pub written: u64,
     pub sent: u64,
-    /// Loaded from the disk for fetches.
-    pub read: u64,
+    /// Appended, or loaded for fetches. While a log directory is slow, the much faster ones do not count.
+    pub disk: u64,
 }
 
 impl HealthReport {

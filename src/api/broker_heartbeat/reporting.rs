@@ -35,7 +35,7 @@ message! {
         used_topics: Vec<Uuid> [0.., tag 1],
         written_bytes: i64 [0.., tag 2],
         sent_bytes: i64 [0.., tag 3],
-        read_bytes: i64 [0.., tag 4],
+        disk_bytes: i64 [0.., tag 4],
         offers: Vec<HandoverOffer> [0.., tag 5],
     }
     struct HandoverOffer {
@@ -117,7 +117,7 @@ impl<'a> Health<'a> {
             used_topics: report.used_topics.clone(),
             written_bytes: signed(report.moved.written),
             sent_bytes: signed(report.moved.sent),
-            read_bytes: signed(report.moved.read),
+            disk_bytes: signed(report.moved.disk),
             offers: offers.collect(),
         }
     }
@@ -161,7 +161,7 @@ impl<'a> Health<'a> {
             moved: MovedBytes {
                 written: known(self.written_bytes).unwrap_or(0),
                 sent: known(self.sent_bytes).unwrap_or(0),
-                read: known(self.read_bytes).unwrap_or(0),
+                disk: known(self.disk_bytes).unwrap_or(0),
             },
             offers: offers.collect(),
         }

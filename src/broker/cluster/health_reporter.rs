@@ -4,9 +4,12 @@ use crate::broker::fetch::Fetch;
 use crate::broker::repair::Repairs;
 use crate::broker::{Cx, NodeState, ReplicaManager};
 use crate::collections::CollectMap;
-use crate::meta::healing::{DirReport, HealthReport, REPORTED_REPLICAS_MAX};
+use crate::meta::healing::{
+    DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX, SLOW_FACTOR, SLOW_FLOOR_DIVISOR,
+};
 use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct HealthReporter {
@@ -15,6 +18,10 @@ pub struct HealthReporter {
     /// The controller that was last sent the sizes, and the broker epoch at that time.
     sizes_sent_to: (Option<NodeId>, i64),
     sizes_due: Millis,
+    /// What each log directory had moved at the last report, by its index.
+    dir_bytes: BTreeMap<usize, u64>,
+    /// See [`MovedBytes::disk`].
+    disk_bytes: u64,
 }
 
 impl HealthReporter {
@@ -60,7 +67,8 @@ impl HealthReporter {
             HealthReport { dirs: dir_reports(state, replicas), unreachable, reachable, damaged, ..Default::default() };
         report.round_trips_ms =
             fetch.round_trips.medians_ms(state.now.saturating_sub(state.internal.healing.stall_timeout_ms));
-        report.moved = replicas.moved_bytes(state);
+        let (written, sent) = replicas.network_bytes();
+        report.moved = MovedBytes { written, sent, disk: self.count_disk_bytes(state, replicas) };
         let recipient = (cx.status.controller, cx.status.broker_epoch);
         let knows_sizes = !state.log_sizes.is_empty() || replicas.all_hosted().next().is_none();
         let has_sizes = knows_sizes && cx.status.is_ready();
@@ -70,6 +78,20 @@ impl HealthReporter {
             add_largest_sizes(state, replicas, &mut report);
         }
         report
+    }
+
+    /// The load on a fast log directory does not explain the waits in a slow one, so it is left out.
+    fn count_disk_bytes(&mut self, state: &NodeState, replicas: &ReplicaManager) -> u64 {
+        let slowest_ms = state.dir_health.values().map(|health| health.probe_ms).max().unwrap_or(0);
+        let has_slow_dir = slowest_ms > state.internal.healing.stall_timeout_ms / SLOW_FLOOR_DIVISOR;
+        for (index, health) in state.dir_health.iter() {
+            let total = replicas.appended_bytes(*index) + health.loaded_bytes;
+            let before = self.dir_bytes.insert(*index, total).unwrap_or(0);
+            if !has_slow_dir || health.probe_ms.saturating_mul(SLOW_FACTOR) > slowest_ms {
+                self.disk_bytes += total.saturating_sub(before);
+            }
+        }
+        self.disk_bytes
     }
 }
 

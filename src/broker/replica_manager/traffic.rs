@@ -1,8 +1,6 @@
 //! Counts the bytes and records that the local replicas receive and send.
 
 use super::ReplicaManager;
-use crate::broker::context::NodeState;
-use crate::meta::healing::MovedBytes;
 use crate::replica::Accepted;
 use crate::types::{LogId, TopicId};
 use std::collections::BTreeMap;
@@ -47,13 +45,14 @@ impl ReplicaManager {
         }
     }
 
-    pub(crate) fn moved_bytes(&self, state: &NodeState) -> MovedBytes {
+    /// The record bytes that all replicas have received, and those that they have sent.
+    pub(crate) fn network_bytes(&self) -> (u64, u64) {
         let traffic = &self.traffic;
-        MovedBytes {
-            written: traffic.produced_bytes + traffic.replication_bytes_in,
-            sent: traffic.consumed_bytes + traffic.replication_bytes_out,
-            read: state.dir_health.values().map(|health| health.loaded_bytes).sum(),
-        }
+        (traffic.produced_bytes + traffic.replication_bytes_in, traffic.consumed_bytes + traffic.replication_bytes_out)
+    }
+
+    pub(crate) fn appended_bytes(&self, dir: usize) -> u64 {
+        self.unsynced.appended_bytes(dir)
     }
 
     /// `None` if this process has never had a replica of the topic.

@@ -31,6 +31,8 @@ pub(crate) struct UnsyncedDirs {
 
 #[derive(Debug, Default)]
 pub(super) struct UnsyncedDir {
+    /// Since the start of the process.
+    pub appended_bytes: u64,
     window: Window,
     depended_on_until: Millis,
     /// What each connection has asked to append beyond the window since the last sync.
@@ -51,6 +53,10 @@ impl UnsyncedDirs {
             self.dirs.resize_with(index + 1, UnsyncedDir::default);
         }
         &mut self.dirs[index]
+    }
+
+    pub fn appended_bytes(&self, dir: usize) -> u64 {
+        self.dirs.get(dir).map_or(0, |dir| dir.appended_bytes)
     }
 
     /// Whether a connection's request has to wait for its turn.

@@ -67,6 +67,7 @@ impl ReplicaManager {
 
         let has_consumers = std::mem::take(&mut unsynced.has_consumers);
         let dir = self.unsynced.dir(unsynced.dir);
+        dir.appended_bytes += bytes;
         if is_disk_mode {
             if appender != Appender::LoneProducer || has_consumers {
                 dir.note_dependence(state.now);

@@ -43,8 +43,9 @@ struct FaultHistory {
     /// Lasts until a follower reaches it again, or its mark ends.
     is_unreachable: bool,
     slow_since: Option<Millis>,
-    /// When its load last explained its long waits.
+    /// When it, or all of its followers, last had a load that explains long waits.
     busy_at: Option<Millis>,
+    disk_busy_at: Option<Millis>,
     good_since: Option<Millis>,
     /// The number of recent automatic demotions.
     demotions: u32,
@@ -78,7 +79,7 @@ impl Observer {
         if previous.is_none() {
             self.throughput.retain(|other| other != id);
         }
-        self.throughput.record(now, id, report.moved, HealingSettings::of(settings).stall_timeout_ms);
+        self.throughput.record(now, id, &report, HealingSettings::of(settings).stall_timeout_ms);
 
         let previous = previous.map(|previous| previous.report).unwrap_or_default();
         let is_urgent = previous.damaged != report.damaged

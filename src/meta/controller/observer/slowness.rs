@@ -5,12 +5,9 @@
 use super::{FaultHistory, Observer};
 use crate::config::excerpt;
 use crate::meta::controller::context::Context;
+use crate::meta::healing::{SLOW_FACTOR, SLOW_FLOOR_DIVISOR};
 use crate::types::{Millis, NodeId};
 
-/// Nothing is slow that takes less than the stall timeout divided by this.
-const FLOOR_DIVISOR: Millis = 30;
-/// A slow broker takes this many times as long as the median of the others.
-const FACTOR: Millis = 5;
 /// A bulk load delays all followers of a sound leader, so without other leaders to compare, it is slow only
 /// beyond this many times the floor.
 const LEADER_FLOORS: Millis = 2;
@@ -37,23 +34,23 @@ impl Observer {
         stall_timeout_ms: Millis,
     ) -> Option<Slowness> {
         let since = history.slow_since.take().unwrap_or(cx.now());
-        let floor_ms = stall_timeout_ms / FLOOR_DIVISOR;
-        let slowness = self.slow_disk(cx, id, floor_ms).or_else(|| self.slow_replication(cx, id, floor_ms))?;
+        let floor_ms = stall_timeout_ms / SLOW_FLOOR_DIVISOR;
 
         let load = |id: NodeId| self.throughput.load(id, stall_timeout_ms);
-        let is_busy = if slowness.delays_writes {
-            // Records that it sends from the page cache do not explain why it is slow to store others.
-            load(id).is_disk_busy
-        } else {
-            // The followers of a sound leader may all be busy with other brokers' traffic.
-            let mut followers = self.report(cx, id).into_iter().flat_map(|report| report.round_trips_ms.keys());
-            load(id).is_busy() || followers.all(|id| load(*id).is_disk_busy)
-        };
-        if is_busy {
+        if load(id).is_disk_busy {
+            history.disk_busy_at = Some(cx.now());
+        }
+        // The followers of a sound leader may all be busy with other brokers' traffic.
+        let followers = self.report(cx, id).map(|report| &report.round_trips_ms).filter(|trips| !trips.is_empty());
+        if load(id).is_busy() || followers.is_some_and(|trips| trips.keys().all(|id| load(*id).is_disk_busy)) {
             history.busy_at = Some(cx.now());
         }
+
+        let slowness = self.slow_disk(cx, id, floor_ms).or_else(|| self.slow_replication(cx, id, floor_ms))?;
+        // Records that it sends from the page cache do not explain why it is slow to store others.
+        let busy_at = if slowness.delays_writes { history.disk_busy_at } else { history.busy_at };
         // The reports have the waits of a load for up to a stall timeout after its end.
-        if history.busy_at.is_some_and(|at| cx.now().saturating_sub(at) <= stall_timeout_ms) {
+        if busy_at.is_some_and(|at| cx.now().saturating_sub(at) <= stall_timeout_ms) {
             return None;
         }
 
@@ -71,7 +68,7 @@ impl Observer {
         let dir = self.report(cx, id)?.slowest_dir().filter(|dir| dir.probe_ms > floor_ms)?;
         let others_ms =
             median(self.peer_reports(cx, id).filter_map(|(_, report)| Some(report.slowest_dir()?.probe_ms)).collect())?;
-        (dir.probe_ms >= others_ms.saturating_mul(FACTOR)).then(|| {
+        (dir.probe_ms >= others_ms.saturating_mul(SLOW_FACTOR)).then(|| {
             let (path, probe_ms) = (excerpt(&dir.path), dir.probe_ms);
             let cause = format!(
                 "synced writes took {probe_ms} ms in log directory {path}, and {others_ms} ms on other brokers"
@@ -87,7 +84,7 @@ impl Observer {
             if *follower == id { &mut as_follower } else { &mut between_others }.push(*ms);
         }
         let others_ms = median(between_others);
-        let limit_ms = floor_ms.max(others_ms.unwrap_or(0).saturating_mul(FACTOR));
+        let limit_ms = floor_ms.max(others_ms.unwrap_or(0).saturating_mul(SLOW_FACTOR));
         let are_most_slow = as_follower.iter().filter(|ms| **ms > limit_ms).count() * 2 > as_follower.len();
         if let (true, Some(others_ms), Some(ms)) = (are_most_slow, others_ms, median(as_follower)) {
             let cause = format!("it took {ms} ms to acknowledge records, and other followers {others_ms} ms");
@@ -100,7 +97,7 @@ impl Observer {
         // The delay is the leader's only if the followers' own disks do not explain it.
         let has_fast_disk = |id: &NodeId| {
             let dir = self.report(cx, *id).and_then(|it| it.slowest_dir());
-            dir.is_some_and(|dir| dir.probe_ms <= floor_ms.max(ms / FACTOR))
+            dir.is_some_and(|dir| dir.probe_ms <= floor_ms.max(ms / SLOW_FACTOR))
         };
         (followers.len() > 1 && followers.keys().all(has_fast_disk)).then(|| Slowness {
             cause: format!("its records took at least {ms} ms to reach each of its followers"),

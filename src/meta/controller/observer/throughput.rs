@@ -1,7 +1,7 @@
 //! How many bytes each broker moves, and how many the brokers have shown that they can.
 
 use crate::collections::SmallMap;
-use crate::meta::healing::MovedBytes;
+use crate::meta::healing::{HealthReport, MovedBytes};
 use crate::types::{Millis, NodeId};
 use std::collections::VecDeque;
 
@@ -20,7 +20,7 @@ const FULL_RATE_TIMEOUT_MS: Millis = 15_000;
 pub(super) struct Throughput {
     /// Each broker's recent totals, oldest first.
     samples: SmallMap<NodeId, VecDeque<(Millis, MovedBytes)>>,
-    /// The highest rates that any broker has sustained, in bytes per second.
+    /// The highest rates that any broker has sustained, in bytes per second. The first is per log directory.
     disk_rate: u64,
     network_rate: u64,
 }
@@ -39,7 +39,8 @@ impl Load {
 }
 
 impl Throughput {
-    pub fn record(&mut self, now: Millis, id: NodeId, moved: MovedBytes, stall_timeout_ms: Millis) {
+    pub fn record(&mut self, now: Millis, id: NodeId, report: &HealthReport, stall_timeout_ms: Millis) {
+        let moved = report.moved;
         let start = now.saturating_sub(stall_timeout_ms.saturating_mul(SUSTAINED_TIMEOUTS));
         let samples = self.samples.get_or_insert_default(id);
         samples.push_back((now, moved));
@@ -50,7 +51,7 @@ impl Throughput {
         if samples[0].0 <= start {
             let rates = rates(samples[0], (now, moved));
             // Many volumes read much faster than they write.
-            self.disk_rate = self.disk_rate.max(rates.written);
+            self.disk_rate = self.disk_rate.max(rates.written / report.dirs.len().max(1) as u64);
             self.network_rate = self.network_rate.max(rates.written.max(rates.sent));
         }
     }
@@ -65,12 +66,12 @@ impl Throughput {
         let last = samples[samples.len() - 1];
         let start = last.0.saturating_sub(stall_timeout_ms / CURRENT_DIVISOR);
         let first = samples.iter().rfind(|(at, _)| *at <= start).unwrap_or(&samples[0]);
-        let MovedBytes { written, sent, read } = rates(*first, last);
+        let MovedBytes { written, sent, disk } = rates(*first, last);
 
         let floor =
             BUSY_RATE_MIN * stall_timeout_ms.clamp(1, FULL_RATE_TIMEOUT_MS) as u64 / FULL_RATE_TIMEOUT_MS as u64;
         Load {
-            is_disk_busy: written.saturating_add(read) >= floor.max(self.disk_rate / FACTOR),
+            is_disk_busy: disk >= floor.max(self.disk_rate / FACTOR),
             is_network_busy: written.max(sent) >= floor.max(self.network_rate / FACTOR),
         }
     }
@@ -83,6 +84,6 @@ fn rates((start, before): (Millis, MovedBytes), (end, after): (Millis, MovedByte
     MovedBytes {
         written: rate(before.written, after.written),
         sent: rate(before.sent, after.sent),
-        read: rate(before.read, after.read),
+        disk: rate(before.disk, after.disk),
     }
 }

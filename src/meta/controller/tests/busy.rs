@@ -50,6 +50,7 @@ impl Load {
             Device::Disk => {
                 report.dirs[0].probe_ms = wait_ms;
                 report.moved.written = self.moved_bytes;
+                report.moved.disk = self.moved_bytes;
             }
             Device::Link => {
                 report.round_trips_ms.insert(2, wait_ms);
@@ -82,5 +83,15 @@ fn long_waits_far_below_the_sustained_rate_give_a_mark() {
         let mut load = Load::on(device);
         assert!(load.run(60, HIGH_RATE, LONG_WAIT_MS).is_empty(), "{device:?}");
         assert_eq!(load.run(30, LOW_RATE, LONG_WAIT_MS), [1], "{device:?}");
+    }
+}
+
+#[test]
+fn long_waits_that_appear_only_at_the_end_of_a_load_give_no_mark() {
+    for device in [Device::Disk, Device::Link] {
+        let mut load = Load::on(device);
+        load.run(60, HIGH_RATE, SHORT_WAIT_MS);
+        load.run(6, 0, SHORT_WAIT_MS);
+        assert!(load.run(9, 0, LONG_WAIT_MS).is_empty(), "{device:?}");
     }
 }
