@@ -102,3 +102,33 @@ fn rule_34_a_stop_proceeds_after_its_deadline_and_the_acknowledged_tail_is_set_a
     world.await_leader(follower, "t", 3);
     assert!(world.disk(leader).has_set_aside(TAIL), "{:#?}", world.log_lines);
 }
+
+#[test]
+fn rule_34_the_tail_of_the_last_broker_to_stop_is_set_aside_if_the_others_start_first() {
+    const TAIL: &str = "only on the old leader";
+    let world = &mut cluster();
+    assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
+    let (leader, _) = world.await_leader(1, "t", 3);
+    let followers: Vec<NodeId> = IDS.into_iter().filter(|id| *id != leader).collect();
+    assert_eq!(world.produce(leader, "t", "a"), Ok(0));
+
+    world.hold(Hold::RequestsTo(leader, PeerChannel::Fetch));
+    let conn = world.connect(leader);
+    for (offset, value) in [(1, "b"), (2, TAIL)] {
+        send_value(world, conn, "t", value);
+        assert_eq!(acknowledged_offsets(world, conn), [offset]);
+    }
+
+    // No controller is left to record the leader's stop.
+    followers.iter().for_each(|id| world.stop(*id));
+    world.stop(leader);
+    world.release();
+    followers.iter().for_each(|id| world.start(*id));
+    world.run(30_000, |_| false);
+    let (successor, _) = world.await_leader(followers[0], "t", 2);
+    assert!(world.produce(successor, "t", "c").is_ok());
+
+    world.start(leader);
+    world.await_leader(successor, "t", 3);
+    assert!(world.disk(leader).has_set_aside(TAIL), "{:#?}", world.log_lines);
+}
