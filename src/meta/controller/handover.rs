@@ -26,7 +26,7 @@ impl Controller {
         }
     }
 
-    /// A current offer always changes the partition epoch, which tells the leader that no copy of it can still count.
+    /// A current offer always bumps the partition epoch, so the leader knows that any duplicate of it is stale.
     fn decide_offer(&self, id: NodeId, offer: Offer) -> Vec<MetadataRecord> {
         let Offer { topic, partition: index, partition_epoch, .. } = offer;
         let current =
