@@ -39,6 +39,7 @@ metrics! {
     UNDER_MIN_ISR: Gauge "kqd_under_min_isr_partitions", "Led partitions with an ISR below min.insync.replicas.";
     AT_MIN_ISR: Gauge "kqd_at_min_isr_partitions", "Led partitions with an ISR of exactly min.insync.replicas.";
     REASSIGNING: Gauge "kqd_reassigning_partitions", "Led partitions that are being reassigned.";
+    PENDING_HANDOVERS: Gauge "kqd_pending_handovers", "Led partitions that wait for a planned change of leader.";
     OFFLINE_REPLICAS: Gauge "kqd_offline_replicas", "Local replicas whose log is offline.";
     DAMAGED_RANGES: Gauge "kqd_damaged_ranges", "Offset ranges of local logs that are damaged.";
     REPAIRED_RANGES: Counter "kqd_repaired_ranges_total", "Damaged ranges that an intact copy has replaced.";

@@ -23,6 +23,7 @@ pub(super) struct PartitionScan {
     under_min_isr: u64,
     at_min_isr: u64,
     reassigning: u64,
+    pending_handovers: u64,
     lag_max: BTreeMap<NodeId, Offset>,
 
     cluster_topics: u64,
@@ -50,7 +51,7 @@ impl PartitionScan {
                 let log = sources.replicas.find(topic.id, index as Partition);
                 let hosted = log.and_then(|log| sources.replicas.hosted(log));
                 if let Some(hosted) = hosted {
-                    self.add_replica(known, hosted);
+                    self.add_replica(sources, known, hosted);
                 }
                 if self.is_controller {
                     self.add_to_cluster(sources, known, hosted);
@@ -63,7 +64,7 @@ impl PartitionScan {
         true
     }
 
-    fn add_replica(&mut self, known: &PartitionImage, hosted: &HostedPartition) {
+    fn add_replica(&mut self, sources: &Sources<'_>, known: &PartitionImage, hosted: &HostedPartition) {
         self.replicas += 1;
         self.offline_replicas += u64::from(matches!(hosted.state, State::Offline(_)));
         let Ok(leader) = hosted.leader() else { return };
@@ -73,6 +74,8 @@ impl PartitionScan {
         self.under_min_isr += u64::from(leader.is_under_min_isr());
         self.at_min_isr += u64::from(leader.is_at_min_isr());
         self.reassigning += u64::from(known.is_moving());
+        let successor = sources.state.image.successor(hosted.name.topic_id, hosted.name.partition);
+        self.pending_handovers += u64::from(successor.is_some());
         for (follower, lag) in leader.follower_lags() {
             let max = self.lag_max.entry(follower).or_default();
             *max = lag.max(*max);
@@ -113,6 +116,7 @@ impl PartitionScan {
             (&metrics::UNDER_MIN_ISR, self.under_min_isr),
             (&metrics::AT_MIN_ISR, self.at_min_isr),
             (&metrics::REASSIGNING, self.reassigning),
+            (&metrics::PENDING_HANDOVERS, self.pending_handovers),
             (&metrics::CLUSTER_TOPICS, self.cluster_topics),
             (&metrics::CLUSTER_PARTITIONS, self.cluster_partitions),
             (&metrics::OFFLINE_PARTITIONS, self.offline),

@@ -61,6 +61,7 @@ fn a_crash_shows_in_the_metrics_and_in_the_log() {
         ("kqd_active_controller", 1),
         ("kqd_leader_partitions", 33),
         ("kqd_cluster_partitions", 33),
+        ("kqd_pending_handovers", 0),
         ("kqd_under_replicated_partitions", 0),
         ("kqd_offline_partitions", 0),
     ]);
