@@ -16,6 +16,7 @@
 mod cache;
 mod claim;
 mod damage;
+pub(crate) mod erasure;
 mod follower;
 pub(crate) mod format;
 mod grace;

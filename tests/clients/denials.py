@@ -193,7 +193,7 @@ def rows(topic_id):
         ("AlterOwners", None, {"Changes": [{"Kind": "topic", "Name": TOPIC, "Owner": "o"}]}, CLOSED, CLOSED),
         *[("ManageSwitch", None, {"Name": "m", "Action": action}, CLOSED, CLOSED) for action in range(6)],
         *[("ManageSetAside", None, {"Action": action, "Topic": TOPIC}, CLOSED, CLOSED) for action in range(3)],
-        *[("EraseRecords", None, {"Step": step, "Topic": TOPIC}, CLOSED, CLOSED) for step in range(5)],
+        *[("EraseRecords", None, {"Step": step, "Topic": TOPIC}, CLOSED, CLOSED) for step in range(7)],
     ]]
 
 

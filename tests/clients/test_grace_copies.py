@@ -56,6 +56,17 @@ def removed(server, bucket, configs):
     return records
 
 
+def planned(server, kind, flags=""):
+    """The partition and the offsets of each such copy that an erasure would destroy."""
+    (plan,) = data(server, f"topic erase orders --dry-run {flags}")
+    assert plan["complete"], plan
+    return [
+        (item["partition"], item["first_offset"], item["last_offset"])
+        for item in plan["destroys"]
+        if item["kind"] == kind
+    ]
+
+
 def test_a_restore_brings_them_back_until_the_grace_period_ends(
     server, bucket, removed
 ):
@@ -83,12 +94,34 @@ def test_an_erasure_deletes_them_at_once(server, bucket):
     produce(server, "orders", ["k:later"])
     await_backup(server, orders=1)
     (later,) = consume(server, "orders")
+    objects = files_with(MARKER, bucket)
+    assert planned(server, "grace-copy") == [(0, 0, COUNT - 1)]
+    assert planned(server, "remote-log") == []
+    assert planned(server, "remote-log", "--delete-topic") == [(0, COUNT, COUNT)]
+    assert "grace-copy" in kq(server, "topic erase orders --dry-run")
+    assert files_with(MARKER, bucket) == objects
+
     assert data(server, "topic erase orders -y --timeout 30s") == [
         {"topic": "orders", "exists": True, "brokers": 1, "result": "erased"}
     ]
     assert files_with(MARKER, bucket, server.data) == []
+    assert planned(server, "grace-copy") == []
     kq(server, "restore orders --as again -y")
     assert consume(server, "again") == consume(server, "orders") == [later]
+
+
+def test_a_dry_run_reports_objects_that_it_cannot_list(server, bucket):
+    create(server, "orders", {})
+    produce(server, "orders", [f"k:{MARKER}"])
+    await_backup(server, orders=1)
+    kq(server, "topic delete orders -y")
+    assert planned(server, "remote-log") == [(0, 0, 0)]
+
+    (segment, *_) = files_with(MARKER, bucket)
+    segment.with_name("manifest").write_bytes(b"damaged")
+    (plan,) = data(server, "topic erase orders --dry-run")
+    assert not plan["complete"]
+    assert [item["kind"] for item in plan["destroys"]] == ["unknown", "write-ahead-log"]
 
 
 def test_ordinary_expiry_keeps_nothing(server, bucket, configs):

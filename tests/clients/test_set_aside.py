@@ -466,6 +466,21 @@ def test_an_erasure_needs_every_broker_and_leaves_no_copy(bucket, tmp_path):
             ("orders", 7)
         ]
 
+        def planned(kind, flags=""):
+            (plan,) = data(cluster, f"topic erase orders --dry-run {flags}")
+            assert plan["complete"], plan
+            return [item for item in plan["destroys"] if item["kind"] == kind]
+
+        (entry,) = listed(cluster)
+        (item,) = planned("set-aside")
+        assert item["broker"] == 3 and entry["id"] in item["detail"]
+        (earlier_id,) = {item["topic_id"] for item in planned("remote-log")}
+        assert earlier_id != entry["topic_id"]
+        both = planned("remote-log", "--delete-topic")
+        assert sum(it["last_offset"] - it["first_offset"] + 1 for it in both) == 200
+        assert len(planned("replica", "--delete-topic")) == 6
+        assert listed(cluster) == [entry]
+
         def is_in_write_ahead_logs():
             produce(cluster, "orders", (f"k{n}:{marker}" for n in range(10)))
             return all(

@@ -18,10 +18,7 @@ pub use crate::report::printable;
 pub use column::{Column, Section, section};
 pub use paint::Paint;
 pub use progress::{LoggedProgress, Progress};
-pub use text::{printable_field, printable_lines};
-
-#[cfg(test)]
-pub use text::table as text_table;
+pub use text::{printable_field, printable_lines, table as text_table};
 
 use crate::failure::{ALREADY_REPORTED, Failure};
 use crate::report::{ProgressFn, Reporter};

@@ -11,9 +11,10 @@ use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
 use crate::meta::backup::{RestoredTopic, TopicBackup};
 use crate::meta::{Refusal, Reply};
-use crate::remote::{Store, StoreResult, load_manifest, manifest_key, mark_deleted, topic_prefix};
-use crate::types::{Millis, Offset, Partition, TopicId, Uuid};
-use std::collections::{BTreeMap, VecDeque};
+use crate::remote::erasure::keys_by_partition;
+use crate::remote::{Store, StoreResult, load_manifest, manifest_key, mark_deleted};
+use crate::types::{Millis, Offset, TopicId, Uuid};
+use std::collections::VecDeque;
 use std::ops::Range;
 
 #[derive(Debug, Default)]
@@ -223,14 +224,7 @@ async fn check_copy(store: Store, backup: Uuid, id: TopicId, offsets: Vec<Range<
 
 /// Returns whether there was anything to delete.
 async fn delete_objects(store: Store, id: TopicId, cluster_id: String, nonce: i64) -> StoreResult<bool> {
-    let prefix = topic_prefix(id);
-    let partition_of = |key: &str| key.strip_prefix(&prefix)?.split_once('/')?.0.parse::<Partition>().ok();
-    let mut partitions: BTreeMap<Partition, Vec<String>> = BTreeMap::new();
-    for key in store.list(&prefix).await? {
-        if let Some(partition) = partition_of(&key) {
-            partitions.entry(partition).or_default().push(key);
-        }
-    }
+    let partitions = keys_by_partition(&store, id).await?;
     let mut has_deleted = false;
     for (partition, mut keys) in partitions {
         if mark_deleted(&store, id, partition, &cluster_id, nonce).await? {

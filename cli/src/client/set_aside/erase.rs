@@ -1,5 +1,6 @@
 //! Erases every copy of the records that a topic no longer has, on all brokers and in the remote store.
 
+use super::erased::{self, Item};
 use super::{check_broker, registered};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
@@ -31,6 +32,11 @@ impl<'a> Erasure<'a> {
 
     pub fn brokers(&self) -> usize {
         self.brokers.len()
+    }
+
+    /// Everything that the erasure would destroy. `deleted_id` is that of a topic that the caller would delete first.
+    pub fn list(&self, kafka: &mut Kafka, deleted_id: Option<TopicId>) -> Vec<Item> {
+        erased::list(kafka, &self.brokers, self.topic, deleted_id)
     }
 
     /// `deleted_id` is that of a topic that the caller has just deleted, or zero.

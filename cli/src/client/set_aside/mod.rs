@@ -2,6 +2,7 @@
 
 pub(crate) mod copy;
 pub(crate) mod erase;
+pub(crate) mod erased;
 
 use super::{Kafka, To, brokers};
 use crate::failure::Failure;

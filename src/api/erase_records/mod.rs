@@ -3,11 +3,13 @@
 //! No node stores an erasure. The client asks the controller and every broker, polls until nothing is pending, and then
 //! lets each broker finish. It can start over at any time.
 
+pub mod list;
+
 use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::ReplyTo;
 use crate::broker::backup::BackupRequest;
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, HostedPartition, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::StorageError;
 use crate::message;
@@ -27,6 +29,10 @@ pub const POLL: i8 = 2;
 pub const FINISH: i8 = 3;
 /// Changes nothing, and fails if an erasure could not complete. `deleted_id` is that of a topic that is yet to be deleted.
 pub const CHECK: i8 = 4;
+/// Changes nothing, and lists the records that this broker would destroy. `deleted_id` is as for [`CHECK`].
+pub const LIST: i8 = 5;
+/// Like [`LIST`], for the objects that [`AT_CONTROLLER`] would release.
+pub const LIST_AT_CONTROLLER: i8 = 6;
 
 pub enum EraseRecords {}
 
@@ -62,7 +68,7 @@ message! {
 
 /// Whether this node answers for itself.
 pub(super) fn is_local(body: &[u8]) -> bool {
-    body.first() != Some(&AT_CONTROLLER.cast_unsigned())
+    !matches!(body.first().map(|step| step.cast_signed()), Some(AT_CONTROLLER | LIST_AT_CONTROLLER))
 }
 
 fn response(result: Result<Option<&'static str>, Refusal>) -> EraseRecordsResponse<'static> {
@@ -79,16 +85,18 @@ pub(super) fn handle(
     let (to, topic) = (cx.to, &*request.topic);
     let dirs = broker.replicas.dirs();
     let result = match request.step {
+        LIST_AT_CONTROLLER => return list::at_controller(broker, topic, request.deleted_id, to, out),
         _ if request.step != AT_CONTROLLER && (dirs.incomplete || !dirs.offline.is_empty()) => {
             Err(Refusal::new(ErrorCode::KafkaStorageError, "A log directory is offline, and may hold such records."))
         }
+        LIST => return list::at_broker(broker, topic, request.deleted_id, to, out),
         CHECK => match unmanaged_topic(broker, topic).filter(|id| *id != request.deleted_id) {
             Some(id) => return check_store(broker, id, to, out),
             None => Ok(None),
         },
         _ if broker.state.image.topic_by_id(request.deleted_id).is_some() => Ok(Some("the topic's logs")),
         AT_CONTROLLER => {
-            let rows: Vec<_> = TopicBackup::all(&broker.state.image).filter(|row| row.name == topic).collect();
+            let rows = deleted_topics(broker, topic);
             let pending = (!rows.is_empty()).then_some("a deleted topic's objects in the remote store");
             let records: Vec<_> = rows.iter().flat_map(TopicBackup::end_grace_period).collect();
             if !records.is_empty() {
@@ -123,8 +131,8 @@ fn erase_copies(broker: &mut Broker, topic: &str, begins: bool, out: &mut Vec<Ef
     for stray in strays {
         broker.set_aside.discard(cx!(broker, out), stray, Deletion::Order);
     }
-    let logs = broker.replicas.all_hosted().filter(|(_, hosted)| hosted.name.topic == topic);
-    for log in logs.map(|(log, _)| log).collect::<Vec<LogId>>() {
+    let logs: Vec<LogId> = replicas_of(broker, topic).map(|(log, _)| log).collect();
+    for log in logs {
         broker.replicas.clean_now(cx!(broker, out), log);
         let hosted = broker.replicas.hosted(log).expect("the partition is hosted");
         if broker.remote.erase(broker.state.now, hosted, log, begins) {
@@ -132,6 +140,15 @@ fn erase_copies(broker: &mut Broker, topic: &str, begins: bool, out: &mut Vec<Ef
         }
     }
     pending
+}
+
+/// The deleted topics of this name that may still have objects.
+fn deleted_topics(broker: &Broker, topic: &str) -> Vec<TopicBackup> {
+    TopicBackup::all(&broker.state.image).filter(|row| row.name == topic).collect()
+}
+
+fn replicas_of<'a>(broker: &'a Broker, topic: &str) -> impl Iterator<Item = (LogId, &'a HostedPartition)> {
+    broker.replicas.all_hosted().filter(move |(_, hosted)| hosted.name.topic == topic)
 }
 
 /// The id of a hosted topic whose objects, if it has any, no leader maintains.
