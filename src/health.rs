@@ -29,6 +29,10 @@ pub struct DirHealth {
     pub has_metadata: bool,
     /// About how many bytes fetches have loaded from the disk since the start.
     pub loaded_bytes: u64,
+    /// The broker epoch that this process has stored in the directory.
+    pub epoch: Option<i64>,
+    /// Logs from an outdated copy of the directory wait for a leader or an operator.
+    pub has_outdated_logs: bool,
 }
 
 /// Offsets of a replica that cannot be read.

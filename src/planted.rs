@@ -79,6 +79,20 @@ flaws! {
     ShareStateAheadOfLog,
     /// The controller replaces a working leader without a handover, as it does beside a broker of release 0.5.0.
     HandoverSkipped,
+    /// A follower deletes its records below the leader's log start offset, whatever has moved that.
+    LeaderStartObeyed,
+    /// Segments that are missing at the start of a log count as deleted if the leader epochs are missing too.
+    LostStartNotRepaired,
+    /// Retention moves the log start offset over a missing segment, together with the segment before it.
+    GapExpired,
+    /// A replica that was reassigned is deleted, although it has missed an unclean election.
+    MovedReplicaDeleted,
+    /// A log from an outdated copy of its directory is served.
+    OutdatedLogServed,
+    /// The only replica leads although it has lost synced records.
+    ShortLogServed,
+    /// A leader accepts a batch that may be the retry of a damaged one.
+    DamagedBatchRetried,
 }
 
 #[cfg(feature = "flaws")]

@@ -9,7 +9,7 @@ use crate::config::guard_rails::is_protected;
 use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::ResourceType;
-use crate::removal::Deletion;
+use crate::removal::Trim;
 use crate::step::Effect;
 use crate::types::{LogId, Offset};
 use crate::wire::Str;
@@ -96,12 +96,20 @@ pub(super) fn handle(
     let delayed = Box::new(DelayedDeleteRecords { to: cx.to, response, positions });
     broker.replicas.delay_until_all(cx!(broker, out), offsets, deadline, delayed);
     for (log, start, _) in waits {
-        match broker.replicas.leader_at(log, -1).map(|leader| (leader.log_start() < start, leader.is_tiered())) {
-            Ok((true, true)) => broker.remote.delete_records(cx.now, log, start),
-            Ok((true, false)) => broker.replicas.trim(cx!(broker, out), log, start, Deletion::Order),
-            _ => {}
+        let Some(leader) = broker.replicas.leader_at(log, -1).ok().filter(|_| agreed_start(broker, log) < start) else {
+            continue;
+        };
+        let trim = Trim::of_request(start, leader.high_watermark());
+        match leader.is_tiered() {
+            true => broker.remote.delete_records(cx.now, log, trim.start()),
+            false => broker.replicas.trim(cx!(broker, out), log, trim),
         }
     }
+}
+
+/// Followers may keep records from this offset on, even if the leader's log starts later.
+fn agreed_start(broker: &Broker, log: LogId) -> Offset {
+    broker.replicas.hosted(log).and_then(|hosted| hosted.log_start()).unwrap_or_default().agreed()
 }
 
 /// A request that waits until every in-sync replica has deleted the records.
@@ -141,5 +149,5 @@ fn check(broker: &Broker, topic: &str, wanted: &DeleteRecordsPartition) -> Resul
     if start < 0 || start > leader.high_watermark() {
         return Err(ErrorCode::OffsetOutOfRange);
     }
-    Ok((log, start.max(leader.log_start())))
+    Ok((log, start.max(agreed_start(broker, log))))
 }

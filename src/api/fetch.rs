@@ -13,6 +13,7 @@ mod old_records;
 mod read_replica;
 mod remote;
 mod replica;
+pub(super) mod replication;
 mod session;
 
 pub use follower::completes_fetch;

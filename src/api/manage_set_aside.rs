@@ -8,7 +8,7 @@ use crate::event::StorageError;
 use crate::log::{StrayBatches, StrayCursor};
 use crate::message;
 use crate::meta::METADATA_TOPIC;
-use crate::removal::Deletion;
+use crate::removal::Removal;
 use crate::step::Effect;
 use crate::types::Uuid;
 use crate::wire::{Bytes, Str};
@@ -105,17 +105,17 @@ pub(super) fn handle(
         return to
             .reply(&ManageSetAsideResponse { is_complete, entries: entries.collect(), ..Default::default() }, out);
     }
-    let mut of_topic = broker.set_aside.all().filter(|(_, stray)| stray.name.topic == *request.topic);
-    let found = of_topic.find(|(dir, stray)| path_of(*dir, &stray.folder) == *request.path);
-    let found = found.map(|(dir, stray)| (dir, stray.folder.clone()));
-    drop(of_topic);
+    let found = broker.set_aside.all().find_map(|(dir, stray)| {
+        let removal = Removal::of_request(&request.topic, &stray.name.topic)?;
+        (path_of(dir, &stray.folder) == *request.path).then(|| ((dir, stray.folder.clone()), removal))
+    });
     match (request.action, found) {
         (_, None) => to.reply(&refusal(ErrorCode::ResourceNotFound, "No such records are set aside."), out),
         (READ, _) if *request.topic == *METADATA_TOPIC => {
             let message = "Metadata holds credentials, and cannot be copied. Read it on its host with kq dump-log.";
             to.reply(&refusal(ErrorCode::InvalidTopicException, message), out);
         }
-        (READ, Some(entry)) => {
+        (READ, Some((entry, _))) => {
             let from = StrayCursor { segment: request.segment, position: request.position.max(0).unsigned_abs() };
             let reply = move |_: &Broker, result: Result<StrayBatches, StorageError>, out: &mut Vec<Effect<'_>>| {
                 let response = result.map(|StrayBatches { batches, damaged_bytes, next }| ManageSetAsideResponse {
@@ -129,8 +129,8 @@ pub(super) fn handle(
             };
             broker.set_aside.read(cx!(broker, out), entry, from, respond(reply));
         }
-        (DISCARD, Some(entry)) => {
-            broker.set_aside.discard(cx!(broker, out), entry, Deletion::Order);
+        (DISCARD, Some((entry, removal))) => {
+            broker.set_aside.discard(cx!(broker, out), entry, removal);
             to.reply(&ManageSetAsideResponse::default(), out);
         }
         _ => to.reply(&refusal(ErrorCode::InvalidRequest, "The action is unknown."), out),

@@ -9,6 +9,7 @@ use super::repair::Repairs;
 use super::set_aside::SetAside;
 use super::share::SharePartitionManager;
 use super::{MetadataLog, NodeState, ReplicaManager};
+use crate::log_message::list;
 
 use crate::collections::{SharedSort, SmallMap};
 use crate::health::{DirHealth, Problem};
@@ -110,6 +111,7 @@ impl HealthView<'_> {
         if self.state.settings.cluster.is_cluster() && self.status.is_ready() {
             problems.extend(self.contact_problems());
         }
+        problems.extend(self.replicas.loss_problem(self.state));
         problems.extend(self.repairs.problems(self.state, self.replicas));
         problems.extend(self.evidence.registry_error.iter().map(|error| {
             let cause = format!("the schema registry cannot read its topic: {error}");
@@ -119,6 +121,8 @@ impl HealthView<'_> {
         problems.extend(self.metadata.controller_problems());
         problems.extend(self.fenced_mirrors());
         problems.extend(self.missing_store());
+        problems.extend(self.retention_problems());
+        problems.extend(self.replicas.start_problem(self.state));
         problems.extend(self.set_aside.problem(self.state));
         problems.extend(self.share_problems());
         problems.shared_sort_by_key(|problem| problem.is_warning);
@@ -223,6 +227,19 @@ impl HealthView<'_> {
                 None => format!("repeat `kq mirror failback {name}` or `kq mirror switch {name}` against the standby"),
             };
             self.problem("switch_unfinished", cause, &hint)
+        })
+    }
+
+    fn retention_problems(&self) -> impl Iterator<Item = Problem> {
+        let disagreements = self.status.is_controller.then(|| self.state.image.retention_disagreements());
+        disagreements.into_iter().flatten().map(|(name, values)| {
+            let values: Vec<String> = values
+                .iter()
+                .map(|(value, ids)| format!("{} on broker(s) {}", value.escape_debug(), list(ids)))
+                .collect();
+            let cause = format!("the brokers' defaults for {name} differ: {}", values.join("; "));
+            let hint = "give all brokers the same setting, in their files and their dynamic configs";
+            Problem { is_warning: true, ..self.problem("retention_differs", cause, hint) }
         })
     }
 

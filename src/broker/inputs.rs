@@ -165,6 +165,8 @@ impl Broker {
             Input::Carried { log, generation, dir } => replicas.on_future_log_caught_up(cx, log, generation, dir),
             Input::AbortsRemoved { log, generation, markers } => replicas.aborts_removed(log, generation, &markers),
             Input::CheckpointDue { log, generation } => replicas.on_checkpoint_due(cx, log, generation),
+            Input::Recovered { log, generation, findings } => replicas.set_findings(log, generation, findings),
+            Input::StartReason { log, start } => replicas.set_start_reason(log, start),
             Input::DirFailed { dir } => replicas.dir_failed(cx, dir),
             Input::DirHealth { dir, health } => {
                 self.health.watched_since.get_or_insert(self.state.now);

@@ -3,12 +3,12 @@
 
 use super::Callback;
 use super::context::{Cx, NodeState};
-use super::replica_manager::ReplicaManager;
+use super::replica_manager::{Damage, HostedPartition, ReplicaManager};
 use crate::collections::{SharedSort, SmallMap};
 use crate::event::{Level, StorageError};
 use crate::health::Problem;
 use crate::log::{Stray, StrayBatches, StrayCursor, is_stray_dir};
-use crate::removal::{Cause, Deletion};
+use crate::removal::{Cause, FormerReplica, Removal};
 use crate::step::{Effect, SetAsideCommand, SetAsideEvent};
 use crate::types::Millis;
 use std::collections::BTreeMap;
@@ -80,11 +80,11 @@ impl SetAside {
         send(cx, SetAsideCommand::Read { token: self.last_token, dir, folder, from });
     }
 
-    pub fn discard(&mut self, cx: &mut Cx<'_, '_>, (dir, folder): (usize, String), reason: Deletion) {
+    pub fn discard(&mut self, cx: &mut Cx<'_, '_>, (dir, folder): (usize, String), removal: Removal) {
         let is_recent = |at: &Millis| cx.now - *at < cx.state.internal.healing.stall_timeout_ms;
         if !self.discarded_at.get(&(dir, folder.clone())).is_some_and(is_recent) {
             self.discarded_at.insert((dir, folder.clone()), cx.now);
-            send(cx, SetAsideCommand::Discard { dir, folder, reason });
+            send(cx, SetAsideCommand::Discard { dir, folder, removal });
         }
     }
 
@@ -111,7 +111,7 @@ impl SetAside {
         let mut expiring = Vec::new();
         for stray in &strays {
             match release_of(cx, replicas, stray) {
-                Some(reason) => self.discard(cx, (dir, stray.folder.clone()), reason),
+                Some(removal) => self.discard(cx, (dir, stray.folder.clone()), removal),
                 None if stray.cause.has_grace_period() && !awaits_replacement(cx.state, stray) => expiring.push(stray),
                 None if stray.cause == Cause::UnknownReplica && !is_in(&former, &stray.folder) => {
                     let path = cx.state.dir_health.get(&dir).map_or("", |health| &health.path);
@@ -136,10 +136,12 @@ impl SetAside {
         let mut missing =
             (2 * cx.state.internal.healing.reserve_of(space.total_bytes)).saturating_sub(space.usable_bytes);
         expiring.shared_sort_by_key(|stray| std::cmp::Reverse(stray.set_aside_at));
-        while let Some(stray) = expiring.pop().filter(|_| missing > 0) {
+        while let Some(stray) = expiring.pop()
+            && let Some(removal) = Removal::of_full_disk(stray.cause, missing)
+        {
             missing = missing.saturating_sub(stray.bytes);
             self.made_room_at.insert(dir, cx.now + cx.state.internal.healing.stall_timeout_ms / 2);
-            self.discard(cx, (dir, stray.folder.clone()), Deletion::SpaceNeeded);
+            self.discard(cx, (dir, stray.folder.clone()), removal);
         }
     }
 }
@@ -149,23 +151,40 @@ fn awaits_replacement(state: &NodeState, stray: &Stray) -> bool {
     state.image.mirrored_row_of(stray.name.topic_id).is_some_and(|row| row.is_replacing)
 }
 
-/// The evidence that a stray may be deleted.
-fn release_of(cx: &Cx<'_, '_>, replicas: &ReplicaManager, stray: &Stray) -> Option<Deletion> {
+/// The permission to remove a stray, if there is evidence for one.
+fn release_of(cx: &Cx<'_, '_>, replicas: &ReplicaManager, stray: &Stray) -> Option<Removal> {
     // A crash during the creation of a log leaves an empty directory without an id.
     let is_unfinished = stray.name.topic_id.is_zero() && stray.bytes == 0;
     let named = cx.image.topic(&stray.name.topic).filter(|_| is_unfinished);
     let (topic, partition) = (named.map_or(stray.name.topic_id, |topic| topic.id), stray.name.partition);
-    let replica = replicas.find(topic, partition).and_then(|log| replicas.hosted(log)?.open_replica());
-    let is_passed = replica.is_some_and(|(view, _)| view.log_start() >= stray.offsets.end);
-    if cx.image.was_deleted(topic) {
-        Some(Deletion::DeletedTopic)
-    } else if !is_stray_dir(&stray.folder) && cx.image.has_moved_from(topic, partition, cx.node) {
-        Some(Deletion::Reassigned)
-    } else if SetAside::expires_at(cx.state, stray)? <= cx.state.clocks().0 {
-        Some(Deletion::GraceOver)
-    } else {
-        is_passed.then_some(Deletion::SourceStart)
+    if let Some(removal) = Removal::of_deleted_topic(cx.image, topic) {
+        return Some(removal);
     }
+    if !is_stray_dir(&stray.folder) {
+        let verified_epoch = stray.last_epoch.unwrap_or(-1);
+        return Removal::of_directory(
+            cx.image,
+            FormerReplica { topic, partition, node: cx.node, verified_epoch, has_older_records: false },
+        );
+    }
+
+    let expires_at = SetAside::expires_at(cx.state, stray)?;
+    let hosted = replicas.find(topic, partition).and_then(|log| replicas.hosted(log));
+    Removal::of_grace_period(stray.cause, expires_at, cx.state.clocks().0)
+        .or_else(|| Removal::of_passed_range(stray.offsets.end, hosted?.log_start()?))
+        .or_else(|| release_of_replaced(cx, hosted?, stray))
+}
+
+/// A whole log may go once the replica is in sync again, and has all of its records.
+fn release_of_replaced(cx: &Cx<'_, '_>, hosted: &HostedPartition, stray: &Stray) -> Option<Removal> {
+    let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
+    let is_intact = hosted.damage == Damage::None && hosted.damaged_ranges.is_empty();
+    if !is_intact || !known.isr.contains(&cx.node) || !hosted.log_start()?.lacked_from(stray.offsets.start).is_empty() {
+        return None;
+    }
+    let (replica, epochs) = hosted.open_replica()?;
+    let last_epoch = stray.last_epoch?;
+    Removal::of_replaced_log((last_epoch, stray.offsets.end), epochs.end_of(last_epoch, replica.high_watermark())?)
 }
 
 fn send(cx: &mut Cx<'_, '_>, command: SetAsideCommand) {

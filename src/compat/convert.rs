@@ -3,7 +3,7 @@
 use super::event::{Effect, Input};
 use crate::broker::request_failure_note;
 use crate::event::CloseKind;
-use crate::removal::{Deletion, Removal};
+use crate::removal::{Cleanup, Removal, Trim};
 use crate::step;
 
 /// Defines both directions from the variants that are the same, and from the match arms for the others.
@@ -77,7 +77,6 @@ conversions! {
         Append { log, generation, base_offset, epoch, batch },
         Sync { log, generation },
 
-        Retain { log, generation, upto, tombstones },
         SaveProducers { log, generation, offset, bytes },
         SaveEpochs { log, generation, epochs },
         SaveHighWatermarks { offsets },
@@ -93,17 +92,23 @@ conversions! {
         Effect::Close { conn, reason } => {
             step::Effect::Close { conn, kind: CloseKind::of(&reason).unwrap_or(CloseKind::InvalidRequest), reason }
         }
-        Effect::Delete { log } => step::Effect::Delete { log, reason: Deletion::Order },
-        Effect::Trim { log, generation, start } => step::Effect::Trim { log, generation, start, reason: Deletion::Order },
-        Effect::Truncate { log, generation, to } => step::Effect::Truncate { log, generation, to, removal: Removal::deleting(Deletion::Order) },
-        Effect::Restart { log, generation, start } => step::Effect::Restart { log, generation, start, seed: None, removal: Removal::deleting(Deletion::Order) },
+        Effect::Delete { log } => step::Effect::Delete { log, removal: Removal::unchecked() },
+        Effect::Trim { log, generation, start } => step::Effect::Trim { log, generation, trim: Trim::unchecked(start) },
+        Effect::Retain { log, generation, upto, tombstones } => {
+            step::Effect::Retain { log, generation, cleanup: Cleanup::unchecked(upto), tombstones }
+        }
+        Effect::Truncate { log, generation, to } => step::Effect::Truncate { log, generation, to, removal: Removal::unchecked() },
+        Effect::Restart { log, generation, start } => step::Effect::Restart { log, generation, start, seed: None, removal: Removal::unchecked() },
         Effect::Peer { node, lane, address } => step::Effect::Peer { node, channel: lane, address },
         Effect::Send { node, lane, frame } => step::Effect::Send { node, channel: lane, frame },
     }
     from_internal {
         step::Effect::Close { conn, reason, .. } => Effect::Close { conn, reason },
         step::Effect::Delete { log, .. } => Effect::Delete { log },
-        step::Effect::Trim { log, generation, start, .. } => Effect::Trim { log, generation, start },
+        step::Effect::Trim { log, generation, trim } => Effect::Trim { log, generation, start: trim.start() },
+        step::Effect::Retain { log, generation, cleanup, tombstones } => {
+            Effect::Retain { log, generation, upto: cleanup.upto(), tombstones }
+        }
         step::Effect::Truncate { log, generation, to, .. } => Effect::Truncate { log, generation, to },
         step::Effect::Restart { log, generation, start, seed: None, .. } => Effect::Restart { log, generation, start },
         step::Effect::Peer { node, channel, address } => Effect::Peer { node, lane: channel, address },
@@ -115,6 +120,9 @@ conversions! {
         step::Effect::Restart { seed: Some(_), .. }
         | step::Effect::RelieveDir { .. }
         | step::Effect::Checkpoint { .. }
+        | step::Effect::KeepLoss { .. }
+        | step::Effect::ForgetLoss { .. }
+        | step::Effect::SaveDirEpoch { .. }
         | step::Effect::Process { .. }
         | step::Effect::Remote(_)
         | step::Effect::Scrub(_)

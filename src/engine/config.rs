@@ -3,6 +3,7 @@
 use crate::broker::{Broker, Endpoint};
 use crate::config::BrokerSettings;
 use crate::event::Level;
+use crate::log::DirEpoch;
 use crate::meta::{InitialCredential, InitialFeatures, NewTopic};
 use crate::security::sasl::{GssAcceptor, TokenValidator};
 use crate::types::Uuid;
@@ -57,6 +58,8 @@ pub struct LogDirFacts {
     pub stopped_epoch: Option<i64>,
     /// The previous process stopped with uses of topics that it could not report.
     pub has_lost_usage: bool,
+    /// What each usable directory has stored of its last run.
+    pub epochs: Vec<Option<DirEpoch>>,
 }
 
 impl EngineConfig {
@@ -110,6 +113,7 @@ impl EngineConfig {
         if !self.log_dirs.ids.is_empty() {
             replicas.set_log_dirs(self.log_dirs.ids);
         }
+        replicas.set_dir_epochs(self.log_dirs.epochs);
         replicas.set_real_paths(self.log_dirs.real_paths);
         if self.log_dirs.is_incomplete {
             replicas.mark_log_dirs_incomplete();

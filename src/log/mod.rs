@@ -9,6 +9,8 @@
 //! log-start-offset-checkpoint           per log: first readable offset
 //! replication-offset-checkpoint         per log: high watermark
 //! cleaner-offset-checkpoint             per log: all lower offsets are compacted
+//! .kq_start_reasons                     per log: why it starts there; see `start_reasons`
+//! .kq_epoch                             when the directory has last served; see `dir_epoch`
 //! write-ahead.*                         the write-ahead log; see `storage::wal`
 //! <topic>-<partition>/                  one log
 //! <topic>-<partition>.<32 hex>-delete/  a deleted log; removed at startup
@@ -99,6 +101,7 @@ pub mod compact;
 mod config;
 mod damage;
 mod deferred;
+mod dir_epoch;
 mod disk;
 mod epochs;
 mod export;
@@ -123,6 +126,7 @@ mod scanner;
 mod seed;
 mod segment;
 mod side_writes;
+pub(crate) mod start_reasons;
 mod stray;
 mod sync_guard;
 mod tail;
@@ -141,6 +145,8 @@ pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
 pub(crate) use damage::{CheckStep, Checked, Mend, PendingMend, SegmentCursor};
 pub(crate) use deferred::DeferredIo;
+#[doc(hidden)]
+pub use dir_epoch::DirEpoch;
 pub(crate) use disk::read_or_zeros;
 pub use disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 pub use epochs::{SavedEpochs, StagedEpochs};
@@ -159,9 +165,9 @@ pub(crate) use resume::{CheckpointWrite, LogCheckpoint};
 pub(crate) use roll::PendingRoll;
 pub(crate) use seed::LogSeed;
 pub(crate) use side_writes::{SideResult, SideWrites};
-pub(crate) use stray::StrayWriter;
 #[doc(hidden)]
 pub use stray::{Stray, StrayBatches, StrayCursor};
+pub(crate) use stray::{StrayWriter, WholeLog};
 #[doc(hidden)]
 pub use sync_guard::SyncGuard;
 pub(crate) use tail::{TailAppend, UnsyncedTail, is_superseded, open_if_active};

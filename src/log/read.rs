@@ -387,16 +387,21 @@ impl<D: Disk> Log<D> {
     /// Loads a closed segment's indexes, rebuilding them if they are missing or corrupt.
     pub(super) fn ensure_indexed(&mut self, i: usize) -> DiskResult<()> {
         let interval = self.config.index_interval_bytes;
-        if self.segments[i].indexed || self.segments[i].load_indexes(&self.disk, &self.dir, interval)? {
+        if self.segments[i].indexed {
             return Ok(());
         }
+        if self.segments[i].load_indexes(&self.disk, &self.dir, interval)? {
+            return self.find_segment_end(i);
+        }
         let (base, size) = (self.segments[i].base, self.segments[i].size);
-        let (segment, _) = self.index_batches(i, Offset::MAX)?;
+        let (segment, end) = self.index_batches(i, Offset::MAX)?;
         if segment.size != size {
             let at = segment.size;
             return Err(self.corruption_error(&format!("segment {base} is corrupt at byte {at}: invalid batch header")));
         }
-        self.store_rebuilt_indexes(i, segment)
+        self.store_rebuilt_indexes(i, segment)?;
+        self.note_segment_end(i, end);
+        Ok(())
     }
 
     /// Replaces segment `i` with one whose index entries are all in memory, and writes them.

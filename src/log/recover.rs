@@ -131,7 +131,7 @@ impl<D: Disk> Log<D> {
         let bases = finish_interrupted_operations(&disk, &dir, opening.clean, &mut found)?;
         let mut bases = drop_below_start(&disk, &dir, bases, opening.log_start)?;
         if suspects.is_some() {
-            mark_lost_start(&disk, &dir, &mut bases, opening.log_start, checks.is_start_recorded)?;
+            mark_lost_start(&disk, &dir, &mut bases, opening, checks.is_start_recorded)?;
         }
         let (mut segments, file) = stat(&disk, &dir, &bases, opening.log_start, &config, now)?;
         let end = match opening.clean {
@@ -238,6 +238,7 @@ impl<D: Disk> Log<D> {
             found.rebuilt_indexes += 1;
             self.sizes_bytes = self.sizes_bytes + good - u64::from(self.segments[i].size);
             self.segments[i] = segment;
+            self.note_segment_end(i, self.end);
             if good < length {
                 found.truncated_bytes += length - good;
                 found.notes.push(format!("{}: segment {base} truncated to {good} of {length} bytes", self.dir));

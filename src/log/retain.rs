@@ -168,7 +168,9 @@ impl<D: Disk> Log<D> {
     /// Number of leading segments that breach retention. An empty one may have lost its records, whose age and size are
     /// then unknown, so it goes only with a later segment.
     fn breaching(&mut self, clock: Millis, upto: Offset) -> DiskResult<usize> {
-        let count = self.expired(clock, upto)?.max(self.excess(upto));
+        let last_expired =
+            (0..self.expired(clock, upto)?).rfind(|i| self.segments[*i].size > 0 && self.has_known_age(*i));
+        let count = last_expired.map_or(0, |last| last + 1).max(self.excess(upto));
         Ok(self.segments[..count].iter().rposition(|segment| segment.size > 0).map_or(0, |last| last + 1))
     }
 

@@ -40,6 +40,16 @@ pub(super) struct Segment {
     pub has_untimed: bool,
     /// The segment is the output of a compaction, and its files may still have temporary names.
     pub is_staged: bool,
+    pub last_batches: LastBatches,
+}
+
+/// Whether a closed segment's indexes reach the next segment. If not, the age of its last records is unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LastBatches {
+    Indexed,
+    /// The scrubber has yet to be told.
+    Missing,
+    Unindexed,
 }
 
 impl Segment {
@@ -59,6 +69,7 @@ impl Segment {
             last_write: None,
             has_untimed: false,
             is_staged: false,
+            last_batches: LastBatches::Indexed,
         }
     }
 

@@ -4,17 +4,19 @@
 //! whole log that the metadata does not know. A directory has a `-delete` name until it is complete, so a start after a
 //! crash removes it, and the records are then still in their log.
 
+use super::checkpoint::format_epochs;
 use super::damage::visit_intact;
 use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult, read_or_zeros};
 use super::names::{
-    CLEANED, LOG, METADATA_BYTES_MAX, METADATA_FILE, deleted_dir_name, metadata_text, numbered_name, parse_dir_name,
-    parse_file_name, read_optional, segment_path, stray_dir_name, topic_id_of,
+    CLEANED, EPOCHS_FILE, LOG, METADATA_BYTES_MAX, METADATA_FILE, deleted_dir_name, metadata_text, numbered_name,
+    parse_dir_name, parse_file_name, read_optional, segment_path, stray_dir_name, topic_id_of,
 };
 use super::partition::Log;
+use super::recover::read_epochs;
 use super::segment::Segment;
 use crate::event::LogName;
 use crate::removal::Cause;
-use crate::types::{Millis, Offset, TopicId};
+use crate::types::{Epoch, Millis, Offset, TopicId};
 use std::ops::Range;
 
 const NOTE_FILE: &str = ".kq_set_aside";
@@ -31,6 +33,17 @@ pub struct Stray {
     pub set_aside_at: Option<Millis>,
     pub offsets: Range<Offset>,
     pub bytes: u64,
+    /// The leader epoch of the last record, if the directory is a whole log.
+    pub last_epoch: Option<Epoch>,
+}
+
+/// An order to set a whole log aside, before its directory is emptied or deleted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WholeLog {
+    pub cause: Cause,
+    /// The log start offset.
+    pub start: Offset,
+    pub now: Millis,
 }
 
 /// A position in the segment with this base offset, or else the start of the next segment.
@@ -77,8 +90,10 @@ impl Stray {
             (None, None) => first,
         };
         let topic_id = topic_id_of(disk, folder)?.unwrap_or(TopicId::ZERO);
+        let epochs = read_epochs(disk, folder)?.unwrap_or_default();
         Ok(Stray {
             folder: folder.to_owned(),
+            last_epoch: epochs.iter().rfind(|(_, start)| *start < end).map(|(epoch, _)| *epoch),
             name: LogName { topic: field("topic").unwrap_or(topic).to_owned(), topic_id, partition },
             cause: Cause::from_name(field("cause").unwrap_or_default()),
             set_aside_at: number("time"),
@@ -107,6 +122,35 @@ impl Stray {
             false => bases.next().map(|segment| StrayCursor { segment, position: 0 }),
         };
         Ok(StrayBatches { batches, damaged_bytes, next })
+    }
+}
+
+impl WholeLog {
+    /// Links the segments into a stray directory. Returns a warning, unless there are no records. Blocks.
+    pub fn set_aside<D: Disk>(self, disk: &D, name: &LogName) -> DiskResult<Option<String>> {
+        let dir = name.dir_name();
+        if !disk.is_dir(&dir) {
+            return Ok(None);
+        }
+        let found = Stray::describe(disk, &dir)?;
+        let offsets = found.offsets.start.max(self.start)..found.offsets.end;
+        if offsets.is_empty() {
+            return Ok(None);
+        }
+
+        let write = || {
+            let writer = StrayWriter::begin(disk, name)?;
+            let bases = segment_bases(disk, &dir)?;
+            let first = bases.partition_point(|base| *base <= offsets.start).saturating_sub(1);
+            for &base in &bases[first..] {
+                writer.link(&segment_path(&dir, base, LOG), base)?;
+            }
+
+            let epochs = format_epochs(&read_epochs(disk, &dir)?.unwrap_or_default());
+            disk.create(&format!("{}/{EPOCHS_FILE}", writer.staged))?.write_at(&[epochs.as_bytes()], 0)?;
+            writer.finish(self.cause, Some(self.now), offsets.clone())
+        };
+        report(&dir, self.cause, &offsets, write()).map(Some)
     }
 }
 
@@ -235,6 +279,23 @@ impl<D: Disk> Log<D> {
         };
         let result = write(self);
         report(&self.dir, cause, &offsets, result).map(Some)
+    }
+
+    /// Sets all records aside, before the log starts again at `new_start`.
+    pub(crate) fn set_aside_all(&mut self, new_start: Offset, cause: Cause, now: Millis) -> DiskResult<Option<String>> {
+        self.complete_swap()?;
+        self.run_deferred()?;
+        let warning = WholeLog { cause, start: self.start, now }.set_aside(&self.disk, &self.name)?;
+
+        // The restart empties these files in place, which would also empty their links.
+        let reused = self.segments.iter().filter(|segment| [self.start, new_start].contains(&segment.base));
+        for segment in reused.filter(|_| warning.is_some()) {
+            let path = segment_path(&self.dir, segment.base, LOG);
+            let staged = format!("{path}{CLEANED}");
+            self.disk.create(&staged)?;
+            self.disk.rename(&staged, &path)?;
+        }
+        Ok(warning)
     }
 
     /// Sets aside what recovery is about to cut: segment `i` from `position` on, and the later ones. A torn write that no

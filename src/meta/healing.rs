@@ -105,4 +105,6 @@ pub(crate) struct DirReport {
     pub probe_ms: Millis,
     pub space: Option<DiskSpace>,
     pub file_system: u64,
+    pub epoch: Option<i64>,
+    pub has_outdated_logs: bool,
 }

@@ -108,7 +108,12 @@ impl Kind {
             Kind::Table(Table::TopicUsage) => (Omitted, Untouched),
             // These concern this cluster's brokers.
             Kind::Table(
-                Table::Demotion | Table::HealingState | Table::HealingMoves | Table::TopicHistory | Table::Handovers,
+                Table::Demotion
+                | Table::HealingState
+                | Table::HealingMoves
+                | Table::TopicHistory
+                | Table::Handovers
+                | Table::DirEpochs,
             ) => (Omitted, Untouched),
         }
     }

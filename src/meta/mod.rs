@@ -8,6 +8,7 @@ mod cluster_id;
 pub(crate) mod codec;
 pub(crate) mod controller;
 pub(crate) mod delegation_token;
+mod dir_epochs;
 pub mod directory;
 pub mod feature;
 mod first_use;

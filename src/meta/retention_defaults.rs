@@ -1,16 +1,18 @@
-//! The retention that topics inherit from the brokers, as far as protected topics depend on it.
+//! The retention that topics inherit from the brokers, whose files may differ.
 //!
 //! A broker registers each default that its file sets as a feature named `kq.retention.default:NAME=VALUE`, and registers
 //! again after a reload. The controller thus knows what each broker applies, whatever its own file says.
 
+use super::guard_rails::GUARD_RAILS_FEATURE;
 use super::{BrokerImage, Image, Overrides, ResourceType};
 use crate::collections::CollectMap;
 use crate::config::BrokerSettings;
 use crate::config::guard_rails::{
     Configs, PROTECTION, check_retention, is_retention_default, keeps_fewer, retention_in_file, retention_of,
 };
+use crate::removal::Retention;
 use crate::types::NodeId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const PREFIX: &str = "kq.retention.default:";
 
@@ -61,6 +63,36 @@ impl Image {
 
     fn all_defaults(&self) -> BTreeSet<Defaults> {
         self.brokers().map(|broker| self.defaults(broker.id, &broker.features)).collect()
+    }
+
+    /// The defaults of the brokers that register them, as all do from release 0.5.0 on.
+    fn registered_defaults(&self, id: NodeId) -> Option<Defaults> {
+        let features = &self.broker(id)?.features;
+        features.iter().any(|(name, ..)| name == GUARD_RAILS_FEATURE).then(|| self.defaults(id, features))
+    }
+
+    /// The retention of a topic on those of `replicas` whose defaults differ from those of the broker with this file.
+    pub(crate) fn other_retentions(&self, file: &BrokerSettings, topic: &str, replicas: &[NodeId]) -> Vec<Retention> {
+        let own = Defaults { in_file: retention_in_file(file), ..self.defaults(file.node_id, &[]) };
+        let others = replicas.iter().filter(|id| **id != file.node_id).filter_map(|id| self.registered_defaults(*id));
+        let overrides = self.overrides(ResourceType::Topic, topic);
+        others.filter(|other| *other != own).map(|other| limits_of(&other.for_topic(overrides))).collect()
+    }
+
+    /// Each default for retention on which the brokers disagree, with the brokers that have each value.
+    pub(crate) fn retention_disagreements(&self) -> BTreeMap<String, BTreeMap<String, Vec<NodeId>>> {
+        let mut found: BTreeMap<String, BTreeMap<String, Vec<NodeId>>> = BTreeMap::new();
+        for broker in self.brokers() {
+            let Some(defaults) = self.registered_defaults(broker.id) else { continue };
+            for (name, value) in defaults.for_topic(&Overrides::new()) {
+                found.entry(name).or_default().entry(value).or_default().push(broker.id);
+            }
+        }
+        found.retain(|name, values| {
+            let mut pairs = values.keys().zip(values.keys().skip(1));
+            pairs.any(|(one, other)| keeps_fewer(name, one, other) || keeps_fewer(name, other, one))
+        });
+        found
     }
 
     /// Checks that no broker keeps fewer records of a protected topic once its overrides are `after`.
@@ -130,6 +162,16 @@ fn shortened(topic: &str, before: &Configs, after: Configs) -> impl Iterator<Ite
         changed.insert(name.clone(), value.clone());
         check_retention(topic, before, &changed).is_err()
     })
+}
+
+fn limits_of(configs: &Configs) -> Retention {
+    let deletes = configs.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
+    let limit = |name: &str| configs.get(name).and_then(|value| value.trim().parse().ok()).unwrap_or(-1_i64).max(-1);
+    if deletes {
+        Retention { ms: limit("retention.ms"), bytes: limit("retention.bytes") }
+    } else {
+        Retention::UNLIMITED
+    }
 }
 
 fn keeping_most(mut one: Configs, other: Configs) -> Configs {

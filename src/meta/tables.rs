@@ -13,6 +13,7 @@ use super::backup_state::{BackupState, ClusterKey};
 use super::codec::fields::{Row, Text, parse_key};
 use super::codec::{bad_field, stored_field, unknown_record};
 use super::delegation_token::{OwnedTokens, TokenRow};
+use super::dir_epochs::DirEpochs;
 use super::handover::Handovers;
 use super::healing::{Demotion, HealingMoves, HealingState};
 use super::mirror::{Mirror, MirrorSource, MirroredAcls, MirroredTopic};
@@ -153,6 +154,8 @@ tables! {
     topic_usage: TopicUsage(TopicId, TopicUsage) = 106, secret: false;
     /// The planned changes of leader that wait for their successor.
     handovers: Handovers(TopicId, Handovers) = 107, secret: false;
+    /// When the log directories of each broker have last served.
+    dir_epochs: DirEpochs(NodeId, DirEpochs) = 108, secret: false;
 }
 
 impl Tables {

@@ -17,7 +17,7 @@ use crate::event::{QueryResult, Read, StorageQuery};
 use crate::log::Truncation;
 use crate::meta::mirror::{MirroredTopic, State};
 use crate::record::BatchHeader;
-use crate::removal::Deletion;
+use crate::removal::Trim;
 use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
 use lookup::Lookup;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -143,10 +143,10 @@ impl Copier {
         };
         // A source that starts beyond the copy may have been trimmed by mistake.
         if copy.failure.is_none() && copy.source_start <= end && wanted_start.min(high_watermark) > start {
-            let start = wanted_start.min(high_watermark);
+            let trim = Trim::of_source(wanted_start, high_watermark);
             match is_tiered {
-                true => cx.remote.delete_records(cx.now, log, start),
-                false => cx.replicas.trim(&mut cx.base, log, start, Deletion::SourceStart),
+                true => cx.remote.delete_records(cx.now, log, trim.start()),
+                false => cx.replicas.trim(&mut cx.base, log, trim),
             }
         }
         if topic.state == State::Sealing {

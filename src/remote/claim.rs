@@ -1,6 +1,7 @@
 //! Ownership of a partition's objects: conditional writes of the manifest, and the deletion of orphans.
 
 use super::cache::Cache;
+use super::delete::delete_obsolete;
 use super::format::damaged;
 use super::grace::kept_segments;
 use super::manifest::{Manifest, TopicInfo, cluster_of, epoch_at, manifest_key, partition_prefix};
@@ -10,6 +11,7 @@ use crate::log::LogSeed;
 use crate::planted::Flaw;
 use crate::record::producer::Producers;
 use crate::record::transactions::{AbortedTxn, Cut};
+use crate::removal::ObsoleteObjects;
 use crate::types::{Epoch, Millis, Offset, Partition, ProducerId, TopicId, changes_producers};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -250,7 +252,7 @@ pub(crate) async fn adopt(
     Ok(Some(Manifest::clone(&claim.commit(store, next).await?.manifest)))
 }
 
-/// Stops all leaders from writing a partition, before its objects are deleted. Returns false, and changes nothing, if
+/// Stops all leaders from writing a partition, before its objects are deleted. Returns `None`, and changes nothing, if
 /// another cluster owns it.
 pub(crate) async fn mark_deleted(
     store: &Store,
@@ -258,12 +260,12 @@ pub(crate) async fn mark_deleted(
     partition: Partition,
     cluster_id: &str,
     nonce: i64,
-) -> StoreResult<bool> {
+) -> StoreResult<Option<Arc<Manifest>>> {
     let marked = update(store, topic_id, partition, nonce, |stored| {
         let manifest = stored.unwrap_or(Manifest { cluster_id: cluster_id.to_owned(), ..empty(topic_id, partition) });
         Ok(manifest.is_owned_by(cluster_id).then_some(Manifest { is_deleted: true, ..manifest }))
     });
-    Ok(marked.await?.is_some())
+    Ok(marked.await?.map(|claim| claim.manifest))
 }
 
 /// The name of an object that the write after `manifest` adds.
@@ -300,7 +302,7 @@ pub(super) async fn delete_orphans(store: &Store, manifest: &Arc<Manifest>, keys
         names.remove(page.as_str());
     }
     let orphans: Vec<String> = names.into_iter().map(|name| manifest.key_of(name)).collect();
-    if orphans.is_empty() { Ok(()) } else { store.delete(&orphans).await }
+    delete_obsolete(store, ObsoleteObjects::of_partition(orphans, &**manifest)).await
 }
 
 /// Deletes what a leader has uploaded for a write that was refused. That write may have succeeded before, and been
@@ -308,7 +310,7 @@ pub(super) async fn delete_orphans(store: &Store, manifest: &Arc<Manifest>, keys
 pub(super) async fn discard(store: &Store, attempted: &Manifest, keys: Vec<String>) -> StoreResult<()> {
     match load_manifest(store, attempted.topic_id, attempted.partition).await? {
         Some((current, _)) if !current.is_deleted => delete_orphans(store, &Arc::new(current), keys).await,
-        _ => store.delete(&keys).await,
+        _ => delete_obsolete(store, ObsoleteObjects::of_partition(keys, attempted)).await,
     }
 }
 

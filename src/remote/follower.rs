@@ -4,10 +4,10 @@ use super::cache::Cache;
 use super::claim::load_manifest;
 use super::manifest::{Manifest, epoch_at};
 use super::read::RemoteLog;
-use super::retention::Retention;
 use super::store::{Store, StoreError, StoreErrorKind, StoreResult};
 use crate::config::remote::TopicRemoteSettings;
 use crate::log::{LocalLog, LogSeed};
+use crate::removal::{Retention, Trim};
 use crate::types::{Epoch, Millis, Offset, Partition, TopicId};
 use std::sync::Arc;
 
@@ -25,18 +25,18 @@ pub(crate) struct FollowerTask {
 }
 
 impl FollowerTask {
-    /// The offset below which local retention may delete records, because the bucket has the same ones.
-    pub async fn local_start(&self, store: &Store, local: &mut dyn LocalLog) -> StoreResult<Offset> {
+    /// The records that local retention may delete, because the bucket has the same ones.
+    pub async fn local_trim(&self, store: &Store, local: &mut dyn LocalLog) -> StoreResult<Option<Trim>> {
         let retention = Retention { ms: self.remote.local_retention_ms, bytes: self.remote.local_retention_bytes };
         let start = local.start();
         if retention.local_breach(local, self.now, (start, self.high_watermark), true)? == start {
-            return Ok(start);
+            return Ok(None);
         }
         // The leader may not have claimed the partition yet, or another cluster may own it.
-        let Some(manifest) = self.load(store).await? else { return Ok(start) };
+        let Some(manifest) = self.load(store).await? else { return Ok(None) };
         let end = retention.local_breach(local, self.now, (start, self.high_watermark.min(manifest.end)), true)?;
         let is_same_history = epoch_at(&self.epochs, end - 1) == epoch_at(&manifest.epochs, end - 1);
-        Ok(if is_same_history { end } else { start })
+        Ok(is_same_history.then(|| Trim::of_upload(end, manifest.end)))
     }
 
     /// The state with which to start again at the first segment boundary that the leader has on disk, or at the

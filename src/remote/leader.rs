@@ -3,11 +3,12 @@
 use super::cache::Cache;
 use super::claim::{Claim, delete_orphans, discard, object_name};
 use super::damage::Gap;
+use super::delete::delete_obsolete;
 use super::format::damaged;
 use super::grace::{self, GraceRules};
 use super::manifest::{Manifest, TopicInfo, encode_page};
 use super::read::RemoteLog;
-use super::retention::{Dropped, Retention, advance_start, summarize};
+use super::retention::{Dropped, advance_start, summarize};
 use super::segment::{SegmentUploader, Source, local_error};
 use super::store::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
 use crate::config::remote::TopicRemoteSettings;
@@ -16,6 +17,7 @@ use crate::log::LocalLog;
 use crate::planted::Flaw;
 use crate::record::producer::Producers;
 use crate::record::transactions::AbortedTxn;
+use crate::removal::{ObsoleteObjects, Retention, Trim};
 use crate::types::{Millis, Offset};
 use std::sync::Arc;
 
@@ -92,6 +94,10 @@ pub(crate) struct Safeguards {
     pub replaced_at: Option<Millis>,
     /// The log end offset at the election. Another replica may have compacted the records below it.
     pub inherited_end: Offset,
+    /// The longest retention among the replicas, which the bucket has for all of them.
+    pub longest_retention: Option<Retention>,
+    /// The local log has lost the records from this offset up to its start, so the bucket keeps them.
+    pub lost_from: Option<Offset>,
 }
 
 /// The size of a local log, and of its closed segments that are not uploaded.
@@ -116,8 +122,8 @@ pub(crate) struct Progress {
     /// The result of an audit: the first loss that this replica cannot repair.
     pub audit: Option<Result<(), StoreError>>,
     pub has_replaced: bool,
-    /// Local retention may delete the records below this offset.
-    pub local_start: Offset,
+    /// What local retention may delete.
+    pub local_trim: Option<Trim>,
     /// A failure that did not stop the task.
     pub warning: Option<StoreError>,
 }
@@ -165,7 +171,8 @@ impl LeaderTask {
         let local_retention =
             Retention { ms: self.remote.local_retention_ms, bytes: self.remote.local_retention_bytes };
         if Flaw::LocalDeletedBeforeUpload.is_planted() && self.mode == Mode::Tiered {
-            progress.local_start = local_retention.local_breach(local, self.now, (0, self.stable), true)?;
+            let start = local_retention.local_breach(local, self.now, (0, self.stable), true)?;
+            progress.local_trim = Some(Trim::of_upload(start, self.stable));
         }
         let (mut next, mut dropped) = match self.drop_segments(&remote, &stored, local, replaces).await {
             // A lost page must not stop the uploads, or the disk would fill.
@@ -194,11 +201,11 @@ impl LeaderTask {
         if let Err(error) = self.delete(store, &claim.manifest, dropped, progress).await {
             progress.warning = Some(error);
         }
-        if self.mode == Mode::Tiered {
-            let range = (progress.local_start.max(local.start()), claim.manifest.end.min(self.high_watermark));
+        if self.mode == Mode::Tiered && progress.local_trim.is_none() {
+            let range = (local.start(), claim.manifest.end.min(self.high_watermark));
             // The manifest is written, so this failure must not lose the claim.
             match local_retention.local_breach(local, self.now, range, true) {
-                Ok(start) => progress.local_start = start,
+                Ok(start) => progress.local_trim = Some(Trim::of_upload(start, claim.manifest.end)),
                 Err(error) => progress.warning = Some(error),
             }
         }
@@ -267,7 +274,8 @@ impl LeaderTask {
                     && local.cleaned_to().max(self.safeguards.inherited_end) > stored.end;
                 let Safeguards { is_rewrite_due, rewrite_limit, .. } = self.safeguards;
                 let is_wasteful = stored.bytes() > covered * if is_rewrite_due { 1 } else { REWRITE_RATIO };
-                is_stale || (is_wasteful && rewrite_limit.is_none_or(|limit| local.cleaned_to() <= limit))
+                let is_whole = self.safeguards.lost_from.is_none();
+                is_stale || (is_wasteful && is_whole && rewrite_limit.is_none_or(|limit| local.cleaned_to() <= limit))
             }
             Mode::Tiered | Mode::Backup => false,
         })
@@ -303,10 +311,10 @@ impl LeaderTask {
         }
         let mut start = stored.start.max(self.wanted_start);
         if self.mode != Mode::Tiered || !stored.is_tiered {
-            start = start.max(local.start());
+            start = start.max(self.safeguards.lost_from.unwrap_or(local.start()));
         }
         if self.mode == Mode::Tiered && self.topic.delete && !self.safeguards.keeps_objects {
-            let total = Retention::of(&self.topic);
+            let total = self.safeguards.longest_retention.unwrap_or(Retention::of(&self.topic));
             start = total.log_start((remote, stored), local, self.now, (start, self.high_watermark)).await?;
         }
         // Local retention stops at the manifest's end, so this replica may have used another store meanwhile.
@@ -440,7 +448,7 @@ impl LeaderTask {
             let (segments, bytes) =
                 (dropped.removed.len() as u64, dropped.removed.iter().map(|segment| segment.bytes).sum());
             (progress.deletions, progress.undeleted) = (segments, (segments, bytes));
-            store.delete(&dropped.keys).await?;
+            delete_obsolete(store, ObsoleteObjects::of_partition(dropped.keys, &**manifest)).await?;
             progress.undeleted = (0, 0);
         }
         if self.checks_orphans {

@@ -16,6 +16,7 @@
 mod cache;
 mod claim;
 mod damage;
+mod delete;
 pub(crate) mod erasure;
 mod follower;
 pub(crate) mod format;
@@ -29,7 +30,6 @@ mod rollback;
 mod segment;
 mod store;
 pub(crate) use grace::{GraceRules, with_grace_copies};
-pub(crate) use retention::Retention;
 
 #[cfg(test)]
 mod tests;
@@ -45,6 +45,7 @@ pub use store::{
 pub(crate) use cache::Cache;
 pub(crate) use claim::{Claim, ClaimRequest, Claimed, OpenTransaction, adopt, load_manifest, mark_deleted, version_in};
 pub(crate) use damage::{Gap, add_lost_end, lacks_manifest, load_or_rebuild};
+pub(crate) use delete::delete_obsolete;
 pub(crate) use follower::FollowerTask;
 pub(crate) use join::join_all;
 pub(crate) use leader::{Backlog, LeaderTask, Mode, Progress, Safeguards};

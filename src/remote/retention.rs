@@ -4,16 +4,9 @@ use super::manifest::{Manifest, PageSummary, RemoteSegment};
 use super::read::RemoteLog;
 use super::segment::local_error;
 use super::store::StoreResult;
-use crate::config::TopicSettings;
 use crate::log::LocalLog;
+use crate::removal::Retention;
 use crate::types::{Millis, Offset};
-
-/// A limit on age and on size; -1 for none.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Retention {
-    pub ms: i64,
-    pub bytes: i64,
-}
 
 /// Objects that a manifest no longer refers to.
 #[derive(Debug, Default)]
@@ -23,36 +16,6 @@ pub(super) struct Dropped {
 }
 
 impl Retention {
-    pub const UNLIMITED: Retention = Retention { ms: -1, bytes: -1 };
-
-    /// The total retention of a topic.
-    pub fn of(topic: &TopicSettings) -> Retention {
-        if topic.delete {
-            Retention { ms: topic.retention_ms, bytes: topic.retention_bytes }
-        } else {
-            Retention::UNLIMITED
-        }
-    }
-
-    /// Whether it can remove records that `other` keeps.
-    pub fn is_shorter_than(self, other: Retention) -> bool {
-        self.shortest(Some(other)) != other
-    }
-
-    pub fn shortest(self, other: Option<Retention>) -> Retention {
-        self.combine(other.unwrap_or(self), u64::min)
-    }
-
-    pub(super) fn longest(self, other: Retention) -> Retention {
-        self.combine(other, u64::max)
-    }
-
-    /// As an unsigned number, -1 is the longest limit.
-    fn combine(self, other: Retention, choose: fn(u64, u64) -> u64) -> Retention {
-        let choose = |a: i64, b: i64| choose(a.cast_unsigned(), b.cast_unsigned()).cast_signed();
-        Retention { ms: choose(self.ms, other.ms), bytes: choose(self.bytes, other.bytes) }
-    }
-
     /// The number of leading `segments` that breach this limit.
     pub(super) fn expired_count(self, segments: &[RemoteSegment], now: Millis) -> usize {
         let mut later_bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();

@@ -4,6 +4,7 @@
 
 use super::cache::Cache;
 use super::claim::{Claim, object_name};
+use super::delete::delete_obsolete;
 use super::format::damaged;
 use super::manifest::{Manifest, RemoteSegment, epoch_at};
 use super::read::RemoteLog;
@@ -13,6 +14,7 @@ use crate::log::LogSeed;
 use crate::record::BatchHeader;
 use crate::record::producer::Producers;
 use crate::record::transactions::AbortedTxn;
+use crate::removal::ObsoleteObjects;
 use crate::types::{Epoch, Millis, Offset, ProducerId};
 use std::ops::Range;
 use std::sync::Arc;
@@ -45,10 +47,8 @@ impl TruncationTask {
         }
         self.abort_open_transactions(&mut next);
         let claim = if next == *stored { claim } else { claim.commit(store, next).await? };
-        if !dropped.is_empty() {
-            // If this fails, the check for orphans finds them.
-            let _ = store.delete(&dropped).await;
-        }
+        // If this fails, the check for orphans finds them.
+        let _ = delete_obsolete(store, ObsoleteObjects::of_partition(dropped, &*claim.manifest)).await;
         let manifest = Arc::clone(&claim.manifest);
         if !self.needs_restart(&manifest) {
             return Ok((claim, None));

@@ -205,6 +205,11 @@ impl Follower {
         if now < self.not_before { None } else { self.current_position() }
     }
 
+    /// Makes the leader answer the next fetch even if it has no records, by forgetting its high watermark.
+    pub(crate) fn request_answer(&mut self) {
+        self.leader_high_watermark = -1;
+    }
+
     /// Pauses fetching until `until` or a leader change.
     pub fn pause_until(&mut self, until: Millis) {
         self.not_before = self.not_before.max(until);

@@ -3,10 +3,10 @@
 use super::{RemoteJob, SourceRequest};
 use crate::error::ErrorCode;
 use crate::event::{CloseKind, Level, LogName, Peer, PeerChannel, StorageQuery, Tombstones, ZkRequest};
-use crate::log::LogSeed;
+use crate::log::{DirEpoch, LogSeed};
 use crate::record::Codec;
 use crate::record::job::RecordJob;
-use crate::removal::{Deletion, Removal};
+use crate::removal::{Cleanup, Removal, Trim};
 use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset};
 use crate::wire::Chunk;
 use std::borrow::Cow;
@@ -78,7 +78,20 @@ pub enum Effect<'a> {
     /// Delete a log and its files.
     Delete {
         log: LogId,
-        reason: Deletion,
+        removal: Removal,
+    },
+    /// Keep the checkpoint entries which show that a log has lost records, even at a clean shutdown.
+    KeepLoss {
+        log: LogId,
+    },
+    /// The loss is repaired or accepted.
+    ForgetLoss {
+        log: LogId,
+    },
+    /// Store a log directory's epoch. `Input::DirHealth` has it once it is durable.
+    SaveDirEpoch {
+        dir: usize,
+        epoch: DirEpoch,
     },
     /// Change a log's settings, effective immediately.
     Configure {
@@ -101,21 +114,18 @@ pub enum Effect<'a> {
         log: LogId,
         generation: u32,
     },
-    /// Durably advance the log start offset to `start` (DeleteRecords). Completed by `Input::Trimmed`.
+    /// Durably advance the log start offset. Completed by `Input::Trimmed`.
     Trim {
         log: LogId,
         generation: u32,
-        /// The new log start offset.
-        start: Offset,
-        reason: Deletion,
+        trim: Trim,
     },
-    /// Apply retention and compaction below `upto`. Completed by `Input::Trimmed` if the log start offset moves.
+    /// Apply retention and compaction. Completed by `Input::Trimmed` if the log start offset moves.
     Retain {
         log: LogId,
         generation: u32,
-        /// Records at or above this offset (the high watermark) must be kept. Compaction also stops at the last
-        /// stable offset, which the log derives from it.
-        upto: Offset,
+        /// Compaction also stops at the last stable offset, which the log derives from it.
+        cleanup: Cleanup,
         /// Whether compaction may remove expired tombstones and transaction markers.
         tombstones: Tombstones,
     },

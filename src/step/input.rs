@@ -5,6 +5,7 @@ use crate::config::BrokerSettings;
 use crate::event::{Appended, DisconnectReason, Opened, Peer, PeerChannel, QueryResult, StorageError, ZkEvent};
 use crate::record::ValidationSummary;
 use crate::record::job::RecordJobResult;
+use crate::removal::LogStart;
 use crate::types::{ConnId, LogId, Millis, NodeId, Offset};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -55,6 +56,17 @@ pub enum Input<'a> {
         generation: u32,
         /// The state of the log, or the error.
         result: Result<Opened, StorageError>,
+    },
+    /// Precedes `Input::Opened` for a log that is not intact.
+    Recovered {
+        log: LogId,
+        generation: u32,
+        findings: Findings,
+    },
+    /// Why a log starts where it does. Precedes `Input::Opened` and `Input::Trimmed`, if that has changed.
+    StartReason {
+        log: LogId,
+        start: LogStart,
     },
     /// Completes `Effect::Append`: the bytes are in the page cache.
     Appended {
@@ -170,6 +182,17 @@ pub enum Input<'a> {
     Tick,
     /// Shutdown was requested: finish delayed requests and accept no new ones.
     Stop,
+}
+
+/// What a log was found to lack when it was opened.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Findings {
+    /// It ends before records that were synced.
+    pub is_short: bool,
+    /// The producer state lacks batches that are damaged.
+    pub lacks_batches: bool,
+    /// The end of those that no snapshot covers. Each may be the latest of its producer.
+    pub state_gap_end: Option<Offset>,
 }
 
 /// What only the driver knows about a connection.

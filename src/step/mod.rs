@@ -11,7 +11,7 @@ mod set_aside;
 mod source;
 
 pub use effect::{Effect, TelemetryPush};
-pub use input::{ConnectionFact, FailedLogin, Input, VerifiedFetch};
+pub use input::{ConnectionFact, FailedLogin, Findings, Input, VerifiedFetch};
 pub(crate) use remote_job::{Pool, Snapshot};
 pub use remote_job::{RemoteJob, RemoteResult};
 pub use scrub::{RepairError, ScrubCommand, ScrubEvent, ScrubProgress};

@@ -2,14 +2,14 @@
 
 use crate::event::StorageError;
 use crate::log::{Stray, StrayBatches, StrayCursor};
-use crate::removal::Deletion;
+use crate::removal::Removal;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SetAsideCommand {
     /// Answered by [`SetAsideEvent::Read`].
     Read { token: u64, dir: usize, folder: String, from: StrayCursor },
     /// A later [`SetAsideEvent::Listed`] shows the result.
-    Discard { dir: usize, folder: String, reason: Deletion },
+    Discard { dir: usize, folder: String, removal: Removal },
     /// Remove the bytes of a topic's deleted records that wait in its directories, and overwrite the write-ahead logs.
     /// Each log directory answers with [`SetAsideEvent::Erased`].
     Erase { token: u64, topic: String },

@@ -59,7 +59,12 @@ impl<D: Disk> StorageManager<D> {
         let has_deletions = !due.deleted.is_empty() || !opens.is_empty();
         let mut tasks = Vec::new();
         if due.log_starts || has_deletions || !due.advanced_starts.is_empty() {
-            tasks.push(Task::LogStarts { starts: self.log_starts(dir), advanced: due.advanced_starts });
+            let starts = self.log_starts(dir);
+            tasks.push(Task::LogStarts {
+                reasons: self.start_reasons(dir, &starts),
+                starts,
+                advanced: due.advanced_starts,
+            });
         }
         if due.recovery_points || has_deletions {
             tasks.push(Task::Checkpoint(RECOVERY_POINTS, self.recovery_points(dir)));
@@ -99,6 +104,10 @@ impl<D: Disk> StorageManager<D> {
         for error in &result.deferred_errors {
             self.disk_failed(dir, error);
         }
+        if let Some(written) = result.dir_epoch {
+            self.dir_epoch_written(dir, written);
+        }
+        self.report_set_aside(dir, result.set_aside);
         for token in result.erased {
             let error = sync_error.clone().or_else(|| result.deferred_errors.first().map(storage_error));
             self.send_set_aside_event(SetAsideEvent::Erased { token, result: error.map_or(Ok(()), Err) });
@@ -238,7 +247,13 @@ impl<D: Disk> StorageManager<D> {
     }
 
     pub(super) fn log_starts(&self, dir: usize) -> Offsets {
-        let start = |entry: &Entry<D>| entry.log.as_ref().map(Log::start).or(entry.start);
+        let start = |entry: &Entry<D>| match &entry.log {
+            // An operator may put the missing partition directory back.
+            Some(log) if entry.keeps_loss && log.end() == 0 => {
+                self.dirs[dir].log_starts.get(&checkpoint_key(&entry.name)).copied()
+            }
+            log => log.as_ref().map(Log::start).or(entry.start),
+        };
         let arriving = self.moves.future_log_starts(dir);
         self.offsets(dir, start)
             .chain(self.dirs[dir].of_unopened(&self.dirs[dir].log_starts))

@@ -2,17 +2,20 @@
 
 use super::StorageManager;
 use super::compaction::CleanRequest;
+use super::context::cx;
 use crate::change_log::Change;
 use crate::event::Tombstones;
-use crate::log::{Disk, DiskResult};
+use crate::log::{Disk, DiskResult, Log};
+use crate::removal::{Cleanup, Retention, Trim};
 use crate::step::Input;
-use crate::types::{LogId, META_LOG, Millis, Offset};
+use crate::types::{LogId, META_LOG, Millis};
 
 impl<D: Disk> StorageManager<D> {
-    pub(super) fn advance_log_start(&mut self, log: LogId, generation: u32, start: Offset) {
+    pub(super) fn advance_log_start(&mut self, log: LogId, generation: u32, trim: Trim) {
         match self.open_log(log, generation) {
             Ok((dir, open)) => {
-                let start = open.trim(start);
+                let start = open.trim(trim.start());
+                self.record_moved_start(log, start.min(trim.start()), trim.reason());
                 self.dirs[dir].due.advanced_starts.push((log, generation, start));
                 // A snapshot of the records must be on disk before the records go.
                 self.sync_if_dirty(log, generation);
@@ -21,19 +24,22 @@ impl<D: Disk> StorageManager<D> {
         }
     }
 
-    /// Applies retention and schedules compaction, both below `upto`.
-    pub(super) fn clean(&mut self, now: Millis, log: LogId, generation: u32, upto: Offset, tombstones: Tombstones) {
-        let request = CleanRequest { generation, upto, tombstones };
+    /// Applies retention and schedules compaction.
+    pub(super) fn clean(&mut self, now: Millis, log: LogId, generation: u32, cleanup: Cleanup, tombstones: Tombstones) {
+        let request = CleanRequest { generation, cleanup, tombstones };
         if self.cleaner.postpone_retention(now, log, request) {
             return;
         }
         let Ok((dir, _)) = self.open_log(log, generation) else { return };
         let cleaned = self.dirs[dir].mark_in_use().and_then(|()| {
-            self.apply_retention(now, log, generation, upto)?;
+            self.apply_retention(now, log, generation, cleanup)?;
             self.queue_compaction(now, log, request)
         });
         if let Err(error) = cleaned {
             return self.disk_failed(dir, &error);
+        }
+        if let Some(offset) = self.log_mut(log).and_then(Log::take_new_gap) {
+            self.scrubber.suspect_damage(cx!(self), log, offset..offset + 1);
         }
         // A quiet log, or one that acknowledges from the page cache, may never ask for a sync. But a deleted file keeps
         // its space while it waits for one.
@@ -44,11 +50,11 @@ impl<D: Disk> StorageManager<D> {
         }
     }
 
-    fn apply_retention(&mut self, now: Millis, log: LogId, generation: u32, upto: Offset) -> DiskResult<()> {
+    fn apply_retention(&mut self, now: Millis, log: LogId, generation: u32, cleanup: Cleanup) -> DiskResult<()> {
         let clock = self.record_clock;
         let Ok((dir, open)) = self.open_log(log, generation) else { return Ok(()) };
         let (old_start, old_bytes) = (open.start(), open.size_bytes());
-        let Some(start) = open.retain(now, clock, upto)? else { return Ok(()) };
+        let Some(start) = open.retain(now, clock, cleanup.upto())? else { return Ok(()) };
         let (name, bytes) = (open.name().clone(), open.size_bytes());
         // Deletion by size never takes a log below `retention.bytes`.
         let reason = match u64::try_from(open.config().retention_bytes) {
@@ -59,6 +65,10 @@ impl<D: Disk> StorageManager<D> {
             Ok(limit) if bytes >= limit => "retention.bytes",
             _ => "retention.ms",
         };
+        if start > old_start {
+            let applied = Retention { ms: open.config().retention_ms, bytes: open.config().retention_bytes };
+            self.record_moved_start(log, start, cleanup.start_reason(applied));
+        }
         self.dirs[dir].due.advanced_starts.push((log, generation, start));
         self.changes.record(now, Change::info("segments deleted", &name.dir_name(), reason), |line| {
             let line = line.field("topic", &name.topic).field("partition", name.partition);

@@ -15,6 +15,7 @@ use crate::config::BrokerSettings;
 use crate::event::{Level, Tombstones};
 use crate::log::compact::{PendingSwap, Round};
 use crate::log::{Compacted, Disk, DiskError, DiskErrorKind, DiskResult};
+use crate::removal::Cleanup;
 use crate::step::{Effect, Input};
 use crate::types::{LogId, Millis, Offset};
 use std::collections::{BTreeMap, VecDeque};
@@ -31,7 +32,7 @@ const BURST_MS: f64 = 100.0;
 #[derive(Clone, Copy)]
 pub(super) struct CleanRequest {
     pub generation: u32,
-    pub upto: Offset,
+    pub cleanup: Cleanup,
     pub tombstones: Tombstones,
 }
 
@@ -256,7 +257,7 @@ impl<D: Disk> StorageManager<D> {
             return Ok(());
         }
         let (synced, closed) = (open.recovery_point(), open.closed_end());
-        if open.segments_to_compact(clock, request.upto)? > 0 {
+        if open.segments_to_compact(clock, request.cleanup.upto())? > 0 {
             self.cleaner.awaiting_sync.remove(&log);
             self.cleaner.queued.insert(log, (request, now));
             self.cleaner.queue.push_back(log);
@@ -317,7 +318,7 @@ impl<D: Disk> StorageManager<D> {
         let Some((request, queued_at)) = self.cleaner.queued.remove(&log) else { return true };
         let (clock, generation, limits) = (self.record_clock, request.generation, self.cleaner.limits);
         let Ok((dir, open)) = self.open_log(log, generation) else { return true };
-        let (dir_name, planned) = (open.name().dir_name(), open.compaction_plan(clock, request.upto));
+        let (dir_name, planned) = (open.name().dir_name(), open.compaction_plan(clock, request.cleanup.upto()));
         // A round of a deleted log with the same name would use the same files.
         let is_busy = self.moves.is_busy(&self.busy, log)
             || self.cleaner.running.values().any(|other| other.dir_name == dir_name);
@@ -503,8 +504,8 @@ impl<D: Disk> StorageManager<D> {
         self.busy.remove(&log);
         self.moves.start_deferred(cx!(self), log);
         if is_retention_postponed {
-            let CleanRequest { generation, upto, tombstones } = request;
-            self.change_or_hold(now, Effect::Retain { log, generation, upto, tombstones });
+            let CleanRequest { generation, cleanup, tombstones } = request;
+            self.change_or_hold(now, Effect::Retain { log, generation, cleanup, tombstones });
         }
         if may_continue {
             self.requeue(now, log, request);

@@ -9,11 +9,12 @@ use super::context::cx;
 use super::flush::Task;
 use super::job::{Outcome, Work, Worker};
 use super::{StorageManager, checkpoint_key};
-use crate::event::LogName;
-use crate::log::has_records;
+use crate::event::{Level, LogName};
 use crate::log::{Disk, DiskErrorKind, DiskResult, is_same_topic, move_away, topic_id_of};
-use crate::types::TopicId;
+use crate::log::{WholeLog, has_records};
+use crate::removal::Removal;
 use crate::types::{LogId, Millis};
+use crate::types::{Offset, TopicId};
 
 /// Removes a directory that no log uses. The next startup retries whatever fails.
 pub(super) struct DirRemoval<D: Disk> {
@@ -49,25 +50,46 @@ pub(super) struct DiscardJob<D: Disk> {
     disk: D,
     dir: usize,
     name: LogName,
+    kept: Option<WholeLog>,
 }
 
 impl<D: Disk> DiscardJob<D> {
     pub fn run(self) -> Outcome<D> {
         let name = self.name.dir_name();
+        let mut warning = None;
         let renamed = topic_id_of(&self.disk, &name).and_then(|id| {
             // A full disk may have left a directory with neither an ID nor records.
             let is_empty = || id.is_none() && has_records(&self.disk, &name) == Ok(false);
             if !is_same_topic(id.unwrap_or(TopicId::ZERO), self.name.topic_id) && !is_empty() {
                 return Ok(None);
             }
+            if let Some(kept) = self.kept {
+                warning = kept.set_aside(&self.disk, &self.name)?;
+            }
             let renamed = move_away(&self.disk, &self.name)?;
             self.disk.sync_dir("").map(|()| Some(renamed))
         });
-        Outcome::Discarded { dir: self.dir, name, renamed }
+        Outcome::Discarded { dir: self.dir, name, renamed, warning }
     }
 }
 
 impl<D: Disk> StorageManager<D> {
+    /// Notes whether a log that is about to be deleted must be set aside first.
+    pub(super) fn prepare_deletion(&mut self, now: Millis, log: LogId, removal: Removal) {
+        let Some(entry) = self.entry(log) else { return };
+        let name = entry.name.dir_name();
+        let start = entry.start.unwrap_or(0);
+        self.report(Level::Debug, format!("{name}: deleting the log, because {removal}"));
+        self.note_removal(now, name, start, removal);
+    }
+
+    fn note_removal(&mut self, now: Millis, name: String, start: Offset, removal: Removal) {
+        match removal.cause() {
+            Some(cause) => self.setting_aside.insert(name, WholeLog { cause, start, now }),
+            None => self.setting_aside.remove(&name),
+        };
+    }
+
     pub(super) fn delete(&mut self, log: LogId) {
         self.moves.abandon_future_log(cx!(self), log);
         let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::take) else {
@@ -88,7 +110,7 @@ impl<D: Disk> StorageManager<D> {
         match entry.log {
             Some(open) => {
                 self.deleting.insert(name.clone(), Vec::new());
-                dir.tasks.push(Task::Delete(name, Box::new(open)));
+                dir.tasks.push(Task::Delete(Box::new(open), self.setting_aside.remove(&name)));
             }
             // The deletion continues when the job is done.
             None if entry.in_job => _ = self.deleting.insert(name, Vec::new()),
@@ -98,7 +120,7 @@ impl<D: Disk> StorageManager<D> {
     }
 
     /// Deletes a partition directory that the node has not opened. Returns false if a log has its name.
-    pub(super) fn discard_unopened(&mut self, dir: usize, name: LogName) -> bool {
+    pub(super) fn discard_unopened(&mut self, now: Millis, dir: usize, name: LogName, removal: Removal) -> bool {
         let (key, folder) = (checkpoint_key(&name), name.dir_name());
         if self.deleting.contains_key(&folder)
             || self.entries.iter().flatten().any(|entry| checkpoint_key(&entry.name) == key)
@@ -108,7 +130,9 @@ impl<D: Disk> StorageManager<D> {
         let state = &mut self.dirs[dir];
         state.unopened.remove(&folder);
         state.log_count = state.log_count.saturating_sub(1);
+        let start = state.log_starts.get(&key).copied().unwrap_or(0);
         state.mark_stale(key);
+        self.note_removal(now, folder, start, removal);
         self.discard(dir, name);
         true
     }
@@ -116,7 +140,8 @@ impl<D: Disk> StorageManager<D> {
     /// Deletes a log that could not be opened.
     pub(super) fn discard(&mut self, dir: usize, name: LogName) {
         self.deleting.entry(name.dir_name()).or_default();
-        let job = DiscardJob { disk: self.dirs[dir].disk.clone(), dir, name };
+        let kept = self.setting_aside.remove(&name.dir_name());
+        let job = DiscardJob { disk: self.dirs[dir].disk.clone(), dir, name, kept };
         self.spawn(Worker::Recovery(dir), Work::Discard(job));
     }
 

@@ -15,7 +15,8 @@ use crate::log::checkpoint::{
     CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LastRun, MetaProperties, Offsets, RECOVERY_POINTS,
     read_last_run, read_offsets, remove_clean_shutdown, write_clean_shutdown_of, write_offsets,
 };
-use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, is_deleted_dir, parse_dir_name};
+use crate::log::start_reasons::{self, StartReasons};
+use crate::log::{DirEpoch, Disk, DiskErrorKind, DiskFile, DiskResult, is_deleted_dir, parse_dir_name};
 use crate::types::Partition;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -42,6 +43,11 @@ pub struct LogDir<D: Disk> {
     pub(super) recovery_points: Offsets,
     /// As of startup.
     pub(super) log_starts: Offsets,
+    /// As of startup.
+    pub(super) start_reasons: StartReasons,
+    /// As it was found, and then as the node wants it stored.
+    pub(super) epoch: Option<DirEpoch>,
+    pub(super) is_epoch_due: bool,
     /// The offset up to which each log is compacted.
     pub(super) cleaner_offsets: Offsets,
     /// As last written. Only logs with several replicas have one.
@@ -143,6 +149,7 @@ impl<D: Disk> LogDir<D> {
         let is_current = stale.is_empty() || write_offsets(&disk, RECOVERY_POINTS, &recovery_points).is_ok();
         let remove = if is_current { DirRemoval::with_directory } else { DirRemoval::files_only };
         let unopened: BTreeSet<String> = names.into_iter().filter(|name| parse_dir_name(name).is_some()).collect();
+        let log_starts = read_offsets(&disk, LOG_STARTS)?;
         Ok(LogDir {
             path,
             online: true,
@@ -153,7 +160,10 @@ impl<D: Disk> LogDir<D> {
             gathering: Gathering::default(),
             log_checkpoints: CheckpointQueue::default(),
             recovery_points,
-            log_starts: read_offsets(&disk, LOG_STARTS)?,
+            start_reasons: start_reasons::read(&disk, &log_starts)?,
+            log_starts,
+            epoch: DirEpoch::read(&disk)?,
+            is_epoch_due: false,
             cleaner_offsets: read_offsets(&disk, CLEANED)?,
             high_watermarks: read_offsets(&disk, HIGH_WATERMARKS)?,
             log_count: unopened.len(),
@@ -216,6 +226,7 @@ impl<D: Disk> LogDir<D> {
 
     /// Drops a log's checkpoint entries, so that a later log of the same name does not inherit them.
     pub(super) fn forget(&mut self, key: &(String, Partition)) {
+        self.start_reasons.remove(key);
         let maps = [&mut self.recovery_points, &mut self.log_starts, &mut self.cleaner_offsets];
         if maps.map(|offsets| offsets.remove(key)).iter().any(Option::is_some) {
             self.stale.insert(key.clone());

@@ -16,11 +16,12 @@ use super::truncate::TruncatedLog;
 use super::wal::{Limits, Load, Request, RoundReport, WriteAheadLog, sync_tails};
 use super::write::WriteJob;
 use crate::log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, RECOVERY_POINTS, write_offsets};
-use crate::log::synced_end;
+use crate::log::start_reasons::{self, StartReasons};
 use crate::log::{
     DeferredIo, DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs, TailAppend,
     UnsyncedTail,
 };
+use crate::log::{DirEpoch, WholeLog, synced_end};
 use crate::planted::Flaw;
 use crate::types::{LogId, Offset};
 use std::collections::BTreeSet;
@@ -68,8 +69,10 @@ pub(super) enum Task<D: Disk> {
     /// Replace the log start checkpoint, and report the starts in `advanced` as durable.
     LogStarts {
         starts: Offsets,
+        reasons: StartReasons,
         advanced: Vec<LogOffset>,
     },
+    DirEpoch(DirEpoch),
     /// Replace another checkpoint file.
     Checkpoint(&'static str, Offsets),
     /// Report that the checkpoints no longer mention the deleted log of this name.
@@ -77,7 +80,7 @@ pub(super) enum Task<D: Disk> {
     /// Drop the write of a deleted log, or wait for it. Run later, it could create files in a new log of the same name.
     CancelWrite(SharedJob<WriteJob<D>>),
     /// Rename a deleted log's directory. The flusher does it so that no sync of the log is in progress.
-    Delete(String, Box<Log<D>>),
+    Delete(Box<Log<D>>, Option<WholeLog>),
     /// Hand a log back for its truncation once the checkpoints of this round are written.
     Truncate(Box<TruncatedLog<D>>),
     /// Report that the checkpoints of this round are written, which a future log waits for.
@@ -98,11 +101,13 @@ pub(super) struct Flusher<D: Disk> {
     wal: WriteAheadLog<D::File>,
     failure: Option<DiskError>,
     costs: SyncCosts,
+    /// As last written.
+    start_reasons: Option<StartReasons>,
 }
 
 impl<D: Disk> Flusher<D> {
     pub fn new() -> Self {
-        Flusher { wal: WriteAheadLog::default(), failure: None, costs: SyncCosts::default() }
+        Flusher { wal: WriteAheadLog::default(), failure: None, costs: SyncCosts::default(), start_reasons: None }
     }
 
     /// Empties and removes the write-ahead log, after the last round.
@@ -160,6 +165,9 @@ pub(super) struct FlushResult<D: Disk> {
     /// Only the checkpoints were not written, so `advanced_starts` and `released` do not count.
     pub checkpoint_failure: Option<DiskError>,
     pub has_recorded_recovery_points: bool,
+    pub dir_epoch: Option<DiskResult<DirEpoch>>,
+    /// A line for each deleted log that was set aside.
+    pub set_aside: Vec<String>,
 }
 
 impl<D: Disk> FlushJob<D> {
@@ -193,12 +201,15 @@ impl<D: Disk> FlushJob<D> {
             failure: flusher.failure.clone(),
             checkpoint_failure: None,
             has_recorded_recovery_points: false,
+            dir_epoch: None,
+            set_aside: Vec::new(),
         };
         let mut dirty_set =
             DirtySet { files: Vec::new(), dirs: Vec::new(), epochs: Vec::new(), tails: Vec::new(), everything: false };
         let (mut appends, mut cancelled, mut requests) = (Vec::new(), BTreeSet::new(), Vec::new());
         let (mut log_starts, mut checkpoints) = (None, Vec::new());
         let mut deletions = Vec::new();
+        let mut dir_epoch = None;
         if result.failure.is_none() {
             result.failure = self.in_use.ensure(disk).err();
         }
@@ -242,9 +253,10 @@ impl<D: Disk> FlushJob<D> {
                     result.erased.push(token);
                 }
                 Task::SyncEverything => dirty_set.everything = true,
-                Task::LogStarts { starts, advanced } => {
+                Task::DirEpoch(epoch) => dir_epoch = Some(epoch),
+                Task::LogStarts { starts, reasons, advanced } => {
                     result.advanced_starts.extend(advanced);
-                    log_starts = Some(starts);
+                    log_starts = Some((starts, reasons));
                 }
                 Task::Checkpoint(name, offsets) => {
                     // The latest version of a file replaces the earlier ones.
@@ -256,7 +268,7 @@ impl<D: Disk> FlushJob<D> {
                     result.released.push(name);
                 }
                 Task::CancelWrite(write) => write.cancel(),
-                Task::Delete(name, log) => deletions.push((name, log)),
+                Task::Delete(log, kept) => deletions.push((log, kept)),
                 Task::Truncate(log) => result.truncations.push(*log),
                 Task::Promote { log, id } => result.promotions.push((log, id)),
                 Task::Open(job) => result.opens.push(*job),
@@ -283,20 +295,30 @@ impl<D: Disk> FlushJob<D> {
             result.renamed.iter().for_each(|(name, _)| flusher.wal.discard(name));
         }
         if result.failure.is_none() {
-            let starts = log_starts.map(|starts| (LOG_STARTS, starts));
-            let mut files = starts.iter().chain(&checkpoints);
-            let write = |name: &str, offsets: &Offsets| loop {
-                match write_offsets(disk, name, offsets) {
+            let write = |replace: &dyn Fn() -> DiskResult<()>| loop {
+                match replace() {
                     Err(error) if frees_space && release_part(disk, &error) => {}
                     written => break written,
                 }
             };
-            result.checkpoint_failure = files.try_for_each(|(name, offsets)| write(name, offsets)).err();
+            let (starts, reasons) = log_starts.unzip();
+            let mut written = Ok(());
+            if let Some(reasons) = reasons.filter(|reasons| flusher.start_reasons.as_ref() != Some(reasons)) {
+                written = write(&|| start_reasons::write(disk, &reasons));
+                flusher.start_reasons = written.is_ok().then_some(reasons);
+            }
+            for (name, offsets) in starts.map(|starts| (LOG_STARTS, starts)).iter().chain(&checkpoints) {
+                written = written.and_then(|()| write(&|| write_offsets(disk, name, offsets)));
+            }
+            result.checkpoint_failure = written.err();
+            result.dir_epoch = dir_epoch.map(|epoch| epoch.write(disk).map(|()| epoch));
             result.has_recorded_recovery_points =
                 result.checkpoint_failure.is_none() && checkpoints.iter().any(|(name, _)| *name == RECOVERY_POINTS);
         }
         // Writing a checkpoint syncs the log directory, so its IO errors are reported only once as well.
-        let checkpoint_error = result.checkpoint_failure.clone().filter(|error| error.kind == DiskErrorKind::Io);
+        let epoch_error = result.dir_epoch.as_ref().and_then(|written| written.as_ref().err());
+        let checkpoint_error =
+            result.checkpoint_failure.iter().chain(epoch_error).find(|error| error.kind == DiskErrorKind::Io).cloned();
         flusher.failure = result.failure.clone().or(checkpoint_error);
         result.elapsed_us = disk.elapsed_us() - started;
         result.probe = (has_probe && flusher.failure.is_none()).then(|| Probe::run(disk));
@@ -318,11 +340,16 @@ impl<D: Disk> FlushResult<D> {
     }
 
     /// Renames the directories of deleted logs, and makes that durable with one sync.
-    fn rename_deleted(&mut self, disk: &D, logs: Vec<(String, Box<Log<D>>)>) {
-        let names: Vec<String> = logs.iter().map(|(name, _)| name.clone()).collect();
+    fn rename_deleted(&mut self, disk: &D, logs: Vec<(Box<Log<D>>, Option<WholeLog>)>) {
+        let names: Vec<String> = logs.iter().map(|(log, _)| log.name().dir_name()).collect();
         if self.failure.is_none() {
-            let renamed: DiskResult<Vec<_>> =
-                logs.into_iter().map(|(name, log)| Ok((name, log.move_away()?))).collect();
+            let rename = |(log, kept): (Box<Log<D>>, Option<WholeLog>)| {
+                if let Some(kept) = kept {
+                    self.set_aside.extend(kept.set_aside(disk, log.name())?);
+                }
+                Ok((log.name().dir_name(), log.move_away()?))
+            };
+            let renamed: DiskResult<Vec<_>> = logs.into_iter().map(rename).collect();
             match renamed.and_then(|renamed| disk.sync_dir("").map(|()| renamed)) {
                 Ok(renamed) => self.renamed = renamed,
                 Err(error) => self.failure = Some(error),

@@ -175,18 +175,18 @@ impl<D: Disk> StorageManager<D> {
     /// Carries out an effect other than an append or a sync, in order with the job of its log.
     pub(super) fn change_or_hold<'a>(&mut self, now: Millis, effect: Effect<'a>) -> Option<Effect<'a>> {
         let (log, effect): (LogId, Effect<'static>) = match effect {
-            Effect::Retain { log, generation, upto, tombstones } => {
-                self.after_writes(now, log, Held::Retain(CleanRequest { generation, upto, tombstones }));
+            Effect::Retain { log, generation, cleanup, tombstones } => {
+                self.after_writes(now, log, Held::Retain(CleanRequest { generation, cleanup, tombstones }));
                 return None;
             }
-            Effect::Delete { log, reason } => {
-                self.report_deletion(log, "all records", reason);
+            Effect::Delete { log, removal } => {
+                self.prepare_deletion(now, log, removal);
                 if !(self.uses_writers && self.delete_after_promotion(log)) {
                     self.delete_at_once(now, log);
                 }
                 return None;
             }
-            Effect::Trim { log, generation, start, reason } => (log, Effect::Trim { log, generation, start, reason }),
+            Effect::Trim { log, generation, trim } => (log, Effect::Trim { log, generation, trim }),
             Effect::SaveEpochs { log, generation, epochs } => (log, Effect::SaveEpochs { log, generation, epochs }),
             Effect::SaveProducers { log, generation, offset, bytes } => {
                 (log, Effect::SaveProducers { log, generation, offset, bytes })
@@ -261,9 +261,9 @@ impl<D: Disk> StorageManager<D> {
             Held::Sync { generation } => self.sync(log, generation),
             Held::SyncIfDirty { generation } => self.sync_if_dirty(log, generation),
             Held::Effect(effect) => _ = self.change_log(now, *effect),
-            Held::Retain(CleanRequest { generation, upto, tombstones }) => {
-                self.roll_before_cleaning(now, log, generation, upto);
-                let effect = Effect::Retain { log, generation, upto, tombstones };
+            Held::Retain(CleanRequest { generation, cleanup, tombstones }) => {
+                self.roll_before_cleaning(now, log, generation, cleanup.upto());
+                let effect = Effect::Retain { log, generation, cleanup, tombstones };
                 self.run_or_hold(now, log, Held::Effect(Box::new(effect)));
             }
             Held::Snapshot { generation, offset, bytes } => {

@@ -194,6 +194,8 @@ pub(super) enum Outcome<D: Disk> {
         dir: usize,
         name: String,
         renamed: DiskResult<Option<String>>,
+        /// The log was set aside.
+        warning: Option<String>,
     },
     Processed {
         token: u64,

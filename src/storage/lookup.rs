@@ -7,6 +7,7 @@ use super::query::LocateQuery;
 use super::{StorageManager, storage_error};
 use crate::event::{DirUse, QueryResult, Read, StorageError, StorageQuery, Tombstones};
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, FoundRecord, Log, RecordSearch};
+use crate::removal::Cleanup;
 use crate::step::{Effect, Input};
 use crate::types::{LogId, Millis, Offset};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -38,7 +39,7 @@ pub(super) enum Lookup<D: Disk> {
     /// Performs an [`Effect::FindRecord`], and sets `found`.
     Record { token: u64, search: RecordSearch, snapshot: Snapshot<D>, found: DiskResult<Option<FoundRecord>> },
     /// Loads the indexes that an [`Effect::Retain`] needs.
-    Cleanup { snapshot: Snapshot<D>, clock: Millis, upto: Offset, tombstones: Tombstones },
+    Cleanup { snapshot: Snapshot<D>, clock: Millis, cleanup: Cleanup, tombstones: Tombstones },
     /// Fills in the size of the file system of each of the first directories.
     Space { token: u64, dirs: Vec<DirUse>, disks: Vec<D> },
 }
@@ -154,7 +155,7 @@ impl<D: Disk> StorageManager<D> {
         &mut self,
         id: LogId,
         generation: u32,
-        upto: Offset,
+        cleanup: Cleanup,
         tombstones: Tombstones,
     ) -> bool {
         let clock = self.record_clock;
@@ -163,7 +164,7 @@ impl<D: Disk> StorageManager<D> {
             return false;
         }
         let Ok(snapshot) = self.read_snapshot(id, 0) else { return false };
-        self.start_lookup(Lookup::Cleanup { snapshot, clock, upto, tombstones });
+        self.start_lookup(Lookup::Cleanup { snapshot, clock, cleanup, tombstones });
         true
     }
 
@@ -207,10 +208,10 @@ impl<D: Disk> StorageManager<D> {
                 let result = adopted.and_then(|()| found.map_err(|error| storage_error(&error)));
                 self.out.inputs.push(Input::FoundRecord { token, result });
             }
-            Lookup::Cleanup { snapshot, upto, tombstones, .. } => {
+            Lookup::Cleanup { snapshot, cleanup, tombstones, .. } => {
                 if self.adopt_indexes(&snapshot).is_ok() {
                     let (log, generation) = (snapshot.id, snapshot.generation);
-                    self.change_or_hold(now, Effect::Retain { log, generation, upto, tombstones });
+                    self.change_or_hold(now, Effect::Retain { log, generation, cleanup, tombstones });
                 }
             }
             Lookup::Space { token, dirs, .. } => self.answer(token, QueryResult::Dirs(dirs)),

@@ -26,6 +26,7 @@ mod hold;
 mod job;
 mod log_checkpoints;
 mod lookup;
+mod loss;
 mod monitoring;
 mod moves;
 mod open;
@@ -38,6 +39,7 @@ mod routing;
 mod scrub;
 mod set_aside;
 mod shutdown;
+mod start_reasons;
 mod strays;
 mod sweep;
 #[cfg(test)]
@@ -58,8 +60,8 @@ use crate::change_log::ChangeLog;
 use crate::config::BrokerSettings;
 use crate::config::internal::InternalSettings;
 use crate::event::{Level, LogName, Opened, QueryResult, StorageError};
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation};
-use crate::removal::{Cause, Deletion};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation, WholeLog};
+use crate::removal::{Cause, LogStart};
 use crate::step::{Effect, Input};
 use crate::types::{FileRange, LogId, Millis, Offset, Partition};
 use context::cx;
@@ -99,6 +101,8 @@ pub struct StorageManager<D: Disk> {
     deleting: BTreeMap<String, Vec<OpenRequest>>,
     /// The emptied directory of each deleted log, by its former name. It is removed once no checkpoint mentions the log.
     emptied: BTreeMap<String, String>,
+    /// The logs that are set aside before their deletion, by name.
+    setting_aside: BTreeMap<String, WholeLog>,
     /// The metadata is at least as new as the logs, so a directory with another topic ID belongs to no live topic.
     metadata_is_current: bool,
     /// Number of recovered logs that wait for their first sync.
@@ -149,12 +153,16 @@ struct Entry<D: Disk> {
     log: Option<Log<D>>,
     /// The checkpointed log start offset. The log is reopened with it, and the checkpoint keeps it meanwhile.
     start: Option<Offset>,
+    /// `None` until the log has been open.
+    start_reason: Option<LogStart>,
     /// The recovery point that the checkpoint keeps while the log is not open, so that an interrupted startup does not
     /// make the next one scan the whole log.
     recovery_point: Option<Offset>,
     /// For a log that lost flushed data: its end offset, and the recovery point that proves the loss. The checkpoint
     /// keeps that recovery point until the log is written to.
     missing_range: Option<(Offset, Offset)>,
+    /// That loss is neither repaired nor accepted.
+    keeps_loss: bool,
     /// The result of recovery, withheld from the node until the recovered data is on disk.
     unsynced_recovery: Option<Box<Opened>>,
     /// A job is opening, truncating or promoting the log.
@@ -191,6 +199,7 @@ impl<D: Disk> StorageManager<D> {
             entries: Vec::new(),
             deleting: BTreeMap::new(),
             emptied: BTreeMap::new(),
+            setting_aside: BTreeMap::new(),
             metadata_is_current: false,
             awaiting_sync: 0,
             busy: BTreeSet::new(),
@@ -302,12 +311,12 @@ impl<D: Disk> StorageManager<D> {
                 self.scrubber.on_command(cx!(self), now, *command);
                 self.run_scrubber(now);
             }
-            Effect::SetAside(command) => self.on_set_aside_command(*command),
+            Effect::SetAside(command) => self.on_set_aside_command(now, *command),
             Effect::Process { token, job } => self.spawn(Worker::Validator, job::Work::Process { token, job }),
             Effect::Ask { token, question } => self.query(now, token, question),
             Effect::FindRecord { token, log, search } => self.find_record(token, log, *search),
-            Effect::Retain { log, generation, upto, tombstones }
-                if self.postpone_cleanup(log, generation, upto, tombstones) => {}
+            Effect::Retain { log, generation, cleanup, tombstones }
+                if self.postpone_cleanup(log, generation, cleanup, tombstones) => {}
             Effect::Settings { ref settings } => {
                 self.configure(settings);
                 self.run_cleaner(now);
@@ -357,11 +366,13 @@ impl<D: Disk> StorageManager<D> {
             Effect::RelieveDir { dir } => self.moves.relieve_dir(cx!(self), now, dir),
             Effect::Settle { log, generation } => self.moves.promote_future_log(cx!(self), log, generation),
             Effect::Configure { log, config } => self.moves.configure_log(cx!(self), log, config),
-            Effect::Trim { log, generation, start, reason } => {
-                self.report_deletion(log, format_args!("the records below offset {start}"), reason);
-                self.advance_log_start(log, generation, start);
+            Effect::Trim { log, generation, trim } => self.advance_log_start(log, generation, trim),
+            Effect::KeepLoss { log } => self.keep_loss(log),
+            Effect::ForgetLoss { log } => self.forget_loss(log),
+            Effect::SaveDirEpoch { dir, epoch } => self.save_dir_epoch(dir, epoch),
+            Effect::Retain { log, generation, cleanup, tombstones } => {
+                self.clean(now, log, generation, cleanup, tombstones)
             }
-            Effect::Retain { log, generation, upto, tombstones } => self.clean(now, log, generation, upto, tombstones),
             Effect::SaveProducers { log, generation, offset, bytes } => {
                 self.save_producers(now, log, generation, offset, bytes);
             }
@@ -406,7 +417,10 @@ impl<D: Disk> StorageManager<D> {
             Outcome::Space(sample) => self.space_job_done(now, sample),
             Outcome::Compacted(result) => self.compaction_stepped(now, *result),
             Outcome::Scrubbed(job) => self.scrub_job_done(now, *job),
-            Outcome::Discarded { dir, name, renamed } => self.discarded(now, dir, &name, renamed),
+            Outcome::Discarded { dir, name, renamed, warning } => {
+                self.report_set_aside(dir, warning);
+                self.discarded(now, dir, &name, renamed);
+            }
             Outcome::Processed { token, result } => self.out.inputs.push(Input::Processed { token, result }),
             Outcome::Answer { token, answer } => self.answer(token, answer),
             Outcome::Read { token, range, result } => {
@@ -541,12 +555,6 @@ impl<D: Disk> StorageManager<D> {
                 format!("log directory {path} is offline until restart (hint: check the disk, then restart kqd)");
             self.report(Level::Error, message);
             self.out.inputs.push(Input::DirFailed { dir });
-        }
-    }
-
-    fn report_deletion(&mut self, log: LogId, records: impl std::fmt::Display, reason: Deletion) {
-        if let Some(name) = self.entry(log).map(|entry| entry.name.dir_name()) {
-            self.report(Level::Debug, format!("{name}: deleting {records}, because {reason}"));
         }
     }
 

@@ -11,7 +11,7 @@ use crate::log::checkpoint::HIGH_WATERMARKS;
 use crate::log::{Checks, DiskErrorKind};
 use crate::log::{Disk, Log, LogConfig, Opening, aside_dir_name};
 use crate::removal::Cause;
-use crate::step::Input;
+use crate::step::{Findings, Input};
 use crate::types::{LogId, META_LOG, Millis, Offset};
 use std::sync::Arc;
 
@@ -52,6 +52,7 @@ impl<D: Disk> StorageManager<D> {
             }
             let has_candidates = previous.is_none() && self.candidates(&request).next().is_some();
             let deferred_move = previous.as_ref().and_then(|entry| entry.deferred_move);
+            let start_reason = previous.as_ref().and_then(|entry| entry.start_reason);
             if let Some(entry) = &previous {
                 // Recovery may truncate the log.
                 self.dirs[dir].tasks.push(Task::CancelAppends(entry.name.dir_name()));
@@ -67,6 +68,8 @@ impl<D: Disk> StorageManager<D> {
                 start,
                 recovery_point,
                 missing_range: None,
+                keeps_loss: false,
+                start_reason,
                 unsynced_recovery: None,
                 in_job: online,
                 leaving: None,
@@ -211,7 +214,9 @@ impl<D: Disk> StorageManager<D> {
         if self.deleting.contains_key(&dir_name) {
             // The log was deleted while the job ran.
             return match done.result {
-                Ok((open, _)) => self.dirs[dir].tasks.push(Task::Delete(dir_name, Box::new(open))),
+                Ok((open, _)) => {
+                    self.dirs[dir].tasks.push(Task::Delete(Box::new(open), self.setting_aside.remove(&dir_name)))
+                }
                 Err(_) => self.discard(dir, done.name),
             };
         }
@@ -250,7 +255,10 @@ impl<D: Disk> StorageManager<D> {
 
     fn install(&mut self, log: LogId, generation: u32, dir: usize, mut open: Log<D>, mut opened: Opened) {
         let (state, key) = (&mut self.dirs[dir], checkpoint_key(open.name()));
-        opened.damaged |= state.replayed.is_damaged && opened.unclean && log != META_LOG;
+        let replayed_end = state.replayed.missing_logs.remove(&(open.name().topic_id, open.name().partition));
+        let lacks_appends =
+            log != META_LOG && ((state.replayed.is_damaged && opened.unclean) || replayed_end > Some(opened.end));
+        opened.damaged |= lacks_appends;
         let mut had_high_watermark = false;
         if open.end() == 0 && !opened.damaged {
             // The checkpoints may have entries of an earlier topic of this name.
@@ -288,8 +296,17 @@ impl<D: Disk> StorageManager<D> {
             }
             state.tasks.push(Task::Sync { log, generation, dirty, tail: None, bytes: 0 });
         }
-        let Some(entry) = self.entry(log) else { return };
+        self.record_found_start(log, opened.start);
+        let Some(Some(entry)) = self.entries.get_mut(log.0 as usize) else { return };
         let recovery_point = entry.recovery_point.take().unwrap_or(0);
+        let findings = Findings {
+            is_short: lacks_appends || (opened.damaged && opened.end < recovery_point),
+            lacks_batches: open.needs_replay(),
+            state_gap_end: open.state_gap_end(),
+        };
+        if findings != Findings::default() {
+            self.out.inputs.push(Input::Recovered { log, generation, findings });
+        }
         entry.missing_range = opened.damaged.then(|| (opened.end, recovery_point.max(opened.end + 1)));
         (entry.start, entry.log) = (Some(opened.start), Some(open));
         if must_wait {

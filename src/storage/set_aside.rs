@@ -8,7 +8,7 @@ use super::strays::quarantine_unwanted;
 use super::{StorageManager, Worker, storage_error};
 use crate::event::Level;
 use crate::log::{Disk, DiskErrorKind, Stray, StrayCursor, is_stray_dir};
-use crate::removal::Deletion;
+use crate::removal::Removal;
 use crate::step::{Input, SetAsideCommand, SetAsideEvent};
 use crate::types::Millis;
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ pub(super) struct Strays {
     /// The running job may miss a change.
     is_outdated: bool,
     /// The work that the next job does first.
-    discards: Vec<(Stray, Deletion)>,
+    discards: Vec<(Stray, Removal)>,
     wanted: Option<BTreeSet<String>>,
 }
 
@@ -58,7 +58,7 @@ impl<D: Disk> SetAsideJob<D> {
             }
             SetAsideJob::List { dir, disk, strays: Strays { known, discards, wanted, .. }, unopened } => {
                 let mut warnings = wanted.map(|wanted| quarantine_unwanted(&disk, &wanted)).unwrap_or_default();
-                warnings.extend(discards.iter().filter_map(|(stray, reason)| discard(&disk, stray, *reason)));
+                warnings.extend(discards.iter().filter_map(|(stray, removal)| discard(&disk, stray, *removal)));
                 let mut known = known.unwrap_or_default();
                 let Ok(mut names) = disk.list("") else {
                     return SetAsideResult { event: SetAsideEvent::Listed { dir, strays: known }, warnings };
@@ -77,35 +77,43 @@ impl<D: Disk> SetAsideJob<D> {
     }
 }
 
-fn deleted(Stray { folder, offsets, .. }: &Stray, reason: Deletion) -> String {
+fn deleted(Stray { folder, offsets, .. }: &Stray, removal: Removal) -> String {
     format!(
-        "deleted {folder} with {} offset(s) from {} on, because {reason}",
+        "deleted {folder} with {} offset(s) from {} on, because {removal}",
         offsets.end - offsets.start,
         offsets.start
     )
 }
 
 /// Returns the line for `server.log`.
-fn discard<D: Disk>(disk: &D, stray: &Stray, reason: Deletion) -> Option<String> {
+fn discard<D: Disk>(disk: &D, stray: &Stray, removal: Removal) -> Option<String> {
     // After a crash, a part of the directory would look like a log that the metadata does not know.
     let renamed = format!("{}.0-delete", stray.folder.trim_end_matches("-stray"));
     let name = if disk.rename(&stray.folder, &renamed).is_ok() { &renamed } else { &stray.folder };
     match disk.sync_dir("").and_then(|()| disk.remove_dir(name)).and_then(|()| disk.sync_dir("")) {
-        Ok(()) => Some(deleted(stray, reason)),
+        Ok(()) => Some(deleted(stray, removal)),
         Err(error) if error.kind == DiskErrorKind::NotFound => None,
         Err(error) => Some(error.what),
     }
 }
 
 impl<D: Disk> StorageManager<D> {
-    pub(super) fn on_set_aside_command(&mut self, command: SetAsideCommand) {
+    pub(super) fn on_set_aside_command(&mut self, now: Millis, command: SetAsideCommand) {
         match command {
             SetAsideCommand::Read { token, dir, folder, from } => {
                 let job = SetAsideJob::Read { token, disk: self.dirs[dir].disk.clone(), folder, from };
                 self.spawn(Worker::TimeLookup(dir), Work::SetAside(Box::new(job)));
             }
-            SetAsideCommand::Discard { dir, folder, reason } => self.discard_stray(dir, &folder, reason),
+            SetAsideCommand::Discard { dir, folder, removal } => self.discard_stray(now, dir, &folder, removal),
             SetAsideCommand::Erase { token, topic } => self.erase(token, &topic),
+        }
+    }
+
+    /// `warnings` has a line for each log from which a job has set records aside.
+    pub(super) fn report_set_aside(&mut self, dir: usize, warnings: impl IntoIterator<Item = String>) {
+        for warning in warnings {
+            self.report(Level::Warn, warning);
+            self.list_strays(dir);
         }
     }
 
@@ -139,19 +147,23 @@ impl<D: Disk> StorageManager<D> {
         self.out.inputs.push(Input::SetAside(Box::new(event)));
     }
 
-    fn discard_stray(&mut self, dir: usize, folder: &str, reason: Deletion) {
+    fn discard_stray(&mut self, now: Millis, dir: usize, folder: &str, removal: Removal) {
         let state = &mut self.dirs[dir];
         let known = state.strays.known.iter().flatten().find(|stray| stray.folder == folder);
         let Some(stray) = known.filter(|_| state.online).cloned() else { return };
+        let deletes = removal.cause().is_none();
         if is_stray_dir(folder) {
-            state.strays.discards.push((stray, reason));
+            state.strays.discards.extend(deletes.then_some((stray, removal)));
         } else if !state.unopened.contains(folder) {
             return;
-        } else if self.discard_unopened(dir, stray.name.clone()) {
-            self.report(Level::Warn, deleted(&stray, reason));
+        } else if self.discard_unopened(now, dir, stray.name.clone(), removal) {
+            if deletes {
+                self.report(Level::Warn, deleted(&stray, removal));
+            }
         } else {
             match self.dirs[dir].rename_to_stray(folder) {
-                Ok(folder) => self.dirs[dir].strays.discards.push((Stray { folder, ..stray }, reason)),
+                Ok(_) if !deletes => {}
+                Ok(folder) => self.dirs[dir].strays.discards.push((Stray { folder, ..stray }, removal)),
                 Err(error) => self.disk_failed(dir, &error),
             }
         }

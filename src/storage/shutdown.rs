@@ -5,7 +5,7 @@ use super::flush::Flusher;
 use super::log_checkpoints::only_disk_failure;
 use super::{StorageManager, checkpoint_key};
 use crate::log::checkpoint::{LOG_STARTS, Offsets, RECOVERY_POINTS, write_clean_shutdown_of, write_offsets};
-use crate::log::{Disk, DiskErrorKind, DiskResult};
+use crate::log::{Disk, DiskErrorKind, DiskResult, start_reasons};
 use crate::types::META_LOG;
 
 /// The number of logs from which a directory is synced as a whole.
@@ -75,6 +75,7 @@ impl<D: Disk> StorageManager<D> {
         Flusher::close(&state.flusher, &disk)?;
         let together = self.entries_in(dir).count() >= SYNC_TOGETHER_LOGS;
         let starts = self.log_starts(dir);
+        let reasons = self.start_reasons(dir, &starts);
         // The clean-shutdown file vouches for every log that has a recovery point.
         let mut points = if state.was_clean { state.of_unopened(&state.recovery_points) } else { Offsets::new() };
         let mut epochs = Vec::new();
@@ -96,8 +97,9 @@ impl<D: Disk> StorageManager<D> {
             } else {
                 open.close()?
             };
-            // A partition's data loss has been reported to the controller, which settles it.
-            let point = if index == META_LOG.0 as usize { entry.checkpointed_point(end, end) } else { end };
+            // Any other loss has been reported to the controller, which settles it.
+            let point =
+                if index == META_LOG.0 as usize || entry.keeps_loss { entry.checkpointed_point(end, end) } else { end };
             points.insert(checkpoint_key(&entry.name), point);
         }
         if together {
@@ -106,6 +108,7 @@ impl<D: Disk> StorageManager<D> {
             sync_everything(&disk)?;
         }
         write_offsets(&disk, RECOVERY_POINTS, &points)?;
+        start_reasons::write(&disk, &reasons)?;
         write_offsets(&disk, LOG_STARTS, &starts)?;
         checkpoints.iter().try_for_each(|write| only_disk_failure(write.run()))?;
         // A log that was not open was not closed either, so the next startup has to recover it.

@@ -8,7 +8,7 @@ use crate::log::memory::MemoryDisk;
 use crate::log::{Disk, DiskErrorKind, DiskFile, LogConfig};
 use crate::record::builder::Builder;
 use crate::record::compress::Codec;
-use crate::removal::Deletion;
+use crate::removal::{Cleanup, Removal, Trim};
 use crate::step::{Effect, Input};
 use crate::types::{LogId, Millis, Offset, Uuid};
 use std::borrow::Cow;
@@ -129,13 +129,18 @@ fn rolls_snapshots_retention_and_deletion_wait_only_in_jobs() {
     assert!(harness.slow_files().contains(&"slow-0/leader-epoch-checkpoint".to_owned()));
 
     harness.manager.set_record_clock(NOW);
-    harness.submit(Effect::Retain { log: SLOW, generation: 0, upto: 3, tombstones: Tombstones::Stay });
+    harness.submit(Effect::Retain {
+        log: SLOW,
+        generation: 0,
+        cleanup: Cleanup::unchecked(3),
+        tombstones: Tombstones::Stay,
+    });
     harness.drain();
     assert_eq!(harness.offsets_of(".log"), [3]);
 
     // The second batch starts a roll, which the deletion overtakes.
     (3..5).for_each(|offset| harness.produce(SLOW, offset));
-    harness.submit(Effect::Delete { log: SLOW, reason: Deletion::Order });
+    harness.submit(Effect::Delete { log: SLOW, removal: Removal::unchecked() });
     harness.drain();
     assert!(!harness.slow_files().iter().any(|path| path.starts_with("slow-0")));
 }
@@ -171,7 +176,7 @@ fn the_first_trim_frees_a_disk_that_another_program_keeps_filling() {
     };
 
     fill();
-    harness.submit(Effect::Trim { log: SLOW, generation: 0, start: 1, reason: Deletion::Order });
+    harness.submit(Effect::Trim { log: SLOW, generation: 0, trim: Trim::unchecked(1) });
     harness.drain();
     assert!(harness.inputs.iter().any(|input| matches!(input, Input::Trimmed { result: Ok(1), .. })));
     assert_eq!(reserve.len().unwrap(), 7 << 20);
@@ -182,7 +187,12 @@ fn the_first_trim_frees_a_disk_that_another_program_keeps_filling() {
     }
     assert_eq!(reserve.len().unwrap(), 1 << 20, "other writes leave the last part");
 
-    harness.submit(Effect::Retain { log: SLOW, generation: 0, upto: 1, tombstones: Tombstones::Stay });
+    harness.submit(Effect::Retain {
+        log: SLOW,
+        generation: 0,
+        cleanup: Cleanup::unchecked(1),
+        tombstones: Tombstones::Stay,
+    });
     // As on XFS, the roll cannot create a file.
     disk.fail_change(1, DiskErrorKind::Full);
     harness.drain();

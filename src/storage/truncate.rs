@@ -7,11 +7,10 @@ use super::flush::Task;
 use super::job::{Work, Worker};
 use super::recover::{OpenResult, describe};
 use super::{StorageManager, checkpoint_key, storage_error};
-use crate::event::Level;
 use crate::event::StorageError;
 use crate::log::checkpoint::HIGH_WATERMARKS;
 use crate::log::{Disk, DiskResult, Log, LogSeed, Truncation};
-use crate::removal::Removal;
+use crate::removal::{Cause, Removal, StartReason};
 use crate::step::Input;
 use crate::types::{LogId, Millis};
 
@@ -32,9 +31,11 @@ impl<D: Disk> TruncatedLog<D> {
     pub fn truncate(&mut self) -> DiskResult<()> {
         self.open.sync_tail()?;
         let (Truncation::From(from) | Truncation::All(from)) = self.truncation;
-        if let Some(cause) = self.removal.cause() {
-            self.warning = self.open.set_aside_tail(from, cause, self.now)?;
-        }
+        self.warning = match self.removal.cause() {
+            Some(cause) if cause.covers_whole_log() => self.open.set_aside_all(from, cause, self.now)?,
+            Some(cause) => self.open.set_aside_tail(from, cause, self.now)?,
+            None => None,
+        };
         match &self.seed {
             Some(seed) => self.open.restart_with(seed, self.now),
             None => self.open.apply_truncation(self.truncation, self.now),
@@ -104,11 +105,8 @@ impl<D: Disk> StorageManager<D> {
     }
 
     pub(super) fn truncated(&mut self, mut truncated: Box<TruncatedLog<D>>, outcome: DiskResult<()>) {
-        if let Some(warning) = truncated.warning.take() {
-            self.report(Level::Warn, warning);
-            self.list_strays(truncated.dir);
-        }
-        let TruncatedLog { log, generation, dir, ref open, truncation, .. } = *truncated;
+        self.report_set_aside(truncated.dir, truncated.warning.take());
+        let TruncatedLog { log, generation, dir, ref open, truncation, removal, .. } = *truncated;
         if let Err(error) = outcome {
             self.make_room_after(dir, &error);
             self.disk_failed(dir, &error);
@@ -124,6 +122,10 @@ impl<D: Disk> StorageManager<D> {
             && entry.generation == generation
         {
             entry.start = Some(start);
+            let has_advanced = start > entry.start_reason.unwrap_or_default().offset();
+            if has_advanced && removal.cause() != Some(Cause::LogStart) {
+                self.record_moved_start(log, start, StartReason::Source);
+            }
             self.dirs[dir].due.log_starts = true;
         }
         let state = &mut self.dirs[dir];

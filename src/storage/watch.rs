@@ -299,6 +299,7 @@ impl<D: Disk> StorageManager<D> {
             Err(error) => self.disk_failed(dir, &error.unsynced()),
         }
         self.on_space_sampled(now, dir);
+        self.write_due_dir_epoch(dir);
         if self.dirs[dir].strays.has_any() {
             self.list_strays(dir);
         }

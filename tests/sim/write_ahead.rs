@@ -11,7 +11,7 @@ use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
 use kq::log::memory::MemoryDisk;
 use kq::log::{Disk, DiskResult, LogConfig};
 use kq::record::{Builder, Codec, batches, decode};
-use kq::removal::{Deletion, Removal};
+use kq::removal::{Cleanup, Removal};
 use kq::storage::{Job, LogDir, Pass, StorageManager, Worker};
 use kq::types::{Epoch, LogId, Millis, Offset, Uuid};
 use std::borrow::Cow;
@@ -319,17 +319,12 @@ impl Driver {
         model.generation += 1;
         model.epoch += Epoch::from(self.rng.one_in(2));
         let (log, generation) = self.handle(partition);
-        self.submit([Effect::Truncate {
-            log,
-            generation,
-            to: end as Offset,
-            removal: Removal::deleting(Deletion::Order),
-        }]);
+        self.submit([Effect::Truncate { log, generation, to: end as Offset, removal: Removal::unchecked() }]);
         self.wait_for(partition, |model| model.opened.is_some());
     }
 
     fn recreate(&mut self, partition: usize) {
-        self.submit([Effect::Delete { log: self.handle(partition).0, reason: Deletion::Order }]);
+        self.submit([Effect::Delete { log: self.handle(partition).0, removal: Removal::unchecked() }]);
         let model = &mut self.logs[partition];
         (model.synced, model.next_end) = (0, Some(0));
         self.open(partition);
@@ -342,7 +337,12 @@ impl Driver {
         self.append_bulk(COMPACTED);
         self.wait_for(COMPACTED, |model| model.synced == model.records.len());
         let ((log, generation), upto) = (self.handle(COMPACTED), self.logs[COMPACTED].synced as Offset);
-        self.submit([Effect::Retain { log, generation, upto, tombstones: Tombstones::Stay }]);
+        self.submit([Effect::Retain {
+            log,
+            generation,
+            cleanup: Cleanup::unchecked(upto),
+            tombstones: Tombstones::Stay,
+        }]);
         self.drain();
         if !self.has_failed() {
             let kept = self.read(COMPACTED);

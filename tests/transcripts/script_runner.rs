@@ -280,8 +280,8 @@ impl ScriptRunner {
                 Effect::SaveProducers { log, offset, .. } => {
                     writeln!(self.out, "producers {} as of {offset}", self.logs[&log].name).unwrap();
                 }
-                Effect::Trim { log, start, .. } => {
-                    writeln!(self.out, "trim {} below {start}", self.logs[&log].name).unwrap();
+                Effect::Trim { log, trim, .. } => {
+                    writeln!(self.out, "trim {} below {}", self.logs[&log].name, trim.start()).unwrap();
                 }
                 Effect::Delete { log, .. } => writeln!(self.out, "delete {}", self.logs[&log].name).unwrap(),
                 Effect::Close { reason, .. } => writeln!(self.out, "close: {reason}").unwrap(),

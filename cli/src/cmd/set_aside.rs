@@ -74,7 +74,7 @@ const ENTRIES: &[Column<Entry>] = &[
     Column::new("size_bytes", "integer: size on disk", |e| json!(e.bytes)),
     Column::new(
         "cause",
-        "string: election, diverged, failback, damage, damaged-metadata, missing-log or unknown-replica",
+        "string: election, diverged, failback, damage, damaged-metadata, missing-log, unknown-replica, log-start or outdated",
         |e| json!(e.cause),
     ),
     Column::new("expires", "string or null: when the broker deletes them; null if it never does", |e| {

@@ -61,6 +61,8 @@ message! {
         total_bytes: i64 [0..],
         usable_bytes: i64 [0..],
         file_system: i64 [0..],
+        epoch: i64 [0.., tag 0, default -1],
+        has_outdated_logs: bool [0.., tag 1],
     }
     struct DamagedReplica {
         topic_id: Uuid [0..],
@@ -87,6 +89,8 @@ impl<'a> Health<'a> {
             total_bytes: dir.space.map_or(-1, |space| signed(space.total_bytes)),
             usable_bytes: dir.space.map_or(-1, |space| signed(space.usable_bytes)),
             file_system: dir.file_system as i64,
+            epoch: dir.epoch.unwrap_or(-1),
+            has_outdated_logs: dir.has_outdated_logs,
         });
         let damaged =
             report.damaged.iter().map(|&(topic_id, partition_index)| DamagedReplica { topic_id, partition_index });
@@ -136,6 +140,8 @@ impl<'a> Health<'a> {
                 .zip(known(dir.usable_bytes))
                 .map(|(total_bytes, usable_bytes)| DiskSpace { total_bytes, usable_bytes }),
             file_system: dir.file_system as u64,
+            epoch: (dir.epoch >= 0).then_some(dir.epoch),
+            has_outdated_logs: dir.has_outdated_logs,
         });
         let damaged = self.damaged.iter().map(|replica| (replica.topic_id, replica.partition_index));
         let sizes =

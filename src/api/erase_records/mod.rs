@@ -13,10 +13,10 @@ use crate::broker::{Broker, HostedPartition, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::StorageError;
 use crate::message;
-use crate::meta::Refusal;
 use crate::meta::backup::TopicBackup;
+use crate::meta::{NO_LEADER, Refusal};
 use crate::remote::{MANIFEST_NAME, Mode, Store, StoreResult, topic_prefix};
-use crate::removal::Deletion;
+use crate::removal::Removal;
 use crate::step::{Effect, Pool};
 use crate::types::{LogId, Uuid};
 use crate::wire::Str;
@@ -124,12 +124,15 @@ pub(super) fn handle(
 
 /// Returns what is pending.
 fn erase_copies(broker: &mut Broker, topic: &str, begins: bool, out: &mut Vec<Effect<'_>>) -> Option<&'static str> {
-    let strays = broker.set_aside.all().filter(|(_, stray)| stray.name.topic == topic);
-    let strays: Vec<_> = strays.map(|(dir, stray)| (dir, stray.folder.clone())).collect();
+    let strays = broker
+        .set_aside
+        .all()
+        .filter_map(|(dir, stray)| Some(((dir, stray.folder.clone()), Removal::of_request(topic, &stray.name.topic)?)));
+    let strays: Vec<_> = strays.collect();
     let is_listed = broker.set_aside.is_complete(&broker.state, &broker.replicas);
     let mut pending = (!strays.is_empty() || !is_listed).then_some("records that are set aside");
-    for stray in strays {
-        broker.set_aside.discard(cx!(broker, out), stray, Deletion::Order);
+    for (stray, removal) in strays {
+        broker.set_aside.discard(cx!(broker, out), stray, removal);
     }
     let logs: Vec<LogId> = replicas_of(broker, topic).map(|(log, _)| log).collect();
     for log in logs {
@@ -137,6 +140,10 @@ fn erase_copies(broker: &mut Broker, topic: &str, begins: bool, out: &mut Vec<Ef
         let hosted = broker.replicas.hosted(log).expect("the partition is hosted");
         if broker.remote.erase(broker.state.now, hosted, log, begins) {
             pending = Some("objects in the remote store");
+        }
+        let known = broker.state.image.partition(hosted.name.topic_id, hosted.name.partition);
+        if known.is_some_and(|known| known.leader == NO_LEADER) {
+            pending = Some("the copies of a partition that has no leader");
         }
     }
     pending

@@ -1,6 +1,7 @@
 //! Handles follower fetches, which always use a session. `broker::fetch` holds the session state.
 
-use super::{EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData};
+use super::replication::{FetchResponse, PartitionStart};
+use super::{EpochEndOffset, FetchRequest, FetchableTopicResponse, PartitionData};
 use crate::api::Context;
 use crate::broker::WakeReason;
 use crate::broker::{
@@ -301,7 +302,7 @@ fn respond_or_delay(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut 
 fn wait(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
     let node = fetch.request.node;
     for part in fetch.parts.drain(..) {
-        if part.more || part.pending.position.known_offsets != known_offsets(&part.data) {
+        if part.more || has_news(broker, part.log, &part.pending.position, &part.data) {
             broker.fetch.followers.mark_due(node, part.log);
         }
     }
@@ -323,6 +324,29 @@ fn known_offsets(data: &PartitionData<'_>) -> (Offset, Offset) {
     (data.high_watermark, data.log_start_offset)
 }
 
+/// Whether a response without records would tell the follower anything.
+fn has_news(broker: &Broker, log: LogId, position: &FetchPosition, data: &PartitionData<'_>) -> bool {
+    // A trim may cover records that only the follower still has.
+    let may_delete =
+        || start_to_send(broker, log, position, data).is_some_and(|start| start.agreed_offset > position.start);
+    position.known_offsets != known_offsets(data) || (position.start < data.log_start_offset && may_delete())
+}
+
+/// Without a reason, the follower would take this node for an earlier release, and obey.
+fn start_to_send(
+    broker: &Broker,
+    log: LogId,
+    position: &FetchPosition,
+    data: &PartitionData<'_>,
+) -> Option<PartitionStart<'static>> {
+    if data.log_start_offset <= 0 {
+        return None;
+    }
+    let start = broker.replicas.hosted(log).and_then(|hosted| hosted.log_start()).unwrap_or_default();
+    let is_settled = data.log_start_offset <= position.start.min(start.agreed());
+    (!is_settled).then(|| PartitionStart::of(position.topic, position.partition, start))
+}
+
 fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
     let mut response = FetchResponse { session_id: fetch.session, ..Default::default() };
     let node = fetch.request.node;
@@ -330,6 +354,7 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
         add(&mut response, &position, error_partition(&position, code));
     }
     for PartitionResult { log, pending: open, data, more, backlog, .. } in fetch.parts {
+        let start = start_to_send(broker, log, &open.position, &data);
         if completes_fetch(&data) {
             broker.replicas.record_bytes_sent(cx!(broker, out), log, node, super::bytes_of(&data));
             broker.fetch.followers.complete(node, log);
@@ -337,14 +362,16 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
                 on_records_sent(broker, node, log, backlog, super::bytes_of(&data));
             }
             add(&mut response, &open.position, data);
+            response.kq_log_starts.extend(start);
             continue;
         }
         if more {
             broker.fetch.followers.mark_due(node, log);
         }
-        if open.position.known_offsets != known_offsets(&data) {
+        if has_news(broker, log, &open.position, &data) {
             broker.fetch.followers.set_known_offsets(node, log, known_offsets(&data));
             add(&mut response, &open.position, data);
+            response.kq_log_starts.extend(start);
         }
     }
     fetch.request.to.reply(&response, out);

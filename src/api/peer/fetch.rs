@@ -2,6 +2,7 @@
 //! responses.
 
 use super::{request, response};
+use crate::api::fetch::replication::{ReplicaFetch, leader_start};
 use crate::api::fetch::{
     Fetch, FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState, completes_fetch,
 };
@@ -9,6 +10,7 @@ use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, cx};
 use crate::error::ErrorCode;
 use crate::event::PeerChannel;
 use crate::record::batch;
+use crate::removal::LogStart;
 use crate::replica::FetchPartitionResponse;
 use crate::step::{Effect, VerifiedFetch};
 use crate::types::{Millis, NodeId};
@@ -106,7 +108,7 @@ fn handle_response<'a>(
     is_verified: bool,
     out: &mut Vec<Effect<'a>>,
 ) -> Result<(), String> {
-    let fetched = response::<Fetch>(sent.correlation_id, bytes)?;
+    let fetched = response::<ReplicaFetch>(sent.correlation_id, bytes)?;
     if fetched.error_code != 0 {
         let code = ErrorCode::from_code(fetched.error_code);
         if matches!(code, ErrorCode::TopicAuthorizationFailed | ErrorCode::ClusterAuthorizationFailed) {
@@ -116,12 +118,15 @@ fn handle_response<'a>(
         return Ok(());
     }
     broker.fetch.fetcher.set_fetch_session_id(node, sent, fetched.session_id);
+    let mut starts = fetched.kq_log_starts.into_iter().peekable();
     for topic in fetched.responses {
         for data in topic.partitions {
             let key = (topic.topic_id, data.partition_index);
+            let given = starts.next_if(|start| (start.topic_id, start.partition_index) == key);
+            let start = leader_start(data.log_start_offset, given);
             match broker.fetch.fetcher.match_fetch_response(node, sent, key) {
                 Some(ResponseFreshness::Current(part)) => {
-                    handle_partition(broker, now, node, &part, data, is_verified, out)
+                    handle_partition(broker, node, &part, data, start, is_verified, out)
                 }
                 Some(ResponseFreshness::Stale) => {}
                 None => return Err(format!("partition {} of {} was not requested", key.1, key.0)),
@@ -133,13 +138,14 @@ fn handle_response<'a>(
 
 fn handle_partition<'a>(
     broker: &mut Broker,
-    now: Millis,
     node: NodeId,
     part: &FetchPart,
     data: PartitionData<'a>,
+    start: LogStart,
     is_verified: bool,
     out: &mut Vec<Effect<'a>>,
 ) {
+    let now = broker.state.now;
     let ends = completes_fetch(&data);
     let batches: &'a [u8] = match data.records {
         Some(Records::Bytes(Cow::Borrowed(bytes))) => bytes,
@@ -165,7 +171,7 @@ fn handle_partition<'a>(
         State::Following(follower) => follower.position(now).is_some(),
         _ => false,
     });
-    broker.replicas.apply_fetch_response(cx!(broker, out), part.log, part.position, partition, is_verified);
+    broker.replicas.apply_fetch_response(cx!(broker, out), part.log, part.position, partition, start, is_verified);
     if ends || !is_accepted {
         broker.fetch.fetcher.reschedule_fetch(now, &broker.replicas, node, part, ends);
     }

@@ -22,7 +22,7 @@ use crate::remote::with_grace_copies;
 use crate::remote::{
     Cache, Manifest, RemoteLog, Store, StoreError, StoreErrorKind, StoreResult, add_lost_end, load_or_rebuild,
 };
-use crate::removal::Deletion;
+use crate::removal::Trim;
 use crate::types::{LogId, Millis, Offset, Partition, ProducerId, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -251,7 +251,7 @@ fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Option<Pha
     let has_start = leader.log_start() >= start;
     match (!has_start && start <= leader.high_watermark(), leader.is_tiered()) {
         (true, true) => parts.remote.delete_records(cx.now, log, start),
-        (true, false) => parts.replicas.trim(cx, log, start, Deletion::SourceStart),
+        (true, false) => parts.replicas.trim(cx, log, Trim::of_source(start, leader.high_watermark())),
         (false, _) => {}
     }
     if end >= source.offsets.end {

@@ -15,7 +15,8 @@ use crate::meta::backup::TopicBackup;
 use crate::meta::backup_state::{BackupField, set};
 use crate::meta::{Controller, Image, MetadataRecord, Refusal, Reply, SecurityChange, decode_records, encode_records};
 use crate::remote::format::{confirmed, damaged, read_bytes, read_text, seal, unseal, write_bytes};
-use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
+use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult, delete_obsolete};
+use crate::removal::ObsoleteObjects;
 use crate::types::{Millis, Offset, Uuid};
 use std::sync::Arc;
 
@@ -318,10 +319,11 @@ impl MetadataUploader {
             let version = store.put(&key_of(id, NAME), bytes.clone(), mode).await?;
             store.put(&key_of(id, SPARE_NAME), bytes.clone(), PutMode::Overwrite).await?;
             store.put(&key_of(id, &format!("versions/{writes:020}")), bytes, PutMode::Overwrite).await?;
-            if let Some(oldest) = versions(&store, id).await?.get(VERSIONS_MAX..).filter(|keys| !keys.is_empty()) {
-                // The next upload tries again.
-                let _ = store.delete(oldest).await;
-            }
+            let keys = versions(&store, id).await?;
+            let kept = keys.iter().take(VERSIONS_MAX).filter_map(|key| version_number(key)).collect();
+            // After a failure, the next upload tries again.
+            let _ = delete_obsolete(&store, ObsoleteObjects::of_earlier_versions(keys, version_number, writes, &kept))
+                .await;
             StoreResult::Ok(Written { mode: Some(PutMode::Update(version)), records, source })
         };
         cx.run_remote(Pool::Metadata, "write the metadata backup", write, resume(Outcome::Written));
@@ -411,6 +413,10 @@ async fn versions(store: &Store, id: Uuid) -> StoreResult<Vec<String>> {
     let mut keys = store.list(&key_of(id, "versions/")).await?;
     keys.shared_sort_by(|a, b| b.cmp(a));
     Ok(keys)
+}
+
+fn version_number(key: &str) -> Option<i64> {
+    key.rsplit_once('/')?.1.parse().ok()
 }
 
 /// Whether the store has any copy of a backup's metadata.

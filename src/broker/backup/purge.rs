@@ -12,7 +12,8 @@ use crate::broker::{Callback, Cx, Pool};
 use crate::meta::backup::{RestoredTopic, TopicBackup};
 use crate::meta::{Refusal, Reply};
 use crate::remote::erasure::keys_by_partition;
-use crate::remote::{Store, StoreResult, load_manifest, manifest_key, mark_deleted};
+use crate::remote::{Store, StoreResult, delete_obsolete, load_manifest, manifest_key, mark_deleted};
+use crate::removal::ObsoleteObjects;
 use crate::types::{Millis, Offset, TopicId, Uuid};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -227,12 +228,12 @@ async fn delete_objects(store: Store, id: TopicId, cluster_id: String, nonce: i6
     let partitions = keys_by_partition(&store, id).await?;
     let mut has_deleted = false;
     for (partition, mut keys) in partitions {
-        if mark_deleted(&store, id, partition, &cluster_id, nonce).await? {
+        if let Some(marked) = mark_deleted(&store, id, partition, &cluster_id, nonce).await? {
             // The manifest goes last, because it names the owner.
             let manifest = manifest_key(id, partition);
             keys.retain(|key| *key != manifest);
-            store.delete(&keys).await?;
-            store.delete(&[manifest]).await?;
+            delete_obsolete(&store, ObsoleteObjects::of_partition(keys, &*marked)).await?;
+            delete_obsolete(&store, ObsoleteObjects::of_partition(vec![manifest], &*marked)).await?;
             has_deleted = true;
         }
     }

@@ -45,9 +45,9 @@ impl HealthReporter {
         self.report.offers = replicas.offers(cx.state);
     }
 
-    /// Whether a directory has stalled, filled or recovered since the last heartbeat.
+    /// Whether a directory has stalled, filled, recovered or stored its epoch since the last heartbeat.
     pub(crate) fn has_dir_changes(&self, state: &NodeState, replicas: &ReplicaManager) -> bool {
-        let flags = |dir: &DirReport| (dir.is_stalled, dir.is_full);
+        let flags = |dir: &DirReport| (dir.is_stalled, dir.is_full, dir.epoch);
         !dir_reports(state, replicas).iter().map(flags).eq(self.report.dirs.iter().map(flags))
     }
 
@@ -117,6 +117,8 @@ fn dir_reports(state: &NodeState, replicas: &ReplicaManager) -> Vec<DirReport> {
             probe_ms: health.probe_ms,
             space: health.space,
             file_system: health.file_system,
+            epoch: health.epoch,
+            has_outdated_logs: health.has_outdated_logs,
         })
     });
     reports.collect()

@@ -20,6 +20,7 @@ impl MetadataLog {
         if self.is_controller_active() && !is_full {
             self.controller.on_offers(id, epoch, std::mem::take(&mut report.offers));
             self.controller.record_usage(cx.now, &used_topics);
+            self.controller.record_dir_epochs(id, epoch, &report.dirs);
             cx.emit(Event::DriveQuorum);
         }
         if self.is_controller_active() && !report.dirs.is_empty() {

@@ -7,7 +7,7 @@ use crate::event::{Appended, Level, Opened, StorageError, Tombstones};
 use crate::meta::quorum::{self, Quorum, Restored};
 use crate::meta::record::BadRecord;
 use crate::meta::{MetaLog, local_log};
-use crate::removal::Deletion;
+use crate::removal::{Cleanup, Trim};
 use crate::step::Effect;
 use crate::types::META_LOG;
 use crate::types::{Millis, Offset, Uuid};
@@ -177,7 +177,11 @@ impl MetadataLog {
             }
             if let Some((_, start)) = self.snapshot.take_if(|(snapshot, _)| *snapshot <= mark) {
                 self.snapshot_backoff_ms = 0;
-                cx.out.push(Effect::Trim { log: META_LOG, generation, start, reason: Deletion::Snapshot });
+                cx.out.extend(Trim::of_snapshot(start, end).map(|trim| Effect::Trim {
+                    log: META_LOG,
+                    generation,
+                    trim,
+                }));
             }
         }
         cx.emit(Event::DriveQuorum);
@@ -187,7 +191,12 @@ impl MetadataLog {
     pub fn trimmed_metadata(&mut self, cx: &mut Cx<'_, '_>, generation: u32, result: Result<Offset, StorageError>) {
         match result {
             Ok(upto) if generation == self.generation => {
-                cx.out.push(Effect::Retain { log: META_LOG, generation, upto, tombstones: Tombstones::Stay });
+                cx.out.push(Effect::Retain {
+                    log: META_LOG,
+                    generation,
+                    cleanup: Cleanup::of_trimmed_segments(upto),
+                    tombstones: Tombstones::Stay,
+                });
             }
             // The next snapshot tries again.
             _ => {}

@@ -6,7 +6,8 @@ use crate::broker::replica_manager::HostedPartition;
 use crate::config::remote::RemoteSettings;
 use crate::meta::backup::RestoredTopic;
 use crate::meta::mirror::State;
-use crate::remote::{GraceRules, Mode, Retention};
+use crate::remote::{GraceRules, Mode};
+use crate::removal::Retention;
 use crate::types::{LogId, Millis};
 
 pub(super) fn grace_rules(

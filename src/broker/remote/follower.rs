@@ -9,6 +9,7 @@ use crate::broker::replica_manager::{HostedPartition, ReplicaManager, State};
 use crate::config::RemoteSettings;
 use crate::log::LogSeed;
 use crate::remote::{FollowerTask, Store, StoreResult};
+use crate::removal::Trim;
 use crate::replica::Follower;
 use crate::step::{Pool, Snapshot};
 use crate::types::{LogId, Offset};
@@ -56,7 +57,7 @@ impl RemoteLogManager {
         }
         let work = move |store: Store, local: Snapshot| async move {
             let Some(mut local) = local else { return Err(closed_log()) };
-            task.local_start(&store, &mut *local).await
+            task.local_trim(&store, &mut *local).await
         };
         let operation =
             remote_call(move |manager, cx, replicas, start| manager.on_local_start(cx, replicas, (log, term), start));
@@ -87,15 +88,15 @@ impl RemoteLogManager {
         cx: &mut Cx<'_, '_>,
         replicas: &mut ReplicaManager,
         (log, term): (LogId, u64),
-        start: StoreResult<Offset>,
+        start: StoreResult<Option<Trim>>,
     ) {
         self.counters.count(Operation::Metadata, 0, 0, start.is_err());
         // The role may have changed while the job ran. The next term has its own tasks.
         if self.current(replicas, log, term).is_none() {
             return;
         }
-        if let Ok(start) = &start {
-            replicas.trim_local(cx, log, *start);
+        if let Ok(Some(trim)) = start {
+            replicas.trim_local(cx, log, trim);
         }
         self.end_task(cx, replicas, log, start.map(|_| false));
     }

@@ -336,6 +336,8 @@ impl RemoteLogManager {
         let stable = last_stable.min(leader.synced());
         let reversal = cx.image.mirrored_row_of(hosted.name.topic_id);
         let safeguards = Safeguards {
+            longest_retention: Some(hosted.longest_retention(cx.state)),
+            lost_from: hosted.lost_from().filter(|_| !state.erases),
             keeps_objects: cx.image.keeps_objects(hosted.name.topic_id),
             audits: (is_upload || remote.is_copy_disabled) && cx.now >= state.audit_at,
             suspect: state.suspect,
@@ -466,8 +468,8 @@ impl RemoteLogManager {
             }
             Err(error) => Err(error),
         };
-        if may_delete {
-            replicas.trim_local(cx, log, progress.local_start);
+        if let Some(trim) = progress.local_trim.filter(|_| may_delete) {
+            replicas.trim_local(cx, log, trim);
         }
         self.end_task(cx, replicas, log, ended);
     }

@@ -160,6 +160,12 @@ impl ReplicaManager {
         }
         let validation = validation.unwrap_or_else(|| rules.validate(&bytes, &mut 0));
         let (bytes, header) = prepare(wall_time, &settings, bytes, header, validation)?;
+        if hosted.findings.is_some() && hosted.must_await_repair(&header) {
+            hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
+            let message =
+                "damaged records must be repaired first, because they may include this batch (hint: kq cluster scrub)";
+            return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));
+        }
         // Ids that were never allocated skip the check: Kafka accepts any sequence from an unknown producer.
         if header.producer_id < next_producer_id
             && let Some(code) = hosted.check_first_batch_order(now, &header)

@@ -9,6 +9,7 @@ use crate::config::guard_rails::is_protected;
 use crate::event::Tombstones;
 use crate::meta::ResourceType;
 use crate::meta::backup::RestoredTopic;
+use crate::removal::Cleanup;
 use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset};
 use std::collections::BTreeMap;
@@ -113,7 +114,7 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedPa
     cx.out.push(Effect::Retain {
         log,
         generation: hosted.generation,
-        upto: hosted.cleanable_end(cx.state),
+        cleanup: Cleanup::of_topic(hosted.cleanable_end(cx.state), hosted.longest_retention(cx.state)),
         tombstones,
     });
 }

@@ -10,8 +10,9 @@ use crate::event::{Level, Opened};
 use crate::log::Truncation;
 use crate::meta::{PartitionImage, directory};
 use crate::planted::Flaw;
-use crate::removal::{Deletion, Removal};
+use crate::removal::Removal;
 use crate::replica::Durability;
+use crate::step::Effect;
 use crate::types::{LogId, NodeId};
 
 /// Number of rejections by the controller before an error is logged. Attempts are half a second apart.
@@ -56,6 +57,7 @@ impl ReplicaManager {
 
     /// Updates the damage state after a log is opened or its partition changes.
     pub(super) fn update_damage_state(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        self.repair_loss(cx, log);
         let Some(hosted) = self.hosted(log) else { return };
         let Some(known) = cx.image.partition(hosted.name.topic_id, hosted.name.partition) else { return };
         let is_lost = known.directory(cx.node) == directory::LOST;
@@ -67,10 +69,16 @@ impl ReplicaManager {
             && known.leader == leader
             && !known.isr.contains(&cx.node)
             && !known.elr.contains(&cx.node)
+            && let Some(leader_start) = hosted.leader_start()
         {
             let start = follower.log_start();
             self.expect_hosted_mut(log).damage = Damage::Emptied;
-            return self.truncate_follower_log(cx, log, Truncation::All(start), Removal::deleting(Deletion::Recopied));
+            return self.truncate_follower_log(
+                cx,
+                log,
+                Truncation::All(start),
+                Removal::of_recopy(start, leader_start),
+            );
         }
         let damage = match (&hosted.state, hosted.damage) {
             (_, Damage::None) | (State::Online(_), Damage::Leaving(_)) => Damage::None,
@@ -78,8 +86,10 @@ impl ReplicaManager {
                 let name = hosted.name.dir_name();
                 let message = format!("{name}: a damaged replica is the leader; acknowledged records may be lost");
                 cx.log(Level::Error, message);
+                cx.out.push(Effect::ForgetLoss { log });
                 Damage::None
             }
+            (_, Damage::Leaving(leader)) if known.leader == leader && hosted.leader_start().is_none() => hosted.damage,
             (_, Damage::Unreported | Damage::Leaving(_)) if is_lost => Damage::Reported(0),
             (_, Damage::Reported(_)) if !is_lost => Damage::None,
             // The ISR or ELR may have changed.
@@ -87,6 +97,10 @@ impl ReplicaManager {
         };
         if let Some(hosted) = self.hosted_mut(log) {
             hosted.damage = damage;
+            let needs_answer = damage == Damage::Emptied || (damage != Damage::None && hosted.leader_start().is_none());
+            if needs_answer && let State::Following(follower) = &mut hosted.state {
+                follower.request_answer();
+            }
         }
         cx.emit(Event::FollowerChanged(log));
         self.queue_dir_assignment(log);

@@ -3,11 +3,11 @@
 use super::unsynced::Appender;
 use super::{Damage, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
+use crate::removal::LogStart;
 
 use crate::error::ErrorCode;
 
 use crate::log::Truncation;
-use crate::removal::Deletion;
 
 use crate::replica::{FetchPartitionResponse, Position, ReplicatedBatch, Step};
 use crate::step::Effect;
@@ -16,15 +16,16 @@ use std::borrow::Cow;
 
 impl ReplicaManager {
     /// Applies a leader's fetch response for one partition. `is_verified`: its batches have already been checked.
-    pub fn apply_fetch_response<'a>(
+    pub(crate) fn apply_fetch_response<'a>(
         &mut self,
         cx: &mut Cx<'_, 'a>,
         log: LogId,
         position: Position,
         response: FetchPartitionResponse<'a>,
+        leader_start: LogStart,
         is_verified: bool,
     ) {
-        let response = self.drop_batches_if_full(cx, log, response);
+        let mut response = self.drop_batches_if_full(cx, log, response);
         let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         self.traffic.replication_bytes_in += response.batches.len() as u64;
         if !response.batches.is_empty() && Self::is_follower_throttled(cx.image, cx.node, hosted) {
@@ -35,6 +36,12 @@ impl ReplicaManager {
         let (epoch, known) = (follower.epoch, follower.high_watermark());
         let is_accepted = response.error == ErrorCode::None && response.diverging.is_none();
         let ends_loss = hosted.damage == Damage::Emptied && is_accepted && position.offset == follower.end();
+        let has_start = response.start >= 0 && position.epoch == epoch;
+        let is_first_answer =
+            has_start && hosted.leader_start.replace((epoch, leader_start)).is_none_or(|(earlier, _)| earlier != epoch);
+        if is_accepted {
+            response.start = response.start.min(leader_start.agreed());
+        }
         match follower.handle_fetched(cx.now, &position, &response, is_verified) {
             Step::Append { batches, new_epoch } => self.append_as_follower(cx, log, batches, new_epoch),
             Step::Truncate(to) => return self.follow_truncation(cx, log, Truncation::From(to)),
@@ -56,15 +63,12 @@ impl ReplicaManager {
             Step::Nothing => {}
         }
         self.charge_healing(cx, log, position.offset, &response);
-        let hosted = self.expect_hosted_mut(log);
-        let State::Following(follower) = &mut hosted.state else { unreachable!("the role was checked") };
-        let trim_due = follower.trim_due();
-        let is_committed = hosted.known_high_watermark() > known;
-        if let Some(start) = trim_due {
-            self.trim(cx, log, start, Deletion::SourceStart);
-        }
+        let is_committed = self.expect_hosted(log).known_high_watermark() > known;
+        self.follow_log_start(cx, log);
         if ends_loss {
             self.expect_hosted_mut(log).damage = Damage::Reported(0);
+        }
+        if ends_loss || is_first_answer {
             self.update_damage_state(cx, log);
         }
         if is_committed {

@@ -28,8 +28,8 @@ pub struct LogDirs {
     ids: Vec<Uuid>,
     /// The real path of each entry of `log.dirs`.
     real_paths: Vec<String>,
-    /// The operator allows logs in missing directories to be recreated empty.
-    accept_lost: bool,
+    /// The operator allows logs in missing directories to be recreated empty, and incomplete logs to be served.
+    pub(super) accept_lost: bool,
     /// Some configured directories were unusable at startup.
     pub(crate) incomplete: bool,
     /// Directories that have failed since startup.
@@ -170,7 +170,7 @@ impl ReplicaManager {
     /// KAFKA_STORAGE_ERROR if the source or destination directory is offline.
     pub fn start_log_move(&mut self, cx: &mut Cx<'_, '_>, log: LogId, dir: usize) -> Result<(), ErrorCode> {
         let hosted = self.hosted(log).ok_or(ErrorCode::ReplicaNotAvailable)?;
-        if self.dirs.offline.contains(&dir) || matches!(hosted.state, State::Offline(_)) {
+        if hosted.loss.is_some() || self.dirs.offline.contains(&dir) || matches!(hosted.state, State::Offline(_)) {
             return Err(ErrorCode::KafkaStorageError);
         }
         cx.out.push(Effect::Carry { log, generation: hosted.generation, dir });
@@ -181,6 +181,10 @@ impl ReplicaManager {
     /// storage holds while it switches directories.
     pub fn on_future_log_caught_up(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, dir: usize) {
         let Some(hosted) = self.hosted(log) else { return };
+        if let Some(dir) = hosted.dir.filter(|_| hosted.loss.is_some()) {
+            // The evidence of the loss would stay behind, so the move is cancelled.
+            return cx.out.push(Effect::Carry { log, generation: hosted.generation, dir });
+        }
         if hosted.generation != generation || matches!(hosted.state, State::Opening | State::Offline(_)) {
             // The log was truncated or reopened meanwhile, so the copy is stale.
             let generation = hosted.generation;
@@ -284,6 +288,7 @@ impl ReplicaManager {
         let hosted = self.hosted(log)?;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
         let directory = match (hosted.dir, &hosted.state) {
+            _ if hosted.loss.is_some() => directory::LOST,
             _ if hosted.damage.counts_as_lost() && self.has_other_eligible_replica(cx, known) => directory::LOST,
             (Some(dir), _) => *self.dirs.ids.get(dir)?,
             // The log failed to open and has no recorded directory. A recorded one is left unchanged, since it may come

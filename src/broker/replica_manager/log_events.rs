@@ -3,15 +3,17 @@
 use super::cleanup::request_cleanup;
 use super::crash::Completeness;
 use super::damage::{Damage, is_damaged};
+use super::loss::Loss;
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::PartitionStatus;
 use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
 use crate::event::{Appended, Level, Opened, StorageError};
+use crate::planted::Flaw;
 use crate::record::producer::Producers;
-use crate::removal::Deletion;
+use crate::removal::Trim;
 use crate::replica::{Durability, FOLLOW_BACKOFF_MS, Moved};
-use crate::step::Effect;
+use crate::step::{Effect, Findings};
 use crate::types::{LogId, Millis, Offset, ProducerId, promotion_offset};
 
 /// Maximum delay between the broker becoming ready and the first retention pass, in milliseconds (as in Kafka).
@@ -46,7 +48,9 @@ impl ReplicaManager {
                 }
                 opened.producers.expect_first(&std::mem::take(&mut hosted.rejected_producers));
                 hosted.dir = Some(opened.dir);
-                if hosted.producers_complete_from == ProducerId::MAX {
+                hosted.findings.take_if(|(found_in, _)| *found_in != generation);
+                let findings = hosted.findings.map(|(_, findings)| findings).unwrap_or_default();
+                if hosted.producers_complete_from == ProducerId::MAX || findings.state_gap_end.is_some() {
                     hosted.producers_complete_from = issued;
                 }
                 if is_damaged(&opened, hosted.durability()) {
@@ -68,6 +72,10 @@ impl ReplicaManager {
                     let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
                     cx.out.push(Effect::Configure { log, config });
                 }
+                if findings.is_short && hosted.damage == Damage::Unreported && !Flaw::ShortLogServed.is_planted() {
+                    self.hold_incomplete(cx, log, Loss::Short);
+                }
+                self.hold_if_outdated(cx, log);
                 self.take_role(cx, log, opened);
                 self.watch_for_compaction(cx, log);
                 self.update_damage_state(cx, log);
@@ -94,6 +102,13 @@ impl ReplicaManager {
         }
         self.append_stashed_batches(cx, log);
         self.count_startup_log(cx);
+    }
+
+    pub(crate) fn set_findings(&mut self, log: LogId, generation: u32, findings: Findings) {
+        // The producer state outlives a move to another log directory.
+        if let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.open_replica().is_none()) {
+            hosted.findings = Some((generation, findings));
+        }
     }
 
     /// Handles the completion of [`Effect::Append`].
@@ -243,12 +258,12 @@ impl ReplicaManager {
         }
     }
 
-    /// Advances the log start offset to `start`.
-    pub fn trim(&mut self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset, reason: Deletion) {
+    /// Advances the log start offset.
+    pub fn trim(&mut self, cx: &mut Cx<'_, '_>, log: LogId, trim: Trim) {
         let Some(generation) = self.hosted(log).map(|hosted| hosted.generation) else { return };
         // Save producer state first: a deleted batch may be retried after a power failure.
-        self.save_producers_below(cx, log, start);
-        cx.out.push(Effect::Trim { log, generation, start, reason });
+        self.save_producers_below(cx, log, trim.start());
+        cx.out.push(Effect::Trim { log, generation, trim });
     }
 
     /// Writes a producer snapshot if the records from `start` on are not enough to rebuild the producer state.

@@ -8,10 +8,9 @@ use crate::broker::context::{Cx, Event};
 use crate::config::TopicSettings;
 use crate::error::ErrorCode;
 use crate::event::{LogName, Opened};
-use crate::meta::{Image, PartitionImage};
+use crate::meta::{Image, PartitionImage, directory};
 use crate::planted::Flaw;
-use crate::remote::Retention;
-use crate::removal::Deletion;
+use crate::removal::{FormerReplica, Removal, Retention};
 use crate::replica::{Assignment, Durability, Follower, Leader, Moved};
 use crate::step::Effect;
 use crate::types::{LogId, NodeId, Offset, Partition, TopicId};
@@ -86,12 +85,16 @@ impl ReplicaManager {
         // The controller believes that the replica is intact in an online directory, and may elect it.
         let may_have_moved = may_be_missing && known.replication_factor() > 1 && matches!(location, LogLocation::In(_));
         // A sole replica has no other source for its data.
-        let must_exist = may_have_moved || (known.replication_factor() == 1 && may_be_missing);
+        let is_lost = known.directory(cx.node) == directory::LOST && !self.dirs.accept_lost;
+        let must_exist = may_have_moved || (known.replication_factor() == 1 && (may_be_missing || is_lost));
         let mut hosted = HostedPartition::new(name.clone(), generation, settings, lead_after);
         hosted.internal = cx.state.internal_topic_settings(&name.topic, &hosted.settings);
         hosted.remote.settings = hosted.internal.remote;
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
         (hosted.must_exist, hosted.may_have_moved) = (must_exist, may_have_moved);
+        if known.isr.contains(&cx.node) {
+            hosted.in_sync_epoch = known.leader_epoch;
+        }
         hosted.mirror_state = cx.image.mirror_state(&topic.name);
         self.pre_leadership_batches.move_to_partition(cx.now, &name, &mut hosted.rejected_producers);
         self.hosted.push(Some(Box::new(hosted)));
@@ -124,15 +127,19 @@ impl ReplicaManager {
         others.into_iter().for_each(|log| self.remove_replica(cx, log, ErrorCode::NotLeaderOrFollower));
     }
 
-    /// Removes a local replica and deletes its files, after reassignment or topic deletion.
+    /// Removes a local replica and its files, after reassignment or topic deletion.
     fn remove_replica(&mut self, cx: &mut Cx<'_, '_>, log: LogId, code: ErrorCode) {
         let Some(hosted) = self.hosted_mut(log) else { return };
         let (id, index) = (hosted.name.topic_id, hosted.name.partition as usize);
-        let reason = if cx.image.topic_by_id(id).is_some() && code != ErrorCode::UnknownTopicOrPartition {
-            Deletion::Reassigned
-        } else {
-            Deletion::DeletedTopic
+        let last_epoch = hosted.open_replica().map_or(-1, |(_, epochs)| epochs.latest());
+        let replica = FormerReplica {
+            topic: id,
+            partition: hosted.name.partition,
+            node: cx.node,
+            verified_epoch: hosted.in_sync_epoch.max(last_epoch),
+            has_older_records: hosted.has_older_records(),
         };
+        let removal = Removal::of_replica(cx.image, replica).expect("the replica is no longer assigned");
         let was_opening = matches!(hosted.state, State::Opening);
         // Woken fetches run again and must not find the log.
         if let Some(slot) = self.by_topic.get_mut(&id).and_then(|logs| logs.get_mut(index)) {
@@ -147,7 +154,7 @@ impl ReplicaManager {
         for (token, index) in opening {
             cx.complete_part(token, index, PartitionStatus::Failed(code));
         }
-        cx.out.push(Effect::Delete { log, reason });
+        cx.out.push(Effect::Delete { log, removal });
         if was_opening {
             self.count_startup_log(cx);
         }
@@ -223,7 +230,7 @@ impl ReplicaManager {
         // A sole replica cannot diverge from any other.
         let is_intact = hosted.damage == Damage::None || !self.has_other_eligible_replica(cx, known);
         let is_new_epoch = known.leader_epoch > hosted.lead_after || Flaw::OldEpochResumed.is_planted();
-        let may_lead = known.replicas.len() == 1 || (is_new_epoch && is_intact);
+        let may_lead = hosted.loss.is_none() && (known.replicas.len() == 1 || (is_new_epoch && is_intact));
         let leads = match (known.leader == node, may_lead) {
             (true, true) => ShouldLead::Yes,
             (true, false) => ShouldLead::AfterEpochBump,
@@ -234,6 +241,7 @@ impl ReplicaManager {
 
     /// Makes a newly opened log a leader or follower according to the current image.
     pub(super) fn take_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId, mut opened: Opened) {
+        self.accept_loss_if_elected(cx, log);
         opened.producers.mark_all_active(cx.now);
         self.count_synced(cx.state, log, Offset::MAX);
         let hosted = self.expect_hosted(log);
@@ -268,11 +276,15 @@ impl ReplicaManager {
 
     /// Updates a log's role after its partition changes in the image.
     pub(super) fn change_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        self.accept_loss_if_elected(cx, log);
         let Some(hosted) = self.hosted(log) else { return };
         let (assignment, leader, leads) = self.role_of(cx, hosted);
         let (epoch, registered) = (assignment.leader_epoch, self.replication.registered);
         let earlier = hosted.role_epoch();
         let hosted = self.expect_hosted_mut(log);
+        if assignment.isr.contains(&cx.node) {
+            hosted.in_sync_epoch = epoch;
+        }
         let leads = if registered || matches!(hosted.state, State::Online(_)) || Flaw::OldEpochResumed.is_planted() {
             leads
         } else {

@@ -15,8 +15,11 @@ mod isr;
 mod isr_self_removal;
 mod log_dirs;
 mod log_events;
+mod log_start;
+mod loss;
 mod metadata_delta;
 mod mirrored;
+mod outdated_dirs;
 mod partition;
 mod pre_leadership;
 mod rejected_sequences;
@@ -60,6 +63,7 @@ pub struct ReplicaManager {
     /// All logs found at startup had been closed cleanly.
     stopped_cleanly: bool,
     dirs: log_dirs::LogDirs,
+    outdated_dirs: outdated_dirs::OutdatedDirs,
     full_dirs: space::FullDirs,
     replication: replication::Replication,
     isolation: isolation::Isolation,
@@ -93,6 +97,7 @@ impl ReplicaManager {
             self.replication.deadline(),
             self.proposals.deadline(),
             self.dirs.deadline(),
+            self.outdated_dirs.save_at,
             self.unsynced.admit_at,
             self.handovers.deadline(),
         ];
@@ -116,6 +121,9 @@ impl ReplicaManager {
         }
         if self.handovers.deadline().is_some_and(|at| at <= cx.now) {
             self.poll_handovers(cx);
+        }
+        if !self.outdated_dirs.is_checked || self.outdated_dirs.save_at.is_some() {
+            self.poll_outdated_dirs(cx);
         }
         self.tick_replication(cx);
         self.poll_isr_checks(cx);
@@ -193,7 +201,9 @@ impl ReplicaManager {
     /// # Errors
     /// The error code for the client.
     pub fn replica_at(&self, node: NodeId, log: LogId, current_epoch: Epoch) -> Result<ReplicaView<'_>, ErrorCode> {
-        match &self.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?.state {
+        let hosted = self.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        match &hosted.state {
+            State::Following(_) if hosted.loss.is_some() => Err(ErrorCode::NotLeaderOrFollower),
             State::Following(follower) if follower.leader >= 0 && follower.leader != node => match current_epoch {
                 -1 => Ok(ReplicaView::Follower(follower)),
                 epoch if epoch < follower.epoch => Err(ErrorCode::FencedLeaderEpoch),

@@ -10,8 +10,9 @@ use crate::event::{LogName, StorageError};
 use crate::log::{LogCheckpoint, LogConfig};
 use crate::record::BatchHeader;
 use crate::record::producer::Producers;
+use crate::removal::LogStart;
 use crate::replica::{Durability, Follower, IsrChange, Leader};
-use crate::step::Effect;
+use crate::step::{Effect, Findings};
 use crate::types::{Epoch, Millis, Offset, ProducerId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -104,6 +105,15 @@ pub struct HostedPartition {
     /// cluster stops. Records up to that epoch may have been acknowledged although no other replica has them.
     pub(super) stopped_in_epoch: Option<Epoch>,
     pub(super) unsynced: super::unsynced::UnsyncedLog,
+    pub(super) loss: Option<super::loss::Loss>,
+    /// What the log lacked when it was opened in this generation.
+    pub(super) findings: Option<(u32, Findings)>,
+    /// Why the local log starts where it does, once storage has said so.
+    pub(super) start_reason: Option<LogStart>,
+    /// From the last fetch response, with its leader epoch.
+    pub(super) leader_start: Option<(Epoch, LogStart)>,
+    /// The last leader epoch in which the replica was seen in the ISR, or -1.
+    pub(super) in_sync_epoch: Epoch,
 }
 
 impl HostedPartition {
@@ -142,6 +152,11 @@ impl HostedPartition {
             remote: RemoteState::default(),
             stopped_in_epoch: None,
             unsynced: Default::default(),
+            loss: None,
+            findings: None,
+            start_reason: None,
+            leader_start: None,
+            in_sync_epoch: -1,
         }
     }
 

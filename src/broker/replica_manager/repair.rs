@@ -9,12 +9,33 @@ use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::health::DamagedRange;
+use crate::planted::Flaw;
+use crate::record::BatchHeader;
+use crate::record::producer::SequenceCheck;
 use crate::removal::{Cause, Removal};
 use crate::replica::{Epochs, ReplicaView};
 use crate::step::Effect;
 use crate::types::{LogId, NodeId, Offset};
 
 impl HostedPartition {
+    /// Whether a batch may be the retry or the successor of a damaged one, which the producer state lacks.
+    #[cold]
+    pub(super) fn must_await_repair(&self, batch: &BatchHeader) -> bool {
+        let (Some((_, findings)), Ok(leader)) = (self.findings, self.leader()) else { return false };
+        if !findings.lacks_batches || !batch.has_producer() || Flaw::DamagedBatchRetried.is_planted() {
+            return false;
+        }
+        match leader.producers().check(batch) {
+            Ok(SequenceCheck::New) => {
+                let last_offset = leader.producers().get(batch.producer_id).map_or(-1, |known| known.last_offset());
+                batch.producer_id < self.producers_complete_from
+                    && findings.state_gap_end.is_some_and(|end| last_offset < end)
+            }
+            Ok(SequenceCheck::Duplicate { .. } | SequenceCheck::Past { .. }) => false,
+            Err(code) => code == ErrorCode::OutOfOrderSequenceNumber,
+        }
+    }
+
     /// The replica in either role, if its log is open.
     pub(crate) fn open_replica(&self) -> Option<(ReplicaView<'_>, &Epochs)> {
         match &self.state {

@@ -11,10 +11,9 @@ use crate::log::{LogSeed, Truncation};
 use crate::meta::mirror::State as MirrorState;
 use crate::planted::Flaw;
 use crate::remote::Manifest;
-use crate::remote::Retention;
-use crate::removal::{Cause, Deletion, Removal};
+use crate::removal::{Cause, Removal, Retention, Trim};
 use crate::step::Effect;
-use crate::types::{Epoch, LogId, Offset};
+use crate::types::{Epoch, LogId};
 use std::sync::Arc;
 
 /// A replica's state with regard to the remote store.
@@ -130,11 +129,12 @@ impl ReplicaManager {
         let State::Online(leader) = &mut hosted.state else { return };
         let before = leader.log_start();
         leader.set_remote_start(manifest.start);
-        let (has_moved, start) = (leader.log_start() != before, manifest.start.min(leader.high_watermark()));
-        let is_trim_due = start > leader.start();
+        let has_moved = leader.log_start() != before;
+        let trim = Trim::of_source(manifest.start, leader.high_watermark());
+        let is_trim_due = trim.start() > leader.start();
         hosted.remote.manifest = Some(manifest);
         if is_trim_due {
-            self.trim(cx, log, start, Deletion::SourceStart);
+            self.trim(cx, log, trim);
         }
         if has_moved {
             self.complete_delete_records(cx, log);
@@ -143,8 +143,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Deletes the local records of a tiered partition below `start`, which the remote store has.
-    pub(crate) fn trim_local(&mut self, cx: &mut Cx<'_, '_>, log: LogId, start: Offset) {
+    /// Deletes the local records of a tiered partition that the remote store has.
+    pub(crate) fn trim_local(&mut self, cx: &mut Cx<'_, '_>, log: LogId, trim: Trim) {
+        let start = trim.start();
         let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.remote.settings.is_tiered) else { return };
         if hosted.is_truncating() {
             return;
@@ -159,7 +160,7 @@ impl ReplicaManager {
             }
             _ => return,
         }
-        self.trim(cx, log, start, Deletion::Uploaded);
+        self.trim(cx, log, trim);
     }
 
     /// Syncs a leader's log although its durability setting does not require it, because only synced records are

@@ -8,7 +8,7 @@ use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::log::{LogSeed, Truncation};
 use crate::record::producer::Producers;
-use crate::removal::{Deletion, IncompleteLeader, Removal, Tail};
+use crate::removal::{IncompleteLeader, Removal, ReplicaHistory, Tail};
 use crate::replica::FOLLOW_BACKOFF_MS;
 use crate::step::Effect;
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, ProducerId};
@@ -48,11 +48,11 @@ impl ReplicaManager {
                 && !self.resignations.is_report_refused(log, follower.epoch),
             is_mirrored: hosted.mirror_state.is_some(),
         };
-        let removal = if first_offset < follower.end() {
-            Removal::of_tail(tail)
-        } else {
-            Ok(Removal::deleting(Deletion::SourceStart))
-        };
+        let new_start = if truncation == Truncation::All(to) { to } else { follower.start() };
+        let skipped = Removal::of_restart(follower.start(), new_start, hosted.leader_start().unwrap_or_default());
+        let of_tail = if first_offset < follower.end() { Removal::of_tail(tail) } else { Ok(skipped) };
+        // Setting the skipped records aside keeps the whole log.
+        let removal = of_tail.map(|of_tail| if skipped.cause().is_some() { skipped } else { of_tail });
         // A tiered log gets the producers from the bucket, and those of a mirror's source send nothing here.
         let lacks_producers = truncation == Truncation::All(to)
             && to > 0
@@ -152,6 +152,9 @@ impl ReplicaManager {
         let high_watermark = follower.high_watermark();
         let (retained_end, to, reason) = match truncation {
             Truncation::From(to) => (to, to, "it diverges from the leader's log"),
+            Truncation::All(at) if hosted.damage == Damage::Emptied && hosted.loss.is_some() => {
+                (start, at, "it is outdated, and is copied again")
+            }
             Truncation::All(at) if hosted.damage == Damage::Emptied => {
                 (start, at, "it is damaged, and is copied again")
             }

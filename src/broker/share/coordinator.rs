@@ -12,7 +12,7 @@ use crate::event::{Level, QueryResult};
 use crate::group::{Loaded, partition_of};
 use crate::meta::{self, FirstUse, Image, NewTopic, feature};
 use crate::record::{self, Codec, RecordError};
-use crate::removal::Deletion;
+use crate::removal::Trim;
 use crate::share::state::{self, coordinator_key, record::Record};
 use crate::share::{SHARE_STATE_TOPIC, ShareError, SharePartitionKey, StateCommand, StateRequest, StateResult};
 use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
@@ -322,9 +322,9 @@ impl ShareCoordinator {
 
     /// Deletes the records of a state log below `offset`. The snapshots that replace them are committed.
     pub fn prune(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, offset: Offset) {
-        if replicas.leader_at(log, -1).is_ok_and(|leader| leader.start() < offset && offset <= leader.high_watermark())
-        {
-            replicas.trim(cx, log, offset, Deletion::Snapshot);
+        let leader = replicas.leader_at(log, -1).ok().filter(|leader| leader.start() < offset);
+        if let Some(trim) = leader.and_then(|leader| Trim::of_snapshot(offset, leader.high_watermark())) {
+            replicas.trim(cx, log, trim);
         }
     }
 

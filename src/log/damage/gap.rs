@@ -24,6 +24,11 @@ impl<D: Disk> Log<D> {
         self.has_state_gap() || self.damage.missed.is_some()
     }
 
+    /// The end of the damage after the producer snapshot.
+    pub(crate) fn state_gap_end(&self) -> Option<Offset> {
+        self.damage.gap.as_ref().map(|gap| gap.offsets.end)
+    }
+
     /// Whether another replay would still miss batches that the last one has missed.
     pub(crate) fn is_state_gap_damaged(&self) -> bool {
         let offsets = self.damage.gap.as_ref().map(|gap| &gap.offsets).or(self.damage.missed.as_ref());

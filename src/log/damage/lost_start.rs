@@ -6,22 +6,29 @@ use crate::log::disk::{Disk, DiskResult};
 use crate::log::names::{
     INDEX, LOG, START, TIME_INDEX, parse_file_name, read_optional, remove_optional, replace_file, segment_path,
 };
-use crate::log::recover::read_epochs;
+use crate::log::recover::{Opening, read_epochs};
 use crate::log::segment::open_optional;
+use crate::planted::Flaw;
 use crate::types::Offset;
 
 /// If records are missing before the first of `bases`, puts an empty segment with a mark in their place. Unless
-/// `is_recorded`, no checkpoint has `log_start`: an operator may have removed it, or moved the log here.
+/// `is_recorded`, no checkpoint has the start: an operator may have removed it, or moved the log here.
 pub(in crate::log) fn mark_lost_start<D: Disk>(
     disk: &D,
     dir: &str,
     bases: &mut Vec<Offset>,
-    log_start: Offset,
+    opening: Opening,
     is_recorded: bool,
 ) -> DiskResult<()> {
+    let log_start = opening.log_start;
     let Some(&first) = bases.first().filter(|first| **first > log_start) else { return Ok(()) };
     // Apache Kafka, and a replica that begins at its leader's start, record the start in the leader epochs first.
-    let Some(&(_, first_epoch_start)) = read_epochs(disk, dir)?.unwrap_or_default().first() else { return Ok(()) };
+    let first_epoch_start = match read_epochs(disk, dir)?.as_deref() {
+        Some([(_, offset), ..]) => *offset,
+        // A log that was synced there had the file, so it has gone with the segments.
+        None if opening.recovery_point >= first && !Flaw::LostStartNotRepaired.is_planted() => log_start,
+        _ => return Ok(()),
+    };
     // On a full disk, segments are deleted before the checkpoint can be written.
     let names = disk.list(dir)?;
     let deleted_to = names.iter().filter_map(|name| parse_file_name(name)).filter(|(_, ext)| *ext == START);

@@ -9,7 +9,7 @@ use crate::log::disk::read_or_zeros;
 use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use crate::log::names::{LOG, segment_path};
 use crate::log::partition::Log;
-use crate::log::segment::open_or_create;
+use crate::log::segment::{LastBatches, open_or_create};
 use crate::log::segment::{SEGMENT_BYTES_MAX, open_optional};
 use crate::record::batch::{self, BatchHeader, HEADER_BYTES, LENGTH_OVERHEAD_BYTES};
 use crate::record::compact::filler;
@@ -113,6 +113,9 @@ impl<D: Disk> Log<D> {
             let grown = position.saturating_sub(u64::from(segment.size));
             segment.size += grown as u32;
             self.sizes_bytes += grown;
+            if grown > 0 {
+                segment.last_batches = LastBatches::Unindexed;
+            }
         }
         self.read_positions.clear();
     }

@@ -6,6 +6,7 @@
 mod check;
 mod first_read;
 mod gap;
+mod lost_segment;
 mod lost_start;
 mod mend;
 mod verifier;

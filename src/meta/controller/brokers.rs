@@ -322,6 +322,7 @@ impl Controller {
         records.push(MetadataRecord::unregister(id, epoch));
         records.extend(self.usage_gaps_of(id));
         records.extend(self.state.tables().demotions.delete(id));
+        records.extend(self.state.tables().dir_epochs.delete(id));
         self.sessions.remove(&id);
         (records, Reply::Done)
     }

@@ -12,6 +12,7 @@ use super::replication_policy::ReplicationPolicy;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::directory::{UNASSIGNED, is_online};
+use crate::meta::healing::DirReport;
 use crate::meta::image::{BrokerImage, PartitionImage};
 use crate::meta::{MetadataRecord, NO_LEADER};
 use crate::types::{NodeId, Uuid};
@@ -54,6 +55,13 @@ impl Controller {
             format!("broker {id} reported log directory failures (directories: {count}, offline replicas: {moved})"),
         );
         records
+    }
+
+    /// Records the epochs that a broker has stored in its log directories.
+    pub(crate) fn record_dir_epochs(&mut self, id: NodeId, epoch: i64, dirs: &[DirReport]) {
+        if self.check_broker_epoch(id, epoch).is_ok() {
+            self.apply(self.state.new_dir_epochs(id, dirs));
+        }
     }
 
     pub(super) fn decide_assign(

@@ -37,7 +37,8 @@ impl Controller {
                 // A new controller cannot rule out a crash before the broker's first heartbeat.
                 let may_have_crashed =
                     self.elections.log_ends(after.leader).is_none_or(|ends| ends.contains_key(&(id, index)));
-                if change.leader >= 0 && after.replicas.len() > 1 && (after.recovering || may_have_crashed) {
+                let has_others = before.replicas.len().max(after.replicas.len()) > 1;
+                if change.leader >= 0 && has_others && (after.recovering || may_have_crashed) {
                     fields.push(TopicHistoryField::UnverifiedEpoch((index, Some(after.leader_epoch))));
                 }
                 fields.into_iter().map(|field| TopicHistory::record(id, field)).collect()

@@ -78,13 +78,13 @@ fn another_cluster_changes_nothing_unless_it_restores_the_partition() {
     let before = manifest(&bucket);
     let mut other = Replica { cluster_id: "two", epoch: 9, ..Replica::new(&bucket, 2) };
     assert!(is_fenced(other.take_over(true)));
-    assert_eq!(block_on(mark_deleted(&other.store(), TOPIC, 0, "two", 1)), Ok(false));
+    assert_eq!(block_on(mark_deleted(&other.store(), TOPIC, 0, "two", 1)), Ok(None));
     assert!(block_on(adopt(&other.store(), TOPIC, 0, "two", 1, 5, None)).is_err());
     assert_eq!(manifest(&bucket), before);
     assert_eq!(block_on(adopt(&other.store(), TOPIC, 0, "two", 1, 0, None)).unwrap().unwrap().leader_epoch, 1);
     assert!(is_fenced(leader.try_run(&task)));
     assert_eq!(other.take_over(true).unwrap().restart.unwrap().start, 6);
-    assert_eq!(block_on(mark_deleted(&other.store(), TOPIC, 0, "two", 1)), Ok(true));
+    assert!(block_on(mark_deleted(&other.store(), TOPIC, 0, "two", 1)).unwrap().unwrap().is_deleted);
     assert!(is_fenced(other.take_over(true)));
 }
 
@@ -131,7 +131,10 @@ fn records_that_a_serving_leader_lacks_are_kept() {
         });
         first.run();
         let progress = emptied.run();
-        assert_eq!((progress.warning.map(|error| error.kind), progress.local_start), (Some(StoreErrorKind::Local), 0));
+        assert_eq!(
+            (progress.warning.map(|error| error.kind), progress.local_trim),
+            (Some(StoreErrorKind::Local), None)
+        );
         assert_holds(&bucket, 0..8);
         emptied.now += DAY_MS;
         emptied.run();

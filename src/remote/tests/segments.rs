@@ -63,10 +63,13 @@ fn local_retention_waits_for_the_upload_and_ignores_future_timestamps() {
     leader.now = 0;
     leader.produce(10);
     leader.set(&[("local.retention.ms", "100")]);
-    assert_eq!(leader.run().local_start, 0);
+    assert_eq!(leader.run().local_trim.unwrap().start(), 0);
     leader.now = 101;
-    assert_eq!(leader.try_run(&LeaderTask { may_upload: false, ..leader.task() }).unwrap().local_start, 8);
-    assert_eq!(leader.run().local_start, 10, "the active segment has expired too");
+    assert_eq!(
+        leader.try_run(&LeaderTask { may_upload: false, ..leader.task() }).unwrap().local_trim.unwrap().start(),
+        8
+    );
+    assert_eq!(leader.run().local_trim.unwrap().start(), 10, "the active segment has expired too");
     leader.log.trim(10);
     assert_eq!((leader.log.retain(101, 101, 10).unwrap(), leader.log.size_bytes()), (Some(10), 0));
     leader.run();
@@ -188,7 +191,10 @@ fn a_follower_starts_at_the_leaders_local_start_or_after_all_uploads() {
     assert_eq!(seed(4, false), (4, vec![(0, 0)], Some(0)));
     assert_eq!(seed(5, false), (8, vec![(0, 0), (3, 5)], None));
     assert_eq!(seed(4, true).0, 12);
-    let local_start = |task: &FollowerTask| block_on(task.local_start(&leader.store(), &mut *leader.log.export()));
+    let local_start = |task: &FollowerTask| {
+        block_on(task.local_trim(&leader.store(), &mut *leader.log.export()))
+            .map(|trim| trim.map_or(0, |trim| trim.start()))
+    };
     assert_eq!(local_start(&follower), Ok(12));
     assert_eq!(local_start(&FollowerTask { epochs: vec![(0, 0)], ..follower.clone() }), Ok(0));
 }

@@ -5,7 +5,7 @@ use crate::event::{LogName, QueryResult, Read, StorageQuery, Tombstones};
 use crate::log::memory::MemoryDisk;
 use crate::log::{DiskErrorKind, DiskFile, Log, LogConfig, Opening};
 use crate::record::{Builder, Codec, batches, decode};
-use crate::removal::{Deletion, Removal};
+use crate::removal::{Cleanup, Removal, Trim};
 use crate::step::{Effect, Input};
 use crate::storage::{Job, LogDir, Pass, StorageManager};
 use crate::types::{LogId, Millis, Offset, Uuid};
@@ -78,7 +78,12 @@ impl Harness {
     }
 
     fn retain(&mut self, log: LogId) {
-        self.submit(Effect::Retain { log, generation: 0, upto: CLOSED_END + 1, tombstones: Tombstones::Expire });
+        self.submit(Effect::Retain {
+            log,
+            generation: 0,
+            cleanup: Cleanup::unchecked(CLOSED_END + 1),
+            tombstones: Tombstones::Expire,
+        });
     }
 
     /// Runs the oldest job, if there is one. Its completion must not sync the disk.
@@ -201,7 +206,7 @@ fn a_throttled_round_follows_new_settings_and_deletion_at_once() {
     while !harness.has_cleaned_files() {
         assert!(harness.wait_for_throttle());
     }
-    harness.submit(Effect::Delete { log: A, reason: Deletion::Order });
+    harness.submit(Effect::Delete { log: A, removal: Removal::unchecked() });
     harness.run_jobs();
     assert!(harness.manager.cleaner.running.keys().eq([&B]) && !harness.has_cleaned_files());
     harness.submit(Effect::Settings { settings: Arc::new(settings(SMALL_BUFFER)) });
@@ -339,7 +344,12 @@ fn a_round_needs_space_for_two_segments_however_large_the_log_is() {
     harness.submit(Effect::Sync { log: A, generation: 0 });
     harness.run_jobs();
     harness.disk.set_capacity(Some(used(&harness) + 2 * u64::from(config().segment_bytes)));
-    harness.submit(Effect::Retain { log: A, generation: 0, upto: end, tombstones: Tombstones::Expire });
+    harness.submit(Effect::Retain {
+        log: A,
+        generation: 0,
+        cleanup: Cleanup::unchecked(end),
+        tombstones: Tombstones::Expire,
+    });
     while harness.run_job() {}
     let open = harness.manager.log_mut(A).unwrap();
     assert_eq!(open.cleaned_to(), open.closed_end());
@@ -365,12 +375,7 @@ fn a_power_failure_after_a_stopped_swap_loses_nothing() {
 fn truncation_first_completes_a_stopped_swap() {
     let mut harness = Harness::new("");
     assert!(harness.fail_swap_at(4));
-    harness.submit(Effect::Truncate {
-        log: A,
-        generation: 1,
-        to: KEYS + 5,
-        removal: Removal::deleting(Deletion::Order),
-    });
+    harness.submit(Effect::Truncate { log: A, generation: 1, to: KEYS + 5, removal: Removal::unchecked() });
     harness.run_jobs();
     assert!(!harness.has_temporary_files());
     let content = harness.manager.log_mut(A).unwrap().read_all().unwrap();
@@ -390,7 +395,7 @@ fn records_that_are_deleted_during_a_stopped_swap_do_not_come_back() {
             if harness.manager.all_dirs_offline() {
                 continue;
             }
-            harness.submit(Effect::Trim { log: A, generation: 0, start, reason: Deletion::Order });
+            harness.submit(Effect::Trim { log: A, generation: 0, trim: Trim::unchecked(start) });
             for _ in 0..3 {
                 harness.run_jobs();
                 let content = harness.manager.log_mut(A).unwrap().read_all().unwrap();

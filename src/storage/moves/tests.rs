@@ -6,7 +6,7 @@ use crate::log::checkpoint::{LOG_STARTS, read_offsets};
 use crate::log::memory::MemoryDisk;
 use crate::log::{DiskErrorKind, Log, LogConfig, Opening};
 use crate::record::{Builder, Codec};
-use crate::removal::{Deletion, Removal};
+use crate::removal::{Removal, Trim};
 use crate::step::{Effect, Input};
 use crate::storage::{LogDir, Pass, StorageManager};
 use crate::types::{LogId, Millis, Offset, Uuid};
@@ -162,7 +162,7 @@ fn queries_and_settings_wait_for_a_promotion() {
 #[test]
 fn the_target_has_the_latest_log_start_offset_before_it_has_the_log() {
     let mut harness = Harness::new();
-    harness.submit(Effect::Trim { log: LOG, generation: 0, start: 3, reason: Deletion::Order });
+    harness.submit(Effect::Trim { log: LOG, generation: 0, trim: Trim::unchecked(3) });
     while !harness.manager.moves.has_promotions() {
         assert!(harness.run_job());
     }
@@ -173,12 +173,7 @@ fn the_target_has_the_latest_log_start_offset_before_it_has_the_log() {
 #[test]
 fn a_truncation_makes_a_copy_stale_or_follows_its_promotion() {
     for (mut harness, dir) in [(Harness::new(), 0), (Harness::promoting(), 1)] {
-        harness.submit(Effect::Truncate {
-            log: LOG,
-            generation: 1,
-            to: 7,
-            removal: Removal::deleting(Deletion::Order),
-        });
+        harness.submit(Effect::Truncate { log: LOG, generation: 1, to: 7, removal: Removal::unchecked() });
         harness.run_jobs();
         assert_eq!(harness.position(), Some((dir, 7)));
         let is_copied_again = |input: &Input<'_>| matches!(input, Input::Carried { generation: 1, .. });
@@ -200,7 +195,7 @@ fn a_cancelled_promotion_leaves_the_log_in_use() {
 #[test]
 fn a_deletion_during_a_promotion_leaves_no_copy() {
     for mut harness in [Harness::new(), Harness::promoting()] {
-        harness.submit(Effect::Delete { log: LOG, reason: Deletion::Order });
+        harness.submit(Effect::Delete { log: LOG, removal: Removal::unchecked() });
         harness.run_jobs();
         for disk in &harness.disks {
             assert!(!disk.image().keys().any(|path| path.starts_with("t-0")));

@@ -5,7 +5,7 @@ use crate::event::{LogName, QueryResult, Read, StorageQuery};
 use crate::log::LogConfig;
 use crate::log::memory::MemoryDisk;
 use crate::record::{Builder, Codec, batches, check};
-use crate::removal::{Deletion, Removal};
+use crate::removal::Removal;
 use crate::step::{Effect, Input, RepairError, ScrubCommand, ScrubEvent};
 use crate::storage::{LogDir, Pass, StorageManager};
 use crate::types::{LogId, Millis, Offset, Uuid};
@@ -174,7 +174,7 @@ fn recovery_and_truncation_keep_the_batches_after_unmarked_damage() {
     let mut h = Harness::open(h.disk);
     assert_eq!(h.damage, [(7, 8)]);
     h.disk.tamper(SEGMENT, |bytes| bytes[200..220].fill(0));
-    h.submit(Effect::Truncate { log: LOG, generation: 1, to: 6, removal: Removal::deleting(Deletion::Order) });
+    h.submit(Effect::Truncate { log: LOG, generation: 1, to: 6, removal: Removal::unchecked() });
     assert_eq!(h.damage, [(2, 3)]);
     assert_eq!(h.read(3).unwrap(), intact[300..600]);
 }

@@ -14,7 +14,7 @@ use crate::log::{
 };
 use crate::record::batch::{batches, check};
 use crate::removal::Cause;
-use crate::types::{Offset, TopicId};
+use crate::types::{Offset, Partition, TopicId};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -52,6 +52,8 @@ pub(in crate::storage) struct Replayed {
     /// Entries were lost, in this start or in one that could not report it. Any log may lack synced data.
     pub is_damaged: bool,
     pub warnings: Vec<String>,
+    /// The logs whose appends had to be set aside, each with the offset after them.
+    pub missing_logs: BTreeMap<(TopicId, Partition), Offset>,
 }
 
 /// `others` are the node's other log directories. Without `accepts_damage`, lost entries are an error of the kind
@@ -104,9 +106,9 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage
         disk.create(DAMAGED_FILE)?;
         disk.sync_dir("")?;
     }
-    let warnings = write_segments(disk, others, &entries, &logs)?;
+    let replayed = write_segments(disk, others, &entries, &logs)?;
     remove_files(disk)?;
-    Ok(Replayed { logs: logs.len(), is_damaged: is_damaged || names.iter().any(|name| name == DAMAGED_FILE), warnings })
+    Ok(Replayed { is_damaged: is_damaged || names.iter().any(|name| name == DAMAGED_FILE), ..replayed })
 }
 
 fn collect(logs: &mut BTreeMap<String, Appends>, place: Place, record: &Record<'_>) {
@@ -138,13 +140,12 @@ fn for_each_append<F: DiskFile>(
     })
 }
 
-/// Returns warnings about the logs whose directories are gone.
 fn write_segments<D: Disk>(
     disk: &D,
     others: &[D],
     entries: &Entries<D::File>,
     logs: &BTreeMap<String, Appends>,
-) -> DiskResult<Vec<String>> {
+) -> DiskResult<Replayed> {
     let name_of = |dir: &str| {
         let (topic, partition) = parse_dir_name(dir).unwrap_or((dir, 0));
         LogName { topic: topic.to_owned(), topic_id: logs[dir].segment.0, partition }
@@ -206,26 +207,29 @@ fn write_segments<D: Disk>(
             file.start_writeback();
         }
     }
-    let mut warnings = Vec::new();
+    let mut replayed = Replayed { logs: logs.len(), ..Replayed::default() };
     for (dir, target) in targets {
         match target {
             Target::Segment(_) if is_synced => {}
             Target::Segment(file) => file.sync()?,
             Target::Moved(file, _) => {
                 file.sync()?;
-                warnings.push(format!(
+                replayed.warnings.push(format!(
                     "had records of {dir}, which has moved to another log directory, and wrote them there"
                 ));
             }
             Target::Stray(writer, _, offsets) => {
-                let folder = writer.finish(Cause::MissingLog, None, offsets.unwrap_or_default())?;
-                warnings.push(format!(
+                let offsets = offsets.unwrap_or_default();
+                let name = name_of(dir);
+                replayed.missing_logs.insert((name.topic_id, name.partition), offsets.end);
+                let folder = writer.finish(Cause::MissingLog, None, offsets)?;
+                replayed.warnings.push(format!(
                     "had records of {dir}, whose segment is missing; they are set aside in {folder} (hint: kq set-aside list)"
                 ));
             }
         }
     }
-    Ok(warnings)
+    Ok(replayed)
 }
 
 /// The length of the intact batches with which a segment begins.

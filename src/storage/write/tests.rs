@@ -5,7 +5,7 @@ use crate::event::{LogName, QueryResult, Read, StorageQuery, Tombstones};
 use crate::log::memory::MemoryDisk;
 use crate::log::{DiskErrorKind, Log, LogConfig, Opening};
 use crate::record::{Builder, Codec, Marker};
-use crate::removal::{Deletion, Removal};
+use crate::removal::{Cleanup, Removal};
 use crate::step::{Effect, Input};
 use crate::storage::{Job, LogDir, Pass, SharedBytes, StorageManager};
 use crate::types::{LogId, Millis, Offset, Uuid};
@@ -231,12 +231,7 @@ fn truncation_and_reopening_follow_the_writes_and_rolls_before_them() {
         let mut harness = Harness::new(2);
         harness.produce(0..5);
         if is_truncated {
-            harness.submit(Effect::Truncate {
-                log: LOG,
-                generation: 1,
-                to: 3,
-                removal: Removal::deleting(Deletion::Order),
-            });
+            harness.submit(Effect::Truncate { log: LOG, generation: 1, to: 3, removal: Removal::unchecked() });
         } else {
             harness.open(LOG, 1);
         }
@@ -257,7 +252,7 @@ fn the_write_of_a_deleted_log_does_not_reach_its_successor() {
     // This one creates the transaction checkpoint by its path.
     let write = harness.take_write();
     harness.open(LOG, 1);
-    harness.submit(Effect::Delete { log: LOG, reason: Deletion::Order });
+    harness.submit(Effect::Delete { log: LOG, removal: Removal::unchecked() });
     harness.open(SUCCESSOR, 2);
     harness.run_jobs();
     let before = harness.disks[0].image();
@@ -277,7 +272,7 @@ fn a_promotion_follows_a_write_and_a_deletion_follows_the_promotion() {
     assert!(!harness.manager.moves.has_promotions());
     harness.run(write);
     assert!(harness.manager.moves.has_promotions());
-    harness.submit(Effect::Delete { log: LOG, reason: Deletion::Order });
+    harness.submit(Effect::Delete { log: LOG, removal: Removal::unchecked() });
     harness.open(SUCCESSOR, 1);
     harness.run_jobs();
     assert_eq!((harness.ends(), harness.file_bytes(".log")), (vec![(SUCCESSOR, 0)], 0));
@@ -313,7 +308,12 @@ fn retention_follows_a_write_and_rolls_in_a_job() {
     let mut harness = Harness::new(100);
     harness.produce(0..1);
     harness.manager.set_record_clock(NOW + harness.config.retention_ms + 1);
-    harness.submit(Effect::Retain { log: LOG, generation: 0, upto: 1, tombstones: Tombstones::Stay });
+    harness.submit(Effect::Retain {
+        log: LOG,
+        generation: 0,
+        cleanup: Cleanup::unchecked(1),
+        tombstones: Tombstones::Stay,
+    });
     harness.run_jobs();
     assert_eq!(harness.manager.log_mut(LOG).unwrap().start(), 1);
 }

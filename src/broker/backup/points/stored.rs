@@ -5,7 +5,8 @@ use crate::broker::backup::offsets::{GroupOffset, read_list_of_offsets, write_li
 use crate::collections::CollectMap;
 use crate::record::transactions::Cut;
 use crate::remote::format::{confirmed, read_list, read_uuid, seal, unseal, write_list};
-use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult};
+use crate::remote::{PutMode, Store, StoreError, StoreErrorKind, StoreResult, delete_obsolete};
+use crate::removal::ObsoleteObjects;
 use crate::types::{Millis, NodeId, Offset, Partition, TopicId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -90,7 +91,7 @@ pub(super) async fn complete(
     nodes: Vec<NodeId>,
     kept: usize,
 ) -> StoreResult<()> {
-    let mut keys = store.list(&prefix(backup)).await?;
+    let keys = store.list(&prefix(backup)).await?;
     if let Some(node) = nodes.iter().find(|node| !keys.contains(&key_of(backup, number, node))) {
         return Err(StoreError::new(StoreErrorKind::NotFound, format!("broker {node} uses another remote store")));
     }
@@ -100,11 +101,8 @@ pub(super) async fn complete(
     });
     store.put(&key_of(backup, number, COMPLETE), bytes, PutMode::Overwrite).await?;
     let kept: BTreeSet<i64> = complete_numbers(&keys).into_iter().rev().take(kept).collect();
-    keys.retain(|key| number_of(key).is_some_and(|other| other < number && !kept.contains(&other)));
-    if !keys.is_empty() {
-        // The next point tries again.
-        let _ = store.delete(&keys).await;
-    }
+    // After a failure, the next point tries again.
+    let _ = delete_obsolete(&store, ObsoleteObjects::of_earlier_versions(keys, number_of, number, &kept)).await;
     Ok(())
 }
 

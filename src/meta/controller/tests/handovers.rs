@@ -7,6 +7,7 @@ use crate::meta::healing::{DirReport, HealthReport};
 use crate::meta::image::PartitionImage;
 use crate::meta::{Command, Controller, Election, FactorChange, Heartbeat, Image};
 use crate::meta::{IsrChange, MetadataRecord, Reassignment, Registration};
+use crate::removal::ReplicaHistory;
 use crate::types::{Epoch, NodeId, Uuid};
 use std::sync::Arc;
 

@@ -1,0 +1,144 @@
+//! Replicas that are known to be incomplete: a log that ends before its synced records, or one from an
+//! [outdated copy](super::outdated_dirs) of its log directory.
+//!
+//! Such a replica serves nobody, and the controller counts it as lost. That ends when another replica leads, from which it
+//! copies, or when the operator accepts the loss with an unclean election or `--accept-lost-logs`.
+
+use super::{Damage, HostedPartition, ReplicaManager, State};
+use crate::broker::context::{Cx, NodeState};
+use crate::error::ErrorCode;
+use crate::event::Level;
+use crate::health::Problem;
+use crate::log::Truncation;
+use crate::meta::{PartitionImage, directory};
+use crate::removal::{Cause, Removal};
+use crate::replica::Follower;
+use crate::step::Effect;
+use crate::types::LogId;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    /// The records that are left are a prefix of the partition.
+    Short,
+    /// The log may also have records that the partition has since deleted, so all of it is copied again.
+    Outdated { dir: usize },
+}
+
+impl Loss {
+    fn describe(self) -> &'static str {
+        match self {
+            Loss::Short => "has lost records that were on disk",
+            Loss::Outdated { .. } => "is in an outdated copy of its log directory",
+        }
+    }
+}
+
+impl ReplicaManager {
+    /// Keeps a replica from serving, unless the operator has accepted the loss.
+    pub(super) fn hold_incomplete(&mut self, cx: &mut Cx<'_, '_>, log: LogId, loss: Loss) {
+        if loss == Loss::Short {
+            cx.out.push(Effect::KeepLoss { log });
+        }
+        let hosted = self.expect_hosted_mut(log);
+        if hosted.loss == Some(loss) || matches!(hosted.loss, Some(Loss::Outdated { .. })) {
+            return;
+        }
+        hosted.loss = Some(loss);
+        hosted.damage = Damage::Unreported;
+        let name = hosted.name.dir_name();
+        let is_sole = partition_of(cx.state, hosted).is_some_and(|known| known.replicas == [cx.node]);
+        if is_sole && self.dirs.accept_lost && !cx.status.is_ready() {
+            return self.accept_loss(cx, log);
+        }
+
+        let message = format!(
+            "{name} {}, and is not served until it is copied again or the loss is accepted (hint: kq cluster health)",
+            loss.describe()
+        );
+        cx.log(Level::Error, message);
+        let hosted = self.expect_hosted_mut(log);
+        match std::mem::replace(&mut hosted.state, State::Opening) {
+            State::Online(leader) => {
+                let epoch = leader.epoch;
+                hosted.state = State::Following(Box::new(Follower::step_down(*leader, epoch, cx.node)));
+                self.update_role_index(cx, log);
+                self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower);
+            }
+            state => hosted.state = state,
+        }
+    }
+
+    /// Applies `--accept-lost-logs` to a partition that has no complete replica. The metadata must be current.
+    pub(super) fn accept_loss_at_startup(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let Some(known) = partition_of(cx.state, self.expect_hosted(log)) else { return };
+        let mut eligible = known.isr.iter().chain(&known.elr);
+        if self.dirs.accept_lost && eligible.all(|id| *id == cx.node || known.directory(*id) == directory::LOST) {
+            self.accept_loss(cx, log);
+        }
+    }
+
+    /// Only an operator's unclean election makes a lost replica the leader.
+    pub(super) fn accept_loss_if_elected(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        if self.reported_loss(cx, log).is_some_and(|known| known.leader == cx.node) {
+            self.accept_loss(cx, log);
+        }
+    }
+
+    /// Begins to copy from the leader, once that has shown with an answer that it is not incomplete too.
+    pub(super) fn repair_loss(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let Some(known) = self.reported_loss(cx, log) else { return };
+        let hosted = self.expect_hosted_mut(log);
+        let State::Following(follower) = &hosted.state else { return };
+        if hosted.leader_start().is_none() || known.isr.contains(&cx.node) {
+            return;
+        }
+        if hosted.loss == Some(Loss::Short) || follower.start() == follower.end() {
+            return self.end_loss(cx, log);
+        }
+        let truncation = Truncation::All(follower.log_start());
+        hosted.damage = Damage::Emptied;
+        self.truncate_follower_log(cx, log, truncation, Removal::setting_aside(Cause::Outdated));
+    }
+
+    pub(crate) fn loss_problem(&self, state: &NodeState) -> Option<Problem> {
+        let mut found = self.all_hosted().filter_map(|(_, hosted)| Some((&hosted.name, hosted.loss?)));
+        let (name, loss) = found.next()?;
+        let mut cause = format!("{} {}, and waits for a complete replica", name.dir_name(), loss.describe());
+        if let others @ 1.. = found.count() {
+            cause += &format!("; so do {others} more partition(s)");
+        }
+        let hint = format!(
+            "start any broker that is down, or stop this one and put the right files back; to continue with the records \
+             that remain, run `kq topic elect-leaders {} -p {} --type unclean`, or start kqd once with --accept-lost-logs",
+            name.topic, name.partition
+        );
+        Some(Problem { node: state.node, kind: "log_incomplete", is_warning: false, cause, hint })
+    }
+
+    /// The partition of an incomplete replica, once the controller counts that as lost.
+    fn reported_loss<'s>(&self, cx: &Cx<'s, '_>, log: LogId) -> Option<&'s PartitionImage> {
+        let hosted = self.hosted(log).filter(|hosted| hosted.loss.is_some() && self.outdated_dirs.is_checked)?;
+        partition_of(cx.state, hosted).filter(|known| known.directory(cx.node) == directory::LOST)
+    }
+
+    fn accept_loss(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        let hosted = self.expect_hosted(log);
+        let Some(loss) = hosted.loss else { return };
+        cx.log(
+            Level::Warn,
+            format!("{} {}; the operator has accepted the loss", hosted.name.dir_name(), loss.describe()),
+        );
+        self.end_loss(cx, log);
+    }
+
+    fn end_loss(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        if let Some(Loss::Outdated { .. }) = self.expect_hosted_mut(log).loss.take() {
+            self.outdated_dirs.schedule_save(cx.now);
+        }
+        cx.out.push(Effect::ForgetLoss { log });
+    }
+}
+
+pub(super) fn partition_of<'s>(state: &'s NodeState, hosted: &HostedPartition) -> Option<&'s PartitionImage> {
+    state.image.partition(hosted.name.topic_id, hosted.name.partition)
+}

@@ -1,0 +1,112 @@
+//! Finds the log directories that are outdated copies, as when an old disk or a snapshot is back in its place.
+//!
+//! Each run stores its broker epoch in the directories that it uses, and the controller records that afterwards. A crash,
+//! or a run without the disk, therefore never leaves a directory behind the metadata.
+
+use super::ReplicaManager;
+use super::log_dirs::LogLocation;
+use super::loss::{Loss, partition_of};
+use crate::broker::context::Cx;
+use crate::log::DirEpoch;
+use crate::meta::{NO_LEADER, directory};
+use crate::planted::Flaw;
+use crate::step::Effect;
+use crate::types::{LogId, Millis};
+
+/// The time over which changes to the lists of outdated logs are collected for one write.
+const SAVE_DELAY_MS: Millis = 20;
+
+#[derive(Debug, Default)]
+pub(super) struct OutdatedDirs {
+    /// By directory: as found at startup, and from the check on as last saved.
+    stored: Vec<Option<DirEpoch>>,
+    /// All logs have been checked against metadata that is current.
+    pub is_checked: bool,
+    pub save_at: Option<Millis>,
+}
+
+impl OutdatedDirs {
+    pub fn schedule_save(&mut self, now: Millis) {
+        if self.is_checked {
+            self.save_at.get_or_insert(now + SAVE_DELAY_MS);
+        }
+    }
+}
+
+impl ReplicaManager {
+    pub(crate) fn set_dir_epochs(&mut self, epochs: Vec<Option<DirEpoch>>) {
+        self.outdated_dirs.stored = epochs;
+    }
+
+    /// Checks all logs once the broker has registered, in the step before it asks to be unfenced.
+    #[cold]
+    pub(super) fn poll_outdated_dirs(&mut self, cx: &mut Cx<'_, '_>) {
+        if self.outdated_dirs.save_at.take_if(|at| *at <= cx.now).is_some() {
+            self.save_dir_epochs(cx);
+        }
+        if self.outdated_dirs.is_checked || !self.replication.registered || self.is_opening_logs() {
+            return;
+        }
+
+        let mut logs: Vec<LogId> = self.all_hosted().map(|(log, _)| log).collect();
+        logs.iter().for_each(|log| self.hold_if_outdated(cx, *log));
+        self.outdated_dirs.is_checked = true;
+
+        logs.retain(|log| self.expect_hosted(*log).damage != super::Damage::None);
+        for log in logs {
+            self.accept_loss_at_startup(cx, log);
+            self.change_role(cx, log);
+        }
+        self.save_dir_epochs(cx);
+    }
+
+    pub(super) fn hold_if_outdated(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        if self.outdated_dirs.is_checked || Flaw::OutdatedLogServed.is_planted() {
+            return;
+        }
+        if let Some(dir) = self.outdated_dir_of(cx, log) {
+            self.hold_incomplete(cx, log, Loss::Outdated { dir });
+        }
+    }
+
+    fn outdated_dir_of(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<usize> {
+        let hosted = self.expect_hosted(log);
+        let key = (hosted.name.topic_id, hosted.name.partition);
+        let stored = &self.outdated_dirs.stored;
+        let listed = stored.iter().position(|dir| dir.as_ref().is_some_and(|dir| dir.outdated_logs.contains(&key)));
+        if listed.is_some() {
+            return listed;
+        }
+
+        let known = partition_of(cx.state, hosted)?;
+        let dir = match (hosted.dir, self.dirs.locate(known.directory(cx.node))) {
+            (Some(dir), _) | (None, LogLocation::In(dir)) => dir,
+            (None, _) => return None,
+        };
+        let id = self.dirs.id_if_online(dir)?;
+        let epoch = stored.get(dir)?.as_ref()?.epoch;
+        let recorded = cx.image.dir_epochs(cx.node);
+
+        // The right disk is back, and the partition has been offline for as long as the outdated copy was in its place.
+        let is_offline = known.leader == NO_LEADER && known.directory(cx.node) == directory::LOST;
+        let is_latest = is_offline && recorded.complete.get(&id) == Some(&epoch);
+        (epoch < *recorded.served.get(&id)? && !is_latest).then_some(dir)
+    }
+
+    fn save_dir_epochs(&mut self, cx: &mut Cx<'_, '_>) {
+        let broker_epoch = cx.image.broker(cx.node).map_or(0, |own| own.epoch);
+        for dir in 0..self.outdated_dirs.stored.len() {
+            let outdated = self.all_hosted().filter(|(_, hosted)| hosted.loss == Some(Loss::Outdated { dir }));
+            let outdated_logs = outdated.map(|(_, hosted)| (hosted.name.topic_id, hosted.name.partition)).collect();
+
+            // The metadata may be a restored copy, whose broker epochs are lower.
+            let stored = &mut self.outdated_dirs.stored[dir];
+            let epoch =
+                DirEpoch { epoch: stored.as_ref().map_or(0, |stored| stored.epoch).max(broker_epoch), outdated_logs };
+            if stored.as_ref() != Some(&epoch) {
+                *stored = Some(epoch.clone());
+                cx.out.push(Effect::SaveDirEpoch { dir, epoch });
+            }
+        }
+    }
+}

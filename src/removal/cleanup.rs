@@ -1,0 +1,79 @@
+//! The permission for retention and compaction.
+
+use super::StartReason;
+use crate::config::TopicSettings;
+use crate::types::Offset;
+
+/// A limit on age and on size; -1 for none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Retention {
+    pub ms: i64,
+    pub bytes: i64,
+}
+
+/// The permission to apply a log's own retention and compaction below an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Cleanup {
+    upto: Offset,
+    /// The longest retention among the partition's replicas.
+    longest: Retention,
+}
+
+impl Retention {
+    pub const UNLIMITED: Retention = Retention { ms: -1, bytes: -1 };
+
+    /// The total retention of a topic.
+    pub fn of(topic: &TopicSettings) -> Retention {
+        if topic.delete {
+            Retention { ms: topic.retention_ms, bytes: topic.retention_bytes }
+        } else {
+            Retention::UNLIMITED
+        }
+    }
+
+    /// Whether it can remove records that `other` keeps.
+    pub fn is_shorter_than(self, other: Retention) -> bool {
+        self.shortest(Some(other)) != other
+    }
+
+    pub fn shortest(self, other: Option<Retention>) -> Retention {
+        self.combine(other.unwrap_or(self), u64::min)
+    }
+
+    pub fn longest(self, other: Retention) -> Retention {
+        self.combine(other, u64::max)
+    }
+
+    /// As an unsigned number, -1 is the longest limit.
+    fn combine(self, other: Retention, choose: fn(u64, u64) -> u64) -> Retention {
+        let choose = |a: i64, b: i64| choose(a.cast_unsigned(), b.cast_unsigned()).cast_signed();
+        Retention { ms: choose(self.ms, other.ms), bytes: choose(self.bytes, other.bytes) }
+    }
+}
+
+impl Cleanup {
+    /// See [`Removal::unchecked`](super::Removal::unchecked).
+    pub fn unchecked(upto: Offset) -> Cleanup {
+        Cleanup { upto, longest: Retention { ms: 0, bytes: 0 } }
+    }
+
+    /// A topic's settings apply to the records below `committed_end`.
+    pub(crate) fn of_topic(committed_end: Offset, longest: Retention) -> Cleanup {
+        Cleanup { upto: committed_end, longest }
+    }
+
+    /// For the segments below a log start offset that is durable.
+    pub(crate) fn of_trimmed_segments(log_start: Offset) -> Cleanup {
+        Cleanup { upto: log_start, longest: Retention::UNLIMITED }
+    }
+
+    /// The records from this offset on must be kept.
+    pub(crate) fn upto(self) -> Offset {
+        self.upto
+    }
+
+    /// The reason for a log start offset that the retention `applied` has moved.
+    pub(crate) fn start_reason(self, applied: Retention) -> StartReason {
+        if applied.is_shorter_than(self.longest) { StartReason::OwnRetention } else { StartReason::Retention }
+    }
+}

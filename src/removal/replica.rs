@@ -1,0 +1,67 @@
+//! The removal of a whole replica, after the deletion of its topic or a reassignment.
+
+use super::{Cause, Deletion, Removal};
+use crate::planted::Flaw;
+use crate::types::{Epoch, NodeId, Partition, TopicId};
+
+/// What the committed metadata knows of replicas.
+pub(crate) trait ReplicaHistory {
+    fn has_topic(&self, topic: TopicId) -> bool;
+
+    fn was_deleted(&self, topic: TopicId) -> bool;
+
+    fn replicas(&self, topic: TopicId, partition: Partition) -> Option<&[NodeId]>;
+
+    fn has_moved_from(&self, topic: TopicId, partition: Partition, node: NodeId) -> bool;
+
+    /// The last leader epoch that began with an unclean election, a leader that had crashed, or an incomplete handover.
+    fn unverified_epoch(&self, topic: TopicId, partition: Partition) -> Option<Epoch>;
+}
+
+/// A log on this broker that the metadata may no longer want there.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FormerReplica {
+    pub topic: TopicId,
+    pub partition: Partition,
+    pub node: NodeId,
+    /// The last leader epoch in which the log got records or was in sync, or -1.
+    pub verified_epoch: Epoch,
+    /// It has kept records below its leader's log start offset.
+    pub has_older_records: bool,
+}
+
+impl Removal {
+    /// For a replica that this process has hosted, and whose assignment it has therefore seen. `None` while that lasts.
+    pub(crate) fn of_replica(history: &impl ReplicaHistory, replica: FormerReplica) -> Option<Removal> {
+        match history.replicas(replica.topic, replica.partition) {
+            Some(nodes) if nodes.contains(&replica.node) => None,
+            Some(_) => Some(Removal::of_moved_replica(history, replica)),
+            None if history.has_topic(replica.topic) => Some(Removal::setting_aside(Cause::UnknownReplica)),
+            None => Some(Removal::deleting(Deletion::DeletedTopic)),
+        }
+    }
+
+    /// For a partition directory that this process has only found, if the metadata records its move.
+    pub(crate) fn of_directory(history: &impl ReplicaHistory, replica: FormerReplica) -> Option<Removal> {
+        let has_moved = history.has_moved_from(replica.topic, replica.partition, replica.node);
+        has_moved.then(|| Removal::of_moved_replica(history, replica))
+    }
+
+    /// For any records of a topic, if the metadata records its deletion.
+    pub(crate) fn of_deleted_topic(history: &impl ReplicaHistory, topic: TopicId) -> Option<Removal> {
+        history.was_deleted(topic).then_some(Removal::deleting(Deletion::DeletedTopic))
+    }
+
+    /// The new replicas have copied the leader, which need not have had all records of this one.
+    fn of_moved_replica(history: &impl ReplicaHistory, replica: FormerReplica) -> Removal {
+        let has_missed_election =
+            history.unverified_epoch(replica.topic, replica.partition) > Some(replica.verified_epoch);
+        if has_missed_election && !Flaw::MovedReplicaDeleted.is_planted() {
+            Removal::setting_aside(Cause::Election)
+        } else if replica.has_older_records {
+            Removal::setting_aside(Cause::LogStart)
+        } else {
+            Removal::deleting(Deletion::Reassigned)
+        }
+    }
+}
