@@ -12,12 +12,17 @@ const SEEDS_MAX: u64 = 100;
 
 pub fn from_env() -> Option<Planted> {
     let name = std::env::var("KQ_FLAW").ok()?;
-    let all = Flaw::ALL;
-    let flaw = all.iter().find(|flaw| format!("{flaw:?}") == name);
-    Some(flaw.unwrap_or_else(|| panic!("KQ_FLAW must be one of {all:?}")).plant())
+    Some(named(&name).plant())
 }
 
-fn new_failure(run: &Run) -> Option<Box<Failure>> {
+pub fn named(name: &str) -> Flaw {
+    let all = Flaw::ALL;
+    let flaw = all.iter().find(|flaw| format!("{flaw:?}") == name);
+    *flaw.unwrap_or_else(|| panic!("KQ_FLAW has {name:?}, which is none of {all:?}"))
+}
+
+/// Attempts a run, and returns its failure unless that is a known one.
+pub fn new_failure(run: &Run) -> Option<Box<Failure>> {
     run.attempt().err().filter(|failure| known_failures::find(failure).is_none())
 }
 
@@ -75,6 +80,7 @@ flaws! {
     flaw_task_assigned_before_release: TaskAssignedBeforeRelease, "moving-tasks";
     flaw_source_producers_kept: SourceProducersKept, "mirror";
     flaw_open_transactions_kept: OpenTransactionsKept, "mirror";
+    flaw_copy_not_verified: CopyNotVerified, "diverged-source";
     flaw_manifest_overwritten: ManifestOverwritten, "late-manifest";
     flaw_local_deleted_before_upload: LocalDeletedBeforeUpload, "upload-backlog";
     flaw_bucket_ignored_by_unclean_leader: BucketIgnoredByUncleanLeader, "unclean-election";

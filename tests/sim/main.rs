@@ -18,6 +18,7 @@ mod checks;
 mod coverage;
 mod ensemble;
 mod faults;
+mod flaw_table;
 mod flaws;
 mod known_failures;
 mod one_run;
@@ -33,8 +34,8 @@ mod write_ahead;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-use run::{Run, attempt_all};
-use scenario::presets::{PRESETS, Preset};
+use run::{attempt_all, mix};
+use scenario::presets::Preset;
 use std::time::Instant;
 
 /// The default number of random seeds. Each preset runs its share of it. tests/run continues from there.
@@ -49,11 +50,8 @@ fn number(name: &str) -> Option<u64> {
 fn seeds() {
     let (first, seconds, start) = (number("KQ_FIRST_SEED").unwrap_or(0), number("KQ_SIM_SECONDS"), Instant::now());
     let count = number("KQ_SIM_SEEDS").unwrap_or(if seconds.is_some() { u64::MAX } else { SEEDS });
-    let only = std::env::var("KQ_SIM_PRESET").ok().map(|name| Preset::named(&name).name);
-    let runs = (first..first.saturating_add(count)).flat_map(|seed| {
-        let presets = PRESETS.iter().filter(move |it| only.map_or(seed % it.one_in == 0, |name| name == it.name));
-        presets.map(move |preset| Run::new(preset, seed))
-    });
+    let only = std::env::var("KQ_SIM_PRESET").ok().map(|name| Preset::named(&name));
+    let runs = mix(first..first.saturating_add(count), only);
     let report = attempt_all(runs.take_while(|_| seconds.is_none_or(|seconds| start.elapsed().as_secs() < seconds)));
     println!("{}\n{} runs from seed {first}; known failures: {:#?}", report.coverage, report.runs, report.known);
     let failed: Vec<String> = report.failures.iter().map(|failure| failure.run.to_string()).collect();

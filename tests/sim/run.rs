@@ -4,12 +4,13 @@ use crate::coverage::Coverage;
 use crate::flaws;
 use crate::known_failures;
 use crate::operators::{mirror, restore};
-use crate::scenario::presets::Preset;
+use crate::scenario::presets::{PRESETS, Preset};
 use crate::scenario::{Part, Scenario};
 use crate::world::Cluster;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 
@@ -48,6 +49,20 @@ pub fn play(scenario: Scenario) -> Result<(), String> {
     }
     cluster.finish();
     cluster.result()
+}
+
+/// The runs of these seeds. Each preset has its share of them, unless `only` names one.
+pub fn mix(seeds: Range<u64>, only: Option<&'static Preset>) -> impl Iterator<Item = Run> + Send {
+    seeds.flat_map(move |seed| {
+        PRESETS.iter().enumerate().filter_map(move |(index, preset)| {
+            let is_due = match only {
+                Some(only) => only.name == preset.name,
+                // The index spreads the presets over the seeds, so that any short range is a fair sample.
+                None => (seed + index as u64).is_multiple_of(preset.one_in),
+            };
+            is_due.then(|| Run::new(preset, seed))
+        })
+    })
 }
 
 impl Run {
@@ -135,8 +150,8 @@ pub fn attempt_all(runs: impl Iterator<Item = Run> + Send) -> Report {
     let (runs, report) = (Mutex::new(runs), Mutex::new(Report::default()));
     let next = || runs.lock().expect("no thread panics").next();
     let work = || {
-        let _planted = flaws::from_env();
         while let Some(run) = next() {
+            let _planted = flaws::from_env();
             let result = run.attempt();
             let mut report = report.lock().expect("no thread panics");
             report.runs += 1;
@@ -151,7 +166,16 @@ pub fn attempt_all(runs: impl Iterator<Item = Run> + Send) -> Report {
             }
         }
     };
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    std::thread::scope(|scope| (0..cores).for_each(|_| _ = scope.spawn(work)));
+    on_all_cores(work);
     report.into_inner().expect("no thread panics")
+}
+
+/// Calls `work` on one thread for each core, and waits for them.
+pub fn on_all_cores(work: impl Fn() + Copy + Send) {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        for _ in 0..cores {
+            scope.spawn(work);
+        }
+    });
 }

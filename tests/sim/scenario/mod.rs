@@ -9,6 +9,7 @@ mod scripts;
 mod settings;
 
 pub use parts::Part;
+pub use scripts::UNSYNCED;
 
 use crate::rng::Rng;
 use crate::world::host::Role;

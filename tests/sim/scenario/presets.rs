@@ -4,7 +4,7 @@ use super::Part::{self, *};
 use super::Scenario;
 use super::parts::DESTRUCTIVE;
 use super::scripts::{bucket, coordinators, load, replication, storage};
-use crate::operators::mirror::failback;
+use crate::operators::mirror::{diverged_source, failback};
 use kq::types::Millis;
 
 pub struct Preset {
@@ -101,6 +101,7 @@ pub const PRESETS: &[Preset] = &[
     ),
     preset("configs", &[ChangeConfigs], &[NODE, &[ZooKeeper]], 50),
     script(preset("failback", &[], &[NODE, &[ZooKeeper, Racks]], 40), failback::run),
+    script(preset("diverged-source", &[OneBroker], &[&[SpareCores]], 50), diverged_source::run),
     script(preset("earlier-fetch", &[DedicatedControllers], &[NODE], 25), replication::earlier_fetch),
     script(preset("first-read", &[], &[NODE], 25), replication::first_read),
     script(preset("joining-follower", &[DedicatedControllers], &[NODE], 25), replication::joining_follower),

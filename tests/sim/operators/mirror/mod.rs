@@ -2,6 +2,7 @@
 //! or a failover, with crashes at its steps, and new clients then write to the standby.
 
 mod checks;
+pub mod diverged_source;
 pub mod failback;
 mod link;
 mod operator;

@@ -36,7 +36,7 @@ pub enum Side {
 pub type Ends = Vec<(TopicPartition, Offset)>;
 
 /// Only retention can make a mirror fail here, because the source loses no committed record and deletes no topic.
-fn unfounded_failure<'m>(mirror: &'m DescribedMirror<'_>) -> Option<&'m str> {
+pub(super) fn unfounded_failure<'m>(mirror: &'m DescribedMirror<'_>) -> Option<&'m str> {
     let of_partitions = mirror.topics.iter().flat_map(|topic| &topic.partitions).map(|part| &part.failure);
     let all = mirror.topics.iter().map(|topic| &topic.failure).chain(of_partitions);
     all.filter_map(|failure| failure.as_deref()).find(|failure| !failure.contains("before they were copied"))
@@ -214,18 +214,24 @@ impl Pair {
 
     /// Tries to write to the first partition, like a producer that was moved too early.
     fn write_early(&mut self) {
+        let offset = self.write_record(Side::Target, b"early");
+        self.early_writes.extend(offset);
+    }
+
+    /// Sends a batch of one record for the first partition to a random broker. Returns its offset if it is accepted.
+    pub(super) fn write_record(&mut self, side: Side, value: &[u8]) -> Option<Offset> {
         let mut builder = Builder::new(Codec::None, None);
-        builder.push(self.target.now, None, Some(b"early"), &[]);
+        builder.push(self.target.now, None, Some(value), &[]);
         let partition_data =
             vec![PartitionProduceData { index: 0, records: Some(Records::Bytes(builder.finish().into())) }];
         let name = self.target.topics[0].name.clone().into();
         let topic_data = vec![TopicProduceData { name, partition_data, ..Default::default() }];
         let request = ProduceRequest { acks: -1, timeout_ms: 100, topic_data, ..Default::default() };
-        if let Some(bytes) = self.ask((Side::Target, None), 9, &request) {
-            let response: ProduceResponse<'_> = read(&bytes, 9);
-            let part = &response.responses[0].partition_responses[0];
-            self.early_writes.extend((part.error_code == 0).then_some(part.base_offset));
-        }
+
+        let bytes = self.ask((side, None), 9, &request)?;
+        let response: ProduceResponse<'_> = read(&bytes, 9);
+        let part = &response.responses[0].partition_responses[0];
+        (part.error_code == 0).then_some(part.base_offset)
     }
 
     /// A group's stable offset and leader epoch in the first partition.

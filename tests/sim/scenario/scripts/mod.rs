@@ -21,7 +21,7 @@ use crate::world::client_conn::AnyClient;
 /// Number of brokers in the scripts that have several. Each has a replica.
 const NODES: usize = 3;
 /// A retention check or a roll would sync the log, and a checkpointed high watermark would reveal a loss.
-const UNSYNCED: &str = "log.retention.check.interval.ms=60000\nlog.roll.ms=60000\n\
+pub const UNSYNCED: &str = "log.retention.check.interval.ms=60000\nlog.roll.ms=60000\n\
     replica.high.watermark.checkpoint.interval.ms=60000\n";
 
 /// A cluster with one partition, an idempotent producer and a consumer.

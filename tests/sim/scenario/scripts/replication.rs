@@ -30,6 +30,7 @@ struct Roles {
 }
 
 /// Lets a script elect a replica that lags, as an election during a rolling upgrade from release 0.5.0 does.
+/// It removes its flaw at the end even if that is the flaw under test, so the tests plant theirs again for each run.
 struct WithoutHandovers;
 
 impl WithoutHandovers {
