@@ -40,6 +40,8 @@ const PATHS: &[(&str, &str)] = &[
 pub const WORK: &[&str] = &[
     "records acknowledged",
     "records read",
+    "requests checked by a network thread",
+    "responses checked by a network thread",
     "offsets and jobs committed",
     "assignments",
     "transactions committed",

@@ -36,6 +36,8 @@ parts! {
         SeveralDirs 50,
         /// Writes are jobs also with one directory.
         SpareCores 50,
+        /// The batches of Produce requests and fetch responses are checked before the node gets them.
+        NetworkThreads 50,
         /// The clocks are hours apart.
         SkewedClocks 50,
         Bucket 25,

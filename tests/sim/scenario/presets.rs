@@ -20,7 +20,7 @@ pub struct Preset {
 }
 
 /// The variations of a node that no check depends on.
-pub const NODE: &[Part] = &[SeveralDirs, SpareCores, RandomSettings, NoWriteAheadLog];
+pub const NODE: &[Part] = &[SeveralDirs, SpareCores, NetworkThreads, RandomSettings, NoWriteAheadLog];
 const CRASHES: &[Part] = &[Kill, PowerCut, PowerCutOfAll, Restart];
 const CLUSTER: &[Part] =
     &[ZooKeeper, SpareBrokers, Reassign, CriticalCrash, RollingCrash, Pause, Isolation, Split, Latency];

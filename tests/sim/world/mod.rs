@@ -7,6 +7,7 @@ mod ensemble;
 pub mod host;
 pub mod links;
 pub mod net;
+mod network_thread;
 mod step;
 pub mod storage;
 mod volume;

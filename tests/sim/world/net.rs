@@ -316,7 +316,8 @@ impl Cluster {
                     self.trace(|| {
                         format!("n{} reply on {channel:?} of {node}: {:?}", host + 1, &bytes[..bytes.len().min(48)])
                     });
-                    self.step(host, Input::PeerReply { node, channel, bytes: &bytes, verified: None });
+                    let verified = self.verify_peer_response(channel, &bytes);
+                    self.step(host, Input::PeerReply { node, channel, bytes: &bytes, verified });
                 }
             },
             (Direction::ToClient, packet @ (Packet::Fin | Packet::Refusal)) if conn.initiator_open => {

@@ -187,7 +187,8 @@ impl Cluster {
         let (conn, incarnation) = (self.next_conn, self.hosts[host].incarnation);
         self.trace(|| format!("n{} single request on {conn}: key {:?}", host + 1, &bytes[..2]));
         let peer = Peer { listener, host: "outside".to_owned() };
-        self.step(host, Input::Frame { conn: ConnId(conn), slot: 0, peer: &peer, bytes, summary: None });
+        let summary = self.summarize_request(conn, bytes);
+        self.step(host, Input::Frame { conn: ConnId(conn), slot: 0, peer: &peer, bytes, summary });
         self.at(self.now + SINGLE_REQUEST_MS, Event::Gone { host, incarnation, conn });
     }
 
@@ -229,7 +230,8 @@ impl Cluster {
                 Input::Accepted { conn: ConnId(conn), listener: peer.listener, ip: Ipv4Addr::LOCALHOST.into() },
             );
         }
-        self.step(host, Input::Frame { conn: ConnId(conn), slot, peer: &peer, bytes, summary: None });
+        let summary = self.summarize_request(conn, bytes);
+        self.step(host, Input::Frame { conn: ConnId(conn), slot, peer: &peer, bytes, summary });
     }
 }
 
