@@ -1,6 +1,5 @@
 //! What must hold between the bucket, the local logs and the records that clients read.
 
-use super::exemptions::Exemption;
 use super::oracle::PartitionId;
 
 use crate::workloads::client::Topic;
@@ -106,14 +105,10 @@ impl Cluster {
 
     /// Checks that the final reads began no later than retention and DeleteRecords allow.
     pub fn check_retention(&mut self) {
-        let is_unbounded = |client: &AnyClient| matches!(client, AnyClient::Producer(one) if one.acks != -1);
-        let has_uncommitted = self.clients.iter().any(|conn| is_unbounded(&conn.client));
         for conn in &self.clients {
             let AnyClient::Consumer(consumer) = &conn.client else { continue };
             let (topic, Some((id, audit))) = (&self.topics[consumer.of().0], consumer.audited()) else { continue };
-            let is_full = |limit: u64| {
-                audit.bytes + UNCOMMITTED_BYTES_MAX >= limit || Exemption::UncommittedBytes.when(has_uncommitted)
-            };
+            let is_full = |limit: u64| audit.bytes + UNCOMMITTED_BYTES_MAX >= limit;
             let is_ordered = self.oracle.partitions.get(&id).is_none_or(|known| audit.start <= known.may_start_at);
             let is_gap =
                 consumer.of() == (0, 0) && self.store.as_ref().is_some_and(|store| store.gap == (0..audit.start));

@@ -25,10 +25,8 @@ exemptions! {
     UnnoticedDamage,
     JumpedClock,
 
-    UncommittedBytes,
     StrayDirectory,
     AcceptedLostLogs,
-    DisturbedConfig,
     TieredRead,
     SeparatedCoordinators,
     AfflictedNode,

@@ -16,8 +16,8 @@ mod marks;
 pub mod oracle;
 mod removal;
 mod service;
+pub mod uncreated_logs;
 
-use crate::scenario::Part;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
 use crate::world::storage::Content;
@@ -105,10 +105,12 @@ impl Cluster {
     /// Like [`Cluster::accept_lost_logs`], for a log that a crash kept from being created. If a disk was not mounted at the
     /// next start, the node cannot know that it never existed. Returns whether a node restarts.
     fn accept_uncreated_logs(&mut self) -> bool {
-        let asks = self.processes().find(|(_, process)| process.misses_logs).map(|(h, _)| h);
-        let Some(h) = asks.filter(|_| Exemption::AcceptedLostLogs.when(self.scenario.has(Part::UnmountedDisk))) else {
-            return false;
-        };
+        let excused = self.hosts.iter().position(|host| {
+            let asks = host.process.as_ref().is_some_and(|process| process.misses_logs);
+            Exemption::AcceptedLostLogs.when(asks && host.log_history.misses_only_uncreated())
+        });
+        let Some(h) = excused else { return false };
+
         self.hosts[h].accepts_lost_logs = true;
         self.request_shutdown(h);
         true

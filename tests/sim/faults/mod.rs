@@ -115,11 +115,6 @@ impl Faults {
         let is_end = |condition: &Condition| matches!(condition, Condition::Blocked(links) if links.len() == 1 && links.iter().any(|(from, to)| host == *from || host == *to));
         self.afflicted.is_some_and(|afflicted| afflicted == host || self.conditions().any(is_end))
     }
-
-    /// Whether any fault has been injected.
-    pub fn any(&self) -> bool {
-        !self.injected.is_empty()
-    }
 }
 
 impl Cluster {

@@ -1,7 +1,6 @@
 //! Client that pipelines config changes: it changes a config and reverts it, then deletes the topic and alters it. Each
 //! change must be decided against the previous one, even though that is not durable yet.
 
-use crate::checks::exemptions::Exemption;
 use crate::workloads::client::{Client, Cx, read};
 use kq::api::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse};
@@ -101,7 +100,7 @@ impl Client for ConfigAdmin {
                 let response: DescribeConfigsResponse<'_> = read(bytes, DESCRIBE_VERSION);
                 let configured = response.results[0].configs.first().and_then(|config| config.value.as_deref());
                 let is_late = cx.now > since + BEHIND_MS_MAX;
-                if configured == Some("1") || (is_late && Exemption::DisturbedConfig.when(cx.had_faults)) {
+                if configured == Some("1") {
                     self.step = Step::Delete;
                 } else if is_late {
                     cx.oracle.violated(format!("{SETTING} was last set to 1, but is {configured:?}"));
@@ -118,7 +117,7 @@ impl Client for ConfigAdmin {
             (Step::Create, [ErrorCode::None | ErrorCode::TopicAlreadyExists]) => self.step = Step::Change,
             (Step::Change, [ErrorCode::UnknownTopicOrPartition, ..]) => self.step = Step::Create,
             (Step::Change, codes) if codes.iter().all(|code| code.is_none()) => self.step = Step::Verify(cx.now),
-            (Step::Delete, [ErrorCode::None, ErrorCode::None]) if !Exemption::DisturbedConfig.when(cx.had_faults) => {
+            (Step::Delete, [ErrorCode::None, ErrorCode::None]) => {
                 cx.oracle.violated(format!("{SETTING} was set on a deleted topic"));
             }
             (Step::Delete, [ErrorCode::None | ErrorCode::UnknownTopicOrPartition, _]) => {

@@ -75,7 +75,6 @@ pub struct Cx<'a> {
     pub busy: bool,
     /// The passing faults have ended. Clients no longer fail on purpose, so that the cluster's recovery shows quickly.
     pub is_calm: bool,
-    pub had_faults: bool,
     /// Group members do not commit.
     pub commits_paused: bool,
     /// The factor by which all timers are slower.

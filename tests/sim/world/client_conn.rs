@@ -362,7 +362,6 @@ impl Cluster {
             topics: &mut self.topics,
             busy: self.busy && !(rests && is_calm),
             is_calm,
-            had_faults: self.faults.any(),
             commits_paused: self.commits_paused,
             pace: self.scenario.pace,
             load_pace: self.scenario.load_pace * if is_calm { CALM_PACE } else { 1 },

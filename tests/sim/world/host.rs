@@ -7,6 +7,7 @@ use super::volume::Volume;
 use super::{Cluster, Event};
 use crate::checks::exemptions::Exemption;
 use crate::checks::oracle::Durability;
+use crate::checks::uncreated_logs::LogHistory;
 use crate::coverage;
 use crate::node::{node_config, parse_settings};
 use crate::rng::Rng;
@@ -80,6 +81,7 @@ pub struct Host {
     pub crashes_mid_write: Option<StopKind>,
     /// The next start happens without the second disk mounted.
     pub loses_mount: bool,
+    pub log_history: LogHistory,
     /// The next start has `--accept-lost-logs`.
     pub accepts_lost_logs: bool,
     /// Settings that the scenario lacks.
@@ -141,6 +143,7 @@ impl Host {
             damage_at_stop: None,
             crashes_mid_write: None,
             loses_mount: false,
+            log_history: LogHistory::default(),
             accepts_lost_logs: false,
             extra_settings: "",
             has_bad_disk: false,
@@ -247,6 +250,7 @@ impl Cluster {
         let (mut disks, mut unusable_dirs) = (host.disks.clone(), Vec::new());
         config.log_dirs.ids.clone_from(&host.disk_ids);
         let loses_mount = std::mem::take(&mut host.loses_mount);
+        host.log_history.record_start(loses_mount);
         if loses_mount {
             host.has_bad_disk = true;
             let has_logs = disks[1].list("").is_ok_and(|names| names.iter().any(|name| disks[1].is_dir(name)));

@@ -54,7 +54,8 @@ impl Cluster {
             self.trace(|| format!("n{}   {}", h + 1, brief(&effect)));
             self.check_removal(h, &effect);
             let now = self.now + self.hosts[h].skew_ms;
-            let Some(process) = &mut self.hosts[h].process else { return };
+            let Host { process: Some(process), log_history, .. } = &mut self.hosts[h] else { return };
+            log_history.record_effect(&process.store, &effect);
             if process.failed.iter().any(|log| serves(&effect, *log)) {
                 self.oracle.violated(format!("I12: n{} serves from a failed directory: {}", h + 1, brief(&effect)));
             }
@@ -155,7 +156,9 @@ impl Cluster {
             for input in inputs {
                 self.trace(|| format!("n{} {input:?}", h + 1));
                 self.check_storage_input(h, &input);
-                let process = self.hosts[h].process.as_mut().expect("only an effect stops a node");
+                let host = &mut self.hosts[h];
+                let process = host.process.as_mut().expect("only an effect stops a node");
+                host.log_history.record_input(&process.store, &input);
                 if let Input::DirFailed { dir } = input {
                     failed.extend(process.store.partitions_in(dir));
                 }
