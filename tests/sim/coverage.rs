@@ -1,6 +1,7 @@
 //! Counts what the runs reach: pairs of a feature and a fault, recovery paths, work done and exemptions.
 
 use crate::checks::exemptions::Exemption;
+use crate::faults::DelicateState;
 use crate::scenario::parts::{Class, LASTING};
 use crate::scenario::{Part, Scenario};
 use std::cell::RefCell;
@@ -71,6 +72,8 @@ pub enum Counter {
     Injected(Part),
     /// Service was checked while this fault lasted.
     Lasted(Part),
+    /// A fault was scheduled because a node entered this state.
+    FaultIn(DelicateState),
 
     Path(&'static str),
     Work(&'static str),
@@ -137,6 +140,7 @@ impl Coverage {
         let pairs = pairs.filter(|(fault, feature)| fault.exclusion(*feature).is_none());
         let counters = pairs.map(|(fault, feature)| Counter::Met { fault, feature });
         let counters = counters.chain(LASTING.iter().map(|fault| Counter::Lasted(*fault)));
+        let counters = counters.chain(DelicateState::ALL.iter().map(|state| Counter::FaultIn(*state)));
         let counters = counters.chain(PATHS.iter().map(|(name, _)| Counter::Path(name)));
         counters.filter(|counter| self.get(*counter) == 0).chain(self.missing_work()).collect()
     }
@@ -168,6 +172,7 @@ impl Display for Coverage {
             }
         }
         let counters = LASTING.iter().map(|fault| Counter::Lasted(*fault));
+        let counters = counters.chain(DelicateState::ALL.iter().map(|state| Counter::FaultIn(*state)));
         let counters = counters.chain(PATHS.iter().map(|(name, _)| Counter::Path(name)));
         let counters = counters.chain(WORK.iter().map(|name| Counter::Work(name)));
         let mut counters = counters.chain(Exemption::ALL.iter().map(|case| Counter::Exempt(*case)));

@@ -85,6 +85,6 @@ flaws! {
     flaw_local_deleted_before_upload: LocalDeletedBeforeUpload, "upload-backlog";
     flaw_bucket_ignored_by_unclean_leader: BucketIgnoredByUncleanLeader, "unclean-election";
     flaw_write_ahead_freed_before_sync: WriteAheadFreedBeforeSync, "write-ahead";
-    flaw_bypass_not_synced: BypassNotSynced, "write-ahead";
+    flaw_bypass_not_synced: BypassNotSynced, "write-ahead-bulk";
     flaw_truncated_records_replayed: TruncatedRecordsReplayed, "write-ahead";
 }

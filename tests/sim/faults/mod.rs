@@ -1,10 +1,12 @@
 //! Fault injection. Each kind of fault in a scenario recurs at times from its own random stream. A fault is either over
 //! at once, as a crash is, or a [`Condition`] that stays in place for a while.
 
+mod delicate;
 mod disks;
 mod network;
 mod processes;
 
+pub use delicate::DelicateState;
 pub use processes::NodeFault;
 
 use crate::coverage;
@@ -85,7 +87,7 @@ pub struct Faults {
     injected: BTreeSet<Part>,
     /// When a fault last destroyed data.
     damaged_at: Millis,
-    critical: processes::CriticalFaults,
+    delicate: delicate::DelicateFaults,
 }
 
 impl Faults {
@@ -102,7 +104,7 @@ impl Faults {
             has_begun: false,
             injected: BTreeSet::new(),
             damaged_at: 0,
-            critical: processes::CriticalFaults::new(scenario),
+            delicate: delicate::DelicateFaults::new(scenario),
         }
     }
 

@@ -1,35 +1,16 @@
 //! Crashes, pauses and clock jumps.
 
 use crate::rng::Rng;
-use crate::scenario::{Part, Scenario};
+use crate::scenario::Part;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, Event};
 use kq::types::Millis;
-
-/// Maximum delay from a critical point to its fault, in milliseconds.
-const CRITICAL_FAULT_DELAY_MS_MAX: Millis = 16;
 
 /// A fault that was scheduled for one node.
 #[derive(Clone, Copy)]
 pub enum NodeFault {
     Crash(StopKind),
     Pause(Millis),
-}
-
-pub struct CriticalFaults {
-    rng: Rng,
-    /// A fault follows one in this many critical points.
-    one_in: i64,
-    next_at: Millis,
-}
-
-impl CriticalFaults {
-    pub fn new(scenario: &Scenario) -> CriticalFaults {
-        let mut rng = scenario.stream(Part::CriticalCrash);
-        // Markers and share state are sent all the time.
-        let is_frequent = scenario.has(Part::Transactions) || scenario.has(Part::ShareGroup);
-        CriticalFaults { one_in: if is_frequent { 4 + rng.below(30) } else { 1 + rng.below(4) }, rng, next_at: 0 }
-    }
 }
 
 pub fn any_crash(rng: &mut Rng) -> StopKind {
@@ -90,30 +71,6 @@ impl Cluster {
             self.trace(|| format!("n{} is paused for {ms} ms", h + 1));
             self.hosts[h].paused_until = self.now + ms;
         }
-    }
-
-    /// Possibly injects a fault at a critical point, where a crash would leave work half done: the first write of a
-    /// leader epoch, an AlterPartition request, or the sending of transaction markers or share state.
-    pub fn critical_point(&mut self, h: usize) {
-        let is_on = self.scenario.has(Part::CriticalCrash) && self.faults.has_begun && !self.faults.have_ended;
-        let CriticalFaults { rng, one_in, next_at } = &mut self.faults.critical;
-        if !is_on || self.now < *next_at || !rng.one_in(*one_in) {
-            return;
-        }
-        *next_at = self.now + 20 + rng.below(100);
-        let mut rng = Rng(rng.bits());
-        let (mut delay_ms, mut fault) = (rng.below(CRITICAL_FAULT_DELAY_MS_MAX), NodeFault::Crash(any_crash(&mut rng)));
-        match rng.below(6) {
-            0 => fault = NodeFault::Pause(1 + rng.below(self.scenario.fault_ms)),
-            // One other node misses its last messages.
-            1 | 2 if !self.is_fragile() => {
-                delay_ms = 10 + rng.below(60);
-                self.cut(&[h], &[(h + 1 + rng.below(self.hosts.len() - 1)) % self.hosts.len()], delay_ms);
-            }
-            _ => {}
-        }
-        self.count_fault(Part::CriticalCrash);
-        self.at(self.now + delay_ms, Event::NodeFault { host: h, fault });
     }
 
     /// Crashes a node for a short time, or pauses it.

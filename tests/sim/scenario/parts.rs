@@ -97,7 +97,7 @@ parts! {
         RollingCrash 20,
         /// A node crashes at one of its next writes or syncs.
         CrashMidWrite 30,
-        /// A node fails where that leaves work half done.
+        /// A node fails when it enters a delicate state.
         CriticalCrash 45,
         Pause 25,
         ClockJump 20,

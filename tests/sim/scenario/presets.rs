@@ -15,7 +15,7 @@ pub struct Preset {
     /// The factor by which all timers are slower.
     pub pace: Millis,
     pub run: fn(Scenario) -> Result<(), String>,
-    /// It runs one seed for this many of [`RANDOM`].
+    /// It runs one seed for this many of [`RANDOM`]. Cheap presets that catch a planted flaw run most often.
     pub one_in: u64,
 }
 
@@ -64,6 +64,7 @@ pub const PRESETS: &[Preset] = &[
             NODE,
             CRASHES,
             &[LazyFlush, Compaction, Retention, MoveDirs, Trim, Recreate, FullDisk, FailingDisk, UnmountedDisk],
+            &[CriticalCrash],
         ],
         2,
     ),
@@ -74,15 +75,15 @@ pub const PRESETS: &[Preset] = &[
     preset(
         "files",
         &[PowerCutOfAll],
-        &[NODE, DESTRUCTIVE, &[ZooKeeper, DedicatedControllers, Compaction, Commits]],
+        &[NODE, DESTRUCTIVE, &[ZooKeeper, DedicatedControllers, Compaction, Commits, CriticalCrash]],
         20,
     ),
-    preset("transactions", &[Transactions, CriticalCrash, Kill], &[NODE, CRASHES, CLUSTER, &[Compaction]], 20),
+    preset("transactions", &[Transactions, CriticalCrash, Kill], &[NODE, CRASHES, CLUSTER, &[Compaction]], 8),
     preset(
         "queue",
         &[ShareGroup, CriticalCrash, Kill],
         &[NODE, CRASHES, CLUSTER, &[WaitingRecords, DeadLetters, Retention]],
-        20,
+        4,
     ),
     preset(
         "lazy-queue",
@@ -91,7 +92,7 @@ pub const PRESETS: &[Preset] = &[
         100,
     ),
     preset("tiered", &[Bucket, TieredTopics, BucketErrors], &[NODE, CRASHES, CLUSTER, &[Restore, Transactions]], 20),
-    preset("mirror", &[Standby, Transactions, Commits], &[NODE, CRASHES, CLUSTER, &[Compaction, Failover]], 50),
+    preset("mirror", &[Standby, Transactions, Commits], &[NODE, CRASHES, CLUSTER, &[Compaction, Failover]], 15),
     preset("lost-quorum", &[RecoverQuorum, Commits], &[NODE, CRASHES, &[DedicatedControllers]], 50),
     preset(
         "lasting",
@@ -101,45 +102,47 @@ pub const PRESETS: &[Preset] = &[
     ),
     preset("configs", &[ChangeConfigs], &[NODE, &[ZooKeeper]], 50),
     script(preset("failback", &[], &[NODE, &[ZooKeeper, Racks]], 40), failback::run),
-    script(preset("diverged-source", &[OneBroker], &[&[SpareCores]], 50), diverged_source::run),
-    script(preset("earlier-fetch", &[DedicatedControllers], &[NODE], 25), replication::earlier_fetch),
+    script(preset("diverged-source", &[OneBroker], &[&[SpareCores]], 8), diverged_source::run),
+    script(preset("earlier-fetch", &[DedicatedControllers], &[NODE], 10), replication::earlier_fetch),
     script(preset("first-read", &[], &[NODE], 25), replication::first_read),
-    script(preset("joining-follower", &[DedicatedControllers], &[NODE], 25), replication::joining_follower),
-    script(preset("late-answer", &[DedicatedControllers], &[NODE], 25), replication::late_answer),
-    script(preset("diverged-leader", &[DedicatedControllers], &[NODE], 50), replication::diverged_leader),
-    script(preset("quick-restart", &[DedicatedControllers], &[NODE], 50), replication::quick_restart),
-    script(preset("below-min-isr", &[DedicatedControllers], &[NODE], 50), replication::below_min_isr),
+    script(preset("joining-follower", &[DedicatedControllers], &[NODE], 10), replication::joining_follower),
+    script(preset("late-answer", &[DedicatedControllers], &[NODE], 8), replication::late_answer),
+    script(preset("diverged-leader", &[DedicatedControllers], &[NODE], 8), replication::diverged_leader),
+    script(preset("quick-restart", &[DedicatedControllers], &[NODE], 8), replication::quick_restart),
+    script(preset("below-min-isr", &[DedicatedControllers], &[NODE], 8), replication::below_min_isr),
     script(
-        preset("lost-page-cache", &[DedicatedControllers, RandomSettings, PageCache], &[NODE], 50),
+        preset("lost-page-cache", &[DedicatedControllers, RandomSettings, PageCache], &[NODE], 10),
         replication::last_replica,
     ),
-    script(preset("lost-synced-data", &[DedicatedControllers, LostTails], &[NODE], 50), replication::last_replica),
+    script(preset("lost-synced-data", &[DedicatedControllers, LostTails], &[NODE], 10), replication::last_replica),
     script(
-        preset("unclean-election", &[DedicatedControllers, Bucket, TieredTopics], &[NODE, &[ZooKeeper]], 40),
+        preset("unclean-election", &[DedicatedControllers, Bucket, TieredTopics], &[NODE, &[ZooKeeper]], 10),
         bucket::unclean_election,
     ),
-    script(preset("late-manifest", &[Bucket, TieredTopics], &[NODE], 50), bucket::late_manifest),
-    script(preset("upload-backlog", &[OneBroker, Bucket, TieredTopics], &[NODE], 50), bucket::upload_backlog),
-    script(preset("checkpoint", &[OneBroker], &[&[SpareCores, RandomSettings]], 50), storage::cut_after_checkpoint),
-    script(preset("moved-log", &[OneBroker, SeveralDirs, MoveDirs], &[NODE], 50), storage::cut_after_move),
+    script(preset("late-manifest", &[Bucket, TieredTopics], &[NODE], 8), bucket::late_manifest),
+    script(preset("upload-backlog", &[OneBroker, Bucket, TieredTopics], &[NODE], 10), bucket::upload_backlog),
+    script(preset("checkpoint", &[OneBroker], &[&[SpareCores, RandomSettings]], 5), storage::cut_after_checkpoint),
+    script(preset("moved-log", &[OneBroker, SeveralDirs, MoveDirs], &[NODE], 5), storage::cut_after_move),
     script(
-        preset("slow-write", &[OneBroker, SpareCores, RandomSettings, NoWriteAheadLog], &[], 50),
+        preset("slow-write", &[OneBroker, SpareCores, RandomSettings, NoWriteAheadLog], &[], 3),
         storage::cut_after_slow_write,
     ),
-    script(preset("waiting-queue", &[OneBroker, ShareGroup, WaitingRecords], &[NODE], 50), coordinators::waiting_queue),
+    script(preset("waiting-queue", &[OneBroker, ShareGroup, WaitingRecords], &[NODE], 4), coordinators::waiting_queue),
     script(
-        preset("lost-jobs", &[OneBroker, ShareGroup, RandomSettings, LazyFlush], &[NODE], 50),
+        preset("lost-jobs", &[OneBroker, ShareGroup, RandomSettings, LazyFlush], &[NODE], 4),
         coordinators::lost_jobs,
     ),
-    script(preset("late-batches", &[OneBroker, Transactions], &[NODE], 50), coordinators::late_batches),
-    script(preset("moving-tasks", &[OneBroker, StreamsGroup], &[NODE], 50), coordinators::moving_tasks),
+    script(preset("late-batches", &[OneBroker, Transactions], &[NODE], 10), coordinators::late_batches),
+    script(preset("moving-tasks", &[OneBroker, StreamsGroup], &[NODE], 6), coordinators::moving_tasks),
     load_script(preset("backfill", &[], &[&[SpareCores, DedicatedControllers]], 40), load::backfill),
     load_script(preset("bulk-load", &[DedicatedControllers], &[&[SpareCores, OneBroker]], 40), load::bulk_load),
     load_script(preset("catch-up", &[], &[&[SpareCores, DedicatedControllers]], 40), load::catch_up),
-    load_script(preset("handover", &[SpareBrokers], &[&[SpareCores, DedicatedControllers]], 20), load::handover),
-    // These two simulate one layer alone, and take only the seed from the scenario.
+    load_script(preset("handover", &[SpareBrokers], &[&[SpareCores, DedicatedControllers]], 15), load::handover),
+    // These simulate one layer alone, and take only the seed from the scenario.
     script(preset("quorum", &[], &[], 1), |scenario| crate::quorum::run(scenario.seed)),
-    script(preset("write-ahead", &[], &[], 50), |scenario| crate::write_ahead::run(scenario.seed)),
+    // The seed modulo 12 selects the script, so these periods must be coprime to 12. Every fourth seed is a bulk load.
+    script(preset("write-ahead", &[], &[], 5), |scenario| crate::write_ahead::run(scenario.seed)),
+    script(preset("write-ahead-bulk", &[], &[], 13), |scenario| crate::write_ahead::run(4 * scenario.seed + 3)),
 ];
 
 impl Preset {

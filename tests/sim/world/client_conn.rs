@@ -6,6 +6,7 @@ use super::host::DATA_PORT;
 use super::net::{Direction, Initiator, Packet};
 use super::{CLIENT_LOCATIONS, Cluster, Event};
 use crate::checks::oracle::PartitionId;
+use crate::faults::DelicateState;
 use crate::operators::admin::Admin;
 use crate::operators::config_admin::ConfigAdmin;
 use crate::operators::quorum_admin::QuorumAdmin;
@@ -273,7 +274,14 @@ impl Cluster {
         }
         self.clients[client_index].answered += 1;
         if self.clients[client_index].stage == Stage::Connected {
-            return self.call(client_index, conn, |client, cx| client.reply(cx, bytes));
+            let acks_before = self.oracle.acks;
+            self.call(client_index, conn, |client, cx| client.reply(cx, bytes));
+            if self.oracle.acks > acks_before
+                && let Some(server) = self.conns.get(&conn).map(|conn| conn.server)
+            {
+                self.enter_state(server, DelicateState::Acknowledgement);
+            }
+            return;
         }
         let found = match self.clients[client_index].target() {
             Target::LeaderOf(topic, partition) => {

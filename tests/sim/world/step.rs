@@ -7,6 +7,7 @@ use super::{Cluster, Event};
 use crate::checks::exemptions::Exemption;
 use crate::checks::invariants::First;
 use crate::coverage;
+use crate::faults::DelicateState;
 use kq::engine::{Effect, Input};
 use kq::event::{Peer, PeerChannel, StorageQuery};
 use kq::log::memory::MemoryDisk;
@@ -17,8 +18,6 @@ use std::net::Ipv4Addr;
 const MOVE_PAUSE_MS: Millis = 150;
 /// How long the connection of a single request stays open.
 const SINGLE_REQUEST_MS: Millis = 100;
-/// API key of AlterPartition, which changes the ISR.
-const ALTER_PARTITION: i16 = 56;
 /// The invariants visit all of a node's state, so they are checked after one step in this many.
 const INVARIANTS_ONE_IN: u64 = 8;
 
@@ -53,6 +52,10 @@ impl Cluster {
         for effect in effects {
             self.trace(|| format!("n{}   {}", h + 1, brief(&effect)));
             self.check_removal(h, &effect);
+            if let Some(state) = DelicateState::of_effect(&effect) {
+                self.enter_state(h, state);
+            }
+
             let now = self.now + self.hosts[h].skew_ms;
             let Host { process: Some(process), log_history, .. } = &mut self.hosts[h] else { return };
             log_history.record_effect(&process.store, &effect);
@@ -83,14 +86,7 @@ impl Cluster {
                         self.hang_up(conn);
                     }
                 }
-                Some(Effect::Send { node, channel, frame }) => {
-                    if frame.starts_with(&ALTER_PARTITION.to_be_bytes())
-                        || matches!(channel, PeerChannel::Markers | PeerChannel::Share)
-                    {
-                        self.critical_point(h);
-                    }
-                    self.send(h, node, channel, frame);
-                }
+                Some(Effect::Send { node, channel, frame }) => self.send(h, node, channel, frame),
                 Some(Effect::Again { conn, slot, peer, bytes }) => again.push((conn, slot, peer, bytes)),
                 Some(Effect::Ensemble(request)) => self.send_zk_request(h, request),
                 Some(Effect::Remote(job)) => process.remote.new.push(*job),
@@ -144,7 +140,7 @@ impl Cluster {
             }
             for batch in written {
                 match self.invariants.check_append(h, &batch) {
-                    Ok(First::InEpoch) => self.critical_point(h),
+                    Ok(First::InEpoch) => self.enter_state(h, DelicateState::Election),
                     Ok(First::No) => {}
                     Err(what) => self.oracle.violated(what),
                 }
@@ -156,6 +152,10 @@ impl Cluster {
             for input in inputs {
                 self.trace(|| format!("n{} {input:?}", h + 1));
                 self.check_storage_input(h, &input);
+                if let Some(state) = DelicateState::of_input(&input) {
+                    self.enter_state(h, state);
+                }
+
                 let host = &mut self.hosts[h];
                 let process = host.process.as_mut().expect("only an effect stops a node");
                 host.log_history.record_input(&process.store, &input);
@@ -176,9 +176,14 @@ impl Cluster {
     pub fn storage_event(&mut self, h: usize, incarnation: u64, event: StorageEvent) {
         // As in the daemon, results and timers are handled between passes.
         self.flush(h);
+        let watched = self.watched_checkpoint_dir(&event).map(|dir| (dir, self.stored_recovery_points(h, dir)));
+
         let host = &mut self.hosts[h];
         if let Some(process) = host.process.as_mut().filter(|_| host.incarnation == incarnation) {
             process.store.handle(self.now + host.skew_ms, event, &mut self.rng);
+            if watched.is_some_and(|(dir, before)| self.stored_recovery_points(h, dir) != before) {
+                self.enter_state(h, DelicateState::Checkpoint);
+            }
             self.after_step(h);
         }
     }

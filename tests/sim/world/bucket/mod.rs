@@ -11,7 +11,7 @@ pub use jobs::RemoteJobs;
 
 use super::{Cluster, Event};
 use crate::coverage;
-use crate::faults::Condition;
+use crate::faults::{Condition, DelicateState};
 use jobs::{Request, Response, Slot};
 use kq::engine::Input;
 use kq::remote::{StoreError, StoreErrorKind, StoreResult};
@@ -97,6 +97,10 @@ impl Cluster {
     }
 
     fn send_to_bucket(&mut self, mut sent: BucketRequest) {
+        if matches!(&sent.request, Request::Put(key, ..) if key.ends_with("/manifest")) {
+            self.enter_state(sent.host, DelicateState::ManifestWrite);
+        }
+
         let one_in = self.faults.conditions().find_map(|condition| match condition {
             Condition::BucketErrors(one_in) => Some(*one_in),
             _ => None,
