@@ -134,6 +134,11 @@ impl DelicateFaults {
 }
 
 impl Cluster {
+    /// Replaces the states that the run has drawn.
+    pub fn inject_only_in(&mut self, state: DelicateState) {
+        self.faults.delicate.next_at = BTreeMap::from([(state, 0)]);
+    }
+
     /// Possibly schedules a fault for a node that enters the state. It first performs the other effects of its step.
     pub fn enter_state(&mut self, h: usize, state: DelicateState) {
         if !self.is_fault_due(state) || !self.faults.delicate.rng.one_in(state.one_in()) || self.is_fragile() {

@@ -3,7 +3,7 @@
 use super::Part::{self, *};
 use super::Scenario;
 use super::parts::DESTRUCTIVE;
-use super::scripts::{bucket, coordinators, load, replication, storage};
+use super::scripts::{bucket, coordinators, load, repair, replication, storage};
 use crate::operators::mirror::{diverged_source, failback};
 use kq::types::Millis;
 
@@ -105,6 +105,10 @@ pub const PRESETS: &[Preset] = &[
     script(preset("diverged-source", &[OneBroker], &[&[SpareCores]], 8), diverged_source::run),
     script(preset("earlier-fetch", &[DedicatedControllers], &[NODE], 10), replication::earlier_fetch),
     script(preset("first-read", &[], &[NODE], 25), replication::first_read),
+    script(
+        preset("scattered-damage", &[CriticalCrash], &[NODE, CRASHES, &[ZooKeeper, DedicatedControllers]], 10),
+        repair::scattered_damage,
+    ),
     script(preset("joining-follower", &[DedicatedControllers], &[NODE], 10), replication::joining_follower),
     script(preset("late-answer", &[DedicatedControllers], &[NODE], 8), replication::late_answer),
     script(preset("diverged-leader", &[DedicatedControllers], &[NODE], 8), replication::diverged_leader),

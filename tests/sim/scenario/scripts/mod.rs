@@ -1,4 +1,4 @@
-//! Scripts for states that random runs rarely reach. No other faults are injected.
+//! Scripts for states that random runs rarely reach. Random faults begin only if a script starts them.
 //!
 //! A script waits for each state that it needs, or holds messages back until then, so that it still works when the
 //! timing of the core changes.
@@ -6,6 +6,7 @@
 pub mod bucket;
 pub mod coordinators;
 pub mod load;
+pub mod repair;
 pub mod replication;
 mod steps;
 pub mod storage;
