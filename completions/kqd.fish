@@ -2,7 +2,7 @@ complete -c kqd -l config -d 'server.toml or a Kafka server.properties; without 
 complete -c kqd -l override -d 'Override one setting of the file; may be repeated' -r
 complete -c kqd -l data-dir -d 'Short for --override log.dirs=DIR' -r
 complete -c kqd -l export-metadata -d 'Write this node\'s metadata to a new file and exit' -r -F
-complete -c kqd -l recover-quorum -d 'After the loss of a majority of the quorum: prepare this stopped node and exit. Run it once on each node that still has its data, with the ids of all of them. The first must have the latest metadata, and becomes the only voter' -r
+complete -c kqd -l recover-quorum -d 'After the loss of a majority of the quorum or of the data in ZooKeeper: prepare this stopped node and exit. Run it once on each node that still has its data, with the ids of all of them. The first must have the latest metadata, and becomes the only voter or writes it to ZooKeeper' -r
 complete -c kqd -l recover-from -d 'With --recover-quorum: the first node takes the metadata from this export, not from its own log' -r -F
 complete -c kqd -l env -d 'Read settings from KAFKA_* variables and the cluster id from CLUSTER_ID, as Kafka\'s container image does; they override the file, and --override overrides them'
 complete -c kqd -l container -d 'Run as in kq\'s container image: log to stderr only, log the lines that Testcontainers waits for, and fail /readyz while an internal topic cannot be created'

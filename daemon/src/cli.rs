@@ -64,8 +64,9 @@ pub struct Options {
     /// Write this node's metadata to a new file and exit
     #[arg(long, value_name = "FILE", group = "action")]
     pub export_metadata: Option<PathBuf>,
-    /// After the loss of a majority of the quorum: prepare this stopped node and exit. Run it once on each node that
-    /// still has its data, with the ids of all of them. The first must have the latest metadata, and becomes the only voter
+    /// After the loss of a majority of the quorum or of the data in ZooKeeper: prepare this stopped node and exit. Run
+    /// it once on each node that still has its data, with the ids of all of them. The first must have the latest
+    /// metadata, and becomes the only voter or writes it to ZooKeeper
     #[arg(long, value_name = "ID,...", value_delimiter = ',', group = "action", action = clap::ArgAction::Set)]
     pub recover_quorum: Vec<NodeId>,
     /// With --recover-quorum: the first node takes the metadata from this export, not from its own log

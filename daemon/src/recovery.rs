@@ -1,5 +1,7 @@
 //! Reads a node's stored metadata, and rebuilds a quorum that has lost its majority. See [`kq::meta::recovery`].
 
+mod zookeeper;
+
 use crate::bootstrap::active_controller;
 use crate::disk::{self, RealDisk, format};
 use crate::input::read_bytes;
@@ -34,12 +36,20 @@ pub fn export(log_dirs: &[String]) -> Result<Vec<u8>, String> {
 }
 
 fn read(log_dirs: &[String]) -> Result<Option<StoredMetadata>, String> {
+    read_with(log_dirs, StoredMetadata::read)
+}
+
+/// Calls `read` with the log directory that holds the metadata log, and its cluster id.
+fn read_with<T>(
+    log_dirs: &[String],
+    read: impl FnOnce(&RealDisk, Uuid) -> Result<Option<T>, String>,
+) -> Result<Option<T>, String> {
     let Some(dir) = metadata_dir(log_dirs) else { return Ok(None) };
     let Some(meta) = format::read(dir)? else { return Ok(None) };
     let failed = |why: String| format!("cannot read the metadata log in {}: {why}", dir.display());
     let id =
         Uuid::from_text(&meta.cluster_id).ok_or_else(|| failed("meta.properties has no valid cluster.id".into()))?;
-    StoredMetadata::read(&RealDisk::open_root(dir).map_err(|error| failed(error.what))?, id).map_err(failed)
+    read(&RealDisk::open_root(dir).map_err(|error| failed(error.what))?, id).map_err(failed)
 }
 
 fn metadata_dir(log_dirs: &[String]) -> Option<&Path> {
@@ -52,6 +62,9 @@ fn no_metadata(log_dirs: &[String]) -> String {
 
 /// The output of `--describe-metadata`.
 pub(crate) fn description(settings: &BrokerSettings) -> Result<String, String> {
+    if settings.cluster.zookeeper.is_some() {
+        return zookeeper::description(settings);
+    }
     let summary = describe(&settings.log_dirs)?.ok_or_else(|| no_metadata(&settings.log_dirs))?;
     let MetadataSummary { cluster_id, first_formation, formation, term, index, voters, image, .. } = &summary;
     Ok(format!(
@@ -66,7 +79,11 @@ pub(crate) fn description(settings: &BrokerSettings) -> Result<String, String> {
 
 /// Carries out `--export-metadata`.
 pub(crate) fn export_to(settings: &BrokerSettings, path: &Path) -> Result<String, String> {
-    write_private(path, &export(&settings.log_dirs)?)?;
+    let bytes = match settings.cluster.zookeeper {
+        Some(_) => zookeeper::export(settings)?,
+        None => export(&settings.log_dirs)?,
+    };
+    write_private(path, &bytes)?;
     Ok(format!("exported the metadata of node {} to {}", settings.node_id, path.display()))
 }
 
@@ -74,7 +91,10 @@ pub(crate) fn export_to(settings: &BrokerSettings, path: &Path) -> Result<String
 pub(crate) fn recover(settings: &BrokerSettings, survivors: &[NodeId], from: Option<&Path>) -> Result<String, String> {
     let (id, voter) = (settings.node_id, survivors[0]);
     check_node(settings, survivors)?;
-    let imported = from.filter(|_| id == voter).map(import).transpose()?;
+    if let Some(ensemble) = &settings.cluster.zookeeper {
+        return zookeeper::recover(settings, ensemble, survivors, from);
+    }
+    let imported = from.filter(|_| id == voter).map(|path| import(path, StoredMetadata::import)).transpose()?;
     let dirs = &settings.log_dirs;
     let dir = metadata_dir(dirs).unwrap_or(Path::new(&dirs[0]));
     if id == voter && imported.is_none() && metadata_dir(dirs).is_none() {
@@ -104,9 +124,7 @@ pub(crate) fn recover(settings: &BrokerSettings, survivors: &[NodeId], from: Opt
     let now = jiff::Timestamp::now();
     let mut lines = Vec::new();
     if let Some(own) = &own {
-        let path = dir.join(format!("metadata-before-recovery-{}", now.strftime("%Y%m%dT%H%M%S%.3fZ")));
-        write_private(&path, &own.export())?;
-        lines.push(format!("saved the metadata of node {id} as {}", path.display()));
+        lines.push(save_before_recovery(dir, id, now, &own.export())?);
     }
     let seed = Random::open()?.number()?;
     let node = RecoveringNode { id, directory: meta.directory_id, now: now.as_millisecond(), seed };
@@ -128,9 +146,16 @@ pub(crate) fn recover(settings: &BrokerSettings, survivors: &[NodeId], from: Opt
     Ok(lines.join("\n"))
 }
 
+/// Keeps an export of the metadata that a recovery replaces. Returns a line for the operator.
+fn save_before_recovery(dir: &Path, id: NodeId, now: jiff::Timestamp, export: &[u8]) -> Result<String, String> {
+    let path = dir.join(format!("metadata-before-recovery-{}", now.strftime("%Y%m%dT%H%M%S%.3fZ")));
+    write_private(&path, export)?;
+    Ok(format!("saved the metadata of node {id} as {}", path.display()))
+}
+
 fn check_node(settings: &BrokerSettings, survivors: &[NodeId]) -> Result<(), String> {
     let (id, cluster) = (settings.node_id, &settings.cluster);
-    if cluster.zookeeper.is_some() || !cluster.is_cluster() {
+    if !cluster.is_cluster() {
         return Err("this node has no Raft quorum to recover (hint: pass the configuration that it runs with)".into());
     }
     if !survivors.contains(&id) {
@@ -139,7 +164,7 @@ fn check_node(settings: &BrokerSettings, survivors: &[NodeId]) -> Result<(), Str
             list(survivors)
         ));
     }
-    if id == survivors[0] && !cluster.roles.controller {
+    if id == survivors[0] && !cluster.roles.controller && cluster.zookeeper.is_none() {
         return Err(format!(
             "node {id} is not a controller, so it cannot be first in the list (hint: run kqd --export-metadata FILE \
              here, list a controller first, and pass it the file with --recover-from)"
@@ -152,9 +177,9 @@ fn no_source(log_dirs: &[String]) -> String {
     format!("{} (hint: list the node with the latest metadata first, or pass --recover-from)", no_metadata(log_dirs))
 }
 
-fn import(path: &Path) -> Result<StoredMetadata, String> {
+fn import<T>(path: &Path, decode: impl FnOnce(&[u8]) -> Result<T, String>) -> Result<T, String> {
     let bytes = read_bytes(path, EXPORT_BYTES_MAX).map_err(|error| error.to_string());
-    bytes.and_then(|bytes| StoredMetadata::import(&bytes)).map_err(|why| {
+    bytes.and_then(|bytes| decode(&bytes)).map_err(|why| {
         format!("cannot recover from {}: {why} (hint: copy a file of kqd --export-metadata unchanged)", path.display())
     })
 }

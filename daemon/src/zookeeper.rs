@@ -3,10 +3,12 @@
 //!
 //! Requests are sent in order. An expired session is replaced by a new one, and requests made in between are dropped.
 
+mod blocking;
 mod old_tools;
 mod order;
 mod security;
 
+pub use blocking::BlockingSession;
 pub use security::zookeeper_connector;
 
 use crate::disk::StoredCluster;
@@ -222,7 +224,8 @@ async fn find_id(
         if let Some(known) = stored.id.filter(|_| stored.has_logs) {
             return Err(ClusterIdError::Other(format!(
                 "this ZooKeeper path holds no cluster, but the log directories belong to cluster {known} (hint: \
-                 check zookeeper.connect, including its chroot)"
+                 check zookeeper.connect, including its chroot; if ZooKeeper was emptied, keep the log directories \
+                 and follow the runbook \"Recover from the loss of ZooKeeper's data\")"
             )));
         }
         if let Some(new_id) = new_id.take() {

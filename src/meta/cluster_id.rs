@@ -26,7 +26,8 @@ impl Image {
         self.feature_levels().find_map(|(name, _)| name.strip_prefix(FIRST_FORMATION)?.parse().ok())
     }
 
-    /// The recorded cluster id. A quorum that was formed before 0.3.0 has none, nor has a single node or ZooKeeper.
+    /// The recorded cluster id. A quorum that was formed before 0.3.0 has none, nor has a single node. ZooKeeper
+    /// has one only after a recovery from an export.
     pub(crate) fn cluster_id(&self) -> Option<Uuid> {
         self.feature_levels().find_map(|(name, _)| Uuid::from_text(name.strip_prefix(CLUSTER_ID)?))
     }

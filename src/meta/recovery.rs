@@ -142,7 +142,7 @@ pub fn rejoin_quorum<D: Disk>(disk: &D, node: RecoveringNode, voter: NodeId) -> 
 }
 
 /// The snapshot of `image` after a recovery.
-fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis) -> Vec<MetadataRecord> {
+pub(super) fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis) -> Vec<MetadataRecord> {
     let elapsed_ms = now.saturating_sub(CLOCK_ORIGIN_MS).max(0);
     let skip_ids = |last: i64| last.max(elapsed_ms.saturating_mul(1000).min(i64::MAX / 2)).saturating_add(LOST_IDS);
     let epoch_min = Epoch::try_from(elapsed_ms / 1000).unwrap_or(Epoch::MAX).min(Epoch::MAX / 2);

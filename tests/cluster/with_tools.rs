@@ -14,4 +14,5 @@ mod hung_disk;
 mod sendfile;
 mod slow_disk;
 mod zookeeper;
+mod zookeeper_loss;
 mod zookeeper_nodes;

@@ -66,8 +66,10 @@ pub fn plan(reporter: &dyn Reporter, topology: &Topology, options: &RecoverOptio
     let name = &topology.name;
     if topology.zookeeper().is_some() {
         let message = format!("recovery does not apply to cluster {name}, which stores its metadata in ZooKeeper");
-        return Err(Failure::usage(message)
-            .hint("restore the ensemble with ZooKeeper's tools; `kq cluster deploy --start` starts wiped brokers"));
+        return Err(Failure::usage(message).hint(
+            "follow the runbook \"Recover from the loss of ZooKeeper's data\"; \
+             `kq cluster deploy --start` starts wiped brokers",
+        ));
     }
     let survey = survey(reporter, topology, options)?;
     let (Some(cluster_id), Some((source, copy))) = (&survey.cluster_id, survey.latest()) else {

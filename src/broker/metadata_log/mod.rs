@@ -8,6 +8,7 @@ mod reports;
 mod storage;
 mod voters;
 mod zookeeper;
+mod zookeeper_copy;
 
 pub use voters::{SESSION_TIMEOUT_DIVISOR, VoterChange, bootstrap_servers};
 
@@ -20,13 +21,12 @@ use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, Opened, StorageError};
 use crate::meta::Controller;
 use crate::meta::quorum::{
-    BadMessage, Entry, Index, Quorum, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Term, Write, epoch_of,
+    BadMessage, Entry, Index, Quorum, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Term, epoch_of,
 };
 use crate::meta::{self, Command, Image, MetaLog, MetadataRecord, Refusal, Reply, SecurityChange, record::BadRecord};
 use crate::step::Effect;
-use crate::types::{ConnId, META_LOG};
+use crate::types::ConnId;
 use crate::types::{Millis, NodeId, Offset, Uuid};
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -41,6 +41,7 @@ pub struct MetadataLog {
     identity: identity::ClusterIdentity,
     observers: observers::ObserverTransport,
     voter_changes: voters::VoterChanges,
+    copy: zookeeper_copy::CopyWriter,
     /// The client request being handled. It is kept because it may have to be forwarded to a new controller.
     current_request: Option<DeferredRequest>,
     /// Client requests whose commands the local controller is processing.
@@ -106,6 +107,7 @@ impl MetadataLog {
             identity: identity::ClusterIdentity::default(),
             observers: observers::ObserverTransport::default(),
             voter_changes: voters::VoterChanges::default(),
+            copy: zookeeper_copy::CopyWriter::default(),
             current_request: None,
             submitted_requests: BTreeMap::new(),
             stopped_cleanly: true,
@@ -165,7 +167,8 @@ impl MetadataLog {
     pub fn deadline(&self) -> Option<Millis> {
         let log = self.log.as_ref().and_then(MetaLog::deadline);
         let tokens = self.controller.token_deadline();
-        [log, tokens, self.controller.deadline(), self.voter_changes.deadline()].into_iter().flatten().min()
+        let copy = self.copy.deadline();
+        [log, tokens, copy, self.controller.deadline(), self.voter_changes.deadline()].into_iter().flatten().min()
     }
 
     /// Starts a leadership check. Returns false if the log is not open.
@@ -265,6 +268,7 @@ impl MetadataLog {
             self.controller.remove_expired_tokens(cx.now, cx.state.clocks().0);
             cx.emit(Event::DriveQuorum);
         }
+        self.tick_copy(cx);
         let notes = self.controller.take_notes();
         cx.out.extend(notes.into_iter().map(|(level, message)| Effect::Note { level, message }));
         let waits = self.voter_changes.deadline().is_some_and(|at| at <= cx.now);
@@ -403,6 +407,7 @@ impl MetadataLog {
         }
         self.outbox.extend(messages);
         self.observers.enqueue(asks, answers);
+        self.copy.collect(snapshot.is_some(), &committed);
         self.queue_committed(snapshot, committed);
         Some(confirmed)
     }
@@ -411,6 +416,7 @@ impl MetadataLog {
     pub fn finish_polling(&mut self, cx: &mut Cx<'_, '_>) {
         self.snapshot_if_due(cx);
         self.poll_voters(cx);
+        self.write_copy(cx);
         self.poll_zookeeper(cx);
         self.log_controller_change(cx);
         for (level, message) in self.log.as_mut().map(MetaLog::take_notes).unwrap_or_default() {
@@ -510,20 +516,6 @@ impl MetadataLog {
                 None => self.deactivate_controller(cx),
             }
         }
-    }
-
-    fn write_raft_log(&mut self, cx: &mut Cx<'_, '_>, write: Write) {
-        let base_offset = self.end;
-        self.end += write.count;
-        self.writing.push_back((self.end, write.mark));
-        if write.replaces_all {
-            self.bytes = 0;
-            self.snapshot = Some((write.mark, base_offset));
-        } else {
-            self.bytes += write.batch.len() as i64;
-        }
-        let (generation, batch) = (self.generation, Cow::Owned(write.batch));
-        cx.out.push(Effect::Append { log: META_LOG, generation, base_offset, epoch: 0, batch });
     }
 
     /// Bounds the size of the log by periodically replacing its entries with a snapshot.

@@ -32,10 +32,11 @@ impl MetadataLog {
         cx.log(Level::Info, message.finish());
     }
 
-    /// The problems of demotion and healing, if the local controller is active.
+    /// The problems of demotion and healing, if the local controller is active. Otherwise a loss of metadata in
+    /// ZooKeeper, which keeps this node from having a controller.
     pub(crate) fn controller_problems(&self) -> Vec<Problem> {
         if !self.is_controller_active() {
-            return Vec::new();
+            return self.zookeeper_problem().into_iter().collect();
         }
         self.controller.problems()
     }

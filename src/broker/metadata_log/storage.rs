@@ -4,8 +4,9 @@ use super::MetadataLog;
 use crate::broker::context::StartupState;
 use crate::broker::context::{Cx, Event};
 use crate::event::{Appended, Level, Opened, StorageError, Tombstones};
-use crate::meta::quorum::{self, Quorum, Restored};
+use crate::meta::quorum::{self, Quorum, Restored, Write};
 use crate::meta::record::BadRecord;
+use crate::meta::zookeeper::LocalCopy;
 use crate::meta::{MetaLog, local_log};
 use crate::removal::{Cleanup, Trim};
 use crate::step::Effect;
@@ -27,15 +28,9 @@ impl MetadataLog {
         }
     }
 
-    /// Replaces the log with a snapshot of the image as soon as one can be taken, or with a new ZooKeeper marker.
+    /// Replaces the log with a snapshot of the image as soon as one can be taken.
     pub(crate) fn request_snapshot(&mut self, cx: &mut Cx<'_, '_>) {
-        if cx.settings.cluster.zookeeper.is_some() {
-            if self.snapshot.is_none() {
-                self.snapshot = Some((0, self.end));
-                self.append_zookeeper_marker(cx);
-            }
-            return;
-        }
+        self.copy.request_snapshot();
         self.bytes = self.bytes.max(cx.settings.cluster.metadata_snapshot_bytes);
         cx.emit(Event::DriveQuorum);
     }
@@ -114,13 +109,17 @@ impl MetadataLog {
         }
     }
 
-    /// In ZooKeeper mode the metadata log holds only a marker. Any other content is an error and must not be ignored.
+    /// In ZooKeeper mode the metadata log holds only markers. Any other content is an error and must not be ignored.
     fn opened_zookeeper_marker(&mut self, cx: &mut Cx<'_, '_>, result: Result<Opened, StorageError>) {
+        if self.log.is_some() {
+            return self.copy_reopened(cx.now, result);
+        }
         let read = result.map_err(|fault| fault.message).and_then(|opened| {
             let marked = quorum::has_zookeeper_marker(&opened.content).map_err(|e| e.to_string())?;
-            Ok((opened, marked))
+            let copy = LocalCopy::read(&opened.content).map_err(|e| e.to_string())?;
+            Ok((opened, marked, copy.position))
         });
-        let (opened, marked) = match read {
+        let (opened, marked, position) = match read {
             Ok(read) => read,
             Err(error) => {
                 return cx.out.push(Effect::Fatal { reason: format!("cannot use the metadata log: {error}") });
@@ -132,7 +131,9 @@ impl MetadataLog {
         if !marked {
             self.append_zookeeper_marker(cx);
         }
-        self.log = Some(MetaLog::Ensemble(Box::new(self.open_zookeeper_log(cx))));
+        let mut backend = self.open_zookeeper_log(cx);
+        backend.advance_position(position);
+        self.log = Some(MetaLog::Ensemble(Box::new(backend)));
         cx.emit(Event::DriveQuorum);
     }
 
@@ -141,6 +142,20 @@ impl MetadataLog {
             (self.generation, self.end, Cow::Owned(quorum::zookeeper_marker(cx.now)));
         self.end += 1;
         self.writing.push_back((self.end, 0));
+        cx.out.push(Effect::Append { log: META_LOG, generation, base_offset, epoch: 0, batch });
+    }
+
+    pub(super) fn write_raft_log(&mut self, cx: &mut Cx<'_, '_>, write: Write) {
+        let base_offset = self.end;
+        self.end += write.count;
+        self.writing.push_back((self.end, write.mark));
+        if write.replaces_all {
+            self.bytes = 0;
+            self.snapshot = Some((write.mark, base_offset));
+        } else {
+            self.bytes += write.batch.len() as i64;
+        }
+        let (generation, batch) = (self.generation, Cow::Owned(write.batch));
         cx.out.push(Effect::Append { log: META_LOG, generation, base_offset, epoch: 0, batch });
     }
 
@@ -167,7 +182,7 @@ impl MetadataLog {
         }
         let end = match result {
             Ok(end) => end,
-            // The log holds only the marker.
+            // The log holds only a copy.
             Err(_) if cx.settings.cluster.zookeeper.is_some() => return,
             Err(fault) => return self.metadata_failed(cx, fault),
         };
@@ -208,13 +223,14 @@ impl MetadataLog {
     /// attempted, because a topic deletion may free the space.
     fn metadata_append_failed(&mut self, cx: &mut Cx<'_, '_>, fault: &StorageError) {
         if cx.settings.cluster.zookeeper.is_some() {
+            if cx.status.startup != StartupState::Metadata {
+                return self.copy_append_failed(cx, fault);
+            }
             let reason = format!("cannot write the metadata log: {}", fault.message);
             return cx.out.push(Effect::Fatal { reason });
         }
         if self.snapshot.is_some() {
-            self.snapshot_backoff_ms =
-                (2 * self.snapshot_backoff_ms).clamp(*SNAPSHOT_BACKOFF_MS.start(), *SNAPSHOT_BACKOFF_MS.end());
-            self.snapshot_not_before = cx.now.saturating_add(self.snapshot_backoff_ms);
+            self.snapshot_not_before = self.extend_snapshot_backoff(cx.now);
         }
         if cx.status.startup == StartupState::Joining {
             // Startup may never finish unless retention frees space.
@@ -225,6 +241,13 @@ impl MetadataLog {
         self.generation += 1;
         self.open_metadata(cx);
         self.close_metadata_log(cx);
+    }
+
+    /// Doubles the backoff after a failed write, and returns its end.
+    pub(super) fn extend_snapshot_backoff(&mut self, now: Millis) -> Millis {
+        self.snapshot_backoff_ms =
+            (2 * self.snapshot_backoff_ms).clamp(*SNAPSHOT_BACKOFF_MS.start(), *SNAPSHOT_BACKOFF_MS.end());
+        now.saturating_add(self.snapshot_backoff_ms)
     }
 
     /// Handles the loss of the metadata log. A standalone broker keeps serving its data and rejects all changes. A

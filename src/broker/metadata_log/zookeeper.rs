@@ -58,6 +58,10 @@ impl MetadataLog {
         }
         let disconnected = backend.take_gone();
         cx.out.extend(backend.take_requests().into_iter().map(Effect::Ensemble));
+        if let Some(discontinuity) = backend.discontinuity().filter(|_| !cx.status.is_ready()) {
+            let reason = format!("{} (hint: {})", discontinuity.cause(), discontinuity.hint());
+            return cx.out.push(Effect::Fatal { reason });
+        }
         let (loaded, broken) = (backend.is_loaded(), backend.broken().map(str::to_owned));
         if let Some(reason) = broken {
             let message = format!("cannot read the metadata in ZooKeeper: {reason}");

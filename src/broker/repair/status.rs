@@ -142,8 +142,8 @@ fn outdated_replica(state: &NodeState, replicas: &ReplicaManager, log: LogId) ->
 /// What a damaged metadata log means, and what to do.
 fn metadata_advice(has_zookeeper: bool) -> (&'static str, &'static str) {
     if has_zookeeper {
-        let hint = "the node writes a new marker by itself; check its disk";
-        return ("it holds only a marker, and the metadata is in ZooKeeper", hint);
+        let hint = "the node writes a new copy by itself; check its disk";
+        return ("it holds only a copy, and the metadata is in ZooKeeper", hint);
     }
     let hint = "do not restart this node until a snapshot has replaced the log; a metadata change, such as \
                 `kq topic create`, causes one";

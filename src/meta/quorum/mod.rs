@@ -39,6 +39,7 @@ pub use reconfiguration::VoterChangeError;
 pub use voters::{Peer, Voter, node_of};
 
 pub(crate) use formation::{epoch_of, formation_of};
+pub(crate) use raft_log::{read_zookeeper_markers, zookeeper_marker_with};
 pub(crate) use recovery::StoredRaftLog;
 
 use super::record::BadRecord;

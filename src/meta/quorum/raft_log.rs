@@ -7,7 +7,7 @@
 //! 1 entry       index i64, term i64, data: batches of metadata records; empty for a leader's first entry in its term
 //! 2 hard state  term i64, vote i64 (0 for none), commit i64, count i32 and that many ids i32 (none, see below)
 //! 3 snapshot    index i64, term i64, data: batches of metadata records that rebuild the state at index
-//! 4 zookeeper   empty: the metadata is in ZooKeeper, and this Raft log never holds anything else
+//! 4 zookeeper   empty, or part of a copy of the metadata in ZooKeeper; this Raft log never holds another type
 //! 5 change      index i64, term i64, data: an entry that changes the voters (protobuf, raft-rs' ConfChange)
 //! 6 base        this Raft log's peer id i64, index i64, term i64, the voters (see `voters`), data as in a snapshot.
 //!               At index 0 it has the cluster's initial voters and no data
@@ -62,11 +62,30 @@ pub(super) struct Content {
     pub in_zookeeper: bool,
 }
 
-/// The only batch in the Raft log of a node whose metadata is in ZooKeeper.
+/// The first batch in the Raft log of a node whose metadata is in ZooKeeper.
 pub fn zookeeper_marker(now: Millis) -> Vec<u8> {
+    zookeeper_marker_with(now, &[])
+}
+
+pub(crate) fn zookeeper_marker_with(now: Millis, value: &[u8]) -> Vec<u8> {
     let mut builder = Builder::new(Codec::None, None);
-    builder.push(now, Some(&[ZOOKEEPER_MARKER]), Some(&[]), &[]);
+    builder.push(now, Some(&[ZOOKEEPER_MARKER]), Some(value), &[]);
     builder.finish()
+}
+
+/// Passes the value of each ZooKeeper marker to `visit`, in order.
+pub(crate) fn read_zookeeper_markers(content: &[u8], mut visit: impl FnMut(&[u8])) -> Result<(), BadRecord> {
+    for batch in batch::batches(content) {
+        let (_, bytes) = batch?;
+        let decoded = records::decode(bytes, BATCH_BYTES_MAX)?;
+        for record in decoded.iter() {
+            let record = record?;
+            if matches!(record.key, Some(&[ZOOKEEPER_MARKER])) {
+                visit(record.value.unwrap_or_default());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Whether a Raft log contains the ZooKeeper marker. False for an empty Raft log.

@@ -15,7 +15,7 @@ impl ZkMetadataLog {
             Some(claim) if claim.verified => self.session.map(|_| self.config.node),
             // The claim is unverified: the controller is either this node or none.
             Some(_) => None,
-            None => self.controller,
+            None => self.controller.filter(|_| self.discontinuity.is_none()),
         }
     }
 
@@ -105,7 +105,7 @@ impl ZkMetadataLog {
                 if self.claim.is_some() {
                     self.step_down();
                 }
-                if self.candidacy == Candidacy::Candidate && self.loaded {
+                if self.candidacy == Candidacy::Candidate && self.loaded && self.discontinuity.is_none() {
                     self.read(Purpose::EpochForElection, znodes::EPOCH.to_owned());
                 }
                 return;

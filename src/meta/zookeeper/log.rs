@@ -3,6 +3,7 @@
 //! At the end of the log, a node watches for the next chunk. When it is behind, it reads in batches that double in size
 //! as long as every chunk exists. A node that is too far behind finds the next chunk deleted and loads the snapshot.
 
+use super::continuity::{ContinuityCheck, Discontinuity, Position};
 use super::znodes;
 use super::znodes::LogChunk;
 use super::{Entry, Index, Level, NotLeader, Purpose, Term, ZkMetadataLog, ZkResponse, term_of};
@@ -23,23 +24,36 @@ pub(super) struct ReadState {
     responses: BTreeMap<Index, ZkResponse>,
     /// Chunks of the snapshot being read.
     pub snapshot_chunks: Option<BTreeMap<u32, Vec<u8>>>,
+    pub continuity: ContinuityCheck,
 }
 
 impl ZkMetadataLog {
-    /// Abandons pending reads and resumes after the last known chunk.
+    /// Abandons pending reads and resumes after the last known chunk, if ZooKeeper still has it.
     pub(super) fn restart_reading(&mut self) {
         self.stop_reading();
+        self.read(Purpose::LastChunk, znodes::log_path(self.position.index));
         self.watch(Purpose::Pointer, znodes::SNAPSHOT.to_owned());
     }
 
     pub(super) fn stop_reading(&mut self) {
-        self.pending
-            .retain(|_, purpose| !matches!(purpose, Purpose::Pointer | Purpose::Entry(_) | Purpose::SnapshotChunk(_)));
+        self.pending.retain(|_, purpose| {
+            !matches!(
+                purpose,
+                Purpose::LastChunk
+                    | Purpose::Barrier
+                    | Purpose::Pointer
+                    | Purpose::Entry(_)
+                    | Purpose::SnapshotChunk(_)
+            )
+        });
         self.reading = ReadState { batch_size: 1, ..ReadState::default() };
     }
 
     /// Requests the next chunks unless a read is already pending.
     pub(super) fn read_next(&mut self) {
+        if !self.reading.continuity.has_passed {
+            return;
+        }
         let appends = self.claim.is_some_and(|claim| claim.caught_up.is_some());
         let is_reading = self.pending.values().any(|purpose| matches!(purpose, Purpose::Entry(_) | Purpose::Pointer));
         if appends || is_reading || self.reading.snapshot_chunks.is_some() || self.broken.is_some() {
@@ -78,6 +92,9 @@ impl ZkMetadataLog {
             self.reading.batch_size = 1;
             return self.read_next();
         }
+        if self.known < self.position.index {
+            return self.suspect(Discontinuity::Lost(self.position.index));
+        }
         let first = !std::mem::replace(&mut self.loaded, true);
         match &mut self.claim {
             Some(claim) if claim.verified => claim.caught_up = Some(self.known),
@@ -107,6 +124,7 @@ impl ZkMetadataLog {
         };
         data.extend_from_slice(chunk.data);
         self.known = index;
+        self.advance_position(Position::of_chunk(index, bytes));
         self.bytes_since += bytes.len() as i64;
         self.chunks_since += 1;
         if chunk.continues {

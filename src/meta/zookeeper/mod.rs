@@ -9,13 +9,18 @@
 //!   instead of listing children, which would not fit in a response.
 //! - A controller stops making decisions as soon as it loses contact with ZooKeeper. If its session turns out to have
 //!   survived, it reads what it may have appended in the meantime and resumes.
+//! - A node uses the log only while it contains the last chunk that the node has read.
 //!
 //! As with the embedded quorum, the controller tracks broker liveness through heartbeats. The znodes under
 //! `/brokers/ids` are for external tools. When one disappears, the controller only treats it as a reason to check on
 //! that broker.
 
+mod continuity;
+mod copy;
 mod election;
 mod log;
+#[doc(hidden)]
+pub mod recovery;
 mod snapshot;
 mod znodes;
 
@@ -25,9 +30,13 @@ mod tests;
 pub use crate::compat::renamed::meta::zookeeper_items::*;
 pub use znodes::{CLUSTER_ID, Endpoint, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
 
+pub(crate) use continuity::Position;
+pub(crate) use copy::{CopyRecord, LocalCopy};
+
 use super::quorum::{self, Entry, Index, NotLeader, QuorumStatus, Ready, SnapshotData, Term};
 use crate::event::{Level, ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 use crate::types::{Millis, NodeId};
+use continuity::Discontinuity;
 use log::ReadState;
 use snapshot::SnapshotJob;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -57,7 +66,7 @@ pub struct ZkMetadataLog {
     pending: BTreeMap<u64, Purpose>,
     /// The session id, while connected.
     session: Option<i64>,
-    /// When the connection to ZooKeeper was lost.
+    /// When the connection to ZooKeeper was lost, or its log became unusable.
     disconnected_since: Option<Millis>,
     candidacy: Candidacy,
     abstained_at: Option<Millis>,
@@ -69,6 +78,9 @@ pub struct ZkMetadataLog {
     resync_at: Option<Millis>,
     /// Index of the last known log chunk.
     known: Index,
+    /// The furthest position read. During startup it is that of the previous run, and so ahead of `known`.
+    position: Position,
+    discontinuity: Option<Discontinuity>,
     /// Index of the last chunk delivered.
     delivered: Index,
     /// The term and data of an entry whose remaining chunks have not been read yet.
@@ -130,7 +142,10 @@ enum Purpose {
     EpochOfClaim,
     Elect,
     Resign,
+    LastChunk,
+    Barrier,
     Pointer,
+    OwnPointer,
     Entry(Index),
     SnapshotChunk(u32),
     Append,
@@ -159,6 +174,8 @@ impl ZkMetadataLog {
             claim: None,
             resync_at: None,
             known: 0,
+            position: Position::default(),
+            discontinuity: None,
             delivered: 0,
             partial_entry: None,
             reading: ReadState::default(),
@@ -220,6 +237,10 @@ impl ZkMetadataLog {
                 self.resync(session);
             }
         }
+    }
+
+    pub(crate) fn node(&self) -> NodeId {
+        self.config.node
     }
 
     pub(crate) fn is_connected(&self) -> bool {
@@ -301,7 +322,10 @@ impl ZkMetadataLog {
     /// Reads all state again after connecting or reconnecting, because earlier observations may be stale.
     fn resync(&mut self, session: i64) {
         self.clear_pending();
-        (self.session, self.disconnected_since) = (Some(session), None);
+        self.session = Some(session);
+        if self.discontinuity.is_none() {
+            self.disconnected_since = None;
+        }
         self.claim = self.claim.filter(|claim| claim.session == session);
         self.unverify_claim();
         for (path, data) in znodes::PATHS {
@@ -340,6 +364,8 @@ impl ZkMetadataLog {
         use ZkError::{Exists, Missing, Version};
         match (purpose, result) {
             (Purpose::Path, Ok(_) | Err(Exists)) => {}
+            // The chroot was deleted, which has been reported.
+            (Purpose::Path | Purpose::Publish, Err(Missing)) if self.discontinuity.is_some() => {}
             (Purpose::Publish, Ok(_)) => {}
             // The znode usually belongs to an earlier session of this node and disappears when that session expires.
             (Purpose::Publish, Err(Exists)) => self.watch(Purpose::Published, znodes::broker_path(self.config.node)),
@@ -381,6 +407,9 @@ impl ZkMetadataLog {
                 self.claim = None;
                 self.check_controller();
             }
+            (Purpose::LastChunk, Ok(found)) => self.reading.continuity.chunk = Some(found),
+            (Purpose::Barrier, Ok(_) | Err(Missing | Version)) => self.on_barrier_passed(),
+            (Purpose::OwnPointer, Ok(found)) => self.on_own_pointer_read(found),
             (Purpose::Pointer, Ok(found)) => self.on_pointer_read(found),
             (Purpose::Entry(index), Ok(found)) => self.on_entry_read(index, found),
             (Purpose::SnapshotChunk(number), Ok(found)) => self.on_snapshot_chunk_read(number, found),
@@ -393,16 +422,8 @@ impl ZkMetadataLog {
                 Err(Version),
             ) => self.fenced(),
             (Purpose::Append | Purpose::PutChunk, Err(Exists)) => self.fenced(),
-            (Purpose::Append, Err(Missing)) => {
-                // Another controller may have just deleted the chunk, in which case the next read finds its snapshot.
-                let message = format!(
-                    "chunk {} of the metadata log is missing in ZooKeeper (hint: if ZooKeeper was restored from a \
-                     backup, restart all brokers)",
-                    self.known
-                );
-                self.log(Level::Warn, &message);
-                self.on_unknown_outcome();
-            }
+            // The next read shows whether a snapshot has replaced the previous chunk, or ZooKeeper has lost it.
+            (Purpose::Append, Err(Missing)) => self.on_unknown_outcome(),
             (_, Err(ZkError::Lost)) => self.on_unknown_outcome(),
             (purpose, Err(error)) => {
                 self.log(Level::Error, &format!("ZooKeeper request {purpose:?} failed: {error:?}"));

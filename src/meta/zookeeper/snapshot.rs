@@ -5,12 +5,12 @@
 
 use super::znodes;
 use super::znodes::SnapshotPointer;
-use super::{Index, Purpose, SnapshotData, ZkMetadataLog, ZkResponse};
+use super::{Index, Position, Purpose, SnapshotData, ZkMetadataLog, ZkResponse};
 use crate::event::{ZkCreateMode, ZkOp, ZkRequest};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A znode holds at most 1 MiB, including overhead.
-const CHUNK_BYTES_MAX: usize = 512 << 10;
+pub(super) const CHUNK_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of chunks in a snapshot (4 GiB).
 const CHUNKS_MAX: u32 = 8_192;
 /// Number of log chunks that triggers a snapshot. ZooKeeper keeps all of them in memory.
@@ -126,20 +126,28 @@ impl ZkMetadataLog {
     /// Handles a change of the snapshot pointer.
     pub(super) fn snapshot_changed(&mut self) {
         let appends = self.claim.is_some_and(|claim| claim.caught_up.is_some());
-        if !appends && !self.is_pending(&[Purpose::Pointer]) && self.broken.is_none() {
+        if appends {
+            self.watch(Purpose::OwnPointer, znodes::SNAPSHOT.to_owned());
+        } else if !self.is_pending(&[Purpose::Pointer]) && self.broken.is_none() {
             // The znodes being read may have been deleted.
             self.restart_reading();
         }
     }
 
     pub(super) fn on_pointer_read(&mut self, found: ZkResponse) {
-        let ZkResponse::Node { data, .. } = found else { return self.schedule_resync() };
+        let ZkResponse::Node { data, .. } = found else {
+            self.check_continuity(0);
+            return self.schedule_resync();
+        };
         match SnapshotPointer::decode(&data).filter(|pointer| pointer.chunk_count <= CHUNKS_MAX) {
             Some(pointer) => self.pointer = pointer,
             None => {
                 return self
                     .fail(&format!("{} cannot be read (it may have been written by a newer kqd)", znodes::SNAPSHOT));
             }
+        }
+        if !self.check_continuity(self.pointer.index) {
+            return;
         }
         if self.known == 0 && self.pointer.index > 0 {
             return self.read_snapshot();
@@ -149,6 +157,8 @@ impl ZkMetadataLog {
 
     pub(super) fn read_snapshot(&mut self) {
         self.stop_reading();
+        // The pointer to this snapshot has been checked.
+        self.reading.continuity.has_passed = true;
         self.reading.snapshot_chunks = Some(BTreeMap::new());
         for number in 0..self.pointer.chunk_count {
             self.read(Purpose::SnapshotChunk(number), self.pointer.chunk_path(number));
@@ -176,6 +186,7 @@ impl ZkMetadataLog {
             return self.fail(&format!("snapshot {} is incomplete", self.pointer.prefix()));
         }
         self.known = self.pointer.index;
+        self.advance_position(Position::of_snapshot(self.known));
         self.partial_entry = None;
         self.committed.clear();
         (self.bytes_since, self.chunks_since) = (0, 0);

@@ -7,6 +7,7 @@ use crate::types::NodeId;
 use std::collections::{BTreeMap, VecDeque};
 use tree::Tree;
 
+mod lost_metadata;
 #[path = "../../../tests/sim/ensemble/tree.rs"]
 mod tree;
 
@@ -32,6 +33,8 @@ struct Cluster {
     decided: BTreeMap<u64, (u64, Vec<u8>)>,
     /// The state after applying all entries up to each index.
     states: BTreeMap<u64, Vec<u8>>,
+    /// The test takes data from ZooKeeper. No other fault may look like that.
+    may_lose_data: bool,
 }
 
 impl Cluster {
@@ -52,6 +55,7 @@ impl Cluster {
             now: 0,
             decided: BTreeMap::new(),
             states: BTreeMap::from([(0, Vec::new())]),
+            may_lose_data: false,
         }
     }
 
@@ -88,6 +92,7 @@ impl Cluster {
             node.ensemble.compact(applied, || state);
         }
         assert_eq!(node.ensemble.broken(), None);
+        assert!(self.may_lose_data || node.ensemble.discontinuity().is_none(), "a loss is reported without one");
         let asks = node.ensemble.take_requests();
         if node.session.is_some() && !node.disconnected {
             node.requests.extend(asks);

@@ -4,4 +4,4 @@ use kq::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 
 mod tree;
 
-pub use tree::Tree;
+pub use tree::{Node, Tree};

@@ -2,9 +2,9 @@
 //! delays, disconnects, outages, and session expiry while a node is paused or partitioned.
 
 use super::{Cluster, Event};
-use crate::ensemble::Tree;
+use crate::ensemble::{Node, Tree};
 use kq::engine::Input;
-use kq::event::{ZkEvent, ZkRequest};
+use kq::event::{ZkError, ZkEvent, ZkRequest, ZkResponse};
 use kq::types::Millis;
 use std::collections::BTreeMap;
 
@@ -242,6 +242,38 @@ impl Cluster {
             zookeeper.tree.expire(session);
             self.notify_watchers();
         }
+    }
+
+    pub fn back_up_zookeeper(&self) -> BTreeMap<String, Node> {
+        self.zookeeper.as_ref().expect("a cluster with ZooKeeper").tree.nodes.clone()
+    }
+
+    /// Restarts the ensemble with the znodes of `backup`, and without any session.
+    pub fn restore_zookeeper(&mut self, backup: BTreeMap<String, Node>) {
+        self.zookeeper.as_mut().expect("a cluster with ZooKeeper").tree.nodes = backup;
+        self.expire_zk_sessions();
+    }
+
+    /// Ends all sessions. A running node notices at its next heartbeat.
+    pub fn expire_zk_sessions(&mut self) {
+        let zookeeper = self.zookeeper.as_mut().expect("a cluster with ZooKeeper");
+        for session in zookeeper.last_active.keys() {
+            zookeeper.tree.expire(*session);
+        }
+        zookeeper.tree.take_fired();
+    }
+
+    /// Performs an operator's request at once.
+    pub fn call_zookeeper(&mut self, request: &ZkRequest) -> Result<ZkResponse, ZkError> {
+        let tree = &mut self.zookeeper.as_mut().expect("a cluster with ZooKeeper").tree;
+        let session = tree.open();
+        let Some(ZkEvent::Answer { result, .. }) = tree.ask(session, request) else {
+            panic!("{request:?} has no response");
+        };
+        tree.expire(session);
+
+        self.notify_watchers();
+        result
     }
 
     /// Makes the ensemble unavailable for a while. After a brief outage, some clients only switch servers.

@@ -167,7 +167,10 @@ fn verdict(health: &Health) -> Result<(), Failure> {
             Some(problem) => problem.hint.as_str(),
             None => "for details, run `kq broker list` and `kq topic describe --under-replicated --unavailable`",
         },
-        None if health.awaits_zookeeper => ZOOKEEPER_HINT,
+        None if health.awaits_zookeeper => {
+            let loss = health.problems.iter().find(|problem| problem.kind == "metadata_lost");
+            loss.map_or(ZOOKEEPER_HINT, |problem| problem.hint.as_str())
+        }
         None => {
             "if a controller is running, check its disk first (/healthz, its log); otherwise start the quorum voters; \
              run `kq cluster recover` only if `kq cluster status` shows a majority lost for good; the rest of this \
