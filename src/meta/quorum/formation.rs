@@ -78,7 +78,16 @@ impl Quorum {
     /// The message is invalid, or its sender has the log of another formation.
     pub(super) fn admit(&mut self, message: &Message, last: Index, sent: Index) -> Result<bool, BadMessage> {
         use MessageType::{MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgSnapshot};
-        check(message, self.peer, last, sent)?;
+        check(message, self.peer, sent)?;
+        if message.msg_type == MsgHeartbeat && message.commit > last {
+            if last > 0 && formation_of(self.node.raft.term) != formation_of(message.term) {
+                return Err(BadMessage::new("a heartbeat of another formation counts on entries that this node lacks"));
+            }
+            self.withdraw_acknowledgements(message);
+            return Ok(false);
+        }
+        self.apply_withdrawal(message);
+
         let raft = &mut self.node.raft;
         let (own, other) = (formation_of(raft.term), formation_of(message.term));
         if own == other {

@@ -230,8 +230,8 @@ fn take_hello_response(r: &mut Reader<'_>) -> Result<HelloResponse, WireError> {
     Ok(HelloResponse { to, peer, directory, address, empty, voters })
 }
 
-/// Validates a message for peer `own_peer`, whose log ends at `last` and which has sent entries up to `sent`.
-pub(super) fn check(message: &Message, own_peer: Peer, last: Index, sent: Index) -> Result<(), BadMessage> {
+/// Validates a message for peer `own_peer`, which has sent entries up to `sent`.
+pub(super) fn check(message: &Message, own_peer: Peer, sent: Index) -> Result<(), BadMessage> {
     use MessageType::{
         MsgAppend, MsgAppendResponse, MsgHeartbeat, MsgHeartbeatResponse, MsgRequestPreVote, MsgRequestPreVoteResponse,
         MsgRequestVote, MsgRequestVoteResponse, MsgSnapshot, MsgTimeoutNow,
@@ -260,12 +260,6 @@ pub(super) fn check(message: &Message, own_peer: Peer, last: Index, sent: Index)
                 voters::change_in(entry)?;
                 before = (entry.index, entry.term);
             }
-        }
-        MsgHeartbeat if message.commit > last => {
-            return refuse(
-                "this node is missing entries that it has acknowledged, so its disk has lost synced data (hint: \
-                 empty its log directories so that it rejoins as a new node)",
-            );
         }
         MsgAppendResponse if !message.reject && message.index > sent => {
             return refuse("it acknowledges entries that were never sent");

@@ -19,6 +19,7 @@ mod addresses;
 mod bootstrap;
 mod election_timeout;
 mod formation;
+mod lost_entries;
 mod message;
 mod open;
 mod raft_log;
@@ -50,6 +51,7 @@ use message::{Codec, QuorumMessage};
 use open::raft_node;
 use raft::eraftpb::{ConfChange, ConfChangeType, EntryType, Message, MessageType, Snapshot};
 use raft::{RawNode, ReadState};
+use ready::entry;
 use reconfiguration::Contact;
 use snapshot_chunks::IncomingSnapshot;
 use std::collections::{BTreeMap, VecDeque};
@@ -588,12 +590,6 @@ enum WriteContents<'a> {
 
 fn raft_index_of(message: &Message) -> Index {
     message.get_snapshot().get_metadata().index
-}
-
-/// Converts an entry for delivery. Voter changes are internal, so their data is dropped.
-fn entry(e: &raft::eraftpb::Entry) -> Entry {
-    let data = if e.entry_type == EntryType::EntryNormal { e.data.to_vec() } else { Vec::new() };
-    Entry { index: e.index, term: e.term, data }
 }
 
 #[cfg(test)]

@@ -128,3 +128,9 @@ pub struct NodeProgress {
 /// This node is not the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotLeader;
+
+/// Converts an entry for delivery. Voter changes are internal, so their data is dropped.
+pub(super) fn entry(e: &raft::eraftpb::Entry) -> Entry {
+    let data = if e.entry_type == raft::eraftpb::EntryType::EntryNormal { e.data.to_vec() } else { Vec::new() };
+    Entry { index: e.index, term: e.term, data }
+}

@@ -545,7 +545,7 @@ fn invalid_messages_are_rejected_and_change_nothing() {
         let entry_type = EntryType::EntryConfChange;
         m.entries = vec![raft::eraftpb::Entry { index: 1, term: 1, entry_type, ..Default::default() }].into();
     }));
-    bad.push(message(&|m| (m.msg_type, m.commit) = (MessageType::MsgHeartbeat, 1 << 40)));
+
     let before = format!("{q:?}");
     for bytes in bad {
         assert!(q.receive(200, &bytes).is_err(), "{bytes:?}");
