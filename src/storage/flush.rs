@@ -400,8 +400,12 @@ impl<D: Disk> DirtySet<D> {
         bypassing: &[Arc<UnsyncedTail<D::File>>],
         cancelled: &BTreeSet<String>,
     ) -> DiskResult<()> {
-        // These may precede the cancellation or follow it.
-        let unordered: Vec<_> = appends.extract_if(.., |append| cancelled.contains(&append.tail.dir)).collect();
+        self.dirs.sort();
+        self.dirs.dedup();
+        // An append may precede its log's cancellation or follow it. And if its segment is new in this round, an entry
+        // could outlive that in a power cut, which would look like a lost segment.
+        let needs_sync = |dir: &String| cancelled.contains(dir) || self.dirs.binary_search(dir).is_ok();
+        let unordered: Vec<_> = appends.extract_if(.., |append| needs_sync(&append.tail.dir)).collect();
         flusher.wal.cancel(cancelled)?;
         for append in flusher.wal.append(appends)?.into_iter().chain(unordered) {
             self.files.push(append.file);
@@ -417,9 +421,7 @@ impl<D: Disk> DirtySet<D> {
         tails.iter().try_for_each(|tail| tail.check())
     }
 
-    fn sync(mut self, disk: &D, costs: &mut SyncCosts) -> DiskResult<()> {
-        self.dirs.sort();
-        self.dirs.dedup();
+    fn sync(self, disk: &D, costs: &mut SyncCosts) -> DiskResult<()> {
         let count = self.files.len() + self.dirs.len();
         let install_epochs = || self.epochs.iter().try_for_each(|epochs| ignore_missing(epochs.put_in_place(disk)));
         let started = disk.elapsed_us();
