@@ -146,9 +146,13 @@ impl SetAside {
     }
 }
 
-/// Whether a failback is copying the topic afresh, so that the stray may be its only complete log.
+/// Whether a failback or an outdated replica is copying the log afresh, so that the stray may be its only complete log.
 fn awaits_replacement(state: &NodeState, stray: &Stray) -> bool {
-    state.image.mirrored_row_of(stray.name.topic_id).is_some_and(|row| row.is_replacing)
+    let partition = state.image.partition(stray.name.topic_id, stray.name.partition);
+    let is_copying =
+        partition.is_some_and(|known| known.replicas.contains(&state.node) && !known.isr.contains(&state.node));
+    (stray.cause == Cause::Outdated && is_copying)
+        || state.image.mirrored_row_of(stray.name.topic_id).is_some_and(|row| row.is_replacing)
 }
 
 /// The permission to remove a stray, if there is evidence for one.
@@ -164,7 +168,13 @@ fn release_of(cx: &Cx<'_, '_>, replicas: &ReplicaManager, stray: &Stray) -> Opti
         let verified_epoch = stray.last_epoch.unwrap_or(-1);
         return Removal::of_directory(
             cx.image,
-            FormerReplica { topic, partition, node: cx.node, verified_epoch, has_older_records: false },
+            FormerReplica {
+                topic,
+                partition,
+                node: cx.node,
+                verified_epoch,
+                has_older_records: stray.has_older_records,
+            },
         );
     }
 

@@ -122,6 +122,7 @@ conversions! {
         | step::Effect::Checkpoint { .. }
         | step::Effect::KeepLoss { .. }
         | step::Effect::ForgetLoss { .. }
+        | step::Effect::MarkOlderRecords { .. }
         | step::Effect::SaveDirEpoch { .. }
         | step::Effect::Process { .. }
         | step::Effect::Remote(_)

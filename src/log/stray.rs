@@ -35,6 +35,8 @@ pub struct Stray {
     pub bytes: u64,
     /// The leader epoch of the last record, if the directory is a whole log.
     pub last_epoch: Option<Epoch>,
+    /// The directory is a replica that has kept records which its leader lacked.
+    pub has_older_records: bool,
 }
 
 /// An order to set a whole log aside, before its directory is emptied or deleted.
@@ -94,6 +96,7 @@ impl Stray {
         Ok(Stray {
             folder: folder.to_owned(),
             last_epoch: epochs.iter().rfind(|(_, start)| *start < end).map(|(epoch, _)| *epoch),
+            has_older_records: false,
             name: LogName { topic: field("topic").unwrap_or(topic).to_owned(), topic_id, partition },
             cause: Cause::from_name(field("cause").unwrap_or_default()),
             set_aside_at: number("time"),
@@ -246,12 +249,12 @@ fn is_readable<F: DiskFile>(file: &F, bytes: Range<u64>) -> DiskResult<bool> {
     Ok(true)
 }
 
-/// The line for `server.log`. Records with a grace period give way to a full disk.
+/// The line for `server.log`. Records whose grace period begins at once give way to a full disk.
 fn report(dir: &str, cause: Cause, offsets: &Range<Offset>, result: DiskResult<String>) -> DiskResult<String> {
     let records = format!("{dir}: offsets {} to {}", offsets.start, offsets.end - 1);
     match result {
         Ok(folder) => Ok(format!("{records} are set aside in {folder} (hint: kq set-aside list)")),
-        Err(error) if error.kind == DiskErrorKind::Full && cause.has_grace_period() => {
+        Err(error) if error.kind == DiskErrorKind::Full && cause.has_grace_period() && cause != Cause::Outdated => {
             Ok(format!("{records} are deleted, because there is no space to set them aside: {error}"))
         }
         Err(error) => Err(error),
@@ -285,6 +288,8 @@ impl<D: Disk> Log<D> {
     pub(crate) fn set_aside_all(&mut self, new_start: Offset, cause: Cause, now: Millis) -> DiskResult<Option<String>> {
         self.complete_swap()?;
         self.run_deferred()?;
+        // This brings the file of leader epochs up to date.
+        self.take_dirty().sync(&self.disk)?;
         let warning = WholeLog { cause, start: self.start, now }.set_aside(&self.disk, &self.name)?;
 
         // The restart empties these files in place, which would also empty their links.

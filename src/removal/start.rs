@@ -28,6 +28,7 @@ pub struct LogStart {
     offset: Offset,
     reason: StartReason,
     agreed: Offset,
+    is_before_leader: bool,
 }
 
 /// The permission to delete the records below an offset.
@@ -76,7 +77,7 @@ impl LogStart {
     /// Reads the parts that a file or a leader has given.
     pub(crate) fn from_parts(offset: Offset, reason: &str, agreed: Offset) -> LogStart {
         let reason = StartReason::ALL.into_iter().find(|known| known.name() == reason).unwrap_or_default();
-        LogStart { offset, reason, agreed: agreed.min(offset) }
+        LogStart { offset, reason, agreed: agreed.min(offset), is_before_leader: false }
     }
 
     pub(crate) fn offset(self) -> Offset {
@@ -92,6 +93,15 @@ impl LogStart {
         self.agreed
     }
 
+    /// Whether the log keeps records that its last leader has lacked.
+    pub(crate) fn is_before_leader(self) -> bool {
+        self.is_before_leader
+    }
+
+    pub(crate) fn before_leader(self, is_before_leader: bool) -> LogStart {
+        LogStart { is_before_leader, ..self }
+    }
+
     /// The offsets from `start` on that this log lacks, and that the other replicas keep.
     pub(crate) fn lacked_from(self, start: Offset) -> Range<Offset> {
         start.max(self.agreed)..self.offset
@@ -101,13 +111,18 @@ impl LogStart {
     pub(crate) fn moved_to(self, offset: Offset, reason: StartReason) -> LogStart {
         let agreed = if reason.applies_to_all_replicas() { self.agreed.max(offset) } else { self.agreed };
         let explains_start = offset > self.offset || (agreed > self.agreed && agreed == self.offset);
-        LogStart { offset: self.offset.max(offset), reason: if explains_start { reason } else { self.reason }, agreed }
+        LogStart {
+            offset: self.offset.max(offset),
+            reason: if explains_start { reason } else { self.reason },
+            agreed,
+            ..self
+        }
     }
 
     /// For a log that turns out to start at `offset`.
     pub(crate) fn found_at(self, offset: Offset) -> LogStart {
         let reason = if offset > self.offset { StartReason::Unknown } else { self.reason };
-        LogStart { offset, reason, agreed: self.agreed.min(offset) }
+        LogStart { offset, reason, agreed: self.agreed.min(offset), ..self }
     }
 }
 

@@ -88,6 +88,11 @@ pub enum Effect<'a> {
     ForgetLoss {
         log: LogId,
     },
+    /// Store whether a log keeps records that its leader lacks, in case it is reassigned while the broker is down.
+    MarkOlderRecords {
+        log: LogId,
+        are_kept: bool,
+    },
     /// Store a log directory's epoch. `Input::DirHealth` has it once it is durable.
     SaveDirEpoch {
         dir: usize,

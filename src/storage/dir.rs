@@ -150,6 +150,9 @@ impl<D: Disk> LogDir<D> {
         let remove = if is_current { DirRemoval::with_directory } else { DirRemoval::files_only };
         let unopened: BTreeSet<String> = names.into_iter().filter(|name| parse_dir_name(name).is_some()).collect();
         let log_starts = read_offsets(&disk, LOG_STARTS)?;
+        let epoch = DirEpoch::read(&disk)?;
+        let last_run = read_last_run(&disk);
+        let has_run_earlier_release = epoch.as_ref().is_some_and(|stored| last_run.broker_epoch > Some(stored.epoch));
         Ok(LogDir {
             path,
             online: true,
@@ -160,9 +163,9 @@ impl<D: Disk> LogDir<D> {
             gathering: Gathering::default(),
             log_checkpoints: CheckpointQueue::default(),
             recovery_points,
-            start_reasons: start_reasons::read(&disk, &log_starts)?,
+            start_reasons: start_reasons::read(&disk, &log_starts, has_run_earlier_release)?,
             log_starts,
-            epoch: DirEpoch::read(&disk)?,
+            epoch,
             is_epoch_due: false,
             cleaner_offsets: read_offsets(&disk, CLEANED)?,
             high_watermarks: read_offsets(&disk, HIGH_WATERMARKS)?,
@@ -179,7 +182,7 @@ impl<D: Disk> LogDir<D> {
             failed: DueCheckpoints::default(),
             in_use: Arc::new(InUseMark { meta: new_meta, result: OnceLock::new() }),
             flusher: Arc::new(Mutex::new(Flusher::new())),
-            last_run: read_last_run(&disk),
+            last_run,
             // Last, because from here on the next startup sees a crash.
             was_clean: remove_clean_shutdown(&disk)?,
             disk,

@@ -369,6 +369,7 @@ impl<D: Disk> StorageManager<D> {
             Effect::Trim { log, generation, trim } => self.advance_log_start(log, generation, trim),
             Effect::KeepLoss { log } => self.keep_loss(log),
             Effect::ForgetLoss { log } => self.forget_loss(log),
+            Effect::MarkOlderRecords { log, are_kept } => self.mark_older_records(log, are_kept),
             Effect::SaveDirEpoch { dir, epoch } => self.save_dir_epoch(dir, epoch),
             Effect::Retain { log, generation, cleanup, tombstones } => {
                 self.clean(now, log, generation, cleanup, tombstones)

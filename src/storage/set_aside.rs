@@ -5,7 +5,7 @@
 use super::flush::Task;
 use super::job::Work;
 use super::strays::quarantine_unwanted;
-use super::{StorageManager, Worker, storage_error};
+use super::{StorageManager, Worker, checkpoint_key, storage_error};
 use crate::event::Level;
 use crate::log::{Disk, DiskErrorKind, Stray, StrayCursor, is_stray_dir};
 use crate::removal::Removal;
@@ -135,6 +135,10 @@ impl<D: Disk> StorageManager<D> {
         if let SetAsideEvent::Listed { dir, strays } = &mut event {
             let state = &mut self.dirs[*dir];
             strays.retain(|stray| is_stray_dir(&stray.folder) || state.unopened.contains(&stray.folder));
+            for stray in strays.iter_mut().filter(|stray| !is_stray_dir(&stray.folder)) {
+                stray.has_older_records =
+                    state.start_reasons.get(&checkpoint_key(&stray.name)).is_some_and(|start| start.is_before_leader());
+            }
             (state.strays.known, state.strays.is_listing) = (Some(strays.clone()), false);
             if state.strays.is_outdated {
                 self.list_strays(*dir);

@@ -19,13 +19,20 @@ impl<D: Disk> StorageManager<D> {
         self.update_start_reason(log, |known| known.found_at(offset));
     }
 
+    pub(super) fn mark_older_records(&mut self, log: LogId, are_kept: bool) {
+        self.update_start_reason(log, |known| known.before_leader(are_kept));
+        if let Some(dir) = self.entry(log).map(|entry| entry.dir) {
+            self.dirs[dir].due.log_starts = true;
+        }
+    }
+
     /// The reasons for a directory's checkpoint of `starts`.
     pub(super) fn start_reasons(&self, dir: usize, starts: &Offsets) -> StartReasons {
         let mut reasons = self.dirs[dir].start_reasons.clone();
         for entry in self.entries.iter().flatten().filter(|entry| !entry.keeps_loss) {
             reasons.extend(entry.start_reason.map(|start| (checkpoint_key(&entry.name), start)));
         }
-        reasons.retain(|key, start| start.offset() > 0 && starts.contains_key(key));
+        reasons.retain(|key, start| (start.offset() > 0 || start.is_before_leader()) && starts.contains_key(key));
         reasons
     }
 

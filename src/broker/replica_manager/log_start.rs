@@ -5,6 +5,7 @@ use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::{Cx, NodeState};
 use crate::health::Problem;
 use crate::removal::{LogStart, Retention, StartReason, Trim};
+use crate::step::Effect;
 use crate::types::{LogId, Offset};
 
 impl HostedPartition {
@@ -24,11 +25,12 @@ impl HostedPartition {
         self.leader_start.filter(|(epoch, _)| *epoch == follower.epoch).map(|(_, start)| start)
     }
 
-    /// Whether this follower keeps records that its leader lacks.
+    /// Whether this replica keeps records that its last leader has lacked.
     pub(super) fn has_older_records(&self) -> bool {
-        self.leader_start()
-            .zip(self.log_start())
-            .is_some_and(|(leader, own)| !leader.lacked_from(own.offset()).is_empty())
+        match self.leader_start().zip(self.log_start()) {
+            Some((leader, own)) => !leader.lacked_from(own.offset()).is_empty(),
+            None => self.start_reason.is_some_and(LogStart::is_before_leader),
+        }
     }
 
     /// The first of the offsets that have left the local log for no known reason.
@@ -66,13 +68,13 @@ impl HostedPartition {
             return None;
         };
 
-        let why = match shorter.reason() {
-            StartReason::OwnRetention => "deleted under a shorter retention",
-            _ => "lost",
+        let (why, first_step) = match shorter.reason() {
+            StartReason::OwnRetention => ("deleted under a shorter retention", "give all brokers the same retention, "),
+            _ => ("lost", ""),
         };
         let hint = format!(
-            "to copy them back, stop {holder}, move its directory {name} out of log.dirs, and start it; to delete them, run \
-             `kq topic trim {} -p {} --to {}`",
+            "to copy them back, {first_step}stop {holder}, wait until a replica with the records leads, move the stopped \
+             broker's directory {name} out of log.dirs, and start it; to delete them, run `kq topic trim {} -p {} --to {}`",
             self.name.topic,
             self.name.partition,
             shorter.offset()
@@ -92,6 +94,11 @@ impl ReplicaManager {
     pub(super) fn follow_log_start(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         let hosted = self.expect_hosted_mut(log);
         let Some(leader) = hosted.leader_start() else { return };
+        let are_kept = hosted.has_older_records();
+        if are_kept != hosted.start_reason.is_some_and(LogStart::is_before_leader) {
+            cx.out.push(Effect::MarkOlderRecords { log, are_kept });
+        }
+
         let State::Following(follower) = &mut hosted.state else { unreachable!("only a follower has a leader") };
         let explained = leader.agreed().min(follower.start());
         let lacks_reason = hosted.start_reason.is_some_and(|own| own.agreed() < explained);

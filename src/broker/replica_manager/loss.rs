@@ -108,8 +108,9 @@ impl ReplicaManager {
             cause += &format!("; so do {others} more partition(s)");
         }
         let hint = format!(
-            "start any broker that is down, or stop this one and put the right files back; to continue with the records \
-             that remain, run `kq topic elect-leaders {} -p {} --type unclean`, or start kqd once with --accept-lost-logs",
+            "start any broker that is down, or stop this one and replace the directory with the right one; to continue with \
+             the records that remain, run `kq topic elect-leaders {} -p {} --type unclean`, or start kqd once with \
+             --accept-lost-logs",
             name.topic, name.partition
         );
         Some(Problem { node: state.node, kind: "log_incomplete", is_warning: false, cause, hint })

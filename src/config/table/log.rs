@@ -35,7 +35,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("log.scrub.interval.ms", Kind::Long, Some("604800000"), Rule::AtLeast(1), "Minimum time between the starts of two background scrubs of a log directory (kq only).").cluster_wide(),
     Setting::new("log.segment.bytes", Kind::Int, Some("1073741824"), Rule::AtLeast(1048576), "Size at which the active segment is rolled.").cluster_wide().topic("segment.bytes"),
     Setting::new("log.segment.delete.delay.ms", Kind::Long, Some("60000"), Rule::AtLeast(0), "Delay before the files of a deleted segment are removed from disk.").cluster_wide().topic("file.delete.delay.ms"),
-    Setting::new("log.set.aside.grace.ms", Kind::Long, Some("604800000"), Rule::AtLeast(0), "How long a broker keeps the records that it has set aside after an election, a failback or damage (kq only).").cluster_wide(),
+    Setting::new("log.set.aside.grace.ms", Kind::Long, Some("604800000"), Rule::AtLeast(0), "How long a broker keeps the records that it has set aside after an election, a failback, damage or the loss of files (kq only).").cluster_wide(),
     Setting::new("log.write.ahead.max.bytes", Kind::Int, Some("134217728"), Rule::AtLeast(0), "Maximum size of each log directory's write-ahead log. With 0, every sync writes to the partitions' own files (kq only)."),
     Setting::new("max.decompressed.message.bytes", Kind::Int, Some("2147483639"), Rule::Between(1, 2_147_483_639), "Maximum size of a record after decompression.").cluster_wide().topic("max.decompressed.message.bytes").ignored(RECORD_SIZE),
     Setting::new("message.max.bytes", Kind::Int, Some("1048588"), Rule::AtLeast(0), "Maximum size of a record batch as stored, after any compression.").cluster_wide().topic("max.message.bytes"),
