@@ -66,6 +66,13 @@ flaws! {
     flaw_too_few_commit: TooFewCommit, "below-min-isr";
     flaw_damage_untold: DamageUntold, "lost-synced-data";
     flaw_unclean_stop_trusted: UncleanStopTrusted, "lost-page-cache";
+    flaw_leader_start_obeyed: LeaderStartObeyed, "unexplained-start";
+    flaw_lost_start_not_repaired: LostStartNotRepaired, "deleted-old-files";
+    flaw_gap_expired: GapExpired, "missing-segment";
+    flaw_moved_replica_deleted: MovedReplicaDeleted, "moved-replica";
+    flaw_outdated_log_served: OutdatedLogServed, "outdated-sole-replica";
+    flaw_short_log_served: ShortLogServed, "short-sole-replica";
+    flaw_damaged_batch_retried: DamagedBatchRetried, "damaged-retry";
     flaw_checkpoint_before_sync: CheckpointBeforeSync, "checkpoint";
     flaw_future_log_not_synced: FutureLogNotSynced, "moved-log";
     flaw_sync_overtakes_write: SyncOvertakesWrite, "slow-write";

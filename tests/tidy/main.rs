@@ -8,6 +8,7 @@ mod docs;
 mod files;
 mod layers;
 mod released;
+mod removal;
 mod text;
 mod tree;
 

@@ -3,7 +3,7 @@
 use super::Part::{self, *};
 use super::Scenario;
 use super::parts::DESTRUCTIVE;
-use super::scripts::{bucket, coordinators, load, repair, replication, storage};
+use super::scripts::{bucket, coordinators, load, mistakes, repair, replication, storage, zookeeper};
 use crate::operators::mirror::{diverged_source, failback};
 use kq::types::Millis;
 
@@ -138,6 +138,22 @@ pub const PRESETS: &[Preset] = &[
     ),
     script(preset("late-batches", &[OneBroker, Transactions], &[NODE], 10), coordinators::late_batches),
     script(preset("moving-tasks", &[OneBroker, StreamsGroup], &[NODE], 6), coordinators::moving_tasks),
+    script(preset("deleted-old-files", &[], &[NODE, &[ZooKeeper]], 10), mistakes::deleted_old_files),
+    script(preset("unexplained-start", &[], &[NODE, &[ZooKeeper]], 10), mistakes::unexplained_start),
+    script(preset("missing-segment", &[], &[NODE], 12), mistakes::missing_segment),
+    script(preset("moved-replica", &[DedicatedControllers], &[NODE, &[ZooKeeper]], 8), mistakes::moved_replica),
+    script(preset("moved-older-records", &[DedicatedControllers], &[NODE], 20), mistakes::moved_older_records),
+    script(
+        preset("outdated-replica", &[DedicatedControllers, CriticalCrash], &[NODE, CRASHES, &[ZooKeeper]], 12),
+        mistakes::outdated_replica,
+    ),
+    script(
+        preset("outdated-sole-replica", &[OneBroker, DedicatedControllers], &[NODE, &[ZooKeeper]], 8),
+        mistakes::outdated_sole_replica,
+    ),
+    script(preset("short-sole-replica", &[OneBroker], &[NODE, &[Retention]], 6), mistakes::short_sole_replica),
+    script(preset("damaged-retry", &[OneBroker], &[NODE], 4), mistakes::damaged_retry),
+    script(preset("lost-zookeeper", &[ZooKeeper], &[NODE, &[OneBroker]], 20), zookeeper::lost_metadata),
     load_script(preset("backfill", &[], &[&[SpareCores, DedicatedControllers]], 40), load::backfill),
     load_script(preset("bulk-load", &[DedicatedControllers], &[&[SpareCores, OneBroker]], 40), load::bulk_load),
     load_script(preset("catch-up", &[], &[&[SpareCores, DedicatedControllers]], 40), load::catch_up),

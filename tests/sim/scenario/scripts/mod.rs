@@ -6,10 +6,12 @@
 pub mod bucket;
 pub mod coordinators;
 pub mod load;
+pub mod mistakes;
 pub mod repair;
 pub mod replication;
 mod steps;
 pub mod storage;
+pub mod zookeeper;
 
 use super::Scenario;
 use crate::checks::oracle::Cleanup;

@@ -1,6 +1,5 @@
 //! The steps that scripts are made of. They act on the first partition of the first topic.
 
-use super::NODES;
 use crate::checks::oracle::PartitionId;
 use crate::faults::Condition;
 use crate::world::client_conn::{AnyClient, ClientConn, Stage};
@@ -93,8 +92,8 @@ impl Cluster {
         self.busy = false;
     }
 
-    /// Reorders the partition's replicas, and elects the first one.
-    pub(super) fn elect(&mut self, order: [usize; NODES]) {
+    /// Sets the partition's replicas, and elects the first one.
+    pub(super) fn elect<const REPLICAS: usize>(&mut self, order: [usize; REPLICAS]) {
         let is_reassigner = |conn: &ClientConn| matches!(conn.client, AnyClient::Reassigner(_));
         let index = self.clients.iter().position(is_reassigner).expect("a reassignment client");
         // The node it was connected to may be paused.

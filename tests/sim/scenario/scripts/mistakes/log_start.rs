@@ -1,0 +1,80 @@
+//! A broker loses old records, and then leads. The checks of [`removal`](crate::checks) notice if the others follow it.
+
+use super::files::{self, offset_of, partition_disk, segments};
+use super::{RECORDS, with_elections};
+use crate::scenario::Scenario;
+use crate::scenario::scripts::run;
+use crate::world::Cluster;
+use crate::world::host::Host;
+use kq::log::checkpoint::LOG_STARTS;
+use kq::types::Offset;
+
+/// Old files are deleted, including the leader epochs. The broker must repair its log.
+pub fn deleted_old_files(scenario: Scenario) -> Result<(), String> {
+    run(with_elections(scenario), "", |cluster| {
+        cluster.write_to(cluster.faults.victim, RECORDS);
+        cluster.restart_victim_after(|host| delete_old_files(host));
+        cluster.expect("the log is not repaired", |cluster| !cluster.reports("log_damaged"));
+        cluster.elect_victim();
+    })
+}
+
+/// The broker has a shorter retention for a while, or has lost its old files together with the checkpoint of its start.
+pub fn unexplained_start(scenario: Scenario) -> Result<(), String> {
+    run(with_elections(scenario), "", |cluster| {
+        let victim = cluster.faults.victim;
+        cluster.write_to(victim, RECORDS);
+        if cluster.rng.one_in(2) {
+            cluster.restart_victim_after(|host| host.extra_settings = "log.retention.bytes=1\n");
+            cluster.expect("health does not report the retention", |cluster| cluster.reports("retention_differs"));
+            cluster.expect("retention deletes nothing", |cluster| segments(&cluster.hosts[victim]).first() > Some(&0));
+            cluster.elect_victim();
+            cluster.restart_victim_after(|host| host.extra_settings = "");
+        } else {
+            cluster.restart_victim_after(|host| {
+                delete_old_files(host);
+                partition_disk(host).take_away(LOG_STARTS);
+            });
+        }
+
+        cluster.elect_victim();
+        cluster.expect("health does not report the kept records", |cluster| cluster.reports("log_start_differs"));
+        cluster.write_for(50);
+
+        // The operator follows the hint.
+        cluster.restart_victim_after(|host| files::delete(host, |_| true));
+        cluster.elect_victim();
+        cluster.expect("the warning stays", |cluster| !cluster.reports("log_start_differs"));
+    })
+}
+
+/// A young segment is missing, and the one before it expires before any scrub or reader has found that.
+pub fn missing_segment(scenario: Scenario) -> Result<(), String> {
+    run(with_elections(scenario), "log.retention.ms=2500\nlog.scrub.bytes.per.second=0\n", |cluster| {
+        let victim = cluster.faults.victim;
+        cluster.await_idle();
+        let young = cluster.log_end(victim);
+        let expired_at = cluster.now + 2_500;
+        allow_start(cluster, young);
+        cluster.advance(cluster.now + 800);
+
+        cluster.write_to(victim, RECORDS);
+        cluster.await_idle();
+        cluster.await_fetches();
+        cluster.restart_victim_after(|host| files::delete(host, |name| offset_of(name) == Some(young)));
+        cluster.elect_victim();
+        cluster.advance(expired_at + 400);
+        allow_start(cluster, Offset::MAX);
+    })
+}
+
+fn delete_old_files(host: &Host) {
+    let bases = segments(host);
+    let first_kept = bases.get(bases.len() / 2).copied();
+    files::delete(host, |name| offset_of(name) < first_kept);
+}
+
+fn allow_start(cluster: &mut Cluster, offset: Offset) {
+    let partition = cluster.partition();
+    cluster.oracle.partitions.entry(partition).or_default().may_start_at = offset;
+}
