@@ -55,7 +55,7 @@ pub struct Options {
     /// have are set aside
     #[arg(long)]
     pub accept_damaged_metadata: bool,
-    /// Recreate partitions as empty if their only replica was in a lost log directory
+    /// Serve the partitions that have no complete replica left, with the records that remain
     #[arg(long)]
     pub accept_lost_logs: bool,
     /// Print the position of this node's metadata log and exit. The latest has the greatest formation, term and index

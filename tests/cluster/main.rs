@@ -25,6 +25,7 @@ mod group_configs;
 mod groups;
 mod health;
 mod hostile;
+mod incomplete_logs;
 mod internal_apis;
 mod isolation;
 mod limits;

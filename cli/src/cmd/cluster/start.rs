@@ -24,7 +24,7 @@ use crate::output::Ui;
          --accept-lost-logs"
 )]
 pub struct Args {
-    /// Recreate partitions as empty if their only replica was in a lost log directory
+    /// Serve the partitions that have no complete replica left, with the records that remain
     #[arg(long)]
     accept_lost_logs: bool,
     /// Do not ask for confirmation of --accept-lost-logs
@@ -111,7 +111,7 @@ fn accept_lost_logs(ui: &mut Ui, ctx: &Ctx, args: &Args, plan: Plan, nodes: &[&N
     let is_named = has_named_nodes(&args.fleet.hosts);
     if !(is_named || args.yes || args.fleet.dry_run || ctx.resumes.is_some() || ui.wants_schema()) {
         let hosts: Vec<&str> = brokers.iter().map(|node| node.host.as_str()).collect();
-        let question = format!("give up the data in lost log directories on {}?", hosts.join(", "));
+        let question = format!("give up the data in lost log directories and incomplete logs on {}?", hosts.join(", "));
         ui.confirm(&question).map_err(|failure| failure.hint("name the brokers with -N, or add -y"))?;
     }
     let within = args.start.wait.within;

@@ -1,5 +1,4 @@
-//! Step: start kqd once with `--accept-lost-logs`, which recreates partitions empty if their only replica was in a lost
-//! log directory.
+//! Step: start kqd once with `--accept-lost-logs`, which serves the partitions that have no complete replica left.
 
 use super::hook::Hooks;
 use super::restart::{Restart, RestartPolicy};

@@ -1,0 +1,80 @@
+//! The only replica of a partition is known to be incomplete, and stays offline until the operator accepts the loss.
+
+use crate::broker::{Broker, command, eventually};
+use kq::api::elect_leaders::{ElectLeaders, ElectLeadersRequest};
+use std::path::Path;
+use std::process::Command;
+
+const UNCLEAN: i8 = 1;
+
+fn settings(dir: &Path) -> String {
+    format!("log.dirs={0}/data,{0}/more", dir.display())
+}
+
+/// Leaves a copy with one of two records in place of the log directory that has no metadata. Returns the topic there.
+fn put_outdated_copy_back(dir: &Path) -> &'static str {
+    let broker = Broker::start(dir, &[&settings(dir)]);
+    for topic in ["a", "b"] {
+        assert_eq!(broker.client().create(topic, 1, &[]), 0);
+        assert_eq!(broker.client().produce_values(topic, &["kept"]), (0, 0));
+    }
+    assert_eq!(broker.stop(), Some(0));
+    let topic = if dir.join("more/a-0").exists() { "a" } else { "b" };
+    assert!(Command::new("cp").args(["-a", "more", "copy"]).current_dir(dir).status().unwrap().success());
+
+    let broker = Broker::start(dir, &[&settings(dir)]);
+    assert_eq!(broker.client().produce_values(topic, &["lost"]), (0, 1));
+    eventually("the metadata has the directory's epoch", || recorded_epochs(dir) >= 4);
+    assert_eq!(broker.stop(), Some(0));
+    std::fs::remove_dir_all(dir.join("more")).unwrap();
+    std::fs::rename(dir.join("copy"), dir.join("more")).unwrap();
+    topic
+}
+
+/// Each run records one for each directory.
+fn recorded_epochs(dir: &Path) -> usize {
+    let log = std::fs::read(dir.join(format!("data/__cluster_metadata-0/{:020}.log", 0))).unwrap();
+    String::from_utf8_lossy(&log).matches("served:").count()
+}
+
+fn start_offline(dir: &Path, topic: &str) -> Broker {
+    let broker = Broker::start(dir, &[&settings(dir)]);
+    broker.wait_for_log("is not served until it is copied again or the loss is accepted");
+    assert_ne!(broker.client().produce_values(topic, &["refused"]).0, 0);
+    broker
+}
+
+/// The partition goes on after the record that remains, and the next start needs no operator.
+fn assert_loss_is_accepted(broker: Broker, dir: &Path, topic: &str) {
+    eventually("the partition is served", || broker.client().produce_values(topic, &["new"]) == (0, 1));
+    assert_eq!(broker.stop(), Some(0));
+
+    let broker = Broker::start(dir, &[&settings(dir)]);
+    assert_eq!(broker.client().read_all(topic, 0), [(0, "kept".to_owned()), (1, "new".to_owned())]);
+}
+
+#[test]
+fn the_flag_accepts_a_loss_and_keeps_the_records_that_remain() {
+    let dir = tempfile::tempdir().unwrap();
+    let topic = put_outdated_copy_back(dir.path());
+    assert_eq!(start_offline(dir.path(), topic).stop(), Some(0));
+
+    let mut accepting = command(dir.path(), &[&settings(dir.path())]);
+    accepting.arg("--accept-lost-logs");
+    assert_loss_is_accepted(Broker::run(accepting, dir.path()), dir.path(), topic);
+}
+
+#[test]
+fn an_unclean_election_accepts_a_loss_and_keeps_the_records_that_remain() {
+    let dir = tempfile::tempdir().unwrap();
+    let topic = put_outdated_copy_back(dir.path());
+    start_offline(dir.path(), topic).kill();
+
+    let broker = start_offline(dir.path(), topic);
+    let request = ElectLeadersRequest { election_type: UNCLEAN, topic_partitions: None, ..Default::default() };
+    eventually("the replica is elected", || {
+        assert_eq!(broker.client().call::<ElectLeaders, _>(2, &request, |response| response.error_code), 0);
+        broker.server_log().contains("the operator has accepted the loss")
+    });
+    assert_loss_is_accepted(broker, dir.path(), topic);
+}
