@@ -442,7 +442,7 @@ pub(super) struct LeaderState {
     pub end: Offset,
     pub high_watermark: Offset,
     pub epoch_start: Offset,
-    /// The leader's log start offset.
+    /// The offset below which every ISR member has deleted its records.
     pub start: Offset,
 }
 

@@ -421,15 +421,19 @@ impl Leader {
         lag_max_ms: i64,
         may_join: &dyn Fn(NodeId, i64) -> bool,
     ) -> Option<IsrChange> {
+        self.isr_change_from(self.local.log_start(), now, lag_max_ms, may_join)
+    }
+
+    /// Like [`Leader::isr_change`], where a follower must have deleted only the records below `start` to join.
+    pub(crate) fn isr_change_from(
+        &mut self,
+        start: Offset,
+        now: Millis,
+        lag_max_ms: i64,
+        may_join: &dyn Fn(NodeId, i64) -> bool,
+    ) -> Option<IsrChange> {
         let (end, high_watermark) = (self.local.appended, self.local.high_watermark);
-        let at = LeaderState {
-            now,
-            lag_max_ms,
-            end,
-            high_watermark,
-            epoch_start: self.epoch_start,
-            start: self.local.log_start(),
-        };
+        let at = LeaderState { now, lag_max_ms, end, high_watermark, epoch_start: self.epoch_start, start };
         self.isr.change(at, self.epoch, may_join)
     }
 

@@ -89,6 +89,7 @@ impl ReplicaManager {
                     && !(is_large_enough && image.is_slow_broker(node) && !known.adding.contains(&node))
             };
             let is_stalled = hosted.suspension.is_stalled;
+            let agreed_start = hosted.log_start()?.agreed();
             let leader = hosted.leader_mut().ok()?;
             if is_stalled {
                 leader.reset_follower_lag(cx.now);
@@ -97,7 +98,7 @@ impl ReplicaManager {
                 true => lag_max_ms.max(contact_timeout_ms(cx.settings).saturating_mul(LAST_FOLLOWERS_TIMEOUTS)),
                 false => lag_max_ms,
             };
-            let change = leader.isr_change(cx.now, lag_max_ms, &may_join);
+            let change = leader.isr_change_from(agreed_start, cx.now, lag_max_ms, &may_join);
             let moved = leader.recount();
             if moved.high_watermark {
                 freed.push((log, moved));

@@ -3,7 +3,7 @@
 use super::files::{self, offset_of, partition_disk, segments};
 use super::{RECORDS, with_elections};
 use crate::scenario::Scenario;
-use crate::scenario::scripts::run;
+use crate::scenario::scripts::{NODES, run};
 use crate::world::Cluster;
 use crate::world::host::Host;
 use kq::log::checkpoint::LOG_STARTS;
@@ -40,6 +40,12 @@ pub fn unexplained_start(scenario: Scenario) -> Result<(), String> {
         cluster.elect_victim();
         cluster.expect("health does not report the kept records", |cluster| cluster.reports("log_start_differs"));
         cluster.write_for(50);
+
+        // A follower that keeps older records returns to the ISR.
+        let follower = (victim + 1) % NODES;
+        cluster.shut_down(follower);
+        cluster.write_for(50);
+        cluster.await_whole();
 
         // The operator follows the hint.
         cluster.restart_victim_after(|host| files::delete(host, |_| true));
