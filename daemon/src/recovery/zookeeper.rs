@@ -63,6 +63,11 @@ pub(super) fn recover(
         Outcome::Written(index) => {
             (index, "wrote the metadata to ZooKeeper: run this command on the other brokers, and then start all")
         }
+        Outcome::AlreadyRecovered(index) if source.is_later_than_recovered(index) => (
+            index,
+            "warning: ZooKeeper was recovered from an earlier copy, and lacks the last changes that this broker had (hint: \
+             before you start any broker, give all a new chroot, and recover again from the saved file with --recover-from)",
+        ),
         Outcome::AlreadyRecovered(index) => {
             (index, "ZooKeeper is already recovered: this broker keeps its partitions and will read the metadata there")
         }

@@ -16,7 +16,7 @@ pub(super) fn formation_of(index: Index) -> u64 {
 
 /// The index of the snapshot that a recovery writes for a log that has reached `index`.
 pub(super) fn recovered_index(index: Index) -> Index {
-    (formation_of(index) + 1) << FORMATION_SHIFT
+    index + (1 << FORMATION_SHIFT)
 }
 
 /// A place in the log. The default is the start, which every log contains.

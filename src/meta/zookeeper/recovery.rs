@@ -77,6 +77,11 @@ impl MetadataCopy {
         formation_of(self.position.index)
     }
 
+    /// Whether the recovered snapshot at `index` comes from an earlier copy than this one.
+    pub fn is_later_than_recovered(&self, index: Index) -> bool {
+        recovered_index(self.position.index) > index
+    }
+
     /// The metadata as one record batch, with the cluster id.
     pub fn export(&self, now: Millis) -> Vec<u8> {
         let mut records = self.image.snapshot();

@@ -156,6 +156,7 @@ fn a_recovery_writes_the_first_survivors_copy_once_and_skips_ids() {
     assert!(recover(&mut tree, 2).unwrap_err().contains("keeps its copy"));
     assert_eq!(recover(&mut tree, 1), Ok(Outcome::Written(index)));
     assert_eq!(recover(&mut tree, 1), Ok(Outcome::AlreadyRecovered(index)));
+    assert!(!copy.is_later_than_recovered(index) && copy.is_later_than_recovered(recovered_index(1)));
 
     let pointer = znodes::SnapshotPointer::decode(&tree.nodes[znodes::SNAPSHOT].data).unwrap();
     let mut image = Image::default();
