@@ -18,12 +18,12 @@ const KEPT: &str = " kept";
 /// By topic and partition. A log that starts at offset 0 needs no entry.
 pub(crate) type StartReasons = BTreeMap<(String, Partition), LogStart>;
 
-/// Without the file, or if the directory `has_run_earlier_release` since, that release has checkpointed `log_starts`.
+/// If the directory `has_run_earlier_release` last, that release has checkpointed `log_starts`.
 pub(crate) fn read<D: Disk>(disk: &D, log_starts: &Offsets, has_run_earlier_release: bool) -> DiskResult<StartReasons> {
     let bytes = read_optional(disk, FILE, CHECKPOINT_BYTES_MAX)?;
-    let is_trusted = bytes.is_none() || has_run_earlier_release;
+
     let mut reasons = String::from_utf8_lossy(&bytes.unwrap_or_default()).lines().filter_map(parse_line).collect_map();
-    for (key, offset) in log_starts.iter().filter(|_| is_trusted) {
+    for (key, offset) in log_starts.iter().filter(|_| has_run_earlier_release) {
         if *offset > reasons.get(key).map_or(0, |known| known.offset()) {
             reasons.insert(key.clone(), LogStart::new(*offset, StartReason::EarlierRelease));
         }
@@ -60,7 +60,8 @@ mod tests {
         let disk = MemoryDisk::new();
         let key = ("orders".to_owned(), 3);
         let starts = Offsets::from([(key.clone(), 30)]);
-        assert_eq!(read(&disk, &starts, false).unwrap()[&key].agreed(), 30);
+        assert_eq!(read(&disk, &starts, true).unwrap()[&key].agreed(), 30);
+        assert_eq!(read(&disk, &starts, false), Ok(StartReasons::new()));
 
         let start = LogStart::new(10, StartReason::Request).moved_to(30, StartReason::OwnRetention);
         let reasons = StartReasons::from([(key.clone(), start.before_leader(true))]);

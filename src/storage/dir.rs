@@ -152,7 +152,7 @@ impl<D: Disk> LogDir<D> {
         let log_starts = read_offsets(&disk, LOG_STARTS)?;
         let epoch = DirEpoch::read(&disk)?;
         let last_run = read_last_run(&disk);
-        let has_run_earlier_release = epoch.as_ref().is_some_and(|stored| last_run.broker_epoch > Some(stored.epoch));
+        let has_run_earlier_release = epoch.as_ref().is_none_or(|stored| last_run.broker_epoch > Some(stored.epoch));
         Ok(LogDir {
             path,
             online: true,

@@ -310,8 +310,8 @@ impl<D: Disk> FlushJob<D> {
             for (name, offsets) in starts.map(|starts| (LOG_STARTS, starts)).iter().chain(&checkpoints) {
                 written = written.and_then(|()| write(&|| write_offsets(disk, name, offsets)));
             }
+            result.dir_epoch = dir_epoch.map(|epoch| written.clone().and_then(|()| epoch.write(disk)).map(|()| epoch));
             result.checkpoint_failure = written.err();
-            result.dir_epoch = dir_epoch.map(|epoch| epoch.write(disk).map(|()| epoch));
             result.has_recorded_recovery_points =
                 result.checkpoint_failure.is_none() && checkpoints.iter().any(|(name, _)| *name == RECOVERY_POINTS);
         }

@@ -22,6 +22,8 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn write_due_dir_epoch(&mut self, dir: usize) {
         let state = &mut self.dirs[dir];
         if std::mem::take(&mut state.is_epoch_due) && state.online {
+            // Once it has an epoch, a directory needs reasons for its log start offsets.
+            state.due.log_starts = true;
             state.tasks.extend(state.epoch.clone().map(Task::DirEpoch));
         }
     }
