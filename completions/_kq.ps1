@@ -1187,7 +1187,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
             [CompletionResult]::new('--output', '--output', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
             [CompletionResult]::new('--color', '--color', [CompletionResultType]::ParameterName, 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never')
-            [CompletionResult]::new('--accept-lost-logs', '--accept-lost-logs', [CompletionResultType]::ParameterName, 'Serve the partitions that have no complete replica left, with the records that remain')
+            [CompletionResult]::new('--accept-lost-logs', '--accept-lost-logs', [CompletionResultType]::ParameterName, 'Serve partitions whose only replica is lost or incomplete, with the records that remain')
             [CompletionResult]::new('-y', '-y', [CompletionResultType]::ParameterName, 'Do not ask for confirmation of --accept-lost-logs')
             [CompletionResult]::new('--yes', '--yes', [CompletionResultType]::ParameterName, 'Do not ask for confirmation of --accept-lost-logs')
             [CompletionResult]::new('--skip-peer-check', '--skip-peer-check', [CompletionResultType]::ParameterName, 'Start even if the test of the network between the hosts fails')

@@ -34,7 +34,7 @@ Register-ArgumentCompleter -Native -CommandName 'kqd' -ScriptBlock {
             [CompletionResult]::new('--quiet', '--quiet', [CompletionResultType]::ParameterName, 'Log to server.log only, not to stderr')
             [CompletionResult]::new('--debug', '--debug', [CompletionResultType]::ParameterName, 'Include DEBUG messages in the log, also those of Raft and the ZooKeeper client')
             [CompletionResult]::new('--accept-damaged-metadata', '--accept-damaged-metadata', [CompletionResultType]::ParameterName, 'Start even if the metadata log has lost flushed records; logs of topics that the remaining metadata does not have are set aside')
-            [CompletionResult]::new('--accept-lost-logs', '--accept-lost-logs', [CompletionResultType]::ParameterName, 'Serve the partitions that have no complete replica left, with the records that remain')
+            [CompletionResult]::new('--accept-lost-logs', '--accept-lost-logs', [CompletionResultType]::ParameterName, 'Serve partitions whose only replica is lost or incomplete, with the records that remain')
             [CompletionResult]::new('--describe-metadata', '--describe-metadata', [CompletionResultType]::ParameterName, 'Print the position of this node''s metadata log and exit. The latest has the greatest formation, term and index')
             [CompletionResult]::new('--exit-with-parent', '--exit-with-parent', [CompletionResultType]::ParameterName, 'Shut down, as on SIGTERM, when the parent process exits')
             [CompletionResult]::new('-h', '-h', [CompletionResultType]::ParameterName, 'Print help')

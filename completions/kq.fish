@@ -1086,7 +1086,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l accept-lost-logs -d 'Serve the partitions that have no complete replica left, with the records that remain'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l accept-lost-logs -d 'Serve partitions whose only replica is lost or incomplete, with the records that remain'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s y -l yes -d 'Do not ask for confirmation of --accept-lost-logs'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l skip-peer-check -d 'Start even if the test of the network between the hosts fails'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l dry-run -d 'Show the plan and its pending steps without changing anything'

@@ -11,7 +11,7 @@ complete -c kqd -l ready -d 'Print one line to stdout when the broker accepts cl
 complete -c kqd -l quiet -d 'Log to server.log only, not to stderr'
 complete -c kqd -l debug -d 'Include DEBUG messages in the log, also those of Raft and the ZooKeeper client'
 complete -c kqd -l accept-damaged-metadata -d 'Start even if the metadata log has lost flushed records; logs of topics that the remaining metadata does not have are set aside'
-complete -c kqd -l accept-lost-logs -d 'Serve the partitions that have no complete replica left, with the records that remain'
+complete -c kqd -l accept-lost-logs -d 'Serve partitions whose only replica is lost or incomplete, with the records that remain'
 complete -c kqd -l describe-metadata -d 'Print the position of this node\'s metadata log and exit. The latest has the greatest formation, term and index'
 complete -c kqd -l exit-with-parent -d 'Shut down, as on SIGTERM, when the parent process exits'
 complete -c kqd -s h -l help -d 'Print help'

@@ -55,7 +55,7 @@ pub struct Options {
     /// have are set aside
     #[arg(long)]
     pub accept_damaged_metadata: bool,
-    /// Serve the partitions that have no complete replica left, with the records that remain
+    /// Serve partitions whose only replica is lost or incomplete, with the records that remain
     #[arg(long)]
     pub accept_lost_logs: bool,
     /// Print the position of this node's metadata log and exit. The latest has the greatest formation, term and index

@@ -2,6 +2,7 @@
 
 use crate::broker::{Broker, command, eventually, run_to_exit};
 use crate::client::Client;
+use crate::incomplete_logs::accept_by_election;
 use crate::roles::{start_all, start_together};
 use crate::setup::{ports, scratch};
 use kq::api::create_topics::{
@@ -35,6 +36,18 @@ fn wait_for_isr(brokers: &[Broker; 3], replicas: usize) -> &Broker {
         found > 0 && leaders.iter().all(|one| *one == (found, replicas))
     });
     &brokers[found as usize - 1]
+}
+
+fn create_on_3_and_2(broker: &Broker, min_isr: &str) {
+    let topic = CreatableTopic {
+        name: TOPIC.into(),
+        num_partitions: -1,
+        replication_factor: -1,
+        assignments: vec![CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![3, 2] }],
+        configs: vec![CreatableTopicConfig { name: "min.insync.replicas".into(), value: Some(min_isr.into()) }],
+    };
+    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
+    assert_eq!(broker.client().call::<CreateTopics, _>(4, &request, |response| response.topics[0].error_code), 0);
 }
 
 #[test]
@@ -114,15 +127,7 @@ fn a_follower_replaces_a_leader_that_lacks_committed_records() {
     let (dir, at) = (scratch("rolled-back"), ports());
     let brokers = start_all(&dir, at);
     // Node 1 has no replica, so it can complete the quorum in which node 3 is elected again.
-    let topic = CreatableTopic {
-        name: TOPIC.into(),
-        num_partitions: -1,
-        replication_factor: -1,
-        assignments: vec![CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![3, 2] }],
-        configs: vec![CreatableTopicConfig { name: "min.insync.replicas".into(), value: Some("2".into()) }],
-    };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    assert_eq!(brokers[0].client().call::<CreateTopics, _>(4, &request, |response| response.topics[0].error_code), 0);
+    create_on_3_and_2(&brokers[0], "2");
     let (data, mut sizes) = (dir.join("node3/data"), Vec::new());
     let log = data.join(format!("{TOPIC}-0/{:020}.log", 0));
     for value in ["first", "second"] {
@@ -147,6 +152,30 @@ fn a_follower_replaces_a_leader_that_lacks_committed_records() {
     let [second] = start_together(&dir, at, [2]);
     second.wait_for_log("its leader 3 lacks the committed offsets 1 to 1");
     eventually("node 3 has the record again", || std::fs::metadata(&log).unwrap().len() == sizes[1]);
+    let brokers = [first, second, third];
+    assert_eq!(wait_for_isr(&brokers, 2).client().read_all(TOPIC, 0).len(), 2);
+}
+
+#[test]
+fn an_unclean_election_prefers_an_incomplete_replica_to_a_shorter_one() {
+    let (dir, at) = (scratch("longest"), ports());
+    let brokers = start_all(&dir, at);
+    create_on_3_and_2(&brokers[0], "1");
+    assert_eq!(wait_for_isr(&brokers, 2).client().produce_values(TOPIC, &["on both"]), (0, 0));
+    let [first, second, third] = brokers;
+    assert_eq!(second.stop(), Some(0));
+    eventually("node 3 is alone in the ISR", || leader(&mut third.client()) == (3, 1));
+
+    let log = dir.join(format!("node3/data/{TOPIC}-0/{:020}.log", 0));
+    assert_eq!(third.client().produce_values(TOPIC, &["remains"]), (0, 1));
+    let size = std::fs::metadata(&log).unwrap().len();
+    assert_eq!(third.client().produce_values(TOPIC, &["lost"]), (0, 2));
+    assert_eq!(third.stop(), Some(0));
+    std::fs::File::options().write(true).open(&log).unwrap().set_len(size).unwrap();
+    std::fs::write(log.with_extension("timeindex"), "").unwrap();
+
+    let [second, third] = start_together(&dir, at, [2, 3]);
+    accept_by_election(&third);
     let brokers = [first, second, third];
     assert_eq!(wait_for_isr(&brokers, 2).client().read_all(TOPIC, 0).len(), 2);
 }

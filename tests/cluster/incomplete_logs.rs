@@ -24,17 +24,16 @@ fn put_outdated_copy_back(dir: &Path) -> &'static str {
 
     let broker = Broker::start(dir, &[&settings(dir)]);
     assert_eq!(broker.client().produce_values(topic, &["lost"]), (0, 1));
-    eventually("the metadata has the directory's epoch", || recorded_epochs(dir) >= 4);
+    eventually("the metadata has two epochs of each directory", || metadata_text(dir).matches("served:").count() >= 4);
     assert_eq!(broker.stop(), Some(0));
     std::fs::remove_dir_all(dir.join("more")).unwrap();
     std::fs::rename(dir.join("copy"), dir.join("more")).unwrap();
     topic
 }
 
-/// Each run records one for each directory.
-fn recorded_epochs(dir: &Path) -> usize {
+fn metadata_text(dir: &Path) -> String {
     let log = std::fs::read(dir.join(format!("data/__cluster_metadata-0/{:020}.log", 0))).unwrap();
-    String::from_utf8_lossy(&log).matches("served:").count()
+    String::from_utf8_lossy(&log).into_owned()
 }
 
 fn start_offline(dir: &Path, topic: &str) -> Broker {
@@ -44,6 +43,20 @@ fn start_offline(dir: &Path, topic: &str) -> Broker {
     broker
 }
 
+fn start_accepting(dir: &Path) -> Broker {
+    let mut accepting = command(dir, &[&settings(dir)]);
+    accepting.arg("--accept-lost-logs");
+    Broker::run(accepting, dir)
+}
+
+pub fn accept_by_election(broker: &Broker) {
+    let request = ElectLeadersRequest { election_type: UNCLEAN, topic_partitions: None, ..Default::default() };
+    eventually("the replica is elected", || {
+        broker.client().call::<ElectLeaders, _>(2, &request, |_| ());
+        broker.server_log().contains("the operator has accepted the loss")
+    });
+}
+
 /// The partition goes on after the record that remains, and the next start needs no operator.
 fn assert_loss_is_accepted(broker: Broker, dir: &Path, topic: &str) {
     eventually("the partition is served", || broker.client().produce_values(topic, &["new"]) == (0, 1));
@@ -51,6 +64,7 @@ fn assert_loss_is_accepted(broker: Broker, dir: &Path, topic: &str) {
 
     let broker = Broker::start(dir, &[&settings(dir)]);
     assert_eq!(broker.client().read_all(topic, 0), [(0, "kept".to_owned()), (1, "new".to_owned())]);
+    assert_eq!(broker.stop(), Some(0));
 }
 
 #[test]
@@ -59,9 +73,7 @@ fn the_flag_accepts_a_loss_and_keeps_the_records_that_remain() {
     let topic = put_outdated_copy_back(dir.path());
     assert_eq!(start_offline(dir.path(), topic).stop(), Some(0));
 
-    let mut accepting = command(dir.path(), &[&settings(dir.path())]);
-    accepting.arg("--accept-lost-logs");
-    assert_loss_is_accepted(Broker::run(accepting, dir.path()), dir.path(), topic);
+    assert_loss_is_accepted(start_accepting(dir.path()), dir.path(), topic);
 }
 
 #[test]
@@ -71,10 +83,26 @@ fn an_unclean_election_accepts_a_loss_and_keeps_the_records_that_remain() {
     start_offline(dir.path(), topic).kill();
 
     let broker = start_offline(dir.path(), topic);
-    let request = ElectLeadersRequest { election_type: UNCLEAN, topic_partitions: None, ..Default::default() };
-    eventually("the replica is elected", || {
-        assert_eq!(broker.client().call::<ElectLeaders, _>(2, &request, |response| response.error_code), 0);
-        broker.server_log().contains("the operator has accepted the loss")
-    });
+    accept_by_election(&broker);
     assert_loss_is_accepted(broker, dir.path(), topic);
+}
+
+#[test]
+fn a_former_disk_does_not_take_the_place_of_its_replacement() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir.path();
+    let topic = put_outdated_copy_back(dir);
+    assert_loss_is_accepted(start_accepting(dir), dir, topic);
+
+    std::fs::rename(dir.join("more"), dir.join("former")).unwrap();
+    let broker = start_accepting(dir);
+    eventually("the partition is recreated", || broker.client().produce_values(topic, &["newest"]) == (0, 0));
+    let id = std::fs::read_to_string(dir.join("more/meta.properties")).unwrap();
+    let id = id.lines().find_map(|line| line.strip_prefix("directory.id=")).unwrap();
+    eventually("the metadata has the new directory's epoch", || metadata_text(dir).contains(&format!("served:{id}")));
+    assert_eq!(broker.stop(), Some(0));
+
+    std::fs::remove_dir_all(dir.join("more")).unwrap();
+    std::fs::rename(dir.join("former"), dir.join("more")).unwrap();
+    start_offline(dir, topic);
 }

@@ -99,7 +99,10 @@ impl Repairs {
                 };
                 (worst.state.describe().1, hint)
             };
-            let cause = format!("offsets {first} to {last} of {name} are damaged{more}: {detail}");
+            let mut cause = format!("offsets {first} to {last} of {name} are damaged{more}: {detail}");
+            if replicas.hosted(*log).is_some_and(|hosted| hosted.holds_producers()) {
+                cause += "; idempotent producers that may have written them must wait";
+            }
             Some(Problem { node, kind: "log_damaged", is_warning: false, cause, hint })
         });
         problems.take(PROBLEMS_MAX).collect()

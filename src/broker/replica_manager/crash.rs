@@ -3,7 +3,7 @@
 
 use super::{ReplicaManager, State};
 use crate::broker::context::Cx;
-use crate::meta::{BrokerImage, Image, LogEnds};
+use crate::meta::{BrokerImage, Image, LogEnds, NO_LEADER, directory};
 use crate::types::{LogId, NodeId};
 
 /// Whether a replica is known to have all committed records whenever it is in the ISR or ELR.
@@ -66,7 +66,10 @@ impl ReplicaManager {
             // An ISR member that is unfenced and does not lead has crashed, and is compared with the ELR.
             let is_active = |id: &NodeId| cx.image.broker(*id).is_some_and(BrokerImage::is_active);
             let is_compared = || known.needs_log_end_of(cx.node) && known.isr.iter().any(is_active);
+            // An operator's election also compares the replicas that count as lost.
+            let is_lost = known.leader == NO_LEADER && known.directory(cx.node) == directory::LOST;
             let is_wanted = match is_member {
+                _ if is_lost || hosted.loss.is_some() => true,
                 true => hosted.completeness != Completeness::Known || is_compared(),
                 false => known.needs_log_end_of(cx.node),
             };

@@ -10,7 +10,7 @@ use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::health::Problem;
 use crate::log::Truncation;
-use crate::meta::{PartitionImage, directory};
+use crate::meta::{NO_LEADER, PartitionImage, directory};
 use crate::removal::{Cause, Removal};
 use crate::replica::Follower;
 use crate::step::Effect;
@@ -46,8 +46,7 @@ impl ReplicaManager {
         hosted.loss = Some(loss);
         hosted.damage = Damage::Unreported;
         let name = hosted.name.dir_name();
-        let is_sole = partition_of(cx.state, hosted).is_some_and(|known| known.replicas == [cx.node]);
-        if is_sole && self.dirs.accept_lost && !cx.status.is_ready() {
+        if is_sole(cx.state, hosted) && self.dirs.accept_lost && !cx.status.is_ready() {
             return self.accept_loss(cx, log);
         }
 
@@ -68,11 +67,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Applies `--accept-lost-logs` to a partition that has no complete replica. The metadata must be current.
+    /// Applies `--accept-lost-logs` to a sole replica. Among several, only an election can compare the logs.
     pub(super) fn accept_loss_at_startup(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let Some(known) = partition_of(cx.state, self.expect_hosted(log)) else { return };
-        let mut eligible = known.isr.iter().chain(&known.elr);
-        if self.dirs.accept_lost && eligible.all(|id| *id == cx.node || known.directory(*id) == directory::LOST) {
+        if self.dirs.accept_lost && is_sole(cx.state, self.expect_hosted(log)) {
             self.accept_loss(cx, log);
         }
     }
@@ -101,18 +98,25 @@ impl ReplicaManager {
     }
 
     pub(crate) fn loss_problem(&self, state: &NodeState) -> Option<Problem> {
-        let mut found = self.all_hosted().filter_map(|(_, hosted)| Some((&hosted.name, hosted.loss?)));
-        let (name, loss) = found.next()?;
-        let mut cause = format!("{} {}, and waits for a complete replica", name.dir_name(), loss.describe());
+        let mut found = self.all_hosted().filter_map(|(_, hosted)| Some((hosted, describe_loss(state, hosted)?)));
+        let (hosted, description) = found.next()?;
+        let name = &hosted.name;
+        let mut cause = format!("{} {description}, and waits for a complete replica", name.dir_name());
         if let others @ 1.. = found.count() {
             cause += &format!("; so do {others} more partition(s)");
         }
-        let hint = format!(
-            "start any broker that is down, or stop this one and replace the directory with the right one; to continue with \
-             the records that remain, run `kq topic elect-leaders {} -p {} --type unclean`, or start kqd once with \
-             --accept-lost-logs",
+
+        let mut hint = "start any broker that is down".to_owned();
+        if hosted.loss.is_some() {
+            hint += ", or stop this one and replace the directory with the right one";
+        }
+        hint += &format!(
+            "; to continue with the longest log that remains, run `kq topic elect-leaders {} -p {} --type unclean`",
             name.topic, name.partition
         );
+        if is_sole(state, hosted) {
+            hint += ", or start kqd once with --accept-lost-logs";
+        }
         Some(Problem { node: state.node, kind: "log_incomplete", is_warning: false, cause, hint })
     }
 
@@ -142,4 +146,15 @@ impl ReplicaManager {
 
 pub(super) fn partition_of<'s>(state: &'s NodeState, hosted: &HostedPartition) -> Option<&'s PartitionImage> {
     state.image.partition(hosted.name.topic_id, hosted.name.partition)
+}
+
+pub(super) fn is_sole(state: &NodeState, hosted: &HostedPartition) -> bool {
+    partition_of(state, hosted).is_some_and(|known| known.replicas == [state.node])
+}
+
+/// The controller takes a lost replica back only under a leader, even if its files have been put back.
+fn describe_loss(state: &NodeState, hosted: &HostedPartition) -> Option<&'static str> {
+    let known = partition_of(state, hosted)?;
+    let is_distrusted = known.leader == NO_LEADER && known.directory(state.node) == directory::LOST;
+    hosted.loss.map(Loss::describe).or(is_distrusted.then_some("has been reported as lost"))
 }

@@ -5,7 +5,7 @@
 
 use super::ReplicaManager;
 use super::log_dirs::LogLocation;
-use super::loss::{Loss, partition_of};
+use super::loss::{Loss, is_sole, partition_of};
 use crate::broker::context::Cx;
 use crate::log::DirEpoch;
 use crate::meta::{NO_LEADER, directory};
@@ -86,6 +86,13 @@ impl ReplicaManager {
         let id = self.dirs.id_if_online(dir)?;
         let epoch = stored.get(dir)?.as_ref()?.epoch;
         let recorded = cx.image.dir_epochs(cx.node);
+
+        // A former disk is back, and the only replica has since been served from the one that had replaced it.
+        let assigned = known.directory(cx.node);
+        if is_sole(cx.state, hosted) && self.dirs.is_missing(assigned) && recorded.served.get(&assigned) > Some(&epoch)
+        {
+            return Some(dir);
+        }
 
         // The right disk is back, and the partition has been offline for as long as the outdated copy was in its place.
         let is_offline = known.leader == NO_LEADER && known.directory(cx.node) == directory::LOST;

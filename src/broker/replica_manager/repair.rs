@@ -18,6 +18,11 @@ use crate::step::Effect;
 use crate::types::{LogId, NodeId, Offset};
 
 impl HostedPartition {
+    /// Whether some producers must wait until the damage is repaired or given up.
+    pub(crate) fn holds_producers(&self) -> bool {
+        self.leader().is_ok() && self.findings.is_some_and(|(_, findings)| findings.state_gap_end.is_some())
+    }
+
     /// Whether a batch may be the retry or the successor of a damaged one, which the producer state lacks.
     #[cold]
     pub(super) fn must_await_repair(&self, batch: &BatchHeader) -> bool {

@@ -24,7 +24,7 @@ use crate::output::Ui;
          --accept-lost-logs"
 )]
 pub struct Args {
-    /// Serve the partitions that have no complete replica left, with the records that remain
+    /// Serve partitions whose only replica is lost or incomplete, with the records that remain
     #[arg(long)]
     accept_lost_logs: bool,
     /// Do not ask for confirmation of --accept-lost-logs

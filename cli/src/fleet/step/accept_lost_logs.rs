@@ -1,4 +1,4 @@
-//! Step: start kqd once with `--accept-lost-logs`, which serves the partitions that have no complete replica left.
+//! Step: start kqd once with `--accept-lost-logs`, which serves partitions whose only replica is lost or incomplete.
 
 use super::hook::Hooks;
 use super::restart::{Restart, RestartPolicy};

@@ -2,13 +2,14 @@
 
 use super::change::{ElectionMode, PartitionChangeBuilder};
 use super::rank::Rank;
+use super::unclean::BrokerLogs;
 use crate::error::ErrorCode;
 use crate::meta::controller::command::{Election, PartitionResult, PartitionSelection, Refusal, Reply};
 use crate::meta::controller::context::Context;
 use crate::meta::controller::replication_policy::ReplicationPolicy;
 use crate::meta::image::{PartitionImage, TopicImage};
 use crate::meta::{MetadataRecord, NO_LEADER, directory};
-use crate::types::{NodeId, Partition, Uuid};
+use crate::types::{NodeId, Partition, TopicId, Uuid};
 use std::collections::BTreeSet;
 
 pub(in crate::meta::controller) fn decide_elect(
@@ -62,24 +63,23 @@ fn elect_one(
     // A pending handover to another replica is not what was asked for.
     built.take_if(|built| built.successor.is_some_and(|id| partition.replicas.first() != Some(&id)));
     let has_copy = |id: &NodeId| !partition.adding.contains(id) && cx.may_serve(*id, partition.directory(*id));
-    if built.is_none() && election == Election::Unclean && partition.replicas.iter().any(has_copy) {
-        let message = "The replicas have not reported the ends of their logs yet. Try again in a moment.";
-        return Err(Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message));
-    }
-    if built.is_none() && election == Election::Unclean {
+    if election == Election::Unclean {
         // A damaged replica counts as lost while another replica may have the missing records. An explicit unclean
         // election overrides this.
         let is_damaged = |id: NodeId| partition.directory(id) == directory::LOST && !partition.adding.contains(&id);
-        let is_candidate = |id: &NodeId| cx.is_active_broker(*id) && is_damaged(*id);
-        let damaged: Vec<NodeId> = partition.replicas.iter().copied().filter(is_candidate).collect();
-        // A damaged replica that is still in the ISR reports no log end.
-        let most = rules.logs.most_complete((topic.id, index), &damaged, false).or(damaged.first().copied());
-        built = most.and_then(|damaged| {
+        let damaged: Vec<NodeId> =
+            partition.replicas.iter().copied().filter(|id| cx.is_active_broker(*id) && is_damaged(*id)).collect();
+        let intact: Vec<NodeId> = partition.replicas.iter().copied().filter(has_copy).collect();
+        if built.is_none() && !intact.is_empty() {
+            return Err(unreported_logs());
+        }
+        let is_clean = intact.iter().any(|id| partition.isr.contains(id) || partition.elr.contains(id));
+        if !is_clean && let Some(damaged) = longest_damaged(&rules.logs, (topic.id, index), &intact, &damaged)? {
             let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
             change.mode = ElectionMode::UncleanNow;
             change.give_up_members(damaged);
-            change.build(&|id, _| id == damaged)
-        });
+            built = change.build(&|id, _| id == damaged);
+        }
     }
     if built.is_none() && election == Election::Unclean {
         let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
@@ -100,6 +100,30 @@ fn elect_one(
             Err(Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message))
         }
     }
+}
+
+/// The one of the `damaged` replicas that has more records than all `intact` ones.
+fn longest_damaged(
+    logs: &BrokerLogs,
+    partition: (TopicId, Partition),
+    intact: &[NodeId],
+    damaged: &[NodeId],
+) -> Result<Option<NodeId>, Refusal> {
+    if intact.len() + damaged.len() > 1 && !damaged.iter().all(|id| logs.has_reported(*id)) {
+        return Err(unreported_logs());
+    }
+    // Before release 0.6.0, a damaged replica that is still in the ISR reports no log end.
+    let reported: Vec<NodeId> = damaged.iter().copied().filter(|id| logs.end(*id, partition).is_some()).collect();
+    if reported.is_empty() {
+        return Ok(damaged.first().copied().filter(|_| intact.is_empty()));
+    }
+    let longest = logs.most_complete(partition, &[intact, &reported].concat(), false).ok_or_else(unreported_logs)?;
+    Ok(reported.contains(&longest).then_some(longest))
+}
+
+fn unreported_logs() -> Refusal {
+    let message = "The replicas have not reported the ends of their logs yet. Try again in a moment.";
+    Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message)
 }
 
 /// Moves leadership back to the preferred replicas (`auto.leader.rebalance.enable`).
