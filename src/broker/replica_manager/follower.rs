@@ -1,5 +1,6 @@
 //! Follower replicas: applies the leader's fetch responses to the local logs.
 
+use super::loss::Loss;
 use super::unsynced::Appender;
 use super::{Damage, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
@@ -9,7 +10,7 @@ use crate::error::ErrorCode;
 
 use crate::log::Truncation;
 
-use crate::replica::{FetchPartitionResponse, Position, ReplicatedBatch, Step};
+use crate::replica::{FOLLOW_BACKOFF_MS, FetchPartitionResponse, Position, ReplicatedBatch, Step};
 use crate::step::Effect;
 use crate::types::LogId;
 use std::borrow::Cow;
@@ -26,6 +27,13 @@ impl ReplicaManager {
         is_verified: bool,
     ) {
         let mut response = self.drop_batches_if_full(cx, log, response);
+        if !response.batches.is_empty()
+            && self.hosted(log).is_some_and(|hosted| matches!(hosted.loss, Some(Loss::Outdated { .. })))
+        {
+            // The log is about to be set aside, and must stay as it was found.
+            response.batches = &[];
+            self.pause_follower(log, cx.now + FOLLOW_BACKOFF_MS);
+        }
         let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         self.traffic.replication_bytes_in += response.batches.len() as u64;
         if !response.batches.is_empty() && Self::is_follower_throttled(cx.image, cx.node, hosted) {
