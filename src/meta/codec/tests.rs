@@ -19,7 +19,7 @@ const STORED: &[(i8, &str, &str)] = &[
     (-2, "alice", "producer_byte_rate user c=1.5"),
     (-3, "alice", "SCRAM-SHA-256=4096 AQID AQID AQID"),
     (-4, "alice", "SCRAM-SHA-256="),
-    (108, "2", "complete:$=4|served:$=6"),
+    (108, "2", "complete:HQsU5NsBT-2uc-Ny4jOKyg=4|served:HQsU5NsBT-2uc-Ny4jOKyg=6"),
     (107, "$", "successor:0=2"),
     (106, "$", "gap.at=3|since=1|used.at=2"),
     (105, "group:unpaid orders", "claim:billing =|claim:worker-flags share.delivery.delay.ms=1000"),

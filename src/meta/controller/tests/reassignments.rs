@@ -364,6 +364,7 @@ fn an_unclean_election_prefers_an_original_replica() {
             > elect unclean t-0
             t-0: leader 2, isr [2], replicas [2], adding [], removing [], recovering
             Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, Moved(((0, 1), true))))
+            Table(TopicHistory(HQsU5NsBT-2uc-Ny4jOKyg, UnverifiedEpoch((0, Some(2)))))
             Error: unclean election: broker 2 is the new leader of t-0; any acknowledged records that it does not have are lost
             = t-0 ok
         "#]],
