@@ -20,7 +20,7 @@ pub struct Known {
 
 const KNOWN: &[Known] = &[Known {
     name: "a share group is described with the start offset of a log that has lost records",
-    run: "lost-jobs:100",
+    run: "lost-jobs:5003",
     after: &[Counter::Exempt(Exemption::PageCacheLoss)],
     signs: &["before the first delivery after a loss"],
 }];

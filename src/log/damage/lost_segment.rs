@@ -26,7 +26,7 @@ impl<D: Disk> Log<D> {
 
     /// `end` follows the last batch of segment `i`.
     pub(in crate::log) fn note_segment_end(&mut self, i: usize, end: Offset) {
-        if self.must_reach_next_segment(i) && end < self.segment_end(i) {
+        if self.must_reach_next_segment(i) && end < self.segment_end(i) && !Flaw::GapExpired.is_planted() {
             self.segments[i].last_batches = LastBatches::Missing;
         }
     }

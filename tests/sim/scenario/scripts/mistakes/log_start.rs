@@ -56,20 +56,21 @@ pub fn unexplained_start(scenario: Scenario) -> Result<(), String> {
 
 /// A young segment is missing, and the one before it expires before any scrub or reader has found that.
 pub fn missing_segment(scenario: Scenario) -> Result<(), String> {
-    run(with_elections(scenario), "log.retention.ms=2500\nlog.scrub.bytes.per.second=0\n", |cluster| {
+    run(with_elections(scenario), "log.retention.ms=3500\nlog.scrub.bytes.per.second=0\n", |cluster| {
         let victim = cluster.faults.victim;
         cluster.await_idle();
         let young = cluster.log_end(victim);
-        let expired_at = cluster.now + 2_500;
+        let expired_at = cluster.now + 3_500;
         allow_start(cluster, young);
-        cluster.advance(cluster.now + 800);
+        cluster.advance(cluster.now + 1_500);
 
         cluster.write_to(victim, RECORDS);
         cluster.await_idle();
         cluster.await_fetches();
         cluster.restart_victim_after(|host| files::delete(host, |name| offset_of(name) == Some(young)));
-        cluster.elect_victim();
         cluster.advance(expired_at + 400);
+        cluster.elect_victim();
+        cluster.await_fetches();
         allow_start(cluster, Offset::MAX);
     })
 }
