@@ -19,6 +19,9 @@ use std::sync::Arc;
 impl Broker {
     /// Runs the metadata log until it has no more work.
     pub(super) fn drive_quorum(&mut self, out: &mut Vec<Effect<'_>>) {
+        if self.metadata.quorum().is_some_and(|quorum| quorum.has_lost_entries()) {
+            self.replicas.mark_metadata_dir_outdated();
+        }
         // An event may ask for this while an entry is half applied. The call in progress then does the work.
         if self.drive_again.replace(true).is_some() {
             return;

@@ -20,6 +20,8 @@ const SAVE_DELAY_MS: Millis = 20;
 pub(super) struct OutdatedDirs {
     /// By directory: as found at startup, and from the check on as last saved.
     stored: Vec<Option<DirEpoch>>,
+    /// The metadata log shows that its directory is an old copy, possibly from the same broker epoch.
+    has_lost_metadata: bool,
     /// All logs have been checked against metadata that is current.
     pub is_checked: bool,
     pub save_at: Option<Millis>,
@@ -36,6 +38,10 @@ impl OutdatedDirs {
 impl ReplicaManager {
     pub(crate) fn set_dir_epochs(&mut self, epochs: Vec<Option<DirEpoch>>) {
         self.outdated_dirs.stored = epochs;
+    }
+
+    pub(crate) fn mark_metadata_dir_outdated(&mut self) {
+        self.outdated_dirs.has_lost_metadata = true;
     }
 
     /// Checks all logs once the broker has registered, in the step before it asks to be unfenced.
@@ -97,7 +103,11 @@ impl ReplicaManager {
         // The right disk is back, and the partition has been offline for as long as the outdated copy was in its place.
         let is_offline = known.leader == NO_LEADER && known.directory(cx.node) == directory::LOST;
         let is_latest = is_offline && recorded.complete.get(&id) == Some(&epoch);
-        (epoch < *recorded.served.get(&id)? && !is_latest).then_some(dir)
+        // The right disk lacks the entries of that time too, and only current metadata can tell it from a copy.
+        let has_lost_metadata =
+            self.replication.registered && self.outdated_dirs.has_lost_metadata && id == self.dirs.metadata_dir_id();
+        let is_old_copy = has_lost_metadata || recorded.served.get(&id) > Some(&epoch);
+        (is_old_copy && !is_latest).then_some(dir)
     }
 
     fn save_dir_epochs(&mut self, cx: &mut Cx<'_, '_>) {

@@ -9,12 +9,18 @@ use raft::eraftpb::{Message, MessageType};
 const WITHDRAWAL: &[u8] = b"lost entries";
 
 impl Quorum {
+    /// Whether this process has found that its Raft log lacked entries which it had acknowledged.
+    pub(crate) fn has_lost_entries(&self) -> bool {
+        self.has_lost_entries
+    }
+
     /// Answers a heartbeat that counts on entries after the end of the local log.
     pub(super) fn withdraw_acknowledgements(&mut self, heartbeat: &Message) {
         let raft = &mut self.node.raft;
         if heartbeat.term < raft.term {
             return;
         }
+        self.has_lost_entries = true;
         if heartbeat.term > raft.term || raft.leader_id != heartbeat.from {
             raft.become_follower(heartbeat.term, heartbeat.from);
             let message = "the metadata log lacks entries that this node has acknowledged, as an outdated copy of its \

@@ -118,6 +118,7 @@ pub struct Quorum {
     led: Option<Term>,
     led_since: Millis,
     log_messages: Vec<(Level, String)>,
+    has_lost_entries: bool,
 }
 
 /// A write that is not known to be on disk yet, and the work that waits for it.

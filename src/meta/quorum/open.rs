@@ -132,6 +132,7 @@ impl Quorum {
             led: None,
             led_since: now,
             log_messages: Vec::new(),
+            has_lost_entries: false,
             config,
         };
         if is_sole_initial_voter && !quorum.config.alone && quorum.voters.len() > 1 {

@@ -151,6 +151,10 @@ pub const PRESETS: &[Preset] = &[
         preset("outdated-sole-replica", &[OneBroker, DedicatedControllers], &[NODE, &[ZooKeeper]], 8),
         mistakes::outdated_sole_replica,
     ),
+    script(
+        preset("restored-snapshot", &[OneBroker, DedicatedControllers], &[&[SpareCores]], 20),
+        mistakes::restored_snapshot,
+    ),
     script(preset("short-sole-replica", &[OneBroker], &[NODE, &[Retention]], 6), mistakes::short_sole_replica),
     script(preset("damaged-retry", &[OneBroker], &[NODE], 4), mistakes::damaged_retry),
     script(preset("lost-zookeeper", &[ZooKeeper], &[NODE, &[OneBroker]], 20), zookeeper::lost_metadata),

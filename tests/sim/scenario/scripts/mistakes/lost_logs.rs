@@ -7,10 +7,13 @@ use crate::scenario::scripts::{NODES, one_partition, run};
 use crate::workloads::client::frame;
 use crate::world::Cluster;
 use crate::world::host::StopKind;
+use kq::api::incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest};
 use kq::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use kq::record::{Builder, Codec, HEADER_BYTES};
 use kq::types::ProducerId;
 use kq::wire::Records;
+
+const TOPIC_RESOURCE: i8 = 2;
 
 /// An outdated disk is back in a broker. It copies the log again while nodes fail, and then drops the old one.
 pub fn outdated_replica(scenario: Scenario) -> Result<(), String> {
@@ -37,6 +40,18 @@ pub fn outdated_sole_replica(scenario: Scenario) -> Result<(), String> {
     run(one_partition(scenario), "", |cluster| {
         cluster.faults.victim = 0;
         let copy = copy_disk_and_go_on(cluster);
+        stay_offline_with(cluster, "", &copy);
+    })
+}
+
+/// A snapshot of a running broker's only disk is put back. Only the Raft leader knows that the disk has had more.
+pub fn restored_snapshot(scenario: Scenario) -> Result<(), String> {
+    run(one_partition(scenario), "", |cluster| {
+        cluster.faults.victim = 0;
+        cluster.await_idle();
+        let copy = partition_disk(&cluster.hosts[0]).image();
+        cluster.request_once(0, &change_of_metadata());
+        cluster.write_to(0, RECORDS);
         stay_offline_with(cluster, "", &copy);
     })
 }
@@ -124,4 +139,12 @@ fn first_batch_of(cluster: &Cluster, producer: ProducerId) -> Vec<u8> {
         vec![PartitionProduceData { index: 0, records: Some(Records::Bytes(builder.finish().into())) }];
     let topic_data = vec![TopicProduceData { name: "topic-0".into(), partition_data, ..Default::default() }];
     frame(9, &ProduceRequest { acks: -1, timeout_ms: 100, topic_data, ..Default::default() })
+}
+
+fn change_of_metadata() -> Vec<u8> {
+    let configs =
+        vec![AlterableConfig { name: "max.message.bytes".into(), value: Some("2000000".into()), ..Default::default() }];
+    let resources =
+        vec![AlterConfigsResource { resource_type: TOPIC_RESOURCE, resource_name: "topic-0".into(), configs }];
+    frame(1, &IncrementalAlterConfigsRequest { resources, validate_only: false })
 }
