@@ -47,7 +47,7 @@ pub(super) struct Segment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LastBatches {
     Indexed,
-    /// The scrubber has yet to be told.
+    /// The gap has not been reported to the scrubber yet.
     Missing,
     Unindexed,
 }

@@ -318,7 +318,8 @@ impl<D: Disk> StorageManager<D> {
         let Some((request, queued_at)) = self.cleaner.queued.remove(&log) else { return true };
         let (clock, generation, limits) = (self.record_clock, request.generation, self.cleaner.limits);
         let Ok((dir, open)) = self.open_log(log, generation) else { return true };
-        let (dir_name, planned) = (open.name().dir_name(), open.compaction_plan(clock, request.cleanup.upto()));
+        let dir_name = open.name().dir_name();
+        let planned = open.compaction_plan(clock, request.cleanup.upto());
         // A round of a deleted log with the same name would use the same files.
         let is_busy = self.moves.is_busy(&self.busy, log)
             || self.cleaner.running.values().any(|other| other.dir_name == dir_name);

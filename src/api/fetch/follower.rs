@@ -324,7 +324,7 @@ fn known_offsets(data: &PartitionData<'_>) -> (Offset, Offset) {
     (data.high_watermark, data.log_start_offset)
 }
 
-/// Whether a response without records would tell the follower anything.
+/// Whether a response without records has new offsets for the follower.
 fn has_news(broker: &Broker, log: LogId, position: &FetchPosition, data: &PartitionData<'_>) -> bool {
     // A trim may cover records that only the follower still has.
     let may_delete =

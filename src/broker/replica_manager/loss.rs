@@ -1,7 +1,7 @@
 //! Replicas that are known to be incomplete: a log that ends before its synced records, or one from an
 //! [outdated copy](super::outdated_dirs) of its log directory.
 //!
-//! Such a replica serves nobody, and the controller counts it as lost. That ends when another replica leads, from which it
+//! Such a replica serves no clients, and the controller counts it as lost. That ends when another replica leads, from which it
 //! copies, or when the operator accepts the loss with an unclean election or `--accept-lost-logs`.
 
 use super::{Damage, HostedPartition, ReplicaManager, State};

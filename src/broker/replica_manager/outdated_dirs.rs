@@ -103,7 +103,7 @@ impl ReplicaManager {
         // The right disk is back, and the partition has been offline for as long as the outdated copy was in its place.
         let is_offline = known.leader == NO_LEADER && known.directory(cx.node) == directory::LOST;
         let is_latest = is_offline && recorded.complete.get(&id) == Some(&epoch);
-        // The right disk lacks the entries of that time too, and only current metadata can tell it from a copy.
+        // The right disk lacks the entries of that time too, so the check needs current metadata.
         let has_lost_metadata =
             self.replication.registered && self.outdated_dirs.has_lost_metadata && id == self.dirs.metadata_dir_id();
         let is_old_copy = has_lost_metadata || recorded.served.get(&id) > Some(&epoch);

@@ -23,7 +23,7 @@ pub(super) fn recovered_index(index: Index) -> Index {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Position {
     pub index: Index,
-    /// Tells the chunk from one that took its index after a restore. `None` for the position of a snapshot.
+    /// Distinguishes the chunk from one that took its index after a restore. `None` for a snapshot.
     pub checksum: Option<u64>,
 }
 
