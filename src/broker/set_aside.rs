@@ -174,6 +174,7 @@ fn release_of(cx: &Cx<'_, '_>, replicas: &ReplicaManager, stray: &Stray) -> Opti
                 node: cx.node,
                 verified_epoch,
                 has_older_records: stray.has_older_records,
+                start: stray.offsets.start,
             },
         );
     }

@@ -71,6 +71,8 @@ pub(crate) struct HealthReport {
     pub used_topics: Vec<TopicId>,
     pub moved: MovedBytes,
     pub offers: Vec<super::handover::Offer>,
+    /// Only those that are yet to be recorded.
+    pub shortened_starts: Vec<super::topic_history::ShortenedStart>,
 }
 
 /// The record bytes that a broker has moved since its start. Releases before 0.6.0 report none.

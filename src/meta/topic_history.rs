@@ -4,7 +4,7 @@
 use super::Image;
 use super::codec::fields::row;
 use crate::removal::ReplicaHistory;
-use crate::types::{Epoch, Millis, NodeId, Partition, TopicId};
+use crate::types::{Epoch, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 row! {
@@ -15,6 +15,31 @@ row! {
         /// The last leader epoch that began with an unclean election, a leader that had crashed, or an incomplete
         /// handover.
         unverified_epochs: BTreeMap<Partition, Epoch> => UnverifiedEpoch("unverified:"),
+        /// Each [`ShortenedStart`], by partition and broker. It outlasts the replica, which others may have copied.
+        shortened: BTreeMap<(Partition, i64), Offset> => Shortened("shortened:"),
+    }
+}
+
+/// A broker's report of whether its replica lacks first records that the partition has not deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ShortenedStart {
+    pub topic: TopicId,
+    pub partition: Partition,
+    /// The log start offset, or `None` if the replica lacks no such records.
+    pub offset: Option<Offset>,
+}
+
+impl Image {
+    pub(crate) fn shortened_replicas(&self, node: NodeId) -> impl Iterator<Item = (TopicId, Partition)> {
+        self.tables().topic_history.iter().flat_map(move |(topic, row)| {
+            let own = row.shortened.keys().filter(move |(_, broker)| *broker == i64::from(node));
+            own.map(|(partition, _)| (*topic, *partition))
+        })
+    }
+
+    pub(crate) fn has_recorded(&self, node: NodeId, start: &ShortenedStart) -> bool {
+        let history = self.tables().topic_history.get_or_default(&start.topic);
+        history.shortened.get(&(start.partition, node.into())).copied() == start.offset
     }
 }
 
@@ -40,5 +65,11 @@ impl ReplicaHistory for Image {
         // The history follows the record of the election, on which a broker acts at once.
         let unclean = self.partition(topic, partition).filter(|known| known.recovering).map(|known| known.leader_epoch);
         self.tables().topic_history.get_or_default(&topic).unverified_epochs.get(&partition).copied().max(unclean)
+    }
+
+    fn shortened_start_of_others(&self, topic: TopicId, partition: Partition, node: NodeId) -> Option<Offset> {
+        let history = self.tables().topic_history.get_or_default(&topic);
+        let replicas = history.shortened.range((partition, i64::MIN)..=(partition, i64::MAX));
+        replicas.filter(|((_, broker), _)| *broker != i64::from(node)).map(|(_, start)| *start).max()
     }
 }

@@ -96,7 +96,7 @@ pub(crate) struct Safeguards {
     pub inherited_end: Offset,
     /// The longest retention among the replicas, which the bucket has for all of them.
     pub longest_retention: Option<Retention>,
-    /// The local log has lost the records from this offset up to its start, so the bucket keeps them.
+    /// Only the local log lacks the records from this offset up to its start, so the bucket keeps them until they expire.
     pub lost_from: Option<Offset>,
 }
 
@@ -313,9 +313,12 @@ impl LeaderTask {
         if self.mode != Mode::Tiered || !stored.is_tiered {
             start = start.max(self.safeguards.lost_from.unwrap_or(local.start()));
         }
-        if self.mode == Mode::Tiered && self.topic.delete && !self.safeguards.keeps_objects {
+        let has_own_retention = self.mode == Mode::Tiered || start < local.start();
+        if has_own_retention && self.topic.delete && !self.safeguards.keeps_objects {
             let total = self.safeguards.longest_retention.unwrap_or(Retention::of(&self.topic));
-            start = total.log_start((remote, stored), local, self.now, (start, self.high_watermark)).await?;
+            // A backup keeps every record that the local log has.
+            let upto = if self.mode == Mode::Tiered { self.high_watermark } else { local.start() };
+            start = total.log_start((remote, stored), local, self.now, (start, upto)).await?;
         }
         // Local retention stops at the manifest's end, so this replica may have used another store meanwhile.
         if local.start() > stored.end {

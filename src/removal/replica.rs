@@ -2,7 +2,7 @@
 
 use super::{Cause, Deletion, Removal};
 use crate::planted::Flaw;
-use crate::types::{Epoch, NodeId, Partition, TopicId};
+use crate::types::{Epoch, NodeId, Offset, Partition, TopicId};
 
 /// What the committed metadata knows of replicas.
 pub(crate) trait ReplicaHistory {
@@ -16,6 +16,9 @@ pub(crate) trait ReplicaHistory {
 
     /// The last leader epoch that began with an unclean election, a leader that had crashed, or an incomplete handover.
     fn unverified_epoch(&self, topic: TopicId, partition: Partition) -> Option<Epoch>;
+
+    /// The highest offset below which another replica than that of `node` lacks records that the partition has not deleted.
+    fn shortened_start_of_others(&self, topic: TopicId, partition: Partition, node: NodeId) -> Option<Offset>;
 }
 
 /// A log on this broker that the metadata may no longer want there.
@@ -28,6 +31,8 @@ pub(crate) struct FormerReplica {
     pub verified_epoch: Epoch,
     /// It has kept records below its leader's log start offset.
     pub has_older_records: bool,
+    /// The log start offset, or a lower bound of it.
+    pub start: Offset,
 }
 
 impl Removal {
@@ -56,9 +61,10 @@ impl Removal {
     fn of_moved_replica(history: &impl ReplicaHistory, replica: FormerReplica) -> Removal {
         let has_missed_election =
             history.unverified_epoch(replica.topic, replica.partition) > Some(replica.verified_epoch);
+        let others_start = history.shortened_start_of_others(replica.topic, replica.partition, replica.node);
         if has_missed_election && !Flaw::MovedReplicaDeleted.is_planted() {
             Removal::setting_aside(Cause::Election)
-        } else if replica.has_older_records {
+        } else if replica.has_older_records || others_start > Some(replica.start) {
             Removal::setting_aside(Cause::LogStart)
         } else {
             Removal::deleting(Deletion::Reassigned)

@@ -6,6 +6,7 @@ use crate::log::DiskSpace;
 use crate::message;
 use crate::meta::handover::{Offer, OfferKind};
 use crate::meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX};
+use crate::meta::topic_history::ShortenedStart;
 use crate::meta::topic_usage::REPORTED_TOPICS_MAX;
 use crate::types::Uuid;
 use crate::wire::Str;
@@ -37,6 +38,13 @@ message! {
         sent_bytes: i64 [0.., tag 3],
         disk_bytes: i64 [0.., tag 4],
         offers: Vec<HandoverOffer> [0.., tag 5],
+        shortened_starts: Vec<ReplicaStart> [0.., tag 6],
+    }
+    struct ReplicaStart {
+        topic_id: Uuid [0..],
+        partition_index: i32 [0..],
+        // -1 if the replica is not shortened.
+        offset: i64 [0..],
     }
     struct HandoverOffer {
         topic_id: Uuid [0..],
@@ -106,6 +114,11 @@ impl<'a> Health<'a> {
             kind: offer.kind as i8,
             successors: offer.successors.clone(),
         });
+        let starts = report.shortened_starts.iter().map(|start| ReplicaStart {
+            topic_id: start.topic,
+            partition_index: start.partition,
+            offset: start.offset.unwrap_or(-1),
+        });
         Health {
             dirs: dirs.collect(),
             unreachable_leaders: report.unreachable.clone(),
@@ -123,6 +136,7 @@ impl<'a> Health<'a> {
             sent_bytes: signed(report.moved.sent),
             disk_bytes: signed(report.moved.disk),
             offers: offers.collect(),
+            shortened_starts: starts.collect(),
         }
     }
 
@@ -155,6 +169,11 @@ impl<'a> Health<'a> {
                 successors: offer.successors,
             })
         });
+        let starts = self.shortened_starts.iter().take(REPORTED_REPLICAS_MAX).map(|start| ShortenedStart {
+            topic: start.topic_id,
+            partition: start.partition_index,
+            offset: (start.offset >= 0).then_some(start.offset),
+        });
         HealthReport {
             dirs: dirs.collect(),
             unreachable: self.unreachable_leaders,
@@ -170,6 +189,7 @@ impl<'a> Health<'a> {
                 disk: known(self.disk_bytes).unwrap_or(0),
             },
             offers: offers.collect(),
+            shortened_starts: starts.collect(),
         }
     }
 }

@@ -43,6 +43,7 @@ impl HealthReporter {
         }
         self.report.used_topics = used_topics;
         self.report.offers = replicas.offers(cx.state);
+        self.report.shortened_starts = replicas.unrecorded_starts(cx.state);
     }
 
     /// Whether a directory has stalled, filled, recovered or stored its epoch since the last heartbeat.

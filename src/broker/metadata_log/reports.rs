@@ -18,6 +18,7 @@ impl MetadataLog {
         // A standalone node keeps the rest of a full disk for the deletions that free it.
         let is_full = !cx.settings.cluster.is_cluster() && report.dirs.iter().any(|dir| dir.is_full);
         if self.is_controller_active() && !is_full {
+            self.controller.record_shortened_starts(id, epoch, &report.shortened_starts);
             self.controller.on_offers(id, epoch, std::mem::take(&mut report.offers));
             self.controller.record_usage(cx.now, &used_topics);
             self.controller.record_dir_epochs(id, epoch, &report.dirs);

@@ -4,9 +4,12 @@
 use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::{Cx, NodeState};
 use crate::health::Problem;
+use crate::meta::healing::REPORTED_REPLICAS_MAX;
+use crate::meta::topic_history::ShortenedStart;
 use crate::removal::{LogStart, Retention, StartReason, Trim};
 use crate::step::Effect;
 use crate::types::{LogId, Offset};
+use std::collections::BTreeSet;
 
 impl HostedPartition {
     /// The partition's first offset as this replica has it, if the log is open.
@@ -33,10 +36,21 @@ impl HostedPartition {
         }
     }
 
-    /// The first of the offsets that have left the local log for no known reason.
+    /// The first of the offsets that have left the local log for no reason that applies to all replicas.
     pub(crate) fn lost_from(&self) -> Option<Offset> {
-        let lost = self.start_reason.filter(|start| start.reason() == StartReason::Unknown)?.lacked_from(0);
+        let lost = self.start_reason?.lacked_from(0);
         (!lost.is_empty()).then_some(lost.start)
+    }
+
+    /// `None` unless the log is open.
+    fn shortened_start(&self) -> Option<ShortenedStart> {
+        let start = self.log_start()?.offset();
+        let is_shortened = self.lost_from().is_some() && !self.remote.settings.is_tiered;
+        Some(ShortenedStart {
+            topic: self.name.topic_id,
+            partition: self.name.partition,
+            offset: is_shortened.then_some(start),
+        })
     }
 
     /// The longest retention among the partition's replicas.
@@ -87,7 +101,20 @@ impl ReplicaManager {
     pub(crate) fn set_start_reason(&mut self, log: LogId, start: LogStart) {
         if let Some(hosted) = self.hosted_mut(log) {
             hosted.start_reason = Some(start);
+            if hosted.lost_from().is_some() {
+                self.shortened.insert(log);
+            }
         }
+    }
+
+    /// The shortened starts that differ from those in the metadata.
+    pub(crate) fn unrecorded_starts(&self, state: &NodeState) -> Vec<ShortenedStart> {
+        let recorded = state.image.shortened_replicas(state.node);
+        let mut logs: BTreeSet<LogId> = recorded.filter_map(|(topic, partition)| self.find(topic, partition)).collect();
+        logs.extend(&self.shortened);
+
+        let starts = logs.into_iter().filter_map(|log| self.hosted(log)?.shortened_start());
+        starts.filter(|start| !state.image.has_recorded(state.node, start)).take(REPORTED_REPLICAS_MAX).collect()
     }
 
     /// Deletes what the leader has deleted for all replicas, or takes over its reason for records that are gone already.

@@ -138,6 +138,7 @@ impl ReplicaManager {
             node: cx.node,
             verified_epoch: hosted.in_sync_epoch.max(last_epoch),
             has_older_records: hosted.has_older_records(),
+            start: hosted.log_start().map_or(0, |start| start.offset()),
         };
         let removal = Removal::of_replica(cx.image, replica).expect("the replica is no longer assigned");
         let was_opening = matches!(hosted.state, State::Opening);
@@ -150,6 +151,7 @@ impl ReplicaManager {
         self.count_synced(cx.state, log, Offset::MAX);
         self.hosted[log.0 as usize] = None;
         self.resignations.forget(log);
+        self.shortened.remove(&log);
         self.update_role_index(cx, log);
         for (token, index) in opening {
             cx.complete_part(token, index, PartitionStatus::Failed(code));

@@ -64,6 +64,8 @@ pub struct ReplicaManager {
     stopped_cleanly: bool,
     dirs: log_dirs::LogDirs,
     outdated_dirs: outdated_dirs::OutdatedDirs,
+    /// The logs that have lacked their first records at some time since startup.
+    shortened: BTreeSet<LogId>,
     full_dirs: space::FullDirs,
     replication: replication::Replication,
     isolation: isolation::Isolation,

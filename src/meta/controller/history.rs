@@ -4,7 +4,8 @@
 use super::Controller;
 use crate::meta::MetadataRecord;
 use crate::meta::rows::TableRow;
-use crate::meta::topic_history::{TopicHistory, TopicHistoryField};
+use crate::meta::topic_history::{ShortenedStart, TopicHistory, TopicHistoryField};
+use crate::types::NodeId;
 
 /// The number of deleted topics that are remembered. A directory of an earlier one stays until an operator discards it.
 const DELETED_TOPICS_MAX: usize = 10_000;
@@ -45,6 +46,20 @@ impl Controller {
             }
             _ => Vec::new(),
         }
+    }
+
+    pub(crate) fn record_shortened_starts(&mut self, id: NodeId, epoch: i64, starts: &[ShortenedStart]) {
+        if self.check_broker_epoch(id, epoch).is_err() {
+            return;
+        }
+        let is_new = |start: &&ShortenedStart| {
+            self.state.partition(start.topic, start.partition).is_some() && !self.state.has_recorded(id, start)
+        };
+        let records = starts.iter().filter(is_new).map(|start| {
+            let replica = (start.partition, i64::from(id));
+            TopicHistory::record(start.topic, TopicHistoryField::Shortened((replica, start.offset)))
+        });
+        self.apply(records.collect());
     }
 
     /// Forgets a tenth at a time, so that few deletions have to sort.

@@ -148,6 +148,24 @@ fn a_changed_byte_in_any_object_is_detected() {
 }
 
 #[test]
+fn a_backup_keeps_what_only_its_leader_lacks_under_the_longest_retention() {
+    let bucket = Rc::default();
+    let mut leader = Replica::new(&bucket, 4);
+    leader.set(&[("remote.storage.enable", "false")]);
+    leader.produce(13);
+    leader.run();
+    leader.log.trim(8);
+
+    for (bytes, kept) in [(-1, 0..12), (9 * BATCH_BYTES as i64, 4..12), (0, 8..12)] {
+        let mut task = leader.task();
+        task.safeguards.lost_from = Some(0);
+        task.safeguards.longest_retention = Some(crate::removal::Retention { ms: -1, bytes });
+        leader.try_run(&task).unwrap();
+        assert_holds(&bucket, kept);
+    }
+}
+
+#[test]
 fn turning_tiering_off_deletes_what_only_the_bucket_has() {
     let bucket = Rc::default();
     let mut leader = Replica::new(&bucket, 4);

@@ -54,6 +54,30 @@ pub fn unexplained_start(scenario: Scenario) -> Result<(), String> {
     })
 }
 
+/// A leader with a shorter retention must leave the records in the backup.
+pub fn backup_of_short_leader(scenario: Scenario) -> Result<(), String> {
+    run(with_elections(scenario), "", |cluster| {
+        let victim = cluster.faults.victim;
+        cluster.write_to(victim, RECORDS);
+        cluster.await_idle();
+        cluster.expect("the records are not uploaded", |cluster| cluster.missing_upload().is_none());
+
+        cluster.restart_victim_after(|host| host.extra_settings = "log.retention.bytes=1\n");
+        cluster.elect_victim();
+        cluster.expect("retention deletes nothing", |cluster| segments(&cluster.hosts[victim]).first() > Some(&0));
+        cluster.advance(cluster.now + 5 * cluster.scenario.settings["remote.log.manager.task.interval.ms"]);
+        let partition = cluster.partition();
+        if cluster.store().bucket.manifest(partition).is_none_or(|manifest| manifest.start > 0) {
+            cluster.oracle.violated("the backup has followed the leader's own retention".to_owned());
+        }
+
+        cluster.restart_victim_after(|host| {
+            host.extra_settings = "";
+            files::delete(host, |_| true);
+        });
+    })
+}
+
 /// A young segment is missing, and the one before it expires before any scrub or reader has found that.
 pub fn missing_segment(scenario: Scenario) -> Result<(), String> {
     run(with_elections(scenario), "log.retention.ms=3500\nlog.scrub.bytes.per.second=0\n", |cluster| {

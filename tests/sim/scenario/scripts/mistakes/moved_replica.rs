@@ -42,7 +42,7 @@ pub fn moved_replica(scenario: Scenario) -> Result<(), String> {
     expect_set_aside(&mut cluster, complete, end - 1)
 }
 
-/// The leader has a shorter retention.
+/// The replica that stays has a shorter retention.
 pub fn moved_older_records(scenario: Scenario) -> Result<(), String> {
     let [complete, short, spare] = [0, 1, 2];
     let mut cluster = with_elections(scenario);
@@ -61,9 +61,12 @@ pub fn moved_older_records(scenario: Scenario) -> Result<(), String> {
     cluster.restart_victim_after(|host| host.extra_settings = "log.retention.bytes=1\n");
     cluster.expect("retention deletes nothing", |cluster| segments(&cluster.hosts[short]).first() > Some(&0));
     cluster.await_isr_size(2);
-    cluster.elect([short, complete]);
-    cluster.advance(cluster.now + 300);
 
+    // Only a follower learns from its fetches that the other replica lacks records.
+    if cluster.rng.one_in(2) {
+        cluster.elect([short, complete]);
+    }
+    cluster.advance(cluster.now + 300);
     cluster.end(complete, StopKind::Kill, FOREVER_MS);
     cluster.elect([spare, short]);
     expect_set_aside(&mut cluster, complete, 0)
