@@ -6,7 +6,7 @@
 use super::metadata::is_internal;
 use super::txn_errors::fenced_error;
 use super::txn_partitions::PartitionResults;
-use super::{Api, Context, REQUEST_PARTITIONS_MAX};
+use super::{Api, Context, REQUEST_PARTITIONS_MAX, required_fields};
 use crate::broker::{Broker, Callback, cx, fan_out, map, respond};
 use crate::error::ErrorCode;
 use crate::group::OFFSETS_TOPIC;
@@ -23,6 +23,11 @@ impl Api for AddPartitionsToTxn {
     const SERVED: (i16, i16) = (0, 5);
     type Request<'a> = AddPartitionsToTxnRequest<'a>;
     type Response<'a> = AddPartitionsToTxnResponse<'a>;
+
+    required_fields! { AddPartitionsToTxn(request):
+        transactions [4..] if !request.transactions.is_empty(),
+        v3_and_below_topics [0..=3] if !request.v3_and_below_topics.is_empty() && request.transactions.is_empty(),
+    }
 }
 
 message! {

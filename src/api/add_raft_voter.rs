@@ -2,7 +2,7 @@
 //!
 //! The response is sent once the change is committed and known locally, even if a v1 request allows an earlier one.
 
-use super::{Api, Context, ServedBy};
+use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::{Broker, VoterChange, cx, respond};
 use crate::error::ErrorCode;
 use crate::message;
@@ -20,6 +20,10 @@ impl Api for AddRaftVoter {
     const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = AddRaftVoterRequest<'a>;
     type Response<'a> = AddRaftVoterResponse<'a>;
+
+    required_fields! { AddRaftVoter(request):
+        ack_when_committed [1..] if !request.ack_when_committed,
+    }
 }
 
 message! {

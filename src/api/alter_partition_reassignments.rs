@@ -2,7 +2,7 @@
 //!
 //! v1 can forbid changes to the replication factor (KIP-860).
 
-use super::{Api, Context, ServedBy};
+use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
 use crate::message;
@@ -19,6 +19,10 @@ impl Api for AlterPartitionReassignments {
     const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = AlterPartitionReassignmentsRequest<'a>;
     type Response<'a> = AlterPartitionReassignmentsResponse<'a>;
+
+    required_fields! { AlterPartitionReassignments(request):
+        allow_replication_factor_change [1..] if !request.allow_replication_factor_change,
+    }
 }
 
 message! {

@@ -1,4 +1,4 @@
-//! AlterReplicaLogDirs (34), v1–v2. Moves replicas between this broker's log directories (KIP-113). The response means
+//! AlterReplicaLogDirs (34), v0–v2. Moves replicas between this broker's log directories (KIP-113). The response means
 //! that the move has started; DescribeLogDirs shows its progress.
 
 use super::{Api, Context};
@@ -15,13 +15,13 @@ pub enum AlterReplicaLogDirs {}
 impl Api for AlterReplicaLogDirs {
     const KEY: i16 = 34;
     const NAME: &'static str = "AlterReplicaLogDirs";
-    const SERVED: (i16, i16) = (1, 2);
+    const SERVED: (i16, i16) = (0, 2);
     type Request<'a> = AlterReplicaLogDirsRequest<'a>;
     type Response<'a> = AlterReplicaLogDirsResponse<'a>;
 }
 
 message! {
-    AlterReplicaLogDirsRequest<'a>: key 34, versions 1..=2, flexible 2;
+    AlterReplicaLogDirsRequest<'a>: key 34, versions 0..=2, flexible 2;
     struct AlterReplicaLogDirsRequest<'a> {
         dirs: Vec<AlterReplicaLogDir<'a>> [0..],
     }
@@ -36,7 +36,7 @@ message! {
 }
 
 message! {
-    AlterReplicaLogDirsResponse<'a>: key 34, versions 1..=2, flexible 2;
+    AlterReplicaLogDirsResponse<'a>: key 34, versions 0..=2, flexible 2;
     struct AlterReplicaLogDirsResponse<'a> {
         throttle_time_ms: i32 [0..],
         results: Vec<AlterReplicaLogDirTopicResult<'a>> [0..],

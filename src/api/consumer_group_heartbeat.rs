@@ -3,7 +3,7 @@
 //!
 //! v1 adds regular expression subscriptions and client-generated member ids (KIP-1082).
 
-use super::{Api, Context, code_of};
+use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::consumer::{Heartbeat, Partitions};
@@ -23,6 +23,10 @@ impl Api for ConsumerGroupHeartbeat {
     const SERVED: (i16, i16) = (0, 1);
     type Request<'a> = ConsumerGroupHeartbeatRequest<'a>;
     type Response<'a> = ConsumerGroupHeartbeatResponse<'a>;
+
+    required_fields! { ConsumerGroupHeartbeat(request):
+        subscribed_topic_regex [1..] if request.subscribed_topic_regex.is_some(),
+    }
 }
 
 message! {

@@ -1,7 +1,7 @@
-//! CreateAcls (30), v1–v3. Adds ACLs. Adding one that exists succeeds and changes nothing.
+//! CreateAcls (30), v0–v3. Adds ACLs. Adding one that exists succeeds and changes nothing.
 
 use super::security_changes::{self, error_fields, invalid};
-use super::{Api, Context, ServedBy};
+use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::{Broker, ReplyTo};
 use crate::message;
 use crate::meta::{Refusal, SecurityChange};
@@ -14,14 +14,19 @@ pub enum CreateAcls {}
 impl Api for CreateAcls {
     const KEY: i16 = 30;
     const NAME: &'static str = "CreateAcls";
-    const SERVED: (i16, i16) = (1, 3);
+    const SERVED: (i16, i16) = (0, 3);
     const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = CreateAclsRequest<'a>;
     type Response<'a> = CreateAclsResponse<'a>;
+
+    required_fields! { CreateAcls(request):
+        resource_pattern_type [1..]
+            if request.creations.iter().any(|acl| acl.resource_pattern_type != PatternType::Literal.code()),
+    }
 }
 
 message! {
-    CreateAclsRequest<'a>: key 30, versions 1..=3, flexible 2;
+    CreateAclsRequest<'a>: key 30, versions 0..=3, flexible 2;
     struct CreateAclsRequest<'a> {
         creations: Vec<AclCreation<'a>> [0..],
     }
@@ -37,7 +42,7 @@ message! {
 }
 
 message! {
-    CreateAclsResponse<'a>: key 30, versions 1..=3, flexible 2;
+    CreateAclsResponse<'a>: key 30, versions 0..=3, flexible 2;
     struct CreateAclsResponse<'a> {
         throttle_time_ms: i32 [0..],
         results: Vec<AclCreationResult<'a>> [0..],

@@ -1,7 +1,7 @@
-//! CreateDelegationToken (38), v1–v3. Issues a token (KIP-48), from v3 also for another user (KIP-373).
+//! CreateDelegationToken (38), v0–v3. Issues a token (KIP-48), from v3 also for another user (KIP-373).
 
 use super::delegation_tokens::{self, NO_TIMESTAMP, Outcome};
-use super::{Api, Context, ServedBy};
+use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::message;
@@ -15,14 +15,19 @@ pub enum CreateDelegationToken {}
 impl Api for CreateDelegationToken {
     const KEY: i16 = 38;
     const NAME: &'static str = "CreateDelegationToken";
-    const SERVED: (i16, i16) = (1, 3);
+    const SERVED: (i16, i16) = (0, 3);
     const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = CreateDelegationTokenRequest<'a>;
     type Response<'a> = CreateDelegationTokenResponse<'a>;
+
+    required_fields! { CreateDelegationToken(request):
+        owner_principal_type [3..] if request.owner_principal_type.as_ref().is_some_and(|kind| !kind.is_empty()),
+        owner_principal_name [3..] if request.owner_principal_name.as_ref().is_some_and(|name| !name.is_empty()),
+    }
 }
 
 message! {
-    CreateDelegationTokenRequest<'a>: key 38, versions 1..=3, flexible 2;
+    CreateDelegationTokenRequest<'a>: key 38, versions 0..=3, flexible 2;
     struct CreateDelegationTokenRequest<'a> {
         owner_principal_type: Option<Str<'a>> [3.., null 3.., default Some(Str::Borrowed(""))],
         owner_principal_name: Option<Str<'a>> [3.., null 3.., default Some(Str::Borrowed(""))],
@@ -36,7 +41,7 @@ message! {
 }
 
 message! {
-    CreateDelegationTokenResponse<'a>: key 38, versions 1..=3, flexible 2;
+    CreateDelegationTokenResponse<'a>: key 38, versions 0..=3, flexible 2;
     struct CreateDelegationTokenResponse<'a> {
         error_code: i16 [0..],
         principal_type: Str<'a> [0..],

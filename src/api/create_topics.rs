@@ -1,8 +1,8 @@
-//! CreateTopics (19), v2–v7. Creates topics, or only validates the request (`validate_only`).
+//! CreateTopics (19), v0–v7. Creates topics, or only validates the request (`validate_only`).
 //!
 //! The response includes the configs from v5 (KIP-525) and the topic id from v7 (KIP-516).
 
-use super::{Api, Context, ServedBy, throttle};
+use super::{Api, Context, ServedBy, required_fields, throttle};
 use crate::broker::{Broker, respond};
 use crate::collections::CollectMap;
 use crate::config::{self, Described};
@@ -18,14 +18,18 @@ pub enum CreateTopics {}
 impl Api for CreateTopics {
     const KEY: i16 = 19;
     const NAME: &'static str = "CreateTopics";
-    const SERVED: (i16, i16) = (2, 7);
+    const SERVED: (i16, i16) = (0, 7);
     const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = CreateTopicsRequest<'a>;
     type Response<'a> = CreateTopicsResponse<'a>;
+
+    required_fields! { CreateTopics(request):
+        validate_only [1..] if request.validate_only,
+    }
 }
 
 message! {
-    CreateTopicsRequest<'a>: key 19, versions 2..=7, flexible 5;
+    CreateTopicsRequest<'a>: key 19, versions 0..=7, flexible 5;
     struct CreateTopicsRequest<'a> {
         topics: Vec<CreatableTopic<'a>> [0..],
         timeout_ms: i32 [0.., default 60000],
@@ -49,7 +53,7 @@ message! {
 }
 
 message! {
-    CreateTopicsResponse<'a>: key 19, versions 2..=7, flexible 5;
+    CreateTopicsResponse<'a>: key 19, versions 0..=7, flexible 5;
     struct CreateTopicsResponse<'a> {
         throttle_time_ms: i32 [2..],
         topics: Vec<CreatableTopicResult<'a>> [0..],

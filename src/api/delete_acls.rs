@@ -1,7 +1,8 @@
-//! DeleteAcls (31), v1–v3. Deletes the ACLs that match each filter, and returns them.
+//! DeleteAcls (31), v0–v3. Deletes the ACLs that match each filter, and returns them.
 
+use super::describe_acls::is_implied_in_v0;
 use super::security_changes::{self, error_fields, invalid};
-use super::{Api, Context, ServedBy};
+use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::{Broker, ReplyTo};
 use crate::message;
 use crate::meta::{Refusal, SECURITY_CHANGES_MAX, SecurityChange};
@@ -15,14 +16,18 @@ pub enum DeleteAcls {}
 impl Api for DeleteAcls {
     const KEY: i16 = 31;
     const NAME: &'static str = "DeleteAcls";
-    const SERVED: (i16, i16) = (1, 3);
+    const SERVED: (i16, i16) = (0, 3);
     const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = DeleteAclsRequest<'a>;
     type Response<'a> = DeleteAclsResponse<'a>;
+
+    required_fields! { DeleteAcls(request):
+        pattern_type_filter [1..] if request.filters.iter().any(|filter| !is_implied_in_v0(filter.pattern_type_filter)),
+    }
 }
 
 message! {
-    DeleteAclsRequest<'a>: key 31, versions 1..=3, flexible 2;
+    DeleteAclsRequest<'a>: key 31, versions 0..=3, flexible 2;
     struct DeleteAclsRequest<'a> {
         filters: Vec<DeleteAclsFilter<'a>> [0..],
     }
@@ -38,7 +43,7 @@ message! {
 }
 
 message! {
-    DeleteAclsResponse<'a>: key 31, versions 1..=3, flexible 2;
+    DeleteAclsResponse<'a>: key 31, versions 0..=3, flexible 2;
     struct DeleteAclsResponse<'a> {
         throttle_time_ms: i32 [0..],
         filter_results: Vec<DeleteAclsFilterResult<'a>> [0..],

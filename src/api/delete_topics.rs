@@ -1,10 +1,10 @@
-//! DeleteTopics (20), v1–v6. Deletes topics by name or, from v6, by id (KIP-516).
+//! DeleteTopics (20), v0–v6. Deletes topics by name or, from v6, by id (KIP-516).
 //!
 //! v5 adds error messages (KIP-599).
 
 mod repeat;
 
-use super::{Api, Context, ServedBy, throttle};
+use super::{Api, Context, ServedBy, required_fields, throttle};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
 use crate::message;
@@ -18,14 +18,18 @@ pub enum DeleteTopics {}
 impl Api for DeleteTopics {
     const KEY: i16 = 20;
     const NAME: &'static str = "DeleteTopics";
-    const SERVED: (i16, i16) = (1, 6);
+    const SERVED: (i16, i16) = (0, 6);
     const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = DeleteTopicsRequest<'a>;
     type Response<'a> = DeleteTopicsResponse<'a>;
+
+    required_fields! { DeleteTopics(request):
+        topics [6..] if request.topics.len() > request.topic_names.len(),
+    }
 }
 
 message! {
-    DeleteTopicsRequest<'a>: key 20, versions 1..=6, flexible 4;
+    DeleteTopicsRequest<'a>: key 20, versions 0..=6, flexible 4;
     struct DeleteTopicsRequest<'a> {
         topics: Vec<DeleteTopicState<'a>> [6..],
         topic_names: Vec<Str<'a>> [0..=5],
@@ -38,7 +42,7 @@ message! {
 }
 
 message! {
-    DeleteTopicsResponse<'a>: key 20, versions 1..=6, flexible 4;
+    DeleteTopicsResponse<'a>: key 20, versions 0..=6, flexible 4;
     struct DeleteTopicsResponse<'a> {
         throttle_time_ms: i32 [1..],
         responses: Vec<DeletableTopicResult<'a>> [0..],

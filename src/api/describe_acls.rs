@@ -1,11 +1,11 @@
-//! DescribeAcls (29), v1–v3. Lists the ACLs that match a filter, grouped by resource pattern.
+//! DescribeAcls (29), v0–v3. Lists the ACLs that match a filter, grouped by resource pattern.
 
-use super::{Api, Context};
+use super::{Api, Context, required_fields};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::Refusal;
-use crate::security::acl::{Acl, AclFilter};
+use crate::security::acl::{Acl, AclFilter, PatternType};
 use crate::step::Effect;
 use crate::wire::Str;
 
@@ -14,13 +14,17 @@ pub enum DescribeAcls {}
 impl Api for DescribeAcls {
     const KEY: i16 = 29;
     const NAME: &'static str = "DescribeAcls";
-    const SERVED: (i16, i16) = (1, 3);
+    const SERVED: (i16, i16) = (0, 3);
     type Request<'a> = DescribeAclsRequest<'a>;
     type Response<'a> = DescribeAclsResponse<'a>;
+
+    required_fields! { DescribeAcls(request):
+        pattern_type_filter [1..] if !is_implied_in_v0(request.pattern_type_filter),
+    }
 }
 
 message! {
-    DescribeAclsRequest<'a>: key 29, versions 1..=3, flexible 2;
+    DescribeAclsRequest<'a>: key 29, versions 0..=3, flexible 2;
     struct DescribeAclsRequest<'a> {
         resource_type_filter: i8 [0..],
         resource_name_filter: Option<Str<'a>> [0.., null 0.., default Some(Str::Borrowed(""))],
@@ -33,7 +37,7 @@ message! {
 }
 
 message! {
-    DescribeAclsResponse<'a>: key 29, versions 1..=3, flexible 2;
+    DescribeAclsResponse<'a>: key 29, versions 0..=3, flexible 2;
     struct DescribeAclsResponse<'a> {
         throttle_time_ms: i32 [0..],
         error_code: i16 [0..],
@@ -52,6 +56,12 @@ message! {
         operation: i8 [0..],
         permission_type: i8 [0..],
     }
+}
+
+/// Whether a v0 filter means the same as one with this pattern type. A broker that has only v0 has only literal ACLs.
+pub(super) fn is_implied_in_v0(pattern_type_filter: i8) -> bool {
+    const ANY: i8 = 1;
+    pattern_type_filter == ANY || pattern_type_filter == PatternType::Literal.code()
 }
 
 pub(super) fn handle(

@@ -3,7 +3,7 @@
 //! v1 can return controller endpoints (KIP-919), and v2 can include fenced brokers (KIP-1073).
 
 use super::metadata::CLUSTER_OPERATIONS;
-use super::{Api, Context};
+use super::{Api, Context, required_fields};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::message;
@@ -19,6 +19,11 @@ impl Api for DescribeCluster {
     const SERVED: (i16, i16) = (0, 2);
     type Request<'a> = DescribeClusterRequest;
     type Response<'a> = DescribeClusterResponse<'a>;
+
+    required_fields! { DescribeCluster(request):
+        endpoint_type [1..] if request.endpoint_type != DescribeClusterRequest::default().endpoint_type,
+        include_fenced_brokers [2..] if request.include_fenced_brokers,
+    }
 }
 
 message! {

@@ -1,8 +1,10 @@
-//! DescribeConfigs (32), v1–v4. Returns the configs of topics, brokers, groups, loggers and client metrics.
+//! DescribeConfigs (32), v0–v4. Returns the configs of topics, brokers, groups, loggers and client metrics.
 //!
 //! v1 adds synonyms (KIP-226), and v3 types and documentation (KIP-569).
 
-use super::{Api, Context, loggers};
+mod v0;
+
+use super::{Api, Context, loggers, required_fields};
 use crate::broker::Broker;
 use crate::config::table::KnownName;
 use crate::config::{self, Described};
@@ -10,7 +12,7 @@ use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::{Refusal, ResourceType};
 use crate::step::Effect;
-use crate::wire::{STRING_BYTES_MAX, Str};
+use crate::wire::{Field, Reader, STRING_BYTES_MAX, Str, WireError, Writer};
 use std::collections::BTreeSet;
 
 pub enum DescribeConfigs {}
@@ -18,13 +20,18 @@ pub enum DescribeConfigs {}
 impl Api for DescribeConfigs {
     const KEY: i16 = 32;
     const NAME: &'static str = "DescribeConfigs";
-    const SERVED: (i16, i16) = (1, 4);
+    const SERVED: (i16, i16) = (0, 4);
     type Request<'a> = DescribeConfigsRequest<'a>;
     type Response<'a> = DescribeConfigsResponse<'a>;
+
+    required_fields! { DescribeConfigs(request):
+        include_synonyms [1..] if request.include_synonyms,
+        include_documentation [3..] if request.include_documentation,
+    }
 }
 
 message! {
-    DescribeConfigsRequest<'a>: key 32, versions 1..=4, flexible 4;
+    DescribeConfigsRequest<'a>: key 32, versions 0..=4, flexible 4;
     struct DescribeConfigsRequest<'a> {
         resources: Vec<DescribeConfigsResource<'a>> [0..],
         include_synonyms: bool [1..],
@@ -38,7 +45,15 @@ message! {
 }
 
 message! {
-    DescribeConfigsResponse<'a>: key 32, versions 1..=4, flexible 4;
+    DescribeConfigsResponse<'a>: key 32, versions 0..=4, flexible 4, with {
+        fn decode_body(reader: &mut Reader<'a>, version: i16) -> Result<Self, WireError> {
+            if version == 0 { v0::decode(reader) } else { Self::decode(reader, Self::cx(version)) }
+        }
+
+        fn write(&self, writer: &mut Writer, version: i16) {
+            if version == 0 { v0::encode(self, writer) } else { self.encode(writer, Self::cx(version)) }
+        }
+    };
     struct DescribeConfigsResponse<'a> {
         throttle_time_ms: i32 [0..],
         results: Vec<DescribeConfigsResult<'a>> [0..],

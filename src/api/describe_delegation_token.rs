@@ -1,4 +1,4 @@
-//! DescribeDelegationToken (41), v1–v3. Lists tokens with their HMACs (KIP-48).
+//! DescribeDelegationToken (41), v0–v3. Lists tokens with their HMACs (KIP-48).
 //!
 //! The handler checks the caller's rights itself, so that no other user's HMAC is ever computed or encoded.
 
@@ -18,13 +18,13 @@ pub enum DescribeDelegationToken {}
 impl Api for DescribeDelegationToken {
     const KEY: i16 = 41;
     const NAME: &'static str = "DescribeDelegationToken";
-    const SERVED: (i16, i16) = (1, 3);
+    const SERVED: (i16, i16) = (0, 3);
     type Request<'a> = DescribeDelegationTokenRequest<'a>;
     type Response<'a> = DescribeDelegationTokenResponse<'a>;
 }
 
 message! {
-    DescribeDelegationTokenRequest<'a>: key 41, versions 1..=3, flexible 2;
+    DescribeDelegationTokenRequest<'a>: key 41, versions 0..=3, flexible 2;
     struct DescribeDelegationTokenRequest<'a> {
         owners: Option<Vec<DescribeDelegationTokenOwner<'a>>> [0.., null 0.., default Some(Vec::new())],
     }
@@ -35,7 +35,7 @@ message! {
 }
 
 message! {
-    DescribeDelegationTokenResponse<'a>: key 41, versions 1..=3, flexible 2;
+    DescribeDelegationTokenResponse<'a>: key 41, versions 0..=3, flexible 2;
     struct DescribeDelegationTokenResponse<'a> {
         error_code: i16 [0..],
         tokens: Vec<DescribedDelegationToken<'a>> [0..],

@@ -3,7 +3,7 @@
 //! v3 adds authorized operations (KIP-430), and v4 static members (KIP-345). From v6 an unknown group is an error with
 //! a message (KIP-1043).
 
-use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names};
+use super::{Api, Context, GROUP_OPERATIONS, code_of, dedup_names, required_fields};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
@@ -19,6 +19,10 @@ impl Api for DescribeGroups {
     const SERVED: (i16, i16) = (0, 6);
     type Request<'a> = DescribeGroupsRequest<'a>;
     type Response<'a> = DescribeGroupsResponse<'a>;
+
+    required_fields! { DescribeGroups(request):
+        include_authorized_operations [3..] if request.include_authorized_operations,
+    }
 }
 
 message! {

@@ -1,4 +1,4 @@
-//! DescribeLogDirs (35), v1–v5. Returns the log directories and the size of each replica in them (KIP-113).
+//! DescribeLogDirs (35), v0–v5. Returns the log directories and the size of each replica in them (KIP-113).
 //!
 //! v4 adds total and usable bytes (KIP-827), and v5 whether a directory is cordoned (KIP-1066).
 
@@ -16,13 +16,13 @@ pub enum DescribeLogDirs {}
 impl Api for DescribeLogDirs {
     const KEY: i16 = 35;
     const NAME: &'static str = "DescribeLogDirs";
-    const SERVED: (i16, i16) = (1, 5);
+    const SERVED: (i16, i16) = (0, 5);
     type Request<'a> = DescribeLogDirsRequest<'a>;
     type Response<'a> = DescribeLogDirsResponse<'a>;
 }
 
 message! {
-    DescribeLogDirsRequest<'a>: key 35, versions 1..=5, flexible 2;
+    DescribeLogDirsRequest<'a>: key 35, versions 0..=5, flexible 2;
     struct DescribeLogDirsRequest<'a> {
         topics: Option<Vec<DescribableLogDirTopic<'a>>> [0.., null 0.., default Some(Vec::new())],
     }
@@ -33,7 +33,7 @@ message! {
 }
 
 message! {
-    DescribeLogDirsResponse<'a>: key 35, versions 1..=5, flexible 2;
+    DescribeLogDirsResponse<'a>: key 35, versions 0..=5, flexible 2;
     struct DescribeLogDirsResponse<'a> {
         throttle_time_ms: i32 [0..],
         error_code: i16 [3..],

@@ -2,7 +2,7 @@
 //!
 //! v1 adds the election type and a top-level error code.
 
-use super::{Api, Context, ServedBy, each_partition};
+use super::{Api, Context, ServedBy, each_partition, required_fields};
 use crate::broker::{Broker, respond};
 use crate::error::ErrorCode;
 use crate::message;
@@ -19,6 +19,10 @@ impl Api for ElectLeaders {
     const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = ElectLeadersRequest<'a>;
     type Response<'a> = ElectLeadersResponse<'a>;
+
+    required_fields! { ElectLeaders(request):
+        election_type [1..] if request.election_type != 0,
+    }
 }
 
 message! {

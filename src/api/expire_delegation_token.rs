@@ -1,4 +1,4 @@
-//! ExpireDelegationToken (40), v1–v2. Sets a token's expiry, or deletes it if the period is negative (KIP-48).
+//! ExpireDelegationToken (40), v0–v2. Sets a token's expiry, or deletes it if the period is negative (KIP-48).
 
 use super::delegation_tokens::{self, Outcome, expiry_fields};
 use super::{Api, Context, ServedBy};
@@ -12,14 +12,14 @@ pub enum ExpireDelegationToken {}
 impl Api for ExpireDelegationToken {
     const KEY: i16 = 40;
     const NAME: &'static str = "ExpireDelegationToken";
-    const SERVED: (i16, i16) = (1, 2);
+    const SERVED: (i16, i16) = (0, 2);
     const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = ExpireDelegationTokenRequest<'a>;
     type Response<'a> = ExpireDelegationTokenResponse;
 }
 
 message! {
-    ExpireDelegationTokenRequest<'a>: key 40, versions 1..=2, flexible 2;
+    ExpireDelegationTokenRequest<'a>: key 40, versions 0..=2, flexible 2;
     struct ExpireDelegationTokenRequest<'a> {
         hmac: Bytes<'a> [0..],
         expiry_time_period_ms: i64 [0..],
@@ -27,7 +27,7 @@ message! {
 }
 
 message! {
-    ExpireDelegationTokenResponse: key 40, versions 1..=2, flexible 2;
+    ExpireDelegationTokenResponse: key 40, versions 0..=2, flexible 2;
     struct ExpireDelegationTokenResponse {
         error_code: i16 [0..],
         expiry_timestamp_ms: i64 [0..],

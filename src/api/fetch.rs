@@ -18,7 +18,7 @@ mod session;
 
 pub use follower::completes_fetch;
 
-use super::{Api, Context};
+use super::{Api, Context, required_fields};
 use crate::broker::clients::{Measure, Role};
 use crate::broker::{Access, Caller, WAIT_MS_MAX, WakeReason};
 use crate::broker::{Broker, Delayed, LeadershipChecks, LiveBroker, ReplyTo, SessionKey, SessionPart, cx};
@@ -41,6 +41,14 @@ impl Api for Fetch {
     const SERVED: (i16, i16) = (4, 18);
     type Request<'a> = FetchRequest<'a>;
     type Response<'a> = FetchResponse<'a>;
+
+    required_fields! { Fetch(request):
+        replica_id [0..=14] if request.replica_id != -1 && request.replica_state.replica_id == -1,
+        replica_state [15..] if request.replica_state.replica_id != -1 && request.replica_id == -1,
+        last_fetched_epoch [12..]
+            if request.topics.iter().flat_map(|t| &t.partitions).any(|p| p.last_fetched_epoch >= 0),
+        forgotten_topics_data [7..] if !request.forgotten_topics_data.is_empty(),
+    }
 }
 
 message! {

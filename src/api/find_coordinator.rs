@@ -2,7 +2,7 @@
 //!
 //! Up to v3 a request has one key, and from v4 a batch (KIP-699).
 
-use super::{Api, Context};
+use super::{Api, Context, required_fields};
 use crate::broker::{Broker, GroupCoordinator, LiveBroker, ReplyTo, ShareCoordinator, TxnCoordinator, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::{OFFSETS_TOPIC, partition_of};
@@ -23,6 +23,12 @@ impl Api for FindCoordinator {
     const SERVED: (i16, i16) = (0, 6);
     type Request<'a> = FindCoordinatorRequest<'a>;
     type Response<'a> = FindCoordinatorResponse<'a>;
+
+    required_fields! { FindCoordinator(request):
+        key [0..=3] if !request.key.is_empty() && request.coordinator_keys.is_empty(),
+        key_type [1..] if request.key_type != 0,
+        coordinator_keys [4..] if request.coordinator_keys.iter().any(|key| *key != request.key),
+    }
 }
 
 message! {

@@ -2,7 +2,7 @@
 //!
 //! v3 adds static membership (KIP-345).
 
-use super::{Api, Context, code_of};
+use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::command::Identity;
@@ -19,6 +19,10 @@ impl Api for Heartbeat {
     const SERVED: (i16, i16) = (0, 4);
     type Request<'a> = HeartbeatRequest<'a>;
     type Response<'a> = HeartbeatResponse;
+
+    required_fields! { Heartbeat(request):
+        group_instance_id [3..] if request.group_instance_id.is_some(),
+    }
 }
 
 message! {

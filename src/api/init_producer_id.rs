@@ -5,7 +5,7 @@
 //! `unstable.api.versions.enable`, and its two-phase commit (KIP-939) is refused.
 
 use super::txn_errors::fenced_error;
-use super::{Api, Context, refusal_of, submit_txn};
+use super::{Api, Context, refusal_of, required_fields, submit_txn};
 use crate::broker::{Broker, Delayed, ReplyTo, respond};
 use crate::error::ErrorCode;
 use crate::message;
@@ -22,6 +22,13 @@ impl Api for InitProducerId {
     const SERVED: (i16, i16) = (0, 5);
     type Request<'a> = InitProducerIdRequest<'a>;
     type Response<'a> = InitProducerIdResponse;
+
+    required_fields! { InitProducerId(request):
+        producer_id [3..] if request.producer_id != -1,
+        producer_epoch [3..] if request.producer_epoch != -1,
+        enable2_pc [6..] if request.enable2_pc,
+        keep_prepared_txn [6..] if request.keep_prepared_txn,
+    }
 }
 
 message! {

@@ -3,7 +3,7 @@
 //! From v4 a new member must first obtain its id (KIP-394). v5 adds static membership (KIP-345), v7 the protocol type
 //! and name in the response (KIP-559), v8 a reason (KIP-800), and v9 lets the leader skip the assignment (KIP-814).
 
-use super::{Api, Context, code_of};
+use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::command::Join;
@@ -23,6 +23,10 @@ impl Api for JoinGroup {
     const SERVED: (i16, i16) = (0, 9);
     type Request<'a> = JoinGroupRequest<'a>;
     type Response<'a> = JoinGroupResponse<'a>;
+
+    required_fields! { JoinGroup(request):
+        group_instance_id [5..] if request.group_instance_id.is_some(),
+    }
 }
 
 message! {

@@ -3,7 +3,7 @@
 //! Up to v2 a request has one member, and from v3 a batch that may include static members (KIP-345). v5 adds a reason
 //! (KIP-800).
 
-use super::{Api, Context, code_of};
+use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::command::Leaver;
@@ -20,6 +20,12 @@ impl Api for LeaveGroup {
     const SERVED: (i16, i16) = (0, 5);
     type Request<'a> = LeaveGroupRequest<'a>;
     type Response<'a> = LeaveGroupResponse<'a>;
+
+    required_fields! { LeaveGroup(request):
+        member_id [0..=2] if !request.member_id.is_empty() && request.members.is_empty(),
+        members [3..]
+            if request.members.iter().any(|one| one.member_id != request.member_id || one.group_instance_id.is_some()),
+    }
 }
 
 message! {

@@ -3,7 +3,7 @@
 //! v0 lists only client metrics (KIP-714). v1 can select resource types.
 
 use super::loggers::BROKER_LOGGER;
-use super::{Api, Context};
+use super::{Api, Context, required_fields};
 use crate::broker::Broker;
 use crate::error::ErrorCode;
 use crate::message;
@@ -19,6 +19,10 @@ impl Api for ListConfigResources {
     const SERVED: (i16, i16) = (0, 1);
     type Request<'a> = ListConfigResourcesRequest;
     type Response<'a> = ListConfigResourcesResponse<'a>;
+
+    required_fields! { ListConfigResources(request):
+        resource_types [1..] if !request.resource_types.is_empty(),
+    }
 }
 
 message! {

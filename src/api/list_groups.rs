@@ -2,7 +2,7 @@
 //!
 //! v4 can filter by state (KIP-518), and v5 by type (KIP-848).
 
-use super::{Api, Context};
+use super::{Api, Context, required_fields};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::{CoordinatorResult, GroupReply};
@@ -18,6 +18,11 @@ impl Api for ListGroups {
     const SERVED: (i16, i16) = (0, 5);
     type Request<'a> = ListGroupsRequest<'a>;
     type Response<'a> = ListGroupsResponse<'a>;
+
+    required_fields! { ListGroups(request):
+        states_filter [4..] if !request.states_filter.is_empty(),
+        types_filter [5..] if !request.types_filter.is_empty(),
+    }
 }
 
 message! {

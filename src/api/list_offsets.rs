@@ -1,10 +1,16 @@
-//! ListOffsets (2), v1–v11. Looks up offsets by timestamp.
+//! ListOffsets (2), v0–v11. Looks up offsets by timestamp.
 //!
 //! The special timestamps are -1 for latest, -2 for earliest and, from v7, -3 for the largest timestamp (KIP-734).
 //! Tiered storage adds -4 (KIP-405), -5 (KIP-1005) and -6 (KIP-1023). v4 adds leader epoch fencing (KIP-320).
 //! From v2, `read_committed` limits a consumer's lookups to the last stable offset (KIP-98).
+//!
+//! v0 returns a list of offsets in descending order. Kafka lists segment boundaries, and compares a timestamp with the
+//! segments' modification times. kq lists the exact offset, and then the log start offset.
 
-use super::{Api, Context};
+#[doc(hidden)]
+pub mod from_v0;
+
+use super::{Api, Context, required_fields};
 use crate::broker::{Broker, Delayed, Reader, ReplyTo, WAIT_MS_MAX, cx};
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, StorageQuery};
@@ -24,6 +30,22 @@ impl Api for ListOffsets {
     const SERVED: (i16, i16) = (1, 11);
     type Request<'a> = ListOffsetsRequest<'a>;
     type Response<'a> = ListOffsetsResponse<'a>;
+
+    required_fields! { ListOffsets(request):
+        isolation_level [2..] if request.isolation_level != 0,
+    }
+}
+
+/// The API as the broker serves it.
+#[doc(hidden)]
+pub enum ListOffsetsFromV0 {}
+
+impl Api for ListOffsetsFromV0 {
+    const KEY: i16 = ListOffsets::KEY;
+    const NAME: &'static str = ListOffsets::NAME;
+    const SERVED: (i16, i16) = (0, ListOffsets::SERVED.1);
+    type Request<'a> = from_v0::ListOffsetsRequest<'a>;
+    type Response<'a> = from_v0::ListOffsetsResponse<'a>;
 }
 
 message! {
@@ -76,7 +98,7 @@ struct Lookups {
     to: ReplyTo,
     /// The time that a lookup in the remote store may take, or 0 for the broker's default.
     timeout_ms: Millis,
-    response: ListOffsetsResponse<'static>,
+    response: from_v0::ListOffsetsResponse<'static>,
     /// The remaining queries, each with its topic and partition index in the response. The last runs next.
     queries: Vec<((usize, usize), LogId, StorageQuery)>,
 }
@@ -84,7 +106,12 @@ struct Lookups {
 /// The replica id that tools use to query any replica, leader or not.
 const DEBUGGING_REPLICA: i32 = -2;
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub(super) fn handle(
+    broker: &mut Broker,
+    cx: Context<'_>,
+    request: from_v0::ListOffsetsRequest<'_>,
+    out: &mut Vec<Effect<'_>>,
+) {
     // Replicas may see uncommitted offsets.
     let reader = match request.replica_id {
         id @ (0.. | DEBUGGING_REPLICA) => Reader::Replica(id),
@@ -92,21 +119,27 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListOffsetsR
     };
     let committed_only = request.isolation_level == 1;
     let timeout_ms = Millis::from(request.timeout_ms).clamp(0, WAIT_MS_MAX);
-    let mut lookups = Lookups { to: cx.to, timeout_ms, response: ListOffsetsResponse::default(), queries: Vec::new() };
+    let mut lookups =
+        Lookups { to: cx.to, timeout_ms, response: from_v0::ListOffsetsResponse::default(), queries: Vec::new() };
     let mut named = BTreeSet::new();
     let possible = request.topics.into_iter().filter(|topic| topic.name.len() <= TOPIC_NAME_BYTES_MAX);
     for (t, topic) in possible.enumerate() {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (p, wanted) in topic.partitions.iter().enumerate() {
             // Timestamp lookups can be expensive, so duplicate partitions are rejected.
-            let (answer, query) = match named.insert((topic.name.to_string(), wanted.partition_index)) {
+            // A v0 request may ask for both ends of a partition.
+            let may_repeat = cx.to.version == 0 && matches!(wanted.timestamp, LATEST | EARLIEST);
+            let (answer, query) = match may_repeat || named.insert((topic.name.to_string(), wanted.partition_index)) {
                 true => list_partition_offset(broker, cx.to.version, reader, committed_only, &topic.name, wanted),
                 false => (refused(wanted, ErrorCode::InvalidRequest), None),
             };
             partitions.push(answer);
             lookups.queries.extend(query.map(|(log, query)| ((t, p), log, query)));
         }
-        lookups.response.topics.push(ListOffsetsTopicResponse { name: topic.name.into_owned().into(), partitions });
+        lookups
+            .response
+            .topics
+            .push(from_v0::ListOffsetsTopicResponse { name: topic.name.into_owned().into(), partitions });
     }
     next(broker, lookups, out);
 }
@@ -142,6 +175,10 @@ impl Delayed<QueryResult> for DelayedListOffsets {
             QueryResult::Found(Ok(Some((offset, timestamp)))) => {
                 partition.offset = offset;
                 partition.timestamp = timestamp;
+                if let Some(first) = partition.old_style_offsets.first_mut() {
+                    *first = offset;
+                    partition.old_style_offsets.dedup();
+                }
                 let leader = broker.replicas.hosted(log).and_then(|hosted| hosted.leader().ok());
                 partition.leader_epoch = leader.map_or(-1, |leader| leader.epochs().of(offset));
             }
@@ -149,12 +186,15 @@ impl Delayed<QueryResult> for DelayedListOffsets {
             QueryResult::Found(Err(fault)) => partition.error_code = fault.code.code(),
             _ => partition.error_code = ErrorCode::UnknownServerError.code(),
         }
+        if partition.error_code != 0 {
+            partition.old_style_offsets.clear();
+        }
         next(broker, lookups, out);
     }
 }
 
-fn refused(wanted: &ListOffsetsPartition, code: ErrorCode) -> ListOffsetsPartitionResponse {
-    ListOffsetsPartitionResponse {
+fn refused(wanted: &from_v0::ListOffsetsPartition, code: ErrorCode) -> from_v0::ListOffsetsPartitionResponse {
+    from_v0::ListOffsetsPartitionResponse {
         partition_index: wanted.partition_index,
         error_code: code.code(),
         ..Default::default()
@@ -167,8 +207,8 @@ fn list_partition_offset(
     reader: Reader,
     committed_only: bool,
     topic: &str,
-    wanted: &ListOffsetsPartition,
-) -> (ListOffsetsPartitionResponse, Option<(LogId, StorageQuery)>) {
+    wanted: &from_v0::ListOffsetsPartition,
+) -> (from_v0::ListOffsetsPartitionResponse, Option<(LogId, StorageQuery)>) {
     let mut answer = refused(wanted, ErrorCode::None);
     let found = broker.cache().log_of_name(topic, wanted.partition_index);
     let found =
@@ -212,8 +252,9 @@ fn list_partition_offset(
     let is_earliest = matches!(wanted.timestamp, EARLIEST | EARLIEST_LOCAL);
     let manifest = broker.replicas.hosted(log).and_then(|hosted| hosted.remote.manifest.as_deref());
     let awaits_manifest = matches!(copy, ReplicaView::Leader(leader) if leader.is_tiered()) && manifest.is_none();
+    let needs_log_start = wanted.timestamp == EARLIEST || wanted.max_num_offsets > 1;
     // A new leader's high watermark may lag, so an offset returned at this point could go backwards (KIP-207).
-    if (!is_known && !is_earliest) || (wanted.timestamp == EARLIEST && awaits_manifest && copy.start() > 0) {
+    if (!is_known && !is_earliest) || (needs_log_start && awaits_manifest && copy.start() > 0) {
         let code = if version >= 5 { ErrorCode::OffsetNotAvailable } else { ErrorCode::LeaderNotAvailable };
         answer.error_code = code.code();
         return (answer, None);
@@ -241,5 +282,12 @@ fn list_partition_offset(
         MAX_TIMESTAMP => Some(StorageQuery::MaxTimestamp { log, upto }),
         timestamp => Some(StorageQuery::FindTime { log, timestamp, upto }),
     };
+    if version == 0 {
+        // The end stays in the list if the query finds no record.
+        let first = if query.is_some() { upto } else { answer.offset };
+        answer.old_style_offsets = vec![first, copy.log_start().min(first)];
+        answer.old_style_offsets.dedup();
+        answer.old_style_offsets.truncate(usize::try_from(wanted.max_num_offsets).unwrap_or(0));
+    }
     (answer, query.map(|query| (log, query)))
 }

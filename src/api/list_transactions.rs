@@ -2,7 +2,7 @@
 //!
 //! v1 adds a filter by duration (KIP-994), and v2 a filter by regular expression (KIP-1152).
 
-use super::{Api, Context, dedup_names};
+use super::{Api, Context, dedup_names, required_fields};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::consumer::compile_unicode;
@@ -21,6 +21,11 @@ impl Api for ListTransactions {
     const SERVED: (i16, i16) = (0, 2);
     type Request<'a> = ListTransactionsRequest<'a>;
     type Response<'a> = ListTransactionsResponse<'a>;
+
+    required_fields! { ListTransactions(request):
+        duration_filter [1..] if request.duration_filter >= 0,
+        transactional_id_pattern [2..] if request.transactional_id_pattern.is_some(),
+    }
 }
 
 message! {

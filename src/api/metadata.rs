@@ -5,7 +5,7 @@
 //! A topic without DESCRIBE is omitted from a list of all topics. If it is requested, it gets an error that reveals
 //! neither its existence nor the id of its name or the name of its id.
 
-use super::{Api, Context};
+use super::{Api, Context, required_fields};
 use crate::broker::{Access, Broker, Caller, LiveBroker, respond};
 use crate::change_log::Change;
 use crate::error::ErrorCode;
@@ -26,6 +26,13 @@ impl Api for Metadata {
     const SERVED: (i16, i16) = (0, 13);
     type Request<'a> = MetadataRequest<'a>;
     type Response<'a> = MetadataResponse<'a>;
+
+    required_fields! { Metadata(request):
+        allow_auto_topic_creation [4..]
+            if !request.allow_auto_topic_creation && request.topics.as_ref().is_some_and(|topics| !topics.is_empty()),
+        include_cluster_authorized_operations [8..=10] if request.include_cluster_authorized_operations,
+        include_topic_authorized_operations [8..] if request.include_topic_authorized_operations,
+    }
 }
 
 message! {

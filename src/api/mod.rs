@@ -138,6 +138,8 @@ pub mod repair_replica;
 #[doc(hidden)]
 pub mod report_backup;
 pub mod report_mirrors;
+#[doc(hidden)]
+pub mod required;
 pub mod restore_backup;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
@@ -172,6 +174,7 @@ pub use crate::step::VerifiedFetch;
 pub use dispatch::{Context, Frame};
 pub(crate) use dispatch::{dispatch_frame, finish_replies};
 pub use peer::fetch::verify_fetch_response;
+pub(crate) use required::required_fields;
 pub(crate) use throttle::read_throttle_time_ms;
 
 /// Bit set of all group operations (KIP-430): READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.
@@ -230,6 +233,16 @@ pub trait Api {
     const AT: ServedBy = ServedBy::Anywhere;
     type Request<'a>: Message<'a>;
     type Response<'a>: Message<'a>;
+
+    /// The request fields that some versions lack, and that a client must not drop.
+    #[doc(hidden)]
+    const REQUIRED_FIELDS: &'static [&'static str] = &[];
+
+    /// One of these fields that the request sets and the version lacks.
+    #[doc(hidden)]
+    fn dropped_field(_request: &Self::Request<'_>, _version: i16) -> Option<required::DroppedField> {
+        None
+    }
 }
 
 /// Broker APIs that are also served on controller listeners.
@@ -374,9 +387,9 @@ macro_rules! table {
 table! {
     produce::Produce,
     fetch::Fetch,
-    list_offsets::ListOffsets,
+    list_offsets::ListOffsetsFromV0,
     metadata::Metadata,
-    offset_commit::OffsetCommit,
+    offset_commit::OffsetCommitFromV1,
     offset_fetch::OffsetFetch,
     find_coordinator::FindCoordinator,
     join_group::JoinGroup,
@@ -541,11 +554,5 @@ mod tests {
             assert_eq!(visit(row.key, Name), Some(row.name));
         }
         assert_eq!(visit(-1, Name), None);
-    }
-
-    #[test]
-    fn produce_advertises_versions_below_the_supported_range() {
-        let row = find(0).unwrap();
-        assert_eq!((row.advertised_min, row.served), (0, (3, 13)));
     }
 }

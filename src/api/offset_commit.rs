@@ -1,9 +1,13 @@
-//! OffsetCommit (8), v2–v10. Stores a group's committed offsets.
+//! OffsetCommit (8), v1–v10. Stores a group's committed offsets.
 //!
 //! v6 adds the leader epoch (KIP-320), v7 static members (KIP-345), v9 consumer protocol members (KIP-848), and v10
-//! topic ids (KIP-516).
+//! topic ids (KIP-516). v0 stores offsets in ZooKeeper and is not served. The commit timestamp of v1 is ignored:
+//! retention counts from the broker's time of the commit, as in all later versions.
 
-use super::{Api, Context, code_of};
+#[doc(hidden)]
+pub mod from_v1;
+
+use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::command::{Commit, CommitTopic, Identity};
@@ -21,6 +25,22 @@ impl Api for OffsetCommit {
     const NAME: &'static str = "OffsetCommit";
     const SERVED: (i16, i16) = (2, 10);
     type Request<'a> = OffsetCommitRequest<'a>;
+    type Response<'a> = OffsetCommitResponse<'a>;
+
+    required_fields! { OffsetCommit(request):
+        group_instance_id [7..] if request.group_instance_id.is_some(),
+    }
+}
+
+/// The API as the broker serves it.
+#[doc(hidden)]
+pub enum OffsetCommitFromV1 {}
+
+impl Api for OffsetCommitFromV1 {
+    const KEY: i16 = OffsetCommit::KEY;
+    const NAME: &'static str = OffsetCommit::NAME;
+    const SERVED: (i16, i16) = (1, OffsetCommit::SERVED.1);
+    type Request<'a> = from_v1::OffsetCommitRequest<'a>;
     type Response<'a> = OffsetCommitResponse<'a>;
 }
 
@@ -48,7 +68,7 @@ message! {
 }
 
 message! {
-    OffsetCommitResponse<'a>: key 8, versions 2..=10, flexible 8;
+    OffsetCommitResponse<'a>: key 8, versions 1..=10, flexible 8;
     struct OffsetCommitResponse<'a> {
         throttle_time_ms: i32 [3..],
         topics: Vec<OffsetCommitResponseTopic<'a>> [0..],
@@ -67,7 +87,7 @@ message! {
 pub(super) fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
-    request: OffsetCommitRequest<'_>,
+    request: from_v1::OffsetCommitRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;

@@ -6,7 +6,7 @@
 //! With `require_stable`, a partition that has an offset in an open transaction gets UNSTABLE_OFFSET_COMMIT. As in
 //! Kafka, a request for all topics lists only the partitions that have a committed offset.
 
-use super::{Api, Context, code_of};
+use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::command::{FetchOffsets, UnstablePartitions};
@@ -24,6 +24,11 @@ impl Api for OffsetFetch {
     const SERVED: (i16, i16) = (1, 10);
     type Request<'a> = OffsetFetchRequest<'a>;
     type Response<'a> = OffsetFetchResponse<'a>;
+
+    required_fields! { OffsetFetch(request):
+        group_id [0..=7] if !request.group_id.is_empty() && request.groups.is_empty(),
+        groups [8..] if request.groups.iter().any(|group| group.group_id != request.group_id),
+    }
 }
 
 message! {

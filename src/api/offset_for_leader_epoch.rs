@@ -1,4 +1,4 @@
-//! OffsetForLeaderEpoch (23), v2–v4. Returns the end offset of a leader epoch.
+//! OffsetForLeaderEpoch (23), v0–v4. Returns the end offset of a leader epoch.
 //!
 //! Clients and followers use it to detect truncation (KIP-101, KIP-320). v3 adds the replica id.
 
@@ -13,13 +13,13 @@ pub enum OffsetForLeaderEpoch {}
 impl Api for OffsetForLeaderEpoch {
     const KEY: i16 = 23;
     const NAME: &'static str = "OffsetForLeaderEpoch";
-    const SERVED: (i16, i16) = (2, 4);
+    const SERVED: (i16, i16) = (0, 4);
     type Request<'a> = OffsetForLeaderEpochRequest<'a>;
     type Response<'a> = OffsetForLeaderEpochResponse<'a>;
 }
 
 message! {
-    OffsetForLeaderEpochRequest<'a>: key 23, versions 2..=4, flexible 4;
+    OffsetForLeaderEpochRequest<'a>: key 23, versions 0..=4, flexible 4;
     struct OffsetForLeaderEpochRequest<'a> {
         replica_id: i32 [3.., default -2],
         topics: Vec<OffsetForLeaderTopic<'a>> [0..],
@@ -36,7 +36,7 @@ message! {
 }
 
 message! {
-    OffsetForLeaderEpochResponse<'a>: key 23, versions 2..=4, flexible 4;
+    OffsetForLeaderEpochResponse<'a>: key 23, versions 0..=4, flexible 4;
     struct OffsetForLeaderEpochResponse<'a> {
         throttle_time_ms: i32 [2..],
         topics: Vec<OffsetForLeaderTopicResult<'a>> [0..],

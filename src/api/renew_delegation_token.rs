@@ -1,4 +1,4 @@
-//! RenewDelegationToken (39), v1–v2. Moves a token's expiry, within its maximum lifetime (KIP-48).
+//! RenewDelegationToken (39), v0–v2. Moves a token's expiry, within its maximum lifetime (KIP-48).
 
 use super::delegation_tokens::{self, Outcome, expiry_fields};
 use super::{Api, Context, ServedBy};
@@ -12,14 +12,14 @@ pub enum RenewDelegationToken {}
 impl Api for RenewDelegationToken {
     const KEY: i16 = 39;
     const NAME: &'static str = "RenewDelegationToken";
-    const SERVED: (i16, i16) = (1, 2);
+    const SERVED: (i16, i16) = (0, 2);
     const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = RenewDelegationTokenRequest<'a>;
     type Response<'a> = RenewDelegationTokenResponse;
 }
 
 message! {
-    RenewDelegationTokenRequest<'a>: key 39, versions 1..=2, flexible 2;
+    RenewDelegationTokenRequest<'a>: key 39, versions 0..=2, flexible 2;
     struct RenewDelegationTokenRequest<'a> {
         hmac: Bytes<'a> [0..],
         renew_period_ms: i64 [0..],
@@ -27,7 +27,7 @@ message! {
 }
 
 message! {
-    RenewDelegationTokenResponse: key 39, versions 1..=2, flexible 2;
+    RenewDelegationTokenResponse: key 39, versions 0..=2, flexible 2;
     struct RenewDelegationTokenResponse {
         error_code: i16 [0..],
         expiry_timestamp_ms: i64 [0..],

@@ -3,7 +3,7 @@
 //! v2 adds the renewal of locks (KIP-1222).
 
 use super::share_fetch::{error_fields, needs_leader_hint, requester, session_key};
-use super::{Api, Context};
+use super::{Api, Context, required_fields};
 use crate::broker::{Broker, LiveBroker, ShareRequest, ShareResult, cx, respond};
 use crate::message;
 use crate::share::partition;
@@ -22,6 +22,10 @@ impl Api for ShareAcknowledge {
     const SERVED: (i16, i16) = (1, 2);
     type Request<'a> = ShareAcknowledgeRequest<'a>;
     type Response<'a> = ShareAcknowledgeResponse<'a>;
+
+    required_fields! { ShareAcknowledge(request):
+        is_renew_ack [2..] if request.is_renew_ack,
+    }
 }
 
 message! {

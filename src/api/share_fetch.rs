@@ -3,7 +3,7 @@
 //! v2 adds the acquire mode (KIP-1206) and the renewal of locks (KIP-1222).
 
 use super::share_groups::then;
-use super::{Api, Context};
+use super::{Api, Context, required_fields};
 use crate::broker::clients::{Measure, Role};
 use crate::broker::{Access, ReplyTo, WAIT_MS_MAX, cx};
 use crate::broker::{Broker, FetchLimits, LiveBroker, PartitionResult, Requester, ShareRequest, ShareResult};
@@ -28,6 +28,10 @@ impl Api for ShareFetch {
     const SERVED: (i16, i16) = (1, 2);
     type Request<'a> = ShareFetchRequest<'a>;
     type Response<'a> = ShareFetchResponse<'a>;
+
+    required_fields! { ShareFetch(request):
+        is_renew_ack [2..] if request.is_renew_ack,
+    }
 }
 
 message! {

@@ -5,7 +5,7 @@
 pub use crate::group::streams::wire::{Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo};
 
 use super::streams_group_heartbeat::is_enabled;
-use super::{Api, Context, GROUP_OPERATIONS, dedup_names};
+use super::{Api, Context, GROUP_OPERATIONS, dedup_names, required_fields};
 use crate::broker::{Broker, cx, fan_out, respond};
 use crate::error::ErrorCode;
 use crate::group::Refusal;
@@ -22,6 +22,10 @@ impl Api for StreamsGroupDescribe {
     const SERVED: (i16, i16) = (0, 1);
     type Request<'a> = StreamsGroupDescribeRequest<'a>;
     type Response<'a> = StreamsGroupDescribeResponse<'a>;
+
+    required_fields! { StreamsGroupDescribe(request):
+        include_topology_description [1..] if request.include_topology_description,
+    }
 }
 
 message! {

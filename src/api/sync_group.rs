@@ -2,7 +2,7 @@
 //!
 //! v3 adds static membership (KIP-345), and v5 validates the protocol type and name (KIP-559).
 
-use super::{Api, Context, code_of};
+use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
 use crate::group::command::{Identity, Sync};
@@ -19,6 +19,10 @@ impl Api for SyncGroup {
     const SERVED: (i16, i16) = (0, 5);
     type Request<'a> = SyncGroupRequest<'a>;
     type Response<'a> = SyncGroupResponse<'a>;
+
+    required_fields! { SyncGroup(request):
+        group_instance_id [3..] if request.group_instance_id.is_some(),
+    }
 }
 
 message! {

@@ -84,7 +84,8 @@ pub(crate) fn on_replies(broker: &mut Broker, earlier: usize, out: &mut [Effect<
                 broker.counters.count_throttled(row.name, throttle.delay_ms);
                 broker.clients.count(now, *conn, Measure::ThrottledMs, throttle.delay_ms.unsigned_abs());
             }
-            *throttle_ms = report(throttle, chunks).unsigned_abs();
+            // The controller's delay is already set if the client's version has no field for it.
+            *throttle_ms = report(throttle, chunks).unsigned_abs().max(*throttle_ms);
         }
     }
 }

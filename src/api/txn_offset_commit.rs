@@ -12,7 +12,7 @@ pub use v6::{TxnOffsetCommitRequestPartition, TxnOffsetCommitResponsePartition};
 use super::dispatch::release_ordering;
 use super::offset_commit::{check_offsets, fill_pending};
 use super::txn_errors::verification_error;
-use super::{Api, Context};
+use super::{Api, Context, required_fields};
 use crate::broker::{
     Broker, Delayed, OrderingClass, ReplyTo, TxnProducer, Verification, VerificationGuard, cx, respond,
 };
@@ -32,6 +32,12 @@ impl Api for TxnOffsetCommitV6 {
     const SERVED: (i16, i16) = (0, 6);
     type Request<'a> = v6::TxnOffsetCommitRequest<'a>;
     type Response<'a> = v6::TxnOffsetCommitResponse<'a>;
+
+    required_fields! { TxnOffsetCommit(request):
+        generation_id_or_member_epoch [3..] if request.generation_id_or_member_epoch != -1,
+        member_id [3..] if !request.member_id.is_empty(),
+        group_instance_id [3..] if request.group_instance_id.is_some(),
+    }
 }
 
 /// The messages up to v6.

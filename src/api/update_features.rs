@@ -2,7 +2,7 @@
 //!
 //! v1 adds `validate_only`. From v2 there is a single result for all features.
 
-use super::{Api, Context, ServedBy};
+use super::{Api, Context, ServedBy, required_fields};
 use crate::broker::{Broker, ReplyTo, respond};
 use crate::error::ErrorCode;
 use crate::message;
@@ -19,6 +19,13 @@ impl Api for UpdateFeatures {
     const AT: ServedBy = ServedBy::Controller;
     type Request<'a> = UpdateFeaturesRequest<'a>;
     type Response<'a> = UpdateFeaturesResponse<'a>;
+
+    required_fields! { UpdateFeatures(request):
+        allow_downgrade [0..=0]
+            if request.feature_updates.iter().any(|one| one.allow_downgrade && one.upgrade_type == 1),
+        upgrade_type [1..] if request.feature_updates.iter().any(|one| !one.allow_downgrade && one.upgrade_type != 1),
+        validate_only [1..] if request.validate_only,
+    }
 }
 
 message! {

@@ -1,4 +1,4 @@
-//! WriteTxnMarkers (27), v1–v2. Writes commit or abort markers to the partitions that this broker leads.
+//! WriteTxnMarkers (27), v0–v2. Writes commit or abort markers to the partitions that this broker leads.
 //!
 //! Coordinators send it, and so do operators who abort a hanging transaction (KIP-664). v2 adds the transaction
 //! version, which decides how strictly the producer's epoch is checked (KIP-1228).
@@ -19,13 +19,13 @@ pub enum WriteTxnMarkers {}
 impl Api for WriteTxnMarkers {
     const KEY: i16 = 27;
     const NAME: &'static str = "WriteTxnMarkers";
-    const SERVED: (i16, i16) = (1, 2);
+    const SERVED: (i16, i16) = (0, 2);
     type Request<'a> = WriteTxnMarkersRequest<'a>;
     type Response<'a> = WriteTxnMarkersResponse<'a>;
 }
 
 message! {
-    WriteTxnMarkersRequest<'a>: key 27, versions 1..=2, flexible 1;
+    WriteTxnMarkersRequest<'a>: key 27, versions 0..=2, flexible 1;
     struct WriteTxnMarkersRequest<'a> {
         markers: Vec<WritableTxnMarker<'a>> [0..],
     }
@@ -44,7 +44,7 @@ message! {
 }
 
 message! {
-    WriteTxnMarkersResponse<'a>: key 27, versions 1..=2, flexible 1;
+    WriteTxnMarkersResponse<'a>: key 27, versions 0..=2, flexible 1;
     struct WriteTxnMarkersResponse<'a> {
         markers: Vec<WritableTxnMarkerResult<'a>> [0..],
     }

@@ -2,6 +2,7 @@
 
 use super::ClientError;
 use crate::api::api_versions::{ApiVersionsV5, STALE_METADATA, v5::ApiVersionsRequest};
+use crate::api::produce::Produce;
 use crate::api::{Api, read_throttle_time_ms};
 use crate::collections::CollectMap;
 use crate::error::ErrorCode;
@@ -13,6 +14,9 @@ use std::marker::PhantomData;
 
 /// v5 only adds the expected cluster and node, which this client does not send, and costs a retry on older brokers.
 const NEGOTIATION_VERSION: i16 = 4;
+
+/// Earlier versions of Produce carry older record formats, which this client does not write.
+const PRODUCE_VERSION_MIN: i16 = 3;
 
 /// An inclusive range of API versions.
 pub type Version = (i16, i16);
@@ -158,7 +162,7 @@ impl Connection {
     /// # Errors
     /// [`ClientError::NotServed`], [`ClientError::NoCommonVersion`].
     pub fn version_of<A: Api>(&self) -> Result<i16, ClientError> {
-        let client_versions = <A::Request<'_> as Message>::VERSIONS;
+        let client_versions = client_versions::<A>();
         let broker_versions = self.versions.as_ref().and_then(|versions| versions.get(&A::KEY));
         let &broker_versions = broker_versions.ok_or(ClientError::NotServed { api: A::NAME })?;
         let highest = client_versions.1.min(broker_versions.1);
@@ -171,7 +175,8 @@ impl Connection {
     /// Encodes a length-prefixed request frame at the negotiated version. Responses must arrive in request order.
     ///
     /// # Errors
-    /// Those of [`Connection::version_of`], or [`ClientError::Wire`] if a string is too long. The connection stays
+    /// Those of [`Connection::version_of`], or [`ClientError::Wire`] if a string is too long.
+    /// [`ClientError::NoCommonVersion`] if the version lacks a field that the request needs. The connection stays
     /// usable.
     pub fn request<A: Api>(&mut self, request: &A::Request<'_>) -> Result<Vec<u8>, ClientError> {
         let version = self.version_of::<A>()?;
@@ -227,6 +232,15 @@ impl Connection {
     }
 
     fn frame<A: Api>(&mut self, request: &A::Request<'_>, version: i16) -> Result<Vec<u8>, ClientError> {
+        if let Some(field) = A::dropped_field(request, version) {
+            let (min, max) = client_versions::<A>();
+            let theirs = self.versions.as_ref().and_then(|versions| versions.get(&A::KEY));
+            return Err(ClientError::NoCommonVersion {
+                api: field.description,
+                ours: (min.max(field.versions.0), max.min(field.versions.1)),
+                theirs: theirs.copied().unwrap_or((version, version)),
+            });
+        }
         let correlation_id = self.next_correlation_id;
         let writer = write_request::<A>(request, version, correlation_id, &self.client_id);
         writer.check().map_err(|error| ClientError::Wire { api: A::NAME, error })?;
@@ -235,6 +249,11 @@ impl Connection {
         self.pending.push_back(Pending { correlation_id, api_key: A::KEY, version, flexible });
         Ok(writer.into_bytes())
     }
+}
+
+fn client_versions<A: Api>() -> Version {
+    let (min, max) = <A::Request<'_> as Message>::VERSIONS;
+    (if A::KEY == Produce::KEY { PRODUCE_VERSION_MIN } else { min }, max)
 }
 
 /// Writes a request frame with its length prefix.

@@ -30,9 +30,9 @@ pub enum ClientError {
         /// Kafka's name for the API.
         api: &'static str,
     },
-    /// The client and the broker have no version in common.
+    /// The client and the broker have no version in common that can carry the request.
     NoCommonVersion {
-        /// Kafka's name for the API.
+        /// Kafka's name for the API. If a field of the request limits the versions, its name follows.
         api: &'static str,
         /// The client's minimum and maximum version.
         ours: (i16, i16),

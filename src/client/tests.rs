@@ -3,10 +3,16 @@
 use super::*;
 use crate::api::Api;
 use crate::api::api_versions::{ApiVersion, ApiVersions, ApiVersionsResponse};
+use crate::api::create_acls::{AclCreation, CreateAcls, CreateAclsRequest};
+use crate::api::create_topics::{CreateTopics, CreateTopicsRequest};
+use crate::api::delete_acls::{DeleteAcls, DeleteAclsFilter, DeleteAclsRequest};
+use crate::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
+use crate::api::list_offsets::{ListOffsets, ListOffsetsRequest};
 use crate::api::metadata::{
     Metadata, MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
     MetadataResponsePartition, MetadataResponseTopic,
 };
+use crate::api::produce::Produce;
 use crate::wire::header::{RequestHeader, encode_response};
 use crate::wire::{Message, Writer};
 
@@ -92,6 +98,42 @@ fn the_error_for_no_common_version_names_both_ranges() {
     assert!(error.to_string().starts_with("no common version of Metadata"), "{error}");
     let connection = ready(Vec::new());
     assert_eq!(connection.version_of::<Metadata>(), Err(ClientError::NotServed { api: "Metadata" }));
+}
+
+#[test]
+fn a_prefixed_acl_is_not_sent_as_a_literal_one() {
+    let mut connection = ready(vec![key(CreateAcls::KEY, 0, 0)]);
+    let creations = vec![AclCreation::default(), AclCreation { resource_pattern_type: 4, ..Default::default() }];
+    let error = connection.request::<CreateAcls>(&CreateAclsRequest { creations }).unwrap_err();
+    let message = "no common version of CreateAcls with resource_pattern_type: this client supports 1 to 3, the broker \
+                   supports 0 to 0";
+    assert_eq!(error.to_string(), message);
+    assert_eq!(connection.in_flight(), 0);
+}
+
+#[test]
+fn a_request_is_sent_only_if_its_version_keeps_its_meaning() {
+    fn is_sent<A: Api>(version: i16, request: &A::Request<'_>) -> bool {
+        ready(vec![key(A::KEY, 0, version)]).request::<A>(request).is_ok()
+    }
+
+    let dry_run = CreateTopicsRequest { validate_only: true, ..Default::default() };
+    assert_eq!([0, 1].map(|version| is_sent::<CreateTopics>(version, &dry_run)), [false, true]);
+    assert_eq!([2, 3].map(|version| is_sent::<Produce>(version, &Default::default())), [false, true]);
+
+    // ANY, MATCH, LITERAL and PREFIXED.
+    for (pattern_type_filter, expected) in [(1, true), (2, false), (3, true), (4, false)] {
+        let filters = vec![DeleteAclsFilter { pattern_type_filter, ..Default::default() }];
+        assert_eq!(is_sent::<DeleteAcls>(0, &DeleteAclsRequest { filters }), expected);
+    }
+
+    let mut both_layouts = FindCoordinatorRequest { key: "a".into(), key_type: 0, coordinator_keys: vec!["a".into()] };
+    assert!(is_sent::<FindCoordinator>(3, &both_layouts));
+    both_layouts.coordinator_keys.push("b".into());
+    assert!(!is_sent::<FindCoordinator>(3, &both_layouts));
+
+    let ignorable = ListOffsetsRequest { timeout_ms: 5, ..Default::default() };
+    assert!(is_sent::<ListOffsets>(1, &ignorable));
 }
 
 #[test]

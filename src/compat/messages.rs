@@ -3,7 +3,7 @@
 use crate::api::api_versions::ApiVersionsResponse;
 use crate::api::broker_heartbeat::BrokerHeartbeatResponse;
 use crate::api::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitResponsePartition};
-use crate::api::{Api, ServedBy};
+use crate::api::{Api, ServedBy, required_fields};
 use crate::message;
 use crate::types::Uuid;
 use crate::wire::Str;
@@ -94,6 +94,12 @@ impl Api for TxnOffsetCommit {
     const SERVED: (i16, i16) = (0, 5);
     type Request<'a> = TxnOffsetCommitRequest<'a>;
     type Response<'a> = TxnOffsetCommitResponse<'a>;
+
+    required_fields! { TxnOffsetCommit(request):
+        generation_id [3..] if request.generation_id != -1,
+        member_id [3..] if !request.member_id.is_empty(),
+        group_instance_id [3..] if request.group_instance_id.is_some(),
+    }
 }
 
 message! {

@@ -19,12 +19,13 @@
 ///
 /// Field names are Kafka's in snake case, and the lifetime must be named `'a`. A field that is absent from the version
 /// being read keeps its default. A tagged field is written only if it differs from its default. Use `flexible none` for
-/// APIs without a flexible version.
+/// APIs without a flexible version. `, with { … }` after it overrides methods of [`Message`](crate::wire::Message).
 #[macro_export]
 macro_rules! message {
     (
         $(#[$doc:meta])*
-        $top:ident $(<$toplt:lifetime>)? : key $key:literal, versions $versions:expr, flexible $flexible:tt;
+        $top:ident $(<$toplt:lifetime>)? : key $key:literal, versions $versions:expr, flexible $flexible:tt
+        $(, with { $($method:tt)* })?;
         $( $(#[$sdoc:meta])* struct $name:ident $(<$lt:lifetime>)? { $($body:tt)* } )*
     ) => {
         impl<'a> $crate::wire::Message<'a> for $top $(<$toplt>)? {
@@ -32,6 +33,7 @@ macro_rules! message {
             const KEY: i16 = $key;
             const VERSIONS: (i16, i16) = $crate::wire::ends($versions);
             const FLEXIBLE_FROM: i16 = $crate::message!(@flexible $flexible);
+            $($($method)*)?
         }
         $( $crate::message!(@struct [$(#[$sdoc])*] $name [$($lt)?] { $($body)* }); )*
     };

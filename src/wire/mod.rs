@@ -33,13 +33,20 @@ pub trait Message<'a>: Field<'a> + Default {
         Cx { version, flexible: version >= Self::FLEXIBLE_FROM }
     }
 
+    /// Decodes the fields. A message overrides this and [`Message::write`] if it converts a version from another type.
+    #[doc(hidden)]
+    #[inline(always)]
+    fn decode_body(reader: &mut Reader<'a>, version: i16) -> Result<Self, WireError> {
+        Self::decode(reader, Self::cx(version))
+    }
+
     /// Reads a message body that came over the network. Bytes after the last field are ignored, as Kafka ignores them:
     /// librdkafka sends some in its all-topics Metadata request.
     ///
     /// # Errors
     /// [`WireError`] if the bytes are malformed.
     fn read_prefix(bytes: &'a [u8], version: i16) -> Result<Self, WireError> {
-        Self::decode(&mut Reader::new(bytes), Self::cx(version))
+        Self::decode_body(&mut Reader::new(bytes), version)
     }
 
     /// Reads a stored message body. Bytes after the last field are an error, since they indicate corruption.
@@ -48,7 +55,7 @@ pub trait Message<'a>: Field<'a> + Default {
     /// [`WireError`] if the bytes are malformed.
     fn read(bytes: &'a [u8], version: i16) -> Result<Self, WireError> {
         let mut reader = Reader::new(bytes);
-        let message = Self::decode(&mut reader, Self::cx(version))?;
+        let message = Self::decode_body(&mut reader, version)?;
         reader.finish()?;
         Ok(message)
     }

@@ -116,8 +116,22 @@ def definition(api, kind="Request"):
         key, request, response = OWN_APIS[api]
         fields = request if kind == "Request" else response
         return {"apiKey": key, "validVersions": "0", "flexibleVersions": "0+", "fields": fields}
-    text = _jar().read(f"common/message/{api}{kind}.json").decode()
+    return _read_definition(_jar(), api, kind)
+
+
+def _read_definition(jar, api, kind):
+    text = jar.read(f"common/message/{api}{kind}.json").decode()
     return json.loads(re.sub(r"(?m)^\s*//.*$", "", text))
+
+
+@functools.cache
+def _definition_at(api, kind, version):
+    """Kafka 3.9 defines the versions that Kafka 4 removed."""
+    current = definition(api, kind)
+    if version >= int(current["validVersions"].split("-")[0]):
+        return current
+    with zipfile.ZipFile(pathlib.Path(KAFKA_LIB).parent / "kafka-clients-3.9.1.jar") as jar:
+        return _read_definition(jar, api, kind)
 
 
 def latest_version(api):
@@ -196,7 +210,7 @@ class Codec:
 
 def encode_request(api, version, correlation_id, fields):
     """The header and the body, without the length prefix."""
-    codec = Codec(definition(api), version)
+    codec = Codec(_definition_at(api, "Request", version), version)
     w = raw.W().i16(definition(api)["apiKey"]).i16(version).i32(correlation_id).str("raw")
     w.flex = codec.flexible
     codec.write_struct(w.tags(), codec.fields, fields)
@@ -208,7 +222,7 @@ def call(conn, api, version=None, **fields):
     version = latest_version(api) if version is None else version
     conn.correlation += 1
     conn.send_frame(encode_request(api, version, conn.correlation, fields))
-    codec = Codec(definition(api, "Response"), version)
+    codec = Codec(_definition_at(api, "Response", version), version)
     r = raw.R(conn.exactly(struct.unpack(">i", conn.exactly(4))[0]), codec.flexible)
     assert r.i32() == conn.correlation, f"the {api} response has another correlation id"
     if api != "ApiVersions":

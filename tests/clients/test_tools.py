@@ -91,7 +91,7 @@ def test_api_versions(tool, broker):
     out = tool("BrokerApiVersionsCommand").ok()
     assert f"127.0.0.1:{broker.port} (id: 1 rack: null" in out
     # What the Java client can use of what is served.
-    for line in ["Produce(0): 0 to 13 [usable: 13]", "Fetch(1): 4 to ", "Metadata(3): 0 to 13", "CreateTopics(19): 2 to 7 [usable: 7]"]:
+    for line in ["Produce(0): 0 to 13 [usable: 13]", "Fetch(1): 4 to ", "Metadata(3): 0 to 13", "CreatePartitions(37): 0 to 3 [usable: 3]"]:
         assert line in out, out
 
 

@@ -56,15 +56,6 @@ def test_api_versions_of_the_future_gets_a_v0_answer(conn):
     assert raw.api_versions(conn, 0)[0] == NONE
 
 
-@pytest.mark.parametrize("version", [0, 1, 2])
-def test_produce_before_v3_is_advertised_yet_refused(conn, topic, version):
-    new_topic(conn, topic)
-    w = raw.W().i16(-1).i32(1000)
-    w.array([0], lambda _: w.str(topic).array([0], lambda _: w.i32(0).bytes(batch([(None, b"x")]))))
-    conn.send(raw.PRODUCE, version, w.b)
-    assert conn.closed()
-
-
 def test_no_feature_is_claimed_that_is_not_built(conn):
     """Clients switch on transactions' second protocol by the finalized feature, not by the versions of the requests."""
     levels = raw.finalized_features(conn)

@@ -1,5 +1,6 @@
-"""The APIs, versions and feature levels of Kafka 4.4."""
+"""The APIs, versions and feature levels of Kafka 4.4, and the versions that Kafka 4 removed."""
 import random
+import time
 
 import pytest
 import raw
@@ -13,6 +14,8 @@ from broker import Broker
 INIT_PRODUCER_ID = 22
 ILLEGAL_GENERATION, UNSUPPORTED_VERSION, INVALID_REQUEST, GROUP_ID_NOT_FOUND = 22, 35, 42, 69
 UNKNOWN_TOPIC_ID, STALE_MEMBER_EPOCH, REBOOTSTRAP_REQUIRED, CONTROLLER_ID_NOT_REGISTERED = 100, 113, 129, 136
+
+removed = pytest.mark.skipif(KIND != "kqd", reason="Kafka 4 removed this version")
 
 
 @pytest.fixture
@@ -116,3 +119,45 @@ def test_formatted_levels_apply_once(tmp_path, jvm):
         eventually(levels, [33, 1, 2, 1, 2])
     finally:
         broker.close()
+
+
+@removed
+def test_list_offsets_0_lists_the_offset_and_the_log_start(conn, topic):
+    def offsets(*queries):
+        partitions = [{"Timestamp": timestamp, "MaxNumOffsets": count} for timestamp, count in queries]
+        response = call(conn, "ListOffsets", 0, ReplicaId=-1, Topics=[{"Name": topic, "Partitions": partitions}])
+        return [one["ErrorCode"] or one["OldStyleOffsets"] for one in response["Topics"][0]["Partitions"]]
+
+    raw.create(conn, topic)
+    eventually(lambda: offsets((-1, 5)), [[0]])
+    now = int(time.time() * 1000)
+    for at in range(3):
+        raw.produce(conn, topic, raw.batch([(None, b"x")], ts=now + at))
+    assert offsets((-1, 1), (-2, 1), (-1, 5), (-2, 5), (-1, 0), (-1, -1)) == [[3], [0], [3, 0], [0], [], []]
+    assert [offsets((now + at, 5))[0] for at in (-9, 1, 9)] == [[0], [1, 0], [3, 0]]
+
+
+@removed
+def test_offset_commit_1_is_stored(conn, topic):
+    raw.create(conn, topic)
+    wait_for_coordinator(conn, topic)
+    partitions = [{"CommittedOffset": 7, "CommitTimestamp": 1, "CommittedMetadata": "m"}]
+    response = call(conn, "OffsetCommit", 1, GroupId=topic, Topics=[{"Name": topic, "Partitions": partitions}])
+    assert error_codes(response) == [0]
+    response = call(conn, "OffsetFetch", 1, GroupId=topic, Topics=[{"Name": topic, "PartitionIndexes": [0]}])
+    stored = response["Topics"][0]["Partitions"][0]
+    assert (stored["CommittedOffset"], stored["Metadata"]) == (7, "m")
+
+
+@removed
+def test_describe_configs_0_marks_only_overrides(own_broker):
+    with raw.Conn(own_broker({"message.max.bytes": "500000"})) as conn:
+        raw.create(conn, "t", configs={"retention.ms": "5000"})
+        response = call(conn, "DescribeConfigs", 0, Resources=[{"ResourceType": 2, "ResourceName": "t"}])
+    assert [config["Name"] for config in response["Results"][0]["Configs"] if not config["IsDefault"]] == ["retention.ms"]
+
+
+@pytest.mark.parametrize("api", ["OffsetCommit", "OffsetFetch"])
+def test_offsets_in_zookeeper_are_refused(conn, api):
+    with pytest.raises(raw.Closed):
+        call(conn, api, 0, GroupId="g")

@@ -270,10 +270,10 @@ fn the_log_names_the_address_and_client_id_of_a_refused_client() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let mut outdated = broker.connect();
-    outdated.write_all(&frame::<Produce>(2, &Default::default(), 1)).unwrap();
+    outdated.write_all(&frame::<Fetch>(3, &Default::default(), 1)).unwrap();
     assert!(closed(&mut outdated));
     broker.wait_for_log(
-        "closed a connection from 127.0.0.1: Produce version 2 is not supported (supported versions: 3 to 13) \
+        "closed a connection from 127.0.0.1: Fetch version 3 is not supported (supported versions: 4 to 18) \
          client_id=cluster-test\n",
     );
     // This refusal comes before the request's header is read.

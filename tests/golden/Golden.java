@@ -6,6 +6,7 @@
 // (what consumers tell each other: key 0 is a subscription, key 1 an assignment), offsets-key or offsets-value (of a record
 // in __consumer_offsets), txn-key or txn-value (of a record in __transaction_state). Writes OUTPUT_DIR/messages.txt
 // (`key version kind instance hex`) and OUTPUT_DIR/schema.txt (every field: name, type, versions, nulls, tag, default).
+// OUTPUT_DIR/required.txt (`key field version`) has the fields that were added to requests and are not ignorable.
 
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.databind.JsonNode;
@@ -36,6 +37,7 @@ public final class Golden {
     static final ObjectMapper MAPPER = new ObjectMapper().configure(JsonParser.Feature.ALLOW_COMMENTS, true);
     static final StringBuilder messages = new StringBuilder();
     static final StringBuilder schema = new StringBuilder();
+    static final StringBuilder required = new StringBuilder();
 
     public static void main(String[] args) throws Exception {
         for (int i = 1; i < args.length; i++) {
@@ -44,6 +46,7 @@ public final class Golden {
         }
         Files.writeString(Path.of(args[0], "messages.txt"), messages);
         Files.writeString(Path.of(args[0], "schema.txt"), schema);
+        Files.writeString(Path.of(args[0], "required.txt"), required);
     }
 
     final String kind;
@@ -81,6 +84,7 @@ public final class Golden {
         schema.append(" flexible ").append(text(spec.get("flexibleVersions").asText()));
         schema.append(spec.path("latestVersionUnstable").asBoolean() ? " latest unstable\n" : "\n");
         facts(spec.get("fields"), 1);
+        if (kind.equals("request")) listRequired(key, spec.get("fields"), first);
         for (int version = Math.max(first, valid[0]); version <= Math.min(last, valid[1]); version++) {
             line(key, version, "default", (Message) data.getDeclaredConstructor().newInstance());
             for (Fill fill : Fill.values()) {
@@ -117,6 +121,17 @@ public final class Golden {
             if (field.has("tag")) schema.append(" tag ").append(field.get("tag").asText());
             schema.append(" default ").append(defaultOf(field, type, struct, nulls)).append('\n');
             if (struct) facts(inner(field, element), depth + 1);
+        }
+    }
+
+    void listRequired(String key, JsonNode fields, int parentFrom) {
+        for (JsonNode field : fields) {
+            int from = range(versionsOf(field))[0];
+            if (from > parentFrom && !field.path("ignorable").asBoolean()) {
+                required.append(key + " " + snake(field.get("name").asText()) + " " + from + "\n");
+            }
+            JsonNode members = inner(field, field.get("type").asText().replace("[]", ""));
+            if (members != null) listRequired(key, members, Math.max(from, parentFrom));
         }
     }
 

@@ -67,10 +67,11 @@ pub struct GoldenLine {
     pub bytes: Vec<u8>,
 }
 
-/// Parses `messages.txt`.
+/// Parses `messages.txt`, and `removed.txt` with Kafka 3.9's messages in the versions that Kafka 4 removed.
 pub fn lines() -> Vec<GoldenLine> {
     include_str!("messages.txt")
         .lines()
+        .chain(include_str!("removed.txt").lines())
         .map(|text| parse(text).unwrap_or_else(|| panic!("malformed golden line: {text}")))
         .collect()
 }

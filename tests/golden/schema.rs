@@ -2,7 +2,7 @@
 //! default of every field.
 
 use crate::lines::{Job, Kind, LISTS, with_type};
-use kq::api::TABLE;
+use kq::api::{self, Api, Row, TABLE, Visitor};
 use kq::wire::{FieldInfo, Message, StructInfo};
 
 const KAFKA_SCHEMAS: &str = include_str!("schema.txt");
@@ -12,21 +12,31 @@ const UNSTABLE: &str = " latest unstable";
 /// A field of ShareFetch v0, which Kafka has removed but still declares.
 const REMOVED_FIELD: &str = "      partition_max_bytes int32 0-0 default 0\n";
 
-/// Formats a declaration as in `schema.txt`.
+/// Fields that only the versions in `removed.txt` have.
+const KAFKA_3_FIELDS: [&str; 3] = [
+    "      max_num_offsets int32 0-0 default 1\n",
+    "      old_style_offsets []int64 0-0 default []\n",
+    "      commit_timestamp int64 1-1 default -1\n",
+];
+
+/// Formats a declaration as in `schema.txt`, without the versions that Kafka 4 removed.
 pub struct Describe(pub Kind);
 
 impl<'a> Job<'a> for Describe {
     type Output = String;
     fn run<M: Message<'a>>(self) -> String {
         let kind = self.0.name();
-        let (first, last) = M::VERSIONS;
+        let (mut first, last) = M::VERSIONS;
+        if matches!(self.0, Kind::Request | Kind::Response) {
+            first = first.max(kafka_versions(api::find(M::KEY).expect("the API is served")).0);
+        }
         let flexible = match M::FLEXIBLE_FROM {
             i16::MAX => "none".to_owned(),
             from => format!("{from}+"),
         };
         let mut out = format!("{kind} {} {} versions {first}-{last} flexible {flexible}\n", M::KEY, M::NAME);
         fields(&mut out, M::INNER.expect("a message is a struct"), 1);
-        out
+        KAFKA_3_FIELDS.iter().fold(out, |text, field| text.replace(*field, ""))
     }
 }
 
@@ -160,18 +170,54 @@ fn every_declaration_is_kafkas() {
     assert!(wrong.is_empty(), "declarations in src/api, src/meta/record.rs and src/wire differ from Kafka's:\n{wrong}");
 }
 
+/// The versions of an API that Kafka 4 serves.
+pub fn kafka_versions(row: &Row) -> (i16, i16) {
+    let title = format!("request {} {}Request versions ", row.key, row.name);
+    let theirs = KAFKA_SCHEMAS.lines().find_map(|line| line.strip_prefix(&title)).expect("schema.txt has every key");
+    let range = theirs.split(' ').next().unwrap_or_default();
+    let (first, last) = range.split_once('-').expect("a version range");
+    let unstable = i16::from(theirs.ends_with(UNSTABLE));
+    (first.parse().expect("a number"), last.parse::<i16>().expect("a number") - unstable)
+}
+
 #[test]
-fn every_version_that_kafka_serves_is_served() {
+fn every_version_that_kafka_serves_or_has_removed_is_served() {
     for row in TABLE {
-        let title = format!("request {} {}Request versions ", row.key, row.name);
-        let theirs =
-            KAFKA_SCHEMAS.lines().find_map(|line| line.strip_prefix(&title)).expect("schema.txt has every key");
-        let range = theirs.split(' ').next().unwrap_or_default();
-        let (first, last) = range.split_once('-').expect("a version range");
-        let unstable = i16::from(theirs.ends_with(UNSTABLE));
-        let (first, last) =
-            (first.parse::<i16>().expect("a number"), last.parse::<i16>().expect("a number") - unstable);
+        let (first, last) = kafka_versions(row);
+        let first = match row.name {
+            // Version 0 keeps offsets in ZooKeeper.
+            "OffsetCommit" | "OffsetFetch" => 1,
+            // Earlier versions return the old record formats, are for Kafka's own brokers, or were previews.
+            "Fetch" | "AlterPartition" => first,
+            name if name.starts_with("Share") => first,
+            _ => 0,
+        };
         assert_eq!(row.served, (first, last), "{}: the supported versions differ from Apache Kafka's", row.name);
+    }
+}
+
+#[test]
+fn the_client_checks_every_field_that_is_not_ignorable() {
+    struct Required;
+    impl Visitor for Required {
+        type Output = &'static [&'static str];
+        fn visit<A: Api>(self) -> Self::Output {
+            A::REQUIRED_FIELDS
+        }
+    }
+    for line in include_str!("required.txt").lines() {
+        let words: Vec<&str> = line.split(' ').collect();
+        let row = api::find(words[0].parse().expect("a key")).expect("the API is served");
+        let checked = match (row.name, words[1]) {
+            _ if !row.is_for_clients() => continue,
+            // The client sends no Produce before v3. Kafka's consumer drops `require_stable` too.
+            ("Produce", "transactional_id") | ("OffsetFetch", "require_stable") => continue,
+            // The client uses other declarations of these than the broker.
+            ("ListOffsets", _) => api::list_offsets::ListOffsets::REQUIRED_FIELDS,
+            ("OffsetCommit", _) => api::offset_commit::OffsetCommit::REQUIRED_FIELDS,
+            _ => api::visit(row.key, Required).expect("the API is served"),
+        };
+        assert!(checked.contains(&words[1]), "add {} to `required_fields!` of {}", words[1], row.name);
     }
 }
 

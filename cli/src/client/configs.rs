@@ -269,11 +269,13 @@ impl Kafka {
     /// # Errors
     /// Those of [`Kafka::call`], or the broker's error.
     pub fn list_resources(&mut self, kind: ResourceKind) -> Result<Vec<String>, Failure> {
-        let request = ListConfigResourcesRequest { resource_types: vec![kind as i8] };
+        let has_filter = self.supports::<ListConfigResources>(To::Any, 1)?;
+        let request =
+            ListConfigResourcesRequest { resource_types: if has_filter { vec![kind as i8] } else { Vec::new() } };
         let answer = self.call::<ListConfigResources>(To::Any, &request)?;
         let response = answer.read()?;
         check(response.error_code, "cannot list config resources", None)?;
-        // Version 0 ignores the filter and lists client metrics.
+        // Version 0 has no filter and lists client metrics.
         let resources = response.config_resources.iter().filter(|resource| resource.resource_type == kind as i8);
         Ok(resources.map(|resource| resource.resource_name.to_string()).collect())
     }
@@ -318,8 +320,8 @@ impl Kafka {
         for batch in entities.chunks(RESOURCES_PER_REQUEST_MAX) {
             let request = DescribeConfigsRequest {
                 resources: batch.iter().map(resource).collect(),
-                include_synonyms: true,
-                include_documentation: documented == Documented::Yes,
+                include_synonyms: self.supports::<DescribeConfigs>(to, 1)?,
+                include_documentation: documented == Documented::Yes && self.supports::<DescribeConfigs>(to, 3)?,
             };
             let answer = self.call::<DescribeConfigs>(to, &request)?;
             let response = answer.read()?;

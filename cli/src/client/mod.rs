@@ -251,6 +251,11 @@ impl Kafka {
         }
     }
 
+    /// Whether a destination has a version of `A` from `version_min` on.
+    fn supports<A: Api>(&mut self, to: To, version_min: i16) -> Result<bool, Failure> {
+        Ok(self.link_with_fallback(to)?.connection().version_of::<A>().is_ok_and(|version| version >= version_min))
+    }
+
     /// Like [`Kafka::link`], but falls back to any broker if the controller is unreachable. Brokers forward controller
     /// requests, and the controller may have changed.
     fn link_with_fallback(&mut self, to: To) -> Result<&mut Link, Failure> {

@@ -11,9 +11,9 @@ use crate::api::heartbeat::{Heartbeat, HeartbeatResponse};
 use crate::api::join_group::{JoinGroup, JoinGroupResponse};
 use crate::api::leave_group::{LeaveGroup, LeaveGroupResponse};
 use crate::api::list_groups::ListGroups;
+use crate::api::offset_commit::from_v1::OffsetCommitRequestTopic;
 use crate::api::offset_commit::{
-    OffsetCommit, OffsetCommitRequestTopic, OffsetCommitResponse, OffsetCommitResponsePartition,
-    OffsetCommitResponseTopic,
+    OffsetCommitFromV1, OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use crate::api::offset_delete::{
     OffsetDelete, OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
@@ -129,7 +129,7 @@ impl Authorize for FindCoordinator {
     }
 }
 
-impl Authorize for OffsetCommit {
+impl Authorize for OffsetCommitFromV1 {
     fn authorize<'a>(
         access: &Access<'_>,
         version: i16,
@@ -143,7 +143,7 @@ impl Authorize for OffsetCommit {
             let name = topic_name(access, version, &topic.name, topic.topic_id)?;
             (!access.allows(Read, Topic, name)).then(|| commit_error(topic, TOPIC_DENIED))
         });
-        verdict!(OffsetCommit, denied, request.topics, OffsetCommitResponse.topics)
+        verdict!(OffsetCommitFromV1, denied, request.topics, OffsetCommitResponse.topics)
     }
 }
 

@@ -7,9 +7,8 @@ use crate::api::delete_records::{
 };
 use crate::api::describe_producers::{DescribeProducers, DescribeProducersResponse, PartitionResponse, TopicResponse};
 use crate::api::fetch::{Fetch, FetchResponse, FetchTopic, FetchableTopicResponse, PartitionData};
-use crate::api::list_offsets::{
-    ListOffsets, ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
-};
+use crate::api::list_offsets::ListOffsetsFromV0;
+use crate::api::list_offsets::from_v0::{ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse};
 use crate::api::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpoch, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
@@ -115,7 +114,7 @@ fn fetch_error(topic: &FetchTopic<'_>) -> FetchableTopicResponse<'static> {
     FetchableTopicResponse { topic: owned(&topic.topic), topic_id: topic.topic_id, partitions: partitions.collect() }
 }
 
-impl Authorize for ListOffsets {
+impl Authorize for ListOffsetsFromV0 {
     fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
         let denied = Denied::remove(&mut request.topics, |topic| {
             let partitions = topic.partitions.iter().map(|wanted| ListOffsetsPartitionResponse {
@@ -126,7 +125,7 @@ impl Authorize for ListOffsets {
             (!access.allows(Describe, Topic, &topic.name))
                 .then(|| ListOffsetsTopicResponse { name: owned(&topic.name), partitions: partitions.collect() })
         });
-        verdict!(ListOffsets, denied, request.topics, ListOffsetsResponse.topics)
+        verdict!(ListOffsetsFromV0, denied, request.topics, ListOffsetsResponse.topics)
     }
 }
 

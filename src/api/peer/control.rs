@@ -1,6 +1,6 @@
 //! The wire format of the control channel: broker requests to the active controller, and forwarded client requests.
 
-use super::{header, request, response};
+use super::{header, old_versions, request, response};
 use crate::api::allocate_producer_ids::{AllocateProducerIds, AllocateProducerIdsRequest};
 use crate::api::alter_partition::{self as alter, AlterPartition, AlterPartitionRequest};
 use crate::api::assign_replicas_to_dirs::{self as assign, AssignReplicasToDirs};
@@ -54,7 +54,9 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
         broker.cluster.channel.next_controller_request(cx!(broker, out), &broker.cluster.peers)
     {
         let mut frame = match &pending.body {
-            RequestBody::Forwarded(frame) => frame.bytes.clone(),
+            RequestBody::Forwarded(frame) => {
+                old_versions::upgrade_request(&frame.bytes).expect("a request is decoded before it is forwarded")
+            }
             RequestBody::Command(command) => {
                 encode(command, &broker.state.cluster_id, broker.cluster.reporter.report(), pending.correlation_id)
             }
@@ -122,18 +124,20 @@ fn on_response(
     out: &mut Vec<Effect<'_>>,
 ) {
     let decoded = match &pending.body {
-        RequestBody::Forwarded(frame) => {
-            // The client's correlation id: bytes 4 to 8 of the request, and the first four of the response.
-            if bytes.first_chunk::<4>().map(<[u8; 4]>::as_slice) == frame.bytes.get(4..8) {
-                let (conn, slot) = (frame.conn, frame.slot);
+        // The client's correlation id: bytes 4 to 8 of the request, and the first four of the response.
+        RequestBody::Forwarded(frame) if bytes.get(..4) != frame.bytes.get(4..8) => {
+            Err("the correlation id does not match the forwarded request".to_owned())
+        }
+        RequestBody::Forwarded(frame) => match old_versions::downgrade_response(&frame.bytes, bytes) {
+            Ok((relayed, throttle_ms)) => {
                 if broker.cluster.channel.complete_forwarded_request(cx!(broker, out), &pending) {
-                    let chunks = vec![Chunk::Bytes(bytes.to_vec())];
-                    out.push(Effect::Reply { conn, slot, chunks, throttle_ms: 0 });
+                    let chunks = vec![Chunk::Bytes(relayed)];
+                    out.push(Effect::Reply { conn: frame.conn, slot: frame.slot, chunks, throttle_ms });
                 }
                 return;
             }
-            Err("the correlation id does not match the forwarded request".to_owned())
-        }
+            Err(error) => Err(format!("cannot decode the response to a forwarded request: {error}")),
+        },
         RequestBody::Command(command) => decode(command, pending.correlation_id, bytes),
         RequestBody::BackupReport(_) => response::<ReportBackup>(pending.correlation_id, bytes).map(|response| {
             broker.backups.on_order(now, report_backup::order(response));

@@ -8,6 +8,7 @@ mod dead_letters;
 mod end_offsets;
 pub(crate) mod fetch;
 mod lag_times;
+mod old_versions;
 mod repair;
 mod share;
 mod txn;

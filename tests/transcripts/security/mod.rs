@@ -2,6 +2,7 @@
 //! certificate, unless a test configures SASL.
 
 mod meta;
+mod old_versions;
 mod quotas;
 mod rules;
 mod sasl;

@@ -178,6 +178,20 @@ fn the_controller_limits_the_mutations_of_local_and_forwarded_clients() {
 }
 
 #[test]
+fn a_version_without_a_throttle_time_is_muted_for_its_mutations() {
+    let mut world = start(&[1, 2, 3], "");
+    set_quota(&mut world, "client-id", None, "controller_mutation_rate", 2.0);
+    for (node, name) in [(1, "a"), (2, "b"), (3, "c")] {
+        world.client_id = name;
+        let conn = world.connect(node);
+        let mut request = super::new_topic(name);
+        request.topics[0].num_partitions = 30;
+        assert_eq!(call::<CreateTopics>(&mut world, conn, 0, &request).topics[0].error_code, 0);
+        assert!((3_500..=4_000).contains(&world.throttle_ms[&conn]), "{:?}", world.throttle_ms);
+    }
+}
+
+#[test]
 fn replicas_are_exempt_and_a_client_cannot_pose_as_one() {
     let mut world = start(&[1, 2, 3], AUTHORIZER);
     set_quota(&mut world, "user", None, "consumer_byte_rate", 1.0);

@@ -6,7 +6,7 @@ use kq::event::PeerChannel;
 
 #[test]
 fn a_repeated_deletion_spares_a_new_topic_of_the_same_name() {
-    for (version, is_recreated) in [(1, true), (6, true), (1, false), (6, false)] {
+    for (version, is_recreated) in [(0, true), (1, true), (6, true), (0, false), (1, false), (6, false)] {
         let mut world = cluster();
         let (controller, forwarder) = (1, 2);
         assert_eq!(world.create(controller, "t", 1, 3), ErrorCode::None);

@@ -237,11 +237,14 @@ impl Kafka {
         self.refresh::<&str>(&[])?;
         let brokers: Vec<NodeId> = self.cluster.brokers.keys().copied().collect();
         let mut listed: Vec<GroupListing> = Vec::new();
-        let request = ListGroupsRequest {
-            states_filter: states.iter().map(|state| state.as_str().into()).collect(),
-            types_filter: kinds.iter().map(|kind| kind.as_str().into()).collect(),
-        };
         for id in brokers {
+            let mut request = ListGroupsRequest::default();
+            if self.supports::<ListGroups>(To::Broker(id), 4)? {
+                request.states_filter = states.iter().map(|state| state.as_str().into()).collect();
+            }
+            if self.supports::<ListGroups>(To::Broker(id), 5)? {
+                request.types_filter = kinds.iter().map(|kind| kind.as_str().into()).collect();
+            }
             let mut retry = self.retry();
             loop {
                 let answer = self.call::<ListGroups>(To::Broker(id), &request)?;
@@ -263,7 +266,7 @@ impl Kafka {
                 }
             }
         }
-        // Filter again here, because older brokers ignore the filters.
+        // Filter again here, because older brokers lack the filters.
         let fits = |wanted: &[String], is: &str| {
             wanted.is_empty() || is.is_empty() || wanted.iter().any(|wanted| wanted.eq_ignore_ascii_case(is))
         };

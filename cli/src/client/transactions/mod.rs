@@ -173,11 +173,13 @@ impl Kafka {
             let brokers: Vec<NodeId> = kafka.cluster.brokers.keys().copied().collect();
             let mut listed: Vec<Listing> = Vec::new();
             for coordinator in brokers {
-                let answer = kafka.call::<ListTransactions>(To::Broker(coordinator), &request)?;
-                if let Some((_, _, name)) = filters.iter().find(|(used, from, _)| *used && answer.version() < *from) {
-                    let message = format!("broker {coordinator} is too old to filter transactions by {name}");
-                    return Err(Failure::new(ErrorCode::UnsupportedVersion.name(), message));
+                for (is_used, from, name) in filters {
+                    if is_used && !kafka.supports::<ListTransactions>(To::Broker(coordinator), from)? {
+                        let message = format!("broker {coordinator} is too old to filter transactions by {name}");
+                        return Err(Failure::new(ErrorCode::UnsupportedVersion.name(), message));
+                    }
                 }
+                let answer = kafka.call::<ListTransactions>(To::Broker(coordinator), &request)?;
                 let response = answer.read()?;
                 check(response.error_code, format!("cannot list the transactions of broker {coordinator}"))?;
                 listed.extend(response.transaction_states.iter().map(|found| Listing {

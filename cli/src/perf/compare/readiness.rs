@@ -213,7 +213,11 @@ pub fn has_groups(address: SocketAddr) -> Result<bool, Failure> {
     let mut kafka = client(address)?;
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
-        let request = FindCoordinatorRequest { coordinator_keys: vec!["compare".into()], ..Default::default() };
+        let request = FindCoordinatorRequest {
+            key: "compare".into(),
+            coordinator_keys: vec!["compare".into()],
+            ..Default::default()
+        };
         let answer = kafka.call::<FindCoordinator>(To::Any, &request)?;
         let response = answer.read()?;
         let code = response.coordinators.first().map_or(response.error_code, |found| found.error_code);
