@@ -196,11 +196,11 @@ impl Segment {
             || head.last_offset - self.base > i64::from(i32::MAX)
     }
 
-    /// The time from the first batch to `timestamp`, or since creation if that batch has no timestamp.
+    /// The time from the first batch to `timestamp`, or since creation if either timestamp is missing.
     #[inline]
     pub(super) fn age(&self, timestamp: Millis, now: Millis) -> i64 {
         match self.first_timestamp {
-            Some(first) if first >= 0 => timestamp - first,
+            Some(first) if first >= 0 && timestamp >= 0 => timestamp - first,
             _ => now - self.created,
         }
     }

@@ -223,6 +223,9 @@ impl<D: Disk> Log<D> {
         for Output { covers, mut segment } in compacted.outputs {
             let Some(at) = self.position_of_run(&covers) else { continue };
             segment.is_staged = true;
+            // Records without a timestamp age from their last write, which the new file's time would postpone.
+            let mut sources = self.segments[at..at + covers.len()].iter();
+            segment.last_write = sources.try_fold(0, |latest, source| Some(source.last_write?.max(latest)));
             swap.bases.push(segment.base);
             let replaced = self.segments.splice(at..at + covers.len(), [segment]);
             let replaced_bytes: u64 = replaced.map(|s| u64::from(s.size)).sum();

@@ -323,3 +323,18 @@ fn retention_may_delete_segments_during_compaction() {
     assert_eq!(model.log.size_bytes(), before);
     assert!(!model.disk.image().into_keys().any(|name| name.ends_with(".cleaned")));
 }
+
+#[test]
+fn compaction_keeps_the_age_of_records_without_a_timestamp() {
+    let mut model = Model::new(LogConfig { delete: true, retention_ms: 1000, ..config() });
+    for value in ["old", "new"] {
+        model.append(&[batch_of(&[(-1, Some("key"), Some(value))])]).unwrap();
+    }
+    model.log.roll(0).unwrap();
+    model.sync().unwrap();
+
+    model.now = 900;
+    assert!(compact(&mut model).unwrap());
+    assert_eq!(model.log.retain(1000, 1000, 2).unwrap(), None);
+    assert_eq!(model.log.retain(1001, 1001, 2).unwrap(), Some(2));
+}

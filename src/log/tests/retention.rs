@@ -121,3 +121,15 @@ fn records_without_a_timestamp_age_from_the_last_write() {
         assert_eq!(model.log.retain(6001, 6001, 2).unwrap(), Some(2));
     }
 }
+
+#[test]
+fn records_without_a_timestamp_roll_a_segment_by_the_clock() {
+    for earlier in [-1, 100] {
+        let mut model = Model::new(LogConfig { segment_ms: 1000, ..LogConfig::default() });
+        let start = model.now;
+        for (offset, now, bytes) in [(0, start, at(earlier)), (1, start + 500, at(-1)), (2, start + 1500, at(-1))] {
+            model.log.append(now, &[AppendBatch { base_offset: offset, epoch: 0, bytes: &bytes }]).unwrap();
+        }
+        assert_eq!(bases(&model), [0, 2]);
+    }
+}
