@@ -1,10 +1,10 @@
-//! Produce (0), v3–v13. Appends record batches to partitions.
+//! Produce (0), v0–v13. Appends record batches to partitions.
 //!
-//! v0 to v2 are advertised but rejected, because librdkafka disables compression if the minimum is above 0
-//! (KAFKA-18659). v10 adds leader hints (KIP-951), v12 the second transaction protocol (KIP-890), and v13
-//! topic ids (KIP-516).
+//! v0 to v2 carry messages of formats 0 and 1, which are converted on arrival. v10 adds leader hints (KIP-951), v12 the
+//! second transaction protocol (KIP-890), and v13 topic ids (KIP-516).
 
 mod admit;
+mod convert;
 mod single;
 mod summarize;
 mod validate;
@@ -34,14 +34,13 @@ pub enum Produce {}
 impl Api for Produce {
     const KEY: i16 = 0;
     const NAME: &'static str = "Produce";
-    const SERVED: (i16, i16) = (3, 13);
-    const ADVERTISED_MIN: i16 = 0;
+    const SERVED: (i16, i16) = (0, 13);
     type Request<'a> = ProduceRequest<'a>;
     type Response<'a> = ProduceResponse<'a>;
 }
 
 message! {
-    ProduceRequest<'a>: key 0, versions 3..=13, flexible 9;
+    ProduceRequest<'a>: key 0, versions 0..=13, flexible 9;
     struct ProduceRequest<'a> {
         transactional_id: Option<Str<'a>> [3.., null 3..],
         acks: i16 [0..],
@@ -60,7 +59,7 @@ message! {
 }
 
 message! {
-    ProduceResponse<'a>: key 0, versions 3..=13, flexible 9;
+    ProduceResponse<'a>: key 0, versions 0..=13, flexible 9;
     struct ProduceResponse<'a> {
         responses: Vec<TopicProduceResponse<'a>> [0..],
         throttle_time_ms: i32 [1..],
@@ -145,6 +144,9 @@ pub(super) fn handle<'a>(
     }
     let sender =
         Sender { to: cx.to, listener: cx.peer.listener, is_admin: cx.client_id == ADMIN_CLIENT, is_conditional };
+    if cx.to.version < convert::BATCHES_FROM {
+        return convert::convert_and_append(broker, sender, request, out);
+    }
     let mut checks = Checks { summary: broker.connections.take_summary(cx.to.conn, cx.to.slot), ..Checks::default() };
     if broker.state.settings.security.authorizer.is_some() && cx.to.version >= 13 {
         let topics = request.topic_data.iter().enumerate();
@@ -252,10 +254,7 @@ fn append_and_respond<'a>(
     }
     match acks {
         0 => finish_without_ack(to, &response, out),
-        _ if waits.is_empty() => {
-            add_leader_hints(broker, sender.listener, &mut response);
-            to.reply(&response, out);
-        }
+        _ if waits.is_empty() => respond(broker, sender, &mut response, out),
         _ => {
             let offsets: Vec<_> = waits.iter().map(|wait| (wait.log, wait.until)).collect();
             let delayed = Box::new(DelayedProduce { sender, acks, response, waits });
@@ -387,8 +386,17 @@ fn respond_after_wait(
         answer.base_offset = -1;
         answer.log_append_time_ms = -1;
     }
-    add_leader_hints(broker, sender.listener, &mut response);
-    sender.to.reply(&response, out);
+    respond(broker, sender, &mut response, out);
+}
+
+#[inline]
+fn respond(broker: &Broker, sender: Sender, response: &mut ProduceResponse<'_>, out: &mut Vec<Effect<'_>>) {
+    if sender.to.version < convert::BATCHES_FROM {
+        convert::use_old_error_codes(response);
+    } else {
+        add_leader_hints(broker, sender.listener, response);
+    }
+    sender.to.reply(&*response, out);
 }
 
 /// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).

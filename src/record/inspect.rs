@@ -13,7 +13,7 @@ pub use crate::compat::renamed::record::inspect::*;
 use crate::types::Millis;
 
 /// Decompression budget shared by all batches of one [`LogValidator`].
-const DECOMPRESSION_BUDGET_BYTES: usize = 4 * UNPACKED_BYTES_MAX;
+pub(super) const DECOMPRESSION_BUDGET_BYTES: usize = 4 * UNPACKED_BYTES_MAX;
 
 /// The validation and conversion rules for one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,14 +1,18 @@
-//! Work on stored batches that grows with their decompressed size, and so runs on a worker thread.
+//! Work on records that grows with their decompressed size, and so runs on a worker thread.
 
 use super::compact::retain;
+use super::inspect::ValidationError;
+use super::legacy::{ProducedMessages, convert_produced};
 use super::{BatchHeader, Codec, RecordError, batches, decode};
 use crate::types::Offset;
 use std::ops::Range;
+use std::panic::catch_unwind;
 
 /// A batch that is larger than this after decompression is unreadable. Hashing also ends once it has read this much.
 const DECOMPRESSED_BYTES_MAX: usize = 16 << 20;
+const CODEC_PANICKED: RecordError = RecordError::BadHeader("decompression failed");
 
-/// Each variant has whole batches.
+/// Each variant that is not a conversion has whole batches.
 #[derive(Debug)]
 pub enum RecordJob {
     /// Hashes the keys of each batch.
@@ -17,6 +21,8 @@ pub enum RecordJob {
     Select(Vec<u8>, Vec<Range<Offset>>),
     /// Returns the records of one batch that are in a range of offsets, without compression.
     Decompress(Vec<u8>, Range<Offset>),
+    /// Converts the messages of a Produce request to one batch for each partition.
+    ConvertProduced(Vec<ProducedMessages>),
 }
 
 /// The offset and the key's hash of each record that has a key.
@@ -29,6 +35,8 @@ pub enum RecordJobResult {
     Selected(Selection),
     /// `None` if the batch is unreadable.
     Decompressed(Option<Vec<u8>>),
+    /// For [`RecordJob::ConvertProduced`].
+    Produced(Vec<Result<Vec<u8>, ValidationError>>),
 }
 
 #[derive(Debug, Default)]
@@ -77,13 +85,17 @@ impl RecordJob {
             RecordJob::Decompress(batch, offsets) => RecordJobResult::Decompressed(guarded(|| {
                 retain(&decode(&batch, DECOMPRESSED_BYTES_MAX)?, Codec::None, |record| offsets.contains(&record.offset))
             })),
+            RecordJob::ConvertProduced(sets) => {
+                let results = catch_unwind(|| convert_produced(&sets));
+                RecordJobResult::Produced(results.unwrap_or_else(|_| vec![Err(CODEC_PANICKED.into()); sets.len()]))
+            }
         }
     }
 }
 
 /// A job has a result even if a codec panics, because a request waits for it.
 fn guarded<T>(work: impl FnOnce() -> Result<T, RecordError> + std::panic::UnwindSafe) -> Option<T> {
-    std::panic::catch_unwind(work).ok()?.ok()
+    catch_unwind(work).ok()?.ok()
 }
 
 /// Also returns the decompressed size.

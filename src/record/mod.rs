@@ -22,6 +22,8 @@ pub mod crc;
 mod error;
 pub mod inspect;
 pub(crate) mod job;
+#[doc(hidden)]
+pub mod legacy;
 mod marker;
 pub mod producer;
 pub mod records;

@@ -398,7 +398,9 @@ def metadata(conn, names, version=12, auto_create=False):
 def produce_body(version, topic, records, acks=-1, partition=0):
     """`topic` is a name up to v12, an id from v13."""
     w = body(PRODUCE, version)
-    w.str(None).i16(acks).i32(20000)
+    if version >= 3:
+        w.str(None)
+    w.i16(acks).i32(20000)
 
     def one(_):
         w.raw(topic) if version >= 13 else w.str(topic)
@@ -422,7 +424,8 @@ def produce(conn, topic, records, version=9, acks=-1, partition=0):
         out["record_errors"], out["message"] = r.array(each), r.str()
     r.tags()
     r.tags()
-    r.i32()
+    if version >= 1:
+        r.i32()
     r.tags()
     r.end()
     return out

@@ -12,6 +12,7 @@ mod groups;
 mod guided;
 #[path = "../golden/lines.rs"]
 mod lines;
+mod messages;
 mod seeds;
 
 use damage::damage;

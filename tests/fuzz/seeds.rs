@@ -28,6 +28,11 @@ fn jaas() {
 }
 
 #[test]
+fn messages() {
+    replay("messages", guided::messages::check);
+}
+
+#[test]
 fn properties() {
     replay("properties", guided::properties::check);
 }

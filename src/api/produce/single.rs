@@ -53,7 +53,9 @@ pub(super) fn encode(to: ReplyTo, name: &str, topic_id: Uuid, partition: &Partit
     array_of_one(&mut writer);
     partition.encode(&mut writer, cx);
     no_tagged_fields(&mut writer);
-    writer.i32(0); // throttle_time_ms
+    if to.version >= 1 {
+        writer.i32(0); // throttle_time_ms
+    }
     no_tagged_fields(&mut writer);
     writer.into_chunks()
 }

@@ -49,7 +49,7 @@ impl Checks {
 }
 
 /// Bytes that one request may decompress on the event loop. Below this, a thread handoff costs more than it saves.
-const INLINE_BYTES_MAX: usize = 128 << 10;
+pub(super) const INLINE_BYTES_MAX: usize = 128 << 10;
 
 /// Validates a batch on the event loop; `None` if that would exceed `budget` or needs recompression.
 fn validate_inline(batch: &[u8], rules: &ValidationRules, budget: &mut usize) -> Option<ValidationResult> {

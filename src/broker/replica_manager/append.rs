@@ -135,7 +135,7 @@ impl ReplicaManager {
             return Err(ErrorCode::NotEnoughReplicas.into());
         }
         let Some(bytes) = batch else {
-            return Err(BatchRejection::new(ErrorCode::InvalidRecord, "no record batch for this partition"));
+            return Err(missing_batch(validation, &settings));
         };
         let header = if summary.is_some() { BatchHeader::peek(&bytes)? } else { batch::check_produced(&bytes)? };
         if header.is_transactional() && !header.has_producer() {
@@ -274,6 +274,16 @@ pub fn validation_rules(
             ),
             false => (Millis::MIN, Millis::MAX),
         },
+    }
+}
+
+/// The rejection for a partition without a batch. It has a validation error if its messages could not be converted.
+#[cold]
+fn missing_batch(validation: Option<ValidationResult>, settings: &TopicSettings) -> BatchRejection {
+    match validation {
+        Some(Err(ValidationError::Unreadable(error))) => error.into(),
+        Some(Err(ValidationError::TooLarge(bytes))) => too_large(bytes, settings),
+        _ => BatchRejection::new(ErrorCode::InvalidRecord, "no record batch for this partition"),
     }
 }
 

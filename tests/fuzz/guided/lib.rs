@@ -8,6 +8,7 @@ pub mod node;
 
 pub mod batches;
 pub mod jaas;
+pub mod messages;
 pub mod properties;
 pub mod recovery;
 pub mod requests;
