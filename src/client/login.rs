@@ -1,7 +1,8 @@
-//! A SASL login on a new or a re-authenticating connection: SaslHandshake v1, then SaslAuthenticate v1 (KIP-368).
+//! A SASL login on a new or a re-authenticating connection: SaslHandshake, then SaslAuthenticate (KIP-368).
 
-use super::connection::write_request;
+use super::connection::{Connection, write_request};
 use crate::api::Api;
+use crate::api::api_versions::{ApiVersionsV5, v5::ApiVersionsRequest};
 use crate::api::sasl_authenticate::{SaslAuthenticate, SaslAuthenticateRequest};
 use crate::api::sasl_handshake::{SaslHandshake, SaslHandshakeRequest};
 use crate::config::excerpt;
@@ -9,10 +10,10 @@ use crate::config::security::Mechanism;
 use crate::error::ErrorCode;
 use crate::security::sasl::{Client, GssContext};
 use crate::types::Millis;
-use crate::wire::{Message, Reader, WireError};
+use crate::wire::{Message, Reader, WireError, Writer};
 use std::fmt;
 
-/// The version of both APIs. Kafka has served it since 2.2.
+/// The highest version of both APIs that is used. Kafka has served it since 2.2.
 const VERSION: i16 = 1;
 /// The first of the eight correlation ids that Kafka's clients reserve for SASL. A login uses at most four.
 const CORRELATION_ID_MIN: i32 = i32::MAX - 7;
@@ -74,6 +75,8 @@ pub struct Login {
     mechanism: Mechanism,
     client_id: String,
     correlation_id: i32,
+    handshake_version: i16,
+    authenticate_version: i16,
     state: State,
 }
 
@@ -82,6 +85,8 @@ enum State {
     Handshake(Result<(Client, Vec<u8>), String>),
     /// Waits for a SaslAuthenticate response.
     Exchange(Client),
+    /// Waits for a token without a response header, which follows SaslHandshake v0 (before KIP-152).
+    BareExchange(Client),
     Ended,
 }
 
@@ -101,20 +106,46 @@ impl Login {
         nonce: [u8; 24],
         client_id: &str,
     ) -> Login {
-        let state = State::Handshake(Client::start(mechanism, username, secret, extensions, nonce));
-        Login { mechanism, client_id: client_id.to_owned(), correlation_id: CORRELATION_ID_MIN, state }
+        Login::starting(mechanism, Client::start(mechanism, username, secret, extensions, nonce), client_id)
     }
 
     /// A Kerberos login. `token` is the first token of `context`, and must ask for mutual authentication.
     pub fn gssapi(context: Box<dyn GssContext>, token: Vec<u8>, client_id: &str) -> Login {
-        let (mechanism, state) = (Mechanism::Gssapi, State::Handshake(Ok((Client::gssapi(context), token))));
-        Login { mechanism, client_id: client_id.to_owned(), correlation_id: CORRELATION_ID_MIN, state }
+        Login::starting(Mechanism::Gssapi, Ok((Client::gssapi(context), token)), client_id)
+    }
+
+    fn starting(mechanism: Mechanism, start: Result<(Client, Vec<u8>), String>, client_id: &str) -> Login {
+        Login {
+            mechanism,
+            client_id: client_id.to_owned(),
+            correlation_id: CORRELATION_ID_MIN,
+            handshake_version: VERSION,
+            authenticate_version: VERSION,
+            state: State::Handshake(start),
+        }
+    }
+
+    /// Keeps to the versions that `connection` has negotiated, which Kafka before 2.2 needs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_versions_of(mut self, connection: &Connection) -> Login {
+        self.handshake_version = connection.version_of::<SaslHandshake>().unwrap_or(VERSION).min(VERSION);
+        self.authenticate_version = connection.version_of::<SaslAuthenticate>().unwrap_or(VERSION).min(VERSION);
+        self
+    }
+
+    /// The refusal that a lost connection stands for now, if the broker has no other way to refuse.
+    #[doc(hidden)]
+    pub fn refusal_by_disconnect(&self) -> Option<LoginError> {
+        let message = "the connection ended, which is how Kafka 0.11 rejects credentials";
+        matches!(self.state, State::BareExchange(_)).then(|| LoginError::Refused(message.to_owned()))
     }
 
     /// The SaslHandshake request, with its length prefix.
     pub fn first_frame(&mut self) -> Vec<u8> {
         let request = SaslHandshakeRequest { mechanism: self.mechanism.name().into() };
-        write_request::<SaslHandshake>(&request, VERSION, self.correlation_id, &self.client_id).into_bytes()
+        write_request::<SaslHandshake>(&request, self.handshake_version, self.correlation_id, &self.client_id)
+            .into_bytes()
     }
 
     /// Handles the response to the last frame. `frame` excludes the length prefix.
@@ -124,7 +155,7 @@ impl Login {
     pub fn on_response(&mut self, frame: &[u8]) -> Result<LoginStep, LoginError> {
         let (client, token) = match std::mem::replace(&mut self.state, State::Ended) {
             State::Handshake(start) => {
-                let response = self.read::<SaslHandshake>(frame)?;
+                let response = self.read::<SaslHandshake>(frame, self.handshake_version)?;
                 match ErrorCode::from_code(response.error_code) {
                     ErrorCode::None => start.map_err(LoginError::Protocol)?,
                     ErrorCode::UnsupportedSaslMechanism => {
@@ -136,7 +167,7 @@ impl Login {
                 }
             }
             State::Exchange(client) => {
-                let response = self.read::<SaslAuthenticate>(frame)?;
+                let response = self.read::<SaslAuthenticate>(frame, self.authenticate_version)?;
                 let message = response.error_message.as_deref().filter(|message| !message.is_empty());
                 match ErrorCode::from_code(response.error_code) {
                     ErrorCode::None => {}
@@ -151,25 +182,56 @@ impl Login {
                 };
                 next
             }
+            State::BareExchange(client) if client.expects_no_token() => {
+                self.read::<ApiVersionsV5>(frame, 0)?;
+                return Ok(LoginStep::Done { session_lifetime_ms: None });
+            }
+            State::BareExchange(client) => match client.step(frame).map_err(LoginError::Protocol)? {
+                Some(next) => next,
+                None => return Ok(LoginStep::Done { session_lifetime_ms: None }),
+            },
             State::Ended => return Err(LoginError::Protocol("a response arrived after the login ended".to_owned())),
         };
-        self.state = State::Exchange(client);
         self.correlation_id += 1;
+        if self.handshake_version == 0 {
+            return Ok(self.send_bare(client, &token));
+        }
+
+        self.state = State::Exchange(client);
         let request = SaslAuthenticateRequest { auth_bytes: token.into() };
-        let writer = write_request::<SaslAuthenticate>(&request, VERSION, self.correlation_id, &self.client_id);
+        let writer = write_request::<SaslAuthenticate>(
+            &request,
+            self.authenticate_version,
+            self.correlation_id,
+            &self.client_id,
+        );
         Ok(LoginStep::Send(writer.into_bytes()))
     }
 
-    fn read<'a, A: Api>(&self, frame: &'a [u8]) -> Result<A::Response<'a>, LoginError> {
+    fn send_bare(&mut self, client: Client, token: &[u8]) -> LoginStep {
+        let mut writer = Writer::new();
+        writer.u32(token.len() as u32);
+        writer.put(token);
+        if client.expects_no_token() {
+            // The broker accepts this token in silence, so only the response to a request shows that it has.
+            let request = ApiVersionsRequest::default();
+            writer.put(&write_request::<ApiVersionsV5>(&request, 0, self.correlation_id, &self.client_id).into_bytes());
+        }
+
+        self.state = State::BareExchange(client);
+        LoginStep::Send(writer.into_bytes())
+    }
+
+    fn read<'a, A: Api>(&self, frame: &'a [u8], version: i16) -> Result<A::Response<'a>, LoginError> {
         let invalid =
             |error: WireError| LoginError::Protocol(format!("cannot decode the {} response: {error}", A::NAME));
-        // Neither API has tagged fields at this version, so the header is only the correlation id.
+        // These versions have no tagged fields, so the header is only the correlation id.
         let mut reader = Reader::new(frame);
         let (received, expected) = (reader.i32().map_err(invalid)?, self.correlation_id);
         if received != expected {
             let reason = format!("received a response with correlation id {received}, expected {expected}");
             return Err(LoginError::Protocol(reason));
         }
-        A::Response::<'a>::read_prefix(&frame[reader.position()..], VERSION).map_err(invalid)
+        A::Response::<'a>::read_prefix(&frame[reader.position()..], version).map_err(invalid)
     }
 }

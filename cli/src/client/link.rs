@@ -285,6 +285,7 @@ impl Link {
     }
 
     fn log_in(&mut self, login: Login, deadline: Instant) -> Result<(), Failure> {
+        let login = login.with_versions_of(&self.connection);
         let outcome =
             log_in(login, |request| self.write(request).and_then(|()| self.frame(deadline, "the SASL login")))?;
         let session = self.reader.get_mut().sasl.as_mut().expect("a login comes from the stream's SASL session");

@@ -50,6 +50,11 @@ impl Client {
         Client(State::GssapiReply(context))
     }
 
+    /// Whether the server has no token to send after this client's last one, not even an empty one.
+    pub(crate) fn expects_no_token(&self) -> bool {
+        matches!(self.0, State::GssapiEnd)
+    }
+
     /// Processes the server's token. Returns the client and its next token, or `None` if the exchange has succeeded.
     ///
     /// # Errors

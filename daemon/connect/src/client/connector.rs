@@ -2,8 +2,9 @@
 
 use super::blocking::exchange;
 use super::frame::describe;
-use super::{Stream, log_in, new_login, tls_session};
+use super::{Stream, log_in, negotiate, new_login, tls_session};
 use crate::{kerberos, oauth, tls};
+use kq::client::Connection;
 use kq::config::BrokerSettings;
 use kq::config::security::{ClientSecurity, Credentials, EndpointOptions, Secret};
 use rustls::ClientConfig;
@@ -72,6 +73,13 @@ impl Connector {
             (Some(credentials), Some(secret)) => new_login(credentials, secret, NODE_CLIENT_ID)?,
             _ => return Ok(stream),
         };
+
+        // A mirror's source may be too old for the usual versions of a login.
+        let mut connection = Connection::new(NODE_CLIENT_ID, ("kqd", env!("CARGO_PKG_VERSION")));
+        negotiate(&mut connection, |connection| connection, |_, frame| exchange(&mut stream, frame))?
+            .map_err(|error| error.to_string())?;
+
+        let login = login.with_versions_of(&connection);
         log_in(login, |frame| exchange(&mut stream, frame))?.map_err(|error| error.to_string())?;
         Ok(stream)
     }

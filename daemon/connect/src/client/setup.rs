@@ -38,7 +38,10 @@ pub fn log_in<E>(
 ) -> Result<Result<Option<Millis>, LoginError>, E> {
     let mut request = login.first_frame();
     loop {
-        let response = exchange(&request)?;
+        let response = match exchange(&request) {
+            Ok(response) => response,
+            Err(error) => return login.refusal_by_disconnect().map(Err).ok_or(error),
+        };
         match login.on_response(&response) {
             Ok(LoginStep::Send(next)) => request = next,
             Ok(LoginStep::Done { session_lifetime_ms }) => return Ok(Ok(session_lifetime_ms)),
