@@ -1,6 +1,7 @@
-//! Connections to the sources of mirrors. Each is a task that connects, logs in, reads responses and verifies their
-//! checksums, so a slow or unreachable source never delays the event loop. The node closes those that time out.
+//! Connections to the sources of mirrors. Each is a task that connects, logs in, reads responses, converts old record
+//! formats and verifies checksums, so a source never delays the event loop. The node closes those that time out.
 
+use kq::mirror::old_formats::{convert_frame, needs_conversion};
 use kq::mirror::{ResponseCheck, SourceId, SourceRequest, SourceSecurity, check_response};
 use kq::storage::SharedBytes;
 use kq_connect::client::AsyncStream;
@@ -94,9 +95,14 @@ async fn serve(
             }
         };
         let response = stream.exchange_reporting(&request, on_progress).await?;
-        let is_large = response.len() > INLINE_CHECK_BYTES_MAX;
-        let verify = move || (check_response(&request, &response), response);
-        let (check, response) = if is_large { tasks::blocking(verify).await } else { verify() };
+        let has_old_formats = needs_conversion(&request, &response);
+        let is_slow = has_old_formats || response.len() > INLINE_CHECK_BYTES_MAX;
+        let verify = move || {
+            let converted = if has_old_formats { convert_frame(&request, &response) } else { None };
+            let response = converted.unwrap_or(response);
+            (check_response(&request, &response), response)
+        };
+        let (check, response) = if is_slow { tasks::blocking(verify).await } else { verify() };
         let bytes: SharedBytes = Arc::new(response);
         post(SourceResult { id, response: Ok(Some((bytes, check))) });
     }

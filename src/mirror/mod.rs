@@ -17,6 +17,8 @@ pub mod failback;
 mod fetcher;
 mod groups;
 mod offsets;
+#[doc(hidden)]
+pub mod old_formats;
 mod partition;
 mod response;
 mod settings;

@@ -4,12 +4,13 @@
 //! again and compares it before it continues. It never truncates its own log: a source that disagrees fails the partition.
 
 use super::Cx;
+use super::old_formats::is_converted;
 use super::response::records_of;
 use crate::api::fetch::PartitionData;
 use crate::broker::backup::COPIED_PRODUCER;
 use crate::error::ErrorCode;
 use crate::planted::Flaw;
-use crate::record::{BatchHeader, RecordError, batch};
+use crate::record::{BatchHeader, Codec, RecordError, batch, legacy};
 use crate::replica::Leader;
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Partition};
 use std::ops::Range;
@@ -377,11 +378,11 @@ fn diverged(offset: Offset) -> String {
     )
 }
 
-/// Refuses a batch in message format 0 or 1. Its magic byte is at the same position as in format 2.
+/// Refuses a message of format 0 or 1 that could not be converted. Its magic byte is at the same position as in format 2.
 fn check_format(rest: &[u8], offset: Offset) -> Result<(), String> {
     match rest.get(16) {
-        Some(format @ (0 | 1)) => Err(format!(
-            "the source has message format {format} at offset {offset}, and kq stores only format 2 \
+        Some(format @ (0 | 1)) if legacy::has_messages(rest) => Err(format!(
+            "the source's message at offset {offset} has format {format}, and is damaged or too large to convert \
              (hint: `kq mirror resume NAME --skip TOPIC:PARTITION:OFFSET` continues at a later offset)"
         )),
         _ => Ok(()),
@@ -392,7 +393,7 @@ fn check_format(rest: &[u8], offset: Offset) -> Result<(), String> {
 /// but keeps its offset range and its producer.
 pub(super) fn is_same_batch(own: &BatchHeader, theirs: &BatchHeader, is_compacted: bool) -> bool {
     let is_filler = |header: &BatchHeader| header.count == 0 && !header.has_producer();
-    if is_filler(own) || is_filler(theirs) {
+    if is_filler(own) || is_filler(theirs) || (is_compacted && is_same_wrapper(own, theirs)) {
         return true;
     }
     let identity = |h: &BatchHeader| {
@@ -407,4 +408,40 @@ pub(super) fn is_same_batch(own: &BatchHeader, theirs: &BatchHeader, is_compacte
         own.producer_id != theirs.producer_id && (own.count, own.max_timestamp) == (theirs.count, theirs.max_timestamp);
     identity(own) == identity(theirs)
         && (own.crc == theirs.crc || is_restored || may_come_from(own, theirs) || may_come_from(theirs, own))
+}
+
+/// Whether one batch can be the rest of the other after compaction in format 0 or 1. There, a compressed message begins
+/// at the first record that is left in it.
+fn is_same_wrapper(own: &BatchHeader, theirs: &BatchHeader) -> bool {
+    let is_compressed = own.codec().is_ok_and(|codec| codec != Codec::None);
+    is_converted(theirs)
+        && is_compressed
+        && !own.has_producer()
+        && own.codec().ok() == theirs.codec().ok()
+        && own.last_offset() == theirs.last_offset()
+        && own.base_offset != theirs.base_offset
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::Builder;
+
+    fn header(offsets: Range<Offset>, leader_epoch: Epoch, value: &[u8]) -> BatchHeader {
+        let mut builder = Builder::new(Codec::Gzip, None);
+        builder.set_position(offsets.start, leader_epoch);
+        offsets.for_each(|_| builder.push(5, Some(b"k"), Some(value), &[]));
+        BatchHeader::peek(&builder.finish()).unwrap()
+    }
+
+    #[test]
+    fn only_compaction_of_an_old_format_moves_the_start_of_a_batch() {
+        let own = header(10..20, 0, b"a");
+        assert!(is_same_batch(&own, &header(10..20, -1, b"a"), false));
+        assert!(is_same_batch(&own, &header(15..20, -1, b"a"), true));
+        assert!(!is_same_batch(&own, &header(15..20, -1, b"a"), false));
+        assert!(!is_same_batch(&own, &header(15..20, 3, b"a"), true));
+        assert!(!is_same_batch(&own, &header(15..21, -1, b"a"), true));
+        assert!(!is_same_batch(&own, &header(10..20, -1, b"b"), true));
+    }
 }

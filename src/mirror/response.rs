@@ -8,9 +8,7 @@ use crate::wire::{Bytes, Message, Reader, Records, WireError};
 
 /// Verifies the batches of a fetch response, so that the event loop need not. `request` is the frame that was sent.
 pub fn check_response(request: &[u8], response: &[u8]) -> ResponseCheck {
-    let Ok((FetchResponse::KEY, version, _)) = RequestHeader::peek(request.get(4..).unwrap_or_default()) else {
-        return ResponseCheck::default();
-    };
+    let Some(version) = fetch_version(request) else { return ResponseCheck::default() };
     let is_intact = decode::<FetchResponse<'_>>(response, version).is_ok_and(|fetched| {
         let mut partitions = fetched.responses.iter().flat_map(|topic| &topic.partitions);
         partitions.all(|partition| {
@@ -19,6 +17,12 @@ pub fn check_response(request: &[u8], response: &[u8]) -> ResponseCheck {
         })
     });
     ResponseCheck { is_intact }
+}
+
+/// The version of a request frame with its length prefix, if it is a fetch.
+pub(super) fn fetch_version(request: &[u8]) -> Option<i16> {
+    let (key, version, _) = RequestHeader::peek(request.get(4..)?).ok()?;
+    (key == FetchResponse::KEY).then_some(version)
 }
 
 /// Decodes a response frame without its length prefix.

@@ -36,7 +36,8 @@ pub fn copied_settings(described: &[DescribeConfigsResourceResult<'_>]) -> Copie
     for entry in described.iter().filter(|entry| difference.is_none() || entry.name != TIMESTAMP_DIFFERENCE) {
         let name = &*entry.name;
         let setting = topic::find(name).filter(|_| !is_local_setting(name));
-        let value = entry.value.as_deref().filter(|value| setting.is_some_and(|setting| setting.check(value).is_ok()));
+        let value = entry.value.as_deref().map(|value| current_spelling(name, value));
+        let value = value.filter(|value| setting.is_some_and(|setting| setting.check(value).is_ok()));
         settings.effective.extend(value.map(|value| (name.to_owned(), value.to_owned())));
         if entry.config_source != Source::DynamicTopic as i8 && !EFFECTIVE.contains(&name) {
             continue;
@@ -57,6 +58,11 @@ pub fn copied_settings(described: &[DescribeConfigsResourceResult<'_>]) -> Copie
     settings
 }
 
+/// Old brokers take any negative `retention.ms` as unlimited. If it were skipped, the default would delete records.
+fn current_spelling<'a>(name: &str, value: &'a str) -> &'a str {
+    if name == "retention.ms" && value.parse::<i64>().is_ok_and(i64::is_negative) { "-1" } else { value }
+}
+
 /// Whether a topic holds a cluster's own state, and is never mirrored. Old brokers do not mark all of them.
 pub fn is_internal_topic(name: &str) -> bool {
     [OFFSETS_TOPIC, STATE_TOPIC, SHARE_STATE_TOPIC, METADATA_TOPIC, "__remote_log_metadata"].contains(&name)
@@ -75,7 +81,7 @@ mod tests {
             ..Default::default()
         };
         let settings = copied_settings(&[
-            entry("retention.ms", "-1", Source::StaticBroker),
+            entry("retention.ms", "-1000", Source::StaticBroker),
             entry("segment.ms", "5", Source::StaticBroker),
             entry("max.message.bytes", "9", Source::DynamicTopic),
             entry("min.insync.replicas", "2", Source::DynamicTopic),
@@ -86,6 +92,7 @@ mod tests {
             entry(TIMESTAMP_LIMITS[1], "8", Source::StaticBroker),
         ]);
         assert_eq!(TIMESTAMP_LIMITS.map(|name| settings.effective[name].as_str()), ["7", "8"]);
+        assert_eq!(settings.copied["retention.ms"], "-1");
         assert_eq!(settings.copied.keys().collect::<Vec<_>>(), ["max.message.bytes", "retention.ms"]);
         assert_eq!(
             settings.skipped,

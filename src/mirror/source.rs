@@ -1,17 +1,15 @@
 //! A mirror's connections to the brokers of its source. Each has one request in flight, and belongs to one kind of
 //! work, so that a long poll delays nothing else.
 
-use super::response::decode;
 use super::{Cx, ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecurity};
 use crate::api::Api;
 use crate::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
-use crate::client::{Cluster, Connection, Handshake};
+use crate::client::{Cluster, Connection, Handshake, Response};
 use crate::collections::CollectMap;
 use crate::config::excerpt;
 use crate::config::mirror::MirrorSettings;
 use crate::types::{Millis, NodeId};
 use std::collections::BTreeMap;
-use std::marker::PhantomData;
 use std::sync::Arc;
 
 const CLIENT_ID: &str = "kqd-mirror";
@@ -45,15 +43,13 @@ pub(super) type Polled<T> = Option<Result<T, String>>;
 
 /// A response that has not been decoded.
 pub(super) struct Reply<A> {
-    frame: Vec<u8>,
+    response: Response<A>,
     pub version: i16,
-    api: PhantomData<A>,
 }
 
 impl<A: Api> Reply<A> {
     pub fn read(&self) -> Result<A::Response<'_>, String> {
-        decode(&self.frame, self.version)
-            .map_err(|error| format!("cannot decode the source's {} response: {error}", A::NAME))
+        self.response.read().map_err(|error| format!("the source's response is invalid: {error}"))
     }
 }
 
@@ -180,9 +176,9 @@ impl Source {
                 if bytes.starts_with(&correlation_id) =>
             {
                 link.throttled_until = cx.now + Millis::from(link.connection.throttle_time_ms(0, bytes));
-                link.connection.forget_last();
                 link.until = link.throttled_until + IDLE_MS_MAX;
                 if purpose == Purpose::Fetch {
+                    link.connection.forget_last();
                     link.phase = Phase::Idle;
                     return Some(Fetched { node, version, frame: bytes, check });
                 }
@@ -206,7 +202,10 @@ impl Source {
             return self.connect(cx, purpose, node).err().map(Err);
         };
         match std::mem::replace(&mut link.phase, Phase::Idle) {
-            Phase::Answered { frame, version } => return Some(Ok(Reply { frame, version, api: PhantomData })),
+            Phase::Answered { frame, version } => {
+                let response = link.connection.answer::<A>(frame).map_err(|error| format!("{}: {error}", link.address));
+                return Some(response.map(|response| Reply { response, version }));
+            }
             Phase::Failed(why) => {
                 self.links.remove(&(purpose, node));
                 return Some(Err(why));
@@ -288,7 +287,7 @@ impl Source {
             (!is_too_old).then(|| MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() })
         });
         let cluster = match reply {
-            None if is_too_old => Err("the source is too old: mirroring needs Kafka 2.1 or later".to_owned()),
+            None if is_too_old => Err("the source is too old: mirroring needs Kafka 0.11 or later".to_owned()),
             None => return None,
             Some(reply) => reply.and_then(|reply| self.read_metadata(cx, &reply)),
         };

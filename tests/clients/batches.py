@@ -43,6 +43,7 @@ BATCHES = [
     Batch(["ui"], "even"),
     Batch(["failback"], "even"),
     Batch(["apps"]),
+    Batch(["old_sources"]),
     Batch(["availability"]),
     Batch(["set_aside"]),
     Batch(["resources"]),

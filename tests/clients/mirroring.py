@@ -186,7 +186,9 @@ def use_zookeeper(broker, address):
 
 
 class OlderKafka(Broker):
-    """A release of Apache Kafka with ZooKeeper, whose jars `tests/run soak` fetches."""
+    """A release of Apache Kafka with ZooKeeper, whose jars `tests/run` fetches."""
+
+    java_options = ()
 
     def __init__(self, version, directory, zookeeper_address):
         super().__init__("kafka", directory, SMALL | {"broker.id": 1, "log.cleaner.dedupe.buffer.size": 4_000_000})
@@ -197,9 +199,14 @@ class OlderKafka(Broker):
     def kafka_command(self):
         logging = self.dir / "log4j.properties"
         logging.write_text("log4j.rootLogger=WARN,out\nlog4j.appender.out=org.apache.log4j.ConsoleAppender\n"
-                           "log4j.appender.out.layout=org.apache.log4j.SimpleLayout\n")
-        return ["java", "-Xmx512m", *JVM_FLAGS, f"-Dlog4j.configuration=file:{logging}", "-cp", f"{self.jars}/*",
-                "kafka.Kafka", self.config]
+                           "log4j.appender.out.layout=org.apache.log4j.SimpleLayout\n"
+                           "log4j.logger.kafka.request.logger=DEBUG,requests\n"
+                           "log4j.additivity.kafka.request.logger=false\n"
+                           "log4j.appender.requests=org.apache.log4j.FileAppender\n"
+                           "log4j.appender.requests.File=kafka-request.log\n"
+                           "log4j.appender.requests.layout=org.apache.log4j.SimpleLayout\n")
+        return ["java", "-Xmx512m", *JVM_FLAGS, *self.java_options, f"-Dlog4j.configuration=file:{logging}",
+                "-cp", f"{self.jars}/*", "kafka.Kafka", self.config]
 
     def answers(self):
         return is_listening(self.port) and bool(run(self, "broker", "list", "--timeout", "2s", code=None).get("data"))

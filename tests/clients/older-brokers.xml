@@ -1,18 +1,44 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Older releases of Apache Kafka, which the soak mirrors from. tests/run fetches each profile on its own. -->
+<!-- Older releases of Apache Kafka, which the tests mirror from. tests/run fetches each profile on its own. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>kq</groupId>
   <artifactId>older-brokers</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
+  <!-- Up to 2.1, Kafka's own ZooKeeper client cannot resolve addresses on Java 17, so 3.5.9 replaces it. -->
   <profiles>
+    <profile>
+      <id>0.11.0.3</id>
+      <dependencies>
+        <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.12</artifactId><version>0.11.0.3</version></dependency>
+        <!-- Java 11 has removed it. -->
+        <dependency><groupId>javax.xml.bind</groupId><artifactId>jaxb-api</artifactId><version>2.3.0</version></dependency>
+        <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-log4j12</artifactId><version>1.7.25</version></dependency>
+        <dependency><groupId>org.apache.zookeeper</groupId><artifactId>zookeeper</artifactId><version>3.5.9</version></dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>1.1.1</id>
+      <dependencies>
+        <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.12</artifactId><version>1.1.1</version></dependency>
+        <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-log4j12</artifactId><version>1.7.25</version></dependency>
+        <dependency><groupId>org.apache.zookeeper</groupId><artifactId>zookeeper</artifactId><version>3.5.9</version></dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>2.0.1</id>
+      <dependencies>
+        <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.12</artifactId><version>2.0.1</version></dependency>
+        <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-log4j12</artifactId><version>1.7.25</version></dependency>
+        <dependency><groupId>org.apache.zookeeper</groupId><artifactId>zookeeper</artifactId><version>3.5.9</version></dependency>
+      </dependencies>
+    </profile>
     <profile>
       <id>2.1.1</id>
       <dependencies>
         <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.12</artifactId><version>2.1.1</version></dependency>
         <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-log4j12</artifactId><version>1.7.25</version></dependency>
-        <!-- Its own ZooKeeper client cannot resolve addresses on Java 17. -->
         <dependency><groupId>org.apache.zookeeper</groupId><artifactId>zookeeper</artifactId><version>3.5.9</version></dependency>
       </dependencies>
     </profile>

@@ -393,16 +393,11 @@ if SOAK:
         send(producer(older), recreated, values("a", "b"))
         send(producer(older), ancient, values("format 1"))
         commit(older, topic, topic, 2, metadata="note")
-        # From 3.0 on, a broker ignores message.format.version.
-        has_old_format = "3.9" not in str(older.jars)
-        assert ("format 1" in str(mirror(older, "--dry-run")["data"]["problems"])) == has_old_format
+        assert mirror(older, "--dry-run")["data"]["problems"] == []
         mirror(older)
         await_copy(older, target, topic)
         await_copy(older, target, recreated, 1)
-        if has_old_format:
-            assert "format" in await_problem(target, topic, "failed", "-t", ancient)["reason"]
-            run(target, "mirror", "resume", topic, "--skip", f"{ancient}:0:1", "-y")
-        until(f"{ancient} is at its end", lambda: status(target, topic, "-t", ancient)["partitions"][0]["copied"] == 1)
+        await_copy(older, target, ancient, 1)
 
         # Before 2.8, only the records show that the topic is another one.
         run(target, "mirror", "pause", topic)

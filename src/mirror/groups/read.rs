@@ -19,6 +19,8 @@ use crate::wire::Str;
 
 /// The first version that takes several groups, and the last that is needed.
 const BATCH_VERSION: i16 = 8;
+/// The first version that reports offsets in open transactions (KIP-447).
+const STABLE_VERSION: i16 = 7;
 const GROUPS_PER_REQUEST: usize = 50;
 
 #[derive(Debug, Default)]
@@ -115,7 +117,7 @@ impl Reader {
         };
         while !groups.is_empty() {
             let reply = source.call::<OffsetFetch>(cx, to, BATCH_VERSION, |_, version| {
-                Some(request(&groups[batch_start(groups, version)..], is_copy))
+                Some(request(&groups[batch_start(groups, version)..], version, is_copy))
             })?;
             let read =
                 reply.and_then(|reply| self.read(&reply, groups.split_off(batch_start(groups, reply.version)), found));
@@ -246,11 +248,16 @@ fn batch_start(groups: &[String], version: i16) -> usize {
     groups.len().saturating_sub(if version < BATCH_VERSION { 1 } else { GROUPS_PER_REQUEST })
 }
 
-fn request(groups: &[String], require_stable: bool) -> OffsetFetchRequest<'static> {
+fn request(groups: &[String], version: i16, wants_stable: bool) -> OffsetFetchRequest<'static> {
+    let require_stable = wants_stable && version >= STABLE_VERSION;
+    if version < BATCH_VERSION {
+        let group_id = groups[0].clone().into();
+        return OffsetFetchRequest { group_id, topics: None, require_stable, ..Default::default() };
+    }
+
     let all_of =
         |group: &String| OffsetFetchRequestGroup { group_id: group.clone().into(), topics: None, ..Default::default() };
-    let (group_id, groups) = (groups[0].clone().into(), groups.iter().map(all_of).collect());
-    OffsetFetchRequest { group_id, topics: None, groups, require_stable }
+    OffsetFetchRequest { groups: groups.iter().map(all_of).collect(), require_stable, ..Default::default() }
 }
 
 fn share_request(groups: &[String]) -> DescribeShareGroupOffsetsRequest<'static> {

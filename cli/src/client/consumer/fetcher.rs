@@ -12,6 +12,7 @@ use crate::stall;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::client::{Response, Verdict, verdict};
 use kq::error::ErrorCode;
+use kq::mirror::old_formats::convert_records;
 use kq::record::{Record, TimestampType, batches};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -197,7 +198,8 @@ impl Fetcher {
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
         self.send(kafka, reporter)?;
         let answers = self.receive(kafka, reporter)?;
-        let responses = answers.iter().map(Response::read).collect::<Result<Vec<_>, _>>()?;
+        let mut responses = answers.iter().map(Response::read).collect::<Result<Vec<_>, _>>()?;
+        responses.iter_mut().for_each(convert_records);
         let mut found: Vec<FetchedPartition> = Vec::new();
         for (a, response) in responses.iter().enumerate() {
             let code = ErrorCode::from_code(response.error_code);

@@ -1,5 +1,6 @@
 //! Lists what an application will find different in this cluster after a cutover, and what could not be compared.
 
+use super::source::zookeeper_warning;
 use super::state::{Mirror, MirrorTopic, Severity};
 use super::{Selection, flag};
 use crate::client::quotas::Matching;
@@ -78,6 +79,7 @@ pub(super) fn list(target: &mut Kafka, source: Option<&mut Kafka>, scope: &Scope
 /// What the source has.
 struct Inventory {
     is_kqd: bool,
+    zookeeper_warning: Option<&'static str>,
     topics: Items,
     users: Result<Items, Failure>,
     acls: Result<Option<Items>, Failure>,
@@ -96,6 +98,7 @@ impl Inventory {
             let topics: Items = topics.map(|topic| topic.name.clone()).collect();
             Ok(Inventory {
                 is_kqd: source.link(To::Any)?.is_kqd(),
+                zookeeper_warning: zookeeper_warning(source),
                 topics,
                 users: users(source),
                 acls: acls(source),
@@ -180,6 +183,7 @@ fn compare(target: &mut Kafka, source: Inventory, scope: &Scope<'_>) -> Vec<Stri
         }
         (Err(failure), _) | (_, Err(failure)) => unknown.push(format!("not compared: groups: {failure}")),
     }
+    lines.extend(source.zookeeper_warning.map(str::to_owned));
     lines.extend(unknown);
     lines
 }

@@ -12,6 +12,7 @@ use crate::failure::Failure;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::client::Topic;
 use kq::error::ErrorCode;
+use kq::mirror::old_formats::is_converted;
 use kq::mirror::{copied_settings, is_internal_topic};
 use kq::record::batches;
 use kq::security::acl::AclFilter;
@@ -20,8 +21,6 @@ use std::ops::Range;
 
 /// The size of the fetch that tests the right to read a topic and measures its records.
 const PROBE_BYTES: i32 = 256 << 10;
-/// The position of the format's version in a batch and in the older formats.
-const MAGIC_POSITION: usize = 16;
 /// Requests the first offset on the leader's disk (KIP-405).
 const EARLIEST_LOCAL: i64 = -4;
 
@@ -46,7 +45,8 @@ pub struct PlannedTopic {
     pub offsets: i64,
     /// The size of one replica of each partition, with the records that are only in tiered storage.
     pub bytes: i64,
-    /// The size is extrapolated, because the topic is tiered or the source does not describe its log directories.
+    /// The size is extrapolated, because the topic is tiered or has an old record format, or because the source does
+    /// not describe its log directories.
     pub is_estimate: bool,
     /// The source's overrides that are not copied.
     pub skipped_settings: Vec<String>,
@@ -234,15 +234,16 @@ fn measure(
     planned.is_estimate |= size.is_none();
     let Some((key, range)) = logs.iter().max_by_key(|(_, range)| range.end - range.start) else { return Ok(()) };
     let bytes = fetch(source, key, range.start, PROBE_BYTES)?;
-    if let Some(format) = bytes.get(MAGIC_POSITION).filter(|magic| **magic < 2) {
-        let message = format!("{}-{} begins with records of format {format}, which kqd cannot store", key.0, key.1);
-        return Err(Failure::new("UNSUPPORTED_FOR_MESSAGE_FORMAT", message));
-    }
     let (read, end) = batches(&bytes)
         .map_while(Result::ok)
         .fold((0_usize, range.start), |(read, _), (header, batch)| (read + batch.len(), header.next_offset()));
-    if size.is_none() && end > range.start {
-        planned.bytes = (read as f64 / (end - range.start) as f64 * planned.offsets as f64) as i64;
+    let Some(extrapolated) = extrapolate(read as i64, end - range.start, planned.offsets) else { return Ok(()) };
+    if size.is_none() {
+        planned.bytes = extrapolated;
+    } else if batches(&bytes).map_while(Result::ok).any(|(header, _)| is_converted(&header)) {
+        // A converted message is larger than it is on the source's disk.
+        planned.bytes = planned.bytes.max(extrapolated);
+        planned.is_estimate = true;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use super::state::Mirror;
 use crate::client::profile::Profiles;
-use crate::client::{Kafka, SettingSources, Settings};
+use crate::client::{Kafka, SettingSources, Settings, To};
 use crate::failure::Failure;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -16,6 +16,8 @@ const MODULE_PACKAGE: &str = "org.apache.kafka.common.security";
 const KERBEROS_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
 /// The length of a base64 line in PEM (RFC 7468).
 const PEM_LINE_BYTES: usize = 64;
+/// Only a broker with ZooKeeper serves LeaderAndIsr.
+const LEADER_AND_ISR_KEY: i16 = 4;
 /// The options of the request for an OAuth token.
 const TOKEN_SETTINGS: [&str; 5] = [
     "sasl.login.connect.timeout.ms",
@@ -81,6 +83,16 @@ pub fn connect_in_time(mut source: Kafka, mirror: &Mirror) -> Result<Kafka, Fail
     let source = receiver.recv_timeout(timeout).unwrap_or(Err(late)).map_err(at_source)?;
     check_cluster_id(&source, mirror)?;
     Ok(source)
+}
+
+/// A warning if the source is Apache Kafka with ZooKeeper, where consumers can keep offsets that no request lists.
+pub(crate) fn zookeeper_warning(source: &mut Kafka) -> Option<&'static str> {
+    let link = source.link(To::Any).ok()?;
+    let has_zookeeper = !link.is_kqd() && link.connection().versions()?.contains_key(&LEADER_AND_ISR_KEY);
+    has_zookeeper.then_some(
+        "offsets that consumers keep in ZooKeeper are not copied \
+         (hint: `zookeeper-shell.sh HOST:2181 ls /consumers` lists such groups)",
+    )
 }
 
 fn check_cluster_id(source: &Kafka, mirror: &Mirror) -> Result<(), Failure> {

@@ -13,6 +13,7 @@ use crate::report::Reporter;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::error::ErrorCode;
 use kq::record::batch::UNPACKED_BYTES_MAX;
+use kq::record::legacy::{convert_fetched, has_messages};
 use kq::record::{BatchHeader, Record, batches, decode};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -135,7 +136,7 @@ fn partition_failure(code: ErrorCode, (topic, index): &TopicPartition) -> Failur
     Failure::from_error_code(code, format!("{topic}-{index}"), None)
 }
 
-/// Fetches from one partition with `read_uncommitted`.
+/// Fetches from one partition with `read_uncommitted`, and converts old record formats as a mirror does.
 pub(super) fn fetch(kafka: &mut Kafka, key: &TopicPartition, offset: i64, max_bytes: i32) -> Result<Vec<u8>, Failure> {
     let wanted =
         FetchPartition { partition: key.1, fetch_offset: offset, partition_max_bytes: max_bytes, ..Default::default() };
@@ -154,7 +155,14 @@ pub(super) fn fetch(kafka: &mut Kafka, key: &TopicPartition, offset: i64, max_by
         };
         Ok(vec![(key.clone(), result)])
     })?;
-    found.remove(key).unwrap_or(Err(ErrorCode::UnknownServerError)).map_err(|code| partition_failure(code, key))
+    let fetched = found.remove(key).unwrap_or(Err(ErrorCode::UnknownServerError));
+    let fetched = fetched.map_err(|code| partition_failure(code, key))?;
+    if !has_messages(&fetched) {
+        return Ok(fetched);
+    }
+
+    let converted = convert_fetched(&fetched).map_err(|error| unreadable(key, offset).because(error))?;
+    Ok(converted.into_owned())
 }
 
 struct Batch {

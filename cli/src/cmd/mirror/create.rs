@@ -7,7 +7,7 @@ use crate::args::CommonArgs;
 use crate::client::configs::ValidateOnly;
 use crate::client::mirror::Change;
 use crate::client::mirror::plan::{Plan, PlannedTopic, plan};
-use crate::client::mirror::source::{at_source, inline_security};
+use crate::client::mirror::source::{at_source, inline_security, zookeeper_warning};
 use crate::client::{Kafka, UNREACHABLE};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
@@ -126,7 +126,8 @@ pub(super) fn check_reachable_source(ui: &mut Ui, kafka: &Kafka, source: &mut Ka
         Err(failure) if failure.code == UNREACHABLE || failure.kind == Kind::TimedOut => {
             ui.warn(format!("{failure}; the brokers will try"))
         }
-        checked => checked?,
+        Err(failure) => return Err(failure),
+        Ok(()) => zookeeper_warning(source).into_iter().for_each(|warning| ui.warn(warning)),
     }
     Ok(())
 }

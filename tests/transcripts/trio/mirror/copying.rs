@@ -39,11 +39,12 @@ fn copying_continues_when_leaders_fail_on_both_sides() {
 
 #[test]
 fn versions_are_negotiated() {
-    // The highest versions of Kafka 2.1 for Fetch, ListOffsets, Metadata, OffsetFetch, FindCoordinator, ListGroups,
-    // OffsetForLeaderEpoch and DescribeConfigs.
+    // The highest versions of Kafka 2.1 and 0.11 for Fetch, ListOffsets, Metadata, OffsetFetch, FindCoordinator,
+    // ListGroups, OffsetForLeaderEpoch and DescribeConfigs.
     let kafka_2_1 = BTreeMap::from([(1, 10), (2, 4), (3, 7), (9, 5), (10, 2), (16, 2), (23, 2), (32, 2)]);
+    let kafka_0_11 = BTreeMap::from([(1, 5), (2, 2), (3, 4), (9, 3), (10, 1), (16, 1), (23, 0), (32, 0)]);
     let only_fetch = [11, 12, 13].map(|version| BTreeMap::from([(Fetch::KEY, version)]));
-    for limits in only_fetch.into_iter().chain([kafka_2_1]) {
+    for limits in only_fetch.into_iter().chain([kafka_2_1, kafka_0_11]) {
         let mut pair = Pair::new(&[1]);
         let served = limits.clone();
         pair.rewrite::<ApiVersions>(move |response| {
@@ -257,7 +258,7 @@ fn an_unknown_control_record_is_copied() {
 }
 
 #[test]
-fn an_old_format_fails_the_partition_until_it_is_skipped() {
+fn a_damaged_message_of_an_old_format_fails_the_partition_until_it_is_skipped() {
     const MAGIC_AT: usize = 16;
     let mut pair = Pair::new(&[1]);
     pair.rewrite_batches(|header, bytes| {
