@@ -1,5 +1,9 @@
 //! Items for kq's own crates. They are no interface, and may change in any release.
 
+pub use crate::disk::metadata_dir::{
+    LOCATION_FILE, METADATA_LOG_DIR, has_metadata_log, storage_dirs, with_metadata_dir,
+};
+
 /// The warning of a build without optimization.
 pub fn unoptimized_warning() -> Option<&'static str> {
     (env!("KQD_OPT_LEVEL") == "0").then_some(

@@ -13,9 +13,10 @@
 //!  4  remote  telemetry                   clients of the object store and of the collector for clients' metrics
 //!  4  zookeeper  mirror_sources           clients of ZooKeeper and of the mirrors' sources
 //!  3  cli  environment                    settings from the command line, files and KAFKA_* variables
+//!  3  internal                            items for the CLI
 //!  2  net  disk  http                     connections and network threads; files and storage workers; the HTTP server
 //!  1  logging  metrics                    server.log; counters and their text format
-//!  0  runtime  internal                   clock, timers, epoll, mailbox and thread pools; items for the CLI
+//!  0  runtime                             clock, timers, epoll, mailbox and thread pools
 //! ```
 
 mod admin;

@@ -3,11 +3,11 @@
 mod zookeeper;
 
 use crate::bootstrap::active_controller;
+use crate::disk::metadata_dir::{forget_location, has_metadata_log, refuse_two_logs};
 use crate::disk::{self, RealDisk, format};
 use crate::input::read_bytes;
 use crate::random::Random;
 use kq::config::BrokerSettings;
-use kq::meta::METADATA_TOPIC;
 use kq::meta::recovery::{MetadataSummary, RecoveringNode, StoredMetadata, rejoin_quorum};
 use kq::types::{NodeId, Uuid};
 use std::fs::File;
@@ -53,7 +53,14 @@ fn read_with<T>(
 }
 
 fn metadata_dir(log_dirs: &[String]) -> Option<&Path> {
-    log_dirs.iter().map(Path::new).find(|dir| dir.join(format!("{METADATA_TOPIC}-0")).is_dir())
+    log_dirs.iter().map(Path::new).find(|dir| has_metadata_log(dir))
+}
+
+/// The node's directories, beginning with that of its only metadata log.
+fn node_dirs(settings: &BrokerSettings) -> Result<Vec<String>, String> {
+    let dirs = disk::storage_dirs(settings);
+    refuse_two_logs(&dirs)?;
+    Ok(dirs)
 }
 
 fn no_metadata(log_dirs: &[String]) -> String {
@@ -65,7 +72,8 @@ pub(crate) fn description(settings: &BrokerSettings) -> Result<String, String> {
     if settings.cluster.zookeeper.is_some() {
         return zookeeper::description(settings);
     }
-    let summary = describe(&settings.log_dirs)?.ok_or_else(|| no_metadata(&settings.log_dirs))?;
+    let dirs = node_dirs(settings)?;
+    let summary = describe(&dirs)?.ok_or_else(|| no_metadata(&dirs))?;
     let MetadataSummary { cluster_id, first_formation, formation, term, index, voters, image, .. } = &summary;
     Ok(format!(
         "node: {}\ncluster id: {cluster_id}\nfirst formation: {first_formation}\nformation: {formation}\nterm: {term}\nindex: {index}\nwritten: {}\n\
@@ -81,7 +89,7 @@ pub(crate) fn description(settings: &BrokerSettings) -> Result<String, String> {
 pub(crate) fn export_to(settings: &BrokerSettings, path: &Path) -> Result<String, String> {
     let bytes = match settings.cluster.zookeeper {
         Some(_) => zookeeper::export(settings)?,
-        None => export(&settings.log_dirs)?,
+        None => export(&node_dirs(settings)?)?,
     };
     write_private(path, &bytes)?;
     Ok(format!("exported the metadata of node {} to {}", settings.node_id, path.display()))
@@ -95,8 +103,8 @@ pub(crate) fn recover(settings: &BrokerSettings, survivors: &[NodeId], from: Opt
         return zookeeper::recover(settings, ensemble, survivors, from);
     }
     let imported = from.filter(|_| id == voter).map(|path| import(path, StoredMetadata::import)).transpose()?;
-    let dirs = &settings.log_dirs;
-    let dir = metadata_dir(dirs).unwrap_or(Path::new(&dirs[0]));
+    let dirs = &node_dirs(settings)?;
+    let dir = Path::new(&dirs[0]);
     if id == voter && imported.is_none() && metadata_dir(dirs).is_none() {
         return Err(no_source(dirs));
     }
@@ -116,7 +124,11 @@ pub(crate) fn recover(settings: &BrokerSettings, survivors: &[NodeId], from: Opt
         claim_dir(settings, &disk, dir, cluster_id, own.is_some())?;
     }
     let Some(meta) = format::read(dir)? else {
-        return Ok(format!("node {id} has no data, so it needs no recovery: start it after node {voter}"));
+        let has_data = dirs.iter().any(|other| format::read(Path::new(other)).is_ok_and(|meta| meta.is_some()));
+        let lost = if has_data { "metadata" } else { "data" };
+        // The recovery replaces the metadata, so the node may start without the directory that had it.
+        dirs.iter().try_for_each(|other| forget_location(Path::new(other)))?;
+        return Ok(format!("node {id} has no {lost}, so it needs no recovery: start it after node {voter}"));
     };
     if meta.node_id != id {
         return Err(format!("{} belongs to node {}, but node.id is {id}", dir.display(), meta.node_id));

@@ -71,10 +71,11 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     // Open the directories before the ports, so that a second kqd on the same data reports that conflict.
     let no_loop = |e| format!("cannot set up the event loop: {e}");
     let (mailbox, poller) = (Mailbox::new().map_err(no_loop)?, Poller::new().map_err(no_loop)?);
+    let storage_dirs = disk::storage_dirs(&settings);
     let formatted_users =
-        disk::read_initial_users(&settings.log_dirs).inspect_err(|why| log_failed_start(options, &settings, why))?;
+        disk::read_initial_users(&storage_dirs).inspect_err(|why| log_failed_start(options, &settings, why))?;
     let formatted_features =
-        disk::read_initial_features(&settings.log_dirs).inspect_err(|why| log_failed_start(options, &settings, why))?;
+        disk::read_initial_features(&storage_dirs).inspect_err(|why| log_failed_start(options, &settings, why))?;
     let (required_id, cluster_name, topics) = (loaded.cluster_id, loaded.cluster_name, loaded.topics);
     let id = |stored, new_id: &mut dyn FnMut() -> Result<Uuid, String>| {
         cluster_id(&settings, &signals, require_cluster_id(stored, required_id)?, new_id)
@@ -106,6 +107,8 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
         }
     };
     log_startup(&settings, &loaded.notes, &dirs);
+    dirs.record_metadata_dir();
+    warnings.extend(disk::metadata_dir::unused_setting_warning(&settings, dirs.loaded[0].path()));
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     own_name::warn_if_loopback(&settings, &endpoints);
     let LogDirs { cluster_id, loaded, ids, unusable, locks: _locks, has_partitions, placeholders, .. } = dirs;
@@ -439,7 +442,8 @@ fn log_startup(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDir
             (n, true) => format!("{n} logs, cleanly stopped"),
             (n, false) => format!("{n} logs, not cleanly stopped: running recovery"),
         };
-        tracing::info!("data is in {}: {state}", dir.path().display());
+        let contents = if dir.is_metadata_only() { "metadata" } else { "data" };
+        tracing::info!("{contents} is in {}: {state}", dir.path().display());
         if disk::is_in_private_tmp(dir.path()) {
             tracing::warn!(
                 "systemd deletes {} when the unit that started kqd stops (hint: choose a directory outside /tmp and \

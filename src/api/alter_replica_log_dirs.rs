@@ -83,7 +83,7 @@ impl Delayed<QueryResult> for DelayedMoves {
             _ => Vec::new(),
         };
         let results = wanted.into_iter().map(|(path, topic, partitions)| {
-            let dir = find(&dirs, &path);
+            let dir = find(broker, &dirs, &path);
             let one = |partition_index: i32| {
                 let moved = dir.and_then(|dir| {
                     let log = broker.cache().log_of_name(&topic, partition_index).map_err(|code| match code {
@@ -108,8 +108,9 @@ impl Delayed<QueryResult> for DelayedMoves {
     }
 }
 
-/// The index of an online directory.
-fn find(dirs: &[DirUse], path: &str) -> Result<usize, ErrorCode> {
-    let at = dirs.iter().position(|dir| dir.path == path).ok_or(ErrorCode::LogDirNotFound)?;
+/// The index of an online entry of `log.dirs`.
+fn find(broker: &Broker, dirs: &[DirUse], path: &str) -> Result<usize, ErrorCode> {
+    let at = dirs.iter().position(|dir| dir.path == path);
+    let at = at.filter(|at| broker.replicas.dirs().is_for_partitions(*at)).ok_or(ErrorCode::LogDirNotFound)?;
     if dirs[at].online { Ok(at) } else { Err(ErrorCode::KafkaStorageError) }
 }

@@ -78,10 +78,12 @@ pub(super) fn handle(
     let to = cx.to;
     let then = move |broker: &Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>| {
         let response = match answer {
-            QueryResult::Dirs(dirs) => DescribeLogDirsResponse {
-                results: dirs.into_iter().map(|dir| describe(broker, dir, &wanted)).collect(),
-                ..Default::default()
-            },
+            QueryResult::Dirs(dirs) => {
+                let listed =
+                    dirs.into_iter().enumerate().filter(|(index, _)| broker.replicas.dirs().is_for_partitions(*index));
+                let results = listed.map(|(_, dir)| describe(broker, dir, &wanted)).collect();
+                DescribeLogDirsResponse { results, ..Default::default() }
+            }
             _ => DescribeLogDirsResponse { error_code: ErrorCode::UnknownServerError.code(), ..Default::default() },
         };
         to.reply(&response, out);

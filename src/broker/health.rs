@@ -132,8 +132,15 @@ impl HealthView<'_> {
     /// Whether a fault of this node's own should send clients to the others.
     pub(crate) fn is_out_of_service(&self) -> bool {
         let is_stalled = |dir: &DirHealth| dir.stalled_since.is_some();
+        let dirs = self.replicas.dirs();
+        let serving = || {
+            self.state
+                .dir_health
+                .iter()
+                .filter(|(index, _)| dirs.is_for_partitions(**index) && !dirs.offline.contains(*index))
+        };
         let cannot_write = self.online_dirs().any(|dir| dir.has_metadata && is_stalled(dir))
-            || (self.online_dirs().next().is_some() && self.online_dirs().all(is_stalled));
+            || (serving().next().is_some() && serving().all(|(_, dir)| is_stalled(dir)));
         self.replicas.is_isolated() || (cannot_write && self.last_in_service().is_some_and(|id| id != self.state.node))
     }
 

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 /// What the driver has found on its machine.
 pub struct Machine<D: Disk> {
+    /// The first holds the metadata log.
     pub dirs: Vec<LogDir<D>>,
     /// The entries of `log.dirs` that could not be loaded. Their partitions stay offline.
     pub unusable_dirs: Vec<PathBuf>,
@@ -22,6 +23,7 @@ pub fn assemble<D: Disk>(mut config: EngineConfig, machine: Machine<D>) -> (Engi
     let Machine { dirs, unusable_dirs, real_paths, has_spare_cores } = machine;
     config.log_dirs.is_incomplete = !unusable_dirs.is_empty();
     config.log_dirs.real_paths = real_paths.iter().map(|path| path.display().to_string()).collect();
+    config.log_dirs.metadata_only = dirs.iter().position(LogDir::is_metadata_only);
     let mut storage = StorageManager::new(dirs, unusable_dirs, real_paths, &config.settings);
     config.log_dirs.stopped_epoch = storage.stopped_broker_epoch();
     config.log_dirs.has_lost_usage = storage.has_lost_usage();
@@ -32,7 +34,7 @@ pub fn assemble<D: Disk>(mut config: EngineConfig, machine: Machine<D>) -> (Engi
         storage.guard_metadata(config.accepts_damaged_metadata);
     }
     // A write that hangs on the event loop would stop the other directories.
-    if has_spare_cores || config.settings.log_dirs.len() > 1 {
+    if has_spare_cores || config.settings.log_dirs.len() > 1 || config.log_dirs.metadata_only.is_some() {
         storage.use_writers();
     }
     storage.use_scrubber(config.seed[0]);

@@ -50,6 +50,8 @@ pub struct LogDirFacts {
     pub ids: Vec<Uuid>,
     /// The real path of each configured directory. Storage reports directories by these paths.
     pub real_paths: Vec<String>,
+    /// The index in `ids` of a `metadata.log.dir` that is not in `log.dirs`.
+    pub metadata_only: Option<usize>,
     /// They hold partitions, so the node never forms a new cluster.
     pub has_partitions: bool,
     /// Some are unusable, and their partitions stay offline.
@@ -114,6 +116,7 @@ impl EngineConfig {
             replicas.set_log_dirs(self.log_dirs.ids);
         }
         replicas.set_dir_epochs(self.log_dirs.epochs);
+        replicas.set_metadata_only_dir(self.log_dirs.metadata_only);
         replicas.set_real_paths(self.log_dirs.real_paths);
         if self.log_dirs.is_incomplete {
             replicas.mark_log_dirs_incomplete();

@@ -5,6 +5,10 @@ use crate::log::Disk;
 use crate::types::{LogId, META_LOG};
 
 impl<D: Disk> LogDir<D> {
+    pub(super) fn serves_partitions(&self) -> bool {
+        self.online && !self.is_metadata_only
+    }
+
     pub(super) fn is_responsive(&self) -> bool {
         self.online && self.health.stalled_since.is_none()
     }
@@ -13,11 +17,12 @@ impl<D: Disk> LogDir<D> {
 impl<D: Disk> StorageManager<D> {
     /// The directory with the fewest logs for its capacity. Full, stalled and cordoned ones are a last resort.
     pub(super) fn dir_for_new_log(&self, log: LogId) -> Option<usize> {
-        let online = || self.dirs.iter().enumerate().filter(|(_, dir)| dir.online);
         if log == META_LOG {
-            // Its place must not depend on which samples have arrived during startup.
-            return online().min_by_key(|(_, dir)| (dir.cordoned, dir.log_count)).map(|(index, _)| index);
+            // The driver lists the directory of the metadata log first. A cordon only applies to partitions.
+            return self.dirs.first().filter(|dir| dir.online).map(|_| 0);
         }
+
+        let online = || self.dirs.iter().enumerate().filter(|(_, dir)| dir.serves_partitions());
         let has_sizes = online().all(|(_, dir)| dir.health.space.is_some());
         let load = |dir: &LogDir<D>| {
             let Some(space) = dir.health.space.filter(|_| has_sizes) else { return dir.log_count as u128 };
@@ -58,6 +63,20 @@ mod tests {
             manager.dirs[dir].log_count += 1;
         }
         assert_eq!([0, 1, 2].map(|dir| manager.dirs[dir].log_count), [10, 30, 0]);
+    }
+
+    #[test]
+    fn a_separate_metadata_directory_is_no_last_resort_for_partitions() {
+        let mut manager = manager(&[(100, 90), (100, 10)]);
+        manager.dirs[0].is_metadata_only = true;
+        manager.dirs[1].cordoned = true;
+        assert_eq!(manager.dir_for_new_log(META_LOG), Some(0));
+        assert_eq!(manager.dir_for_new_log(LogId(1)), Some(1));
+        assert_eq!(relief_target(&manager.dirs, &manager.healing, 1, 70), None);
+
+        manager.dirs[1].online = false;
+        assert_eq!(manager.dir_for_new_log(LogId(1)), None);
+        assert!(manager.all_dirs_offline());
     }
 
     #[test]

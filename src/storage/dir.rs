@@ -31,6 +31,8 @@ pub struct LogDir<D: Disk> {
     pub(super) health: crate::health::DirHealth,
     /// New logs go elsewhere if possible.
     pub(super) cordoned: bool,
+    /// A `metadata.log.dir` outside `log.dirs`, which gets no partitions.
+    pub(super) is_metadata_only: bool,
     /// The last shutdown was clean.
     pub(super) was_clean: bool,
     /// From the clean-shutdown file that was found, and then for the next one.
@@ -158,6 +160,7 @@ impl<D: Disk> LogDir<D> {
             online: true,
             health: Default::default(),
             cordoned: false,
+            is_metadata_only: false,
             replayed,
             wal: Background::new(),
             gathering: Gathering::default(),
@@ -187,6 +190,25 @@ impl<D: Disk> LogDir<D> {
             was_clean: remove_clean_shutdown(&disk)?,
             disk,
         })
+    }
+
+    /// Keeps partitions out of this directory, which must be the node's first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_metadata_only(mut self) -> Self {
+        self.is_metadata_only = true;
+        self
+    }
+
+    #[doc(hidden)]
+    pub fn is_metadata_only(&self) -> bool {
+        self.is_metadata_only
+    }
+
+    /// Writes the `meta.properties` of a new directory now, instead of with the first flush.
+    #[doc(hidden)]
+    pub fn store_identity(&self) -> DiskResult<()> {
+        if self.in_use.meta.is_some() { self.in_use.ensure(&self.disk) } else { Ok(()) }
     }
 
     pub fn path(&self) -> &Path {

@@ -492,14 +492,14 @@ impl<D: Disk> StorageManager<D> {
             return self.scrubber.suspect_segment(cx!(self), path);
         }
         // The last directory of a standalone node stays online: its other records can still be read.
-        let may_fail = !self.is_standalone || self.dirs.iter().filter(|dir| dir.online).count() > 1;
+        let may_fail = !self.is_standalone || self.dirs.iter().filter(|dir| dir.serves_partitions()).count() > 1;
         if let Some(dir) = self.dirs.iter().position(|dir| path.starts_with(&dir.path)).filter(|_| may_fail) {
             self.disk_failed(dir, error);
         }
     }
 
     pub fn all_dirs_offline(&self) -> bool {
-        self.dirs.iter().all(|dir| !dir.online)
+        self.dirs.iter().all(|dir| !dir.serves_partitions())
     }
 
     /// The path of each configured directory, and whether it is online.

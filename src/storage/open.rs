@@ -143,7 +143,7 @@ impl<D: Disk> StorageManager<D> {
     /// The directory that holds the log; the one that the metadata names if several do. A new log goes where the
     /// metadata wants it, or else to [`StorageManager::dir_for_new_log`].
     fn choose_dir(&mut self, request: &OpenRequest) -> Option<usize> {
-        let assigned = request.dir.filter(|dir| *dir < self.dirs.len());
+        let assigned = request.dir.filter(|dir| self.dirs.get(*dir).is_some_and(|dir| !dir.is_metadata_only));
         let name = request.name.dir_name();
         let is_assigned = |dir: &usize| Some(*dir) == assigned;
         if let Some(dir) = self.candidates(request).min_by_key(|dir| !is_assigned(dir)) {

@@ -3,6 +3,7 @@
 
 use super::RealDisk;
 use super::lock::{OpenError, lock, refuse_foreign};
+use super::metadata_dir::{self, Location};
 use super::node_id;
 use super::real::METADATA_DIR_MODE;
 use kq::config::BrokerSettings;
@@ -21,7 +22,7 @@ use std::path::{Path, PathBuf};
 
 pub struct LogDirs {
     pub cluster_id: Uuid,
-    /// In the order of `log.dirs`. The first has the metadata log.
+    /// The first has the metadata log. The others are in the order of `log.dirs`.
     pub loaded: Vec<LogDir<RealDisk>>,
     /// The ID of each loaded directory (KIP-858).
     pub ids: Vec<Uuid>,
@@ -57,6 +58,26 @@ impl Placeholders {
 }
 
 impl LogDirs {
+    /// Records in the other directories which one has the metadata log. A failure is retried at the next start.
+    pub fn record_metadata_dir(&self) {
+        let holder = &self.loaded[0];
+        // The record must not name a directory ID that a crash could lose. Storage reports a failure.
+        if self.loaded.len() > 1 && holder.store_identity().is_err() {
+            return;
+        }
+
+        let location = Location {
+            directory_id: self.ids[0],
+            is_separate: holder.is_metadata_only(),
+            path: holder.path().to_owned(),
+        };
+        for dir in &self.loaded {
+            if let Err(why) = location.write(dir.path()) {
+                tracing::warn!("cannot record in {} where the metadata log is: {why}", dir.path().display());
+            }
+        }
+    }
+
     /// Denies other users access to a metadata log that an earlier release created readable for all.
     pub fn protect_metadata_log(&self) {
         for path in self.loaded.iter().map(|dir| dir.path().join(format!("{METADATA_TOPIC}-0"))) {
@@ -128,11 +149,16 @@ pub fn open_all(
     mut new_id: impl FnMut() -> Result<Uuid, String>,
 ) -> Result<LogDirs, String> {
     let (mut dirs, mut unusable) = (Vec::new(), Vec::new());
-    for path in &settings.log_dirs {
+    let paths = metadata_dir::storage_dirs(settings);
+    let is_separate = !settings.log_dirs.contains(&paths[0]);
+    if is_separate {
+        metadata_dir::check_separate(Path::new(&paths[0]), &settings.log_dirs)?;
+    }
+    for path in &paths {
         refuse_foreign(Path::new(path))?;
         refuse_private_tmp(Path::new(path))?;
     }
-    for path in settings.log_dirs.iter().map(Path::new) {
+    for path in paths.iter().map(Path::new) {
         match open_one(path) {
             Ok(dir) => dirs.push(dir),
             Err(OpenError::Unusable(reason)) => unusable.push((path.to_owned(), reason)),
@@ -142,6 +168,11 @@ pub fn open_all(
     let has_run = dirs.iter().any(|dir| dir.disk.open(META_PROPERTIES).is_ok());
     if let Some((_, reason)) = unusable.first().filter(|_| !has_run) {
         return Err(reason.clone());
+    }
+    metadata_dir::refuse_two_logs(&paths)?;
+    let may_fetch_metadata = accepts_lost_logs && kq::engine::has_peers(settings);
+    if unusable.is_empty() && !may_fetch_metadata && !metadata_dir::has_metadata_log(Path::new(&paths[0])) {
+        metadata_dir::refuse_missing(&dirs, settings)?;
     }
     check_metadata_log(&dirs, settings, has_run, unusable.first().map(|(_, reason)| reason))?;
     let metas = dirs.iter().map(read_meta).collect::<Result<Vec<_>, _>>()?;
@@ -170,6 +201,8 @@ pub fn open_all(
     let mut failure = None;
     for (dir, mut meta) in dirs.into_iter().zip(metas) {
         if let Some(meta) = meta.as_mut().filter(|meta| meta.node_id != settings.node_id) {
+            // The directory of the metadata log gets a new ID as well.
+            metadata_dir::forget_location(&dir.path)?;
             let changed = node_id::change(&dir.disk, meta, settings, new_id()?);
             changed.map_err(|error| format!("{}: {}", dir.path.display(), error.what))?;
         }
@@ -184,8 +217,7 @@ pub fn open_all(
             all.placeholders.0.push((dir.disk.clone(), stored.clone()));
         }
         let accepts_damage = accepts_lost_logs || kq::engine::has_peers(settings);
-        let has_metadata =
-            all.loaded.is_empty() && !contents.has_metadata_log || dir.disk.is_dir(&format!("{METADATA_TOPIC}-0"));
+        let has_metadata = all.loaded.is_empty();
         let loaded = LogDir::load_with(
             dir.path.clone(),
             dir.disk.clone(),
@@ -194,6 +226,7 @@ pub fn open_all(
             accepts_damage,
         );
         match loaded {
+            Ok(loaded) if has_metadata && is_separate => all.loaded.push(loaded.for_metadata_only()),
             Ok(loaded) => all.loaded.push(loaded),
             Err(error) if has_metadata || !has_run || error.kind == DiskErrorKind::Damaged => {
                 failure = Some(load_failure(&dir.path, error));
@@ -208,6 +241,12 @@ pub fn open_all(
         }
         all.ids.push(directory_id);
         all.locks.push(dir.lock);
+    }
+    if failure.is_none() && all.loaded.iter().all(LogDir::is_metadata_only) {
+        failure = all
+            .unusable
+            .first()
+            .map(|(_, why)| format!("{why}; no entry of log.dirs is usable (hint: check the disk)"));
     }
     let Some(failure) = failure else { return Ok(all) };
     all.loaded.iter().for_each(LogDir::abandon);
@@ -269,7 +308,7 @@ fn check_metadata_log(
         (Some(reason), _) => Err(format!("{reason}; the metadata log is there (hint: check the disk)")),
         (None, Some(path)) if has_run && !settings.cluster.is_cluster() => Err(format!(
             "{} holds partition logs, but no log directory holds the metadata log (hint: check that every disk is \
-             mounted and listed in log.dirs)",
+             mounted and listed in log.dirs or metadata.log.dir)",
             path.display()
         )),
         _ => Ok(()),

@@ -26,7 +26,8 @@ impl EventLoop {
 impl EffectExecutor {
     /// Exits the process if closing the logs makes no progress, until the result is dropped.
     pub(super) fn watch_closing(&self) -> Sender<()> {
-        let dirs = self.settings.log_dirs.join(" or ");
+        let paths: Vec<String> = self.storage.dir_states().map(|(path, _)| path.display().to_string()).collect();
+        let dirs = paths.join(" or ");
         disk::start_watchdog(self.storage.disks(), self.stall_timeout() * CLOSE_TIMEOUTS, move || {
             let why = format!("cannot stop cleanly: log directory {dirs} is stalled; {ADVICE}");
             tracing::error!("{why}");

@@ -1,6 +1,6 @@
 //! The recovery commands for a broker whose metadata is in ZooKeeper. See [`kq::meta::zookeeper::recovery`].
 
-use super::{import, metadata_dir, read_with, save_before_recovery};
+use super::{import, metadata_dir, node_dirs, read_with, save_before_recovery};
 use crate::disk::{self, format};
 use crate::zookeeper::BlockingSession;
 use kq::config::{BrokerSettings, ZooKeeperSettings};
@@ -34,7 +34,8 @@ pub(super) fn recover(
     from: Option<&Path>,
 ) -> Result<String, String> {
     let id = settings.node_id;
-    let Some(dir) = metadata_dir(&settings.log_dirs) else { return without_copy(settings, survivors[0]) };
+    let dirs = node_dirs(settings)?;
+    let Some(dir) = metadata_dir(&dirs) else { return without_copy(settings, survivors[0]) };
     let (disk, _lock) = disk::lock_one(dir)?;
 
     let own = read(settings)?;
@@ -84,7 +85,7 @@ pub(super) fn recover(
 }
 
 fn read(settings: &BrokerSettings) -> Result<Option<MetadataCopy>, String> {
-    read_with(&settings.log_dirs, MetadataCopy::read)
+    read_with(&node_dirs(settings)?, MetadataCopy::read)
 }
 
 fn without_copy(settings: &BrokerSettings, first: NodeId) -> Result<String, String> {
@@ -99,5 +100,5 @@ fn without_copy(settings: &BrokerSettings, first: NodeId) -> Result<String, Stri
 }
 
 fn no_copy(settings: &BrokerSettings) -> String {
-    format!("there is no copy of the metadata in {}", settings.log_dirs.join(", "))
+    format!("there is no copy of the metadata in {}", disk::storage_dirs(settings).join(", "))
 }

@@ -113,7 +113,8 @@ fn dir_reports(state: &NodeState, replicas: &ReplicaManager) -> Vec<DirReport> {
             path: health.path.clone(),
             is_stalled: health.stalled_since.is_some(),
             is_full: health.is_full,
-            is_cordoned: replicas.is_cordoned(&state.settings, &health.path),
+            is_cordoned: !replicas.dirs().is_for_partitions(*index)
+                || replicas.is_cordoned(&state.settings, &health.path),
             has_metadata: health.has_metadata,
             probe_ms: health.probe_ms,
             space: health.space,

@@ -28,6 +28,8 @@ pub struct LogDirs {
     ids: Vec<Uuid>,
     /// The real path of each entry of `log.dirs`.
     real_paths: Vec<String>,
+    /// The index of a `metadata.log.dir` that is not in `log.dirs`.
+    metadata_only: Option<usize>,
     /// The operator allows logs in missing directories to be recreated empty, and incomplete logs to be served.
     pub(super) accept_lost: bool,
     /// Some configured directories were unusable at startup.
@@ -63,10 +65,15 @@ impl LogDirs {
         !self.ids.is_empty()
     }
 
-    /// The ids of the online directories.
+    /// Whether a directory is in `log.dirs`. As in Kafka, only those are registered and shown to clients.
+    pub(crate) fn is_for_partitions(&self, index: usize) -> bool {
+        self.metadata_only != Some(index)
+    }
+
+    /// The ids of the online entries of `log.dirs`.
     pub fn online(&self) -> Vec<Uuid> {
         let online = self.ids.iter().enumerate().filter(|(index, _)| !self.offline.contains(index));
-        online.map(|(_, id)| *id).collect()
+        online.filter(|(index, _)| self.is_for_partitions(*index)).map(|(_, id)| *id).collect()
     }
 
     /// The id of a directory that has not failed.
@@ -81,7 +88,8 @@ impl LogDirs {
 
     /// The ids of the directories that have failed since startup.
     pub fn failed(&self) -> Vec<Uuid> {
-        self.offline.iter().filter_map(|index| self.ids.get(*index)).copied().collect()
+        let failed = self.offline.iter().filter(|index| self.is_for_partitions(**index));
+        failed.filter_map(|index| self.ids.get(*index)).copied().collect()
     }
 
     /// Locates the log of a replica that the metadata assigns to `directory`.
@@ -123,6 +131,10 @@ impl ReplicaManager {
     /// have its data.
     pub fn set_log_dirs(&mut self, ids: Vec<Uuid>) {
         self.dirs.ids = ids;
+    }
+
+    pub(crate) fn set_metadata_only_dir(&mut self, index: Option<usize>) {
+        self.dirs.metadata_only = index;
     }
 
     pub(crate) fn set_real_paths(&mut self, paths: Vec<String>) {

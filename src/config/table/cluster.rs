@@ -40,7 +40,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("internal.metadata.log.segment.bytes", Kind::Int, None, Rule::Any, "Metadata log segment size, for tests.").unlisted(),
     Setting::new("internal.metadata.max.batch.size.in.bytes", Kind::Int, Some("8388608"), Rule::Any, "Maximum size of a batch of metadata records.").unlisted().ignored(METADATA_LOG),
     Setting::new("leader.imbalance.check.interval.seconds", Kind::Long, Some("300"), Rule::AtLeast(1), "How often the controller checks for partitions that are not led by their preferred replica."),
-    Setting::new("metadata.log.dir", Kind::String, None, Rule::Any, "Directory of the metadata log. Defaults to the first entry of log.dirs.").ignored("the metadata log is always in the first entry of log.dirs"),
+    Setting::new("metadata.log.dir", Kind::String, None, Rule::Any, "Directory in which a new node creates its metadata log. Defaults to the first entry of log.dirs."),
     Setting::new("metadata.log.max.record.bytes.between.snapshots", Kind::Long, Some("20971520"), Rule::AtLeast(1), "Amount of new metadata records that triggers a snapshot."),
     Setting::new("metadata.log.max.snapshot.interval.ms", Kind::Long, Some("3600000"), Rule::AtLeast(0), "Maximum time between metadata snapshots.").ignored("snapshots are triggered by size only; see metadata.log.max.record.bytes.between.snapshots"),
     Setting::new("metadata.log.segment.bytes", Kind::Int, Some("1073741824"), Rule::AtLeast(8388608), "Size at which a metadata log segment is rolled.").ignored(METADATA_LOG),

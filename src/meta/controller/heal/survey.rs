@@ -143,6 +143,10 @@ impl Healer {
         let mut overused = SmallMap::new();
         for broker in cx.image().brokers().filter(|broker| broker.is_active() && disk.percent() < 100) {
             for dir in cx.report(broker.id).into_iter().flat_map(|report| &report.dirs) {
+                // A separate metadata directory has no replicas to move away.
+                if dir.is_cordoned && !directory::is_online(dir.id, &broker.log_dirs) {
+                    continue;
+                }
                 let key = (broker.id, dir.file_system);
                 let since = self.overused.get(&key).copied();
                 let limit = if since.is_some() { disk.relieved_percent() } else { disk.percent() };
