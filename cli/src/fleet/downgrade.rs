@@ -157,6 +157,12 @@ fn refusal(feature: StoredFeature, version: &str, cluster: &str) -> Failure {
             "not yet replayed",
             "would refuse to start; or run `kq cluster start` with the current release first, which replays them",
         ),
+        StoredFeature::SeparateMetadataDir => (
+            "METADATA_DIR_SEPARATE",
+            "a separate metadata.log.dir",
+            "used",
+            "would not find the metadata log; or list that directory first in data_dirs, and run `kq cluster apply`",
+        ),
         StoredFeature::TableRecords => (
             "TABLE_RECORDS_STORED",
             "mirrors, backups and delegation tokens",

@@ -18,6 +18,7 @@ pub const STORIES: &[Story] = &[
     ("recover_unreachable_hosts", 4, unreachable_hosts),
     ("recover_wiped_hosts", 3, wiped_hosts),
     ("recover_other_cluster", 3, other_cluster),
+    ("recover_metadata_disks", 3, metadata_disks),
     ("replace_dead_host", 4, replace_on_raft),
     ("soak_recover_from_broker", 3, from_broker),
     ("soak_replace_zookeeper", 4, replace_on_zookeeper),
@@ -117,6 +118,26 @@ fn wiped_hosts(stage: &mut Stage) {
     stage.kq(&["cluster", "recover", "-y"]).exits_with(3).prints("no reachable host has the metadata");
     stage.kq(&["cluster", "destroy", "--yes-name", "prod"]).exits_with(0);
     stage.kq(&[&DEPLOY[..], &["--dry-run"]].concat()).exits_with(0);
+}
+
+/// The metadata logs have their own disks, of which two are lost.
+fn metadata_disks(stage: &mut Stage) {
+    const METADATA: &str = "/var/lib/kq-metadata";
+    topology(stage);
+    stage.edit("cluster.toml", "\n[server]\n", &format!("\n[server]\n\"metadata.log.dir\" = \"{METADATA}\"\n"));
+    deploy_and_fill(stage);
+    assert!(stage.machines.iter().all(|machine| machine.path(METADATA).join("__cluster_metadata-0").is_dir()));
+
+    stage.edit("cluster.toml", METADATA, "/var/lib/elsewhere");
+    stage.run("cluster apply").exits_with(3).prints("contains the metadata log but is no longer listed");
+    stage.edit("cluster.toml", "/var/lib/elsewhere", METADATA);
+
+    (1..3).for_each(|index| wipe(stage, index, &[METADATA]));
+    stage.run("cluster recover -y").exits_with(0);
+    assert_restored(stage);
+
+    stage.run("cluster destroy --yes-name prod").exits_with(0);
+    assert!(stage.machines.iter().all(|machine| !machine.path(METADATA).exists()));
 }
 
 /// Two of three hosts are unreachable. After the recovery, one is replaced and the other returns with its old data.

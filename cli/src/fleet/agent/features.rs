@@ -30,7 +30,14 @@ impl AgentRequest for FeaturesInUse {
         let check = |&feature: &StoredFeature| {
             // A running kqd applies its write-ahead log when it stops.
             let is_harmless = feature == StoredFeature::WriteAheadLog && kqd(&self.deployment).is_some();
-            let dirs: Vec<String> = if is_harmless { Vec::new() } else { log_dirs(&self.deployment) };
+            let mut dirs: Vec<String> = if is_harmless { Vec::new() } else { log_dirs(&self.deployment) };
+            if feature == StoredFeature::SeparateMetadataDir {
+                let listed: Vec<PathBuf> = match http::settings(&self.deployment) {
+                    Ok(settings) => settings.log_dirs.iter().map(PathBuf::from).collect(),
+                    Err(_) => self.deployment.data_dirs.clone(),
+                };
+                dirs.retain(|dir| !listed.contains(&PathBuf::from(dir)));
+            }
             Some((feature, evidence(feature, &metrics, &dirs)?))
         };
         Ok(self.features.iter().filter_map(check).collect())
@@ -78,6 +85,10 @@ fn evidence(feature: StoredFeature, metrics: &str, data_dirs: &[String]) -> Opti
         StoredFeature::SecurityRecords | StoredFeature::TableRecords | StoredFeature::ReversedMirrors => {
             ("the metadata contains such entries".to_owned(), None)
         }
+        StoredFeature::SeparateMetadataDir => {
+            let holder = data_dirs.iter().find(|dir| ::kqd::internal::has_metadata_log(Path::new(dir)));
+            return holder.map(|dir| format!("the metadata log is in {dir}"));
+        }
         StoredFeature::WriteAheadLog => {
             return data_dirs
                 .iter()
@@ -85,7 +96,7 @@ fn evidence(feature: StoredFeature, metrics: &str, data_dirs: &[String]) -> Opti
                 .map(|dir| format!("{dir} was not closed cleanly"));
         }
     };
-    match metrics.lines().find_map(|line| line.strip_prefix(feature.gauge())?.strip_prefix(' ')) {
+    match metrics.lines().find_map(|line| line.strip_prefix(feature.gauge()?)?.strip_prefix(' ')) {
         Some(value) => (value != "0").then_some(reason),
         None if feature == StoredFeature::AdoptedTopics => {
             (::kqd::recovery::describe(data_dirs).ok()??.image.adopted_topics() > 0).then_some(reason)

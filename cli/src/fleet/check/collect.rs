@@ -67,8 +67,7 @@ pub fn collect(
         // A test of a directory would create it with the agent's user as its owner.
         let bucket = topology.remote_store(node).filter(|store| store.kind != StoreKind::Directory);
         let remote_store = bucket.map(|_| agent.call(&CheckStore(topology.settings(node)))).transpose()?;
-        let dirs = deployment.data_dirs.iter().chain([&deployment.log_dir]).cloned().collect();
-        let found = agent.call(&Inspect { dirs })?;
+        let found = agent.call(&Inspect { deployment: deployment.clone() })?;
         let systemd = deployment.systemd;
         let directories = agent.call(&Prepare { place: deployment, dry_run: true });
         Ok((

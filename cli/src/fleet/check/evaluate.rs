@@ -137,23 +137,23 @@ fn disks(report: &mut HostReport<'_>, seen: &HostFacts, node: &Node, cluster: Op
         let value = format!("{free} % of {} GiB", disk.total_bytes >> 30);
         let fix = Fix::Manual("free up space, or reduce log.retention".to_owned());
         report.add(Disk, &format!("free space in {path}"), verdict, value, "15 % or more", fix);
-        if !node.data_dirs.contains(&disk.path) {
+        if !disk.is_for_logs {
             continue;
         }
+        let setting = if node.data_dirs.contains(&disk.path) { "data_dirs" } else { kqd::internal::METADATA_LOG_DIR };
         let verdict = match disk.kind.as_str() {
             "ext4" | "xfs" | "btrfs" | "zfs" => Pass,
             kind if kind.starts_with("nfs") || kind == "cifs" || kind == "9p" => Fail,
             _ => Warn,
         };
-        let fix = Fix::Manual("put data_dirs on a local disk".to_owned());
+        let fix = Fix::Manual(format!("put {setting} on a local disk"));
         report.add(Disk, &format!("file system of {path}"), verdict, &disk.kind, "ext4 or xfs", fix);
         let own = disk.mount.as_os_str() != "/";
         let fix = Fix::Manual("use a dedicated data disk, so that logs cannot fill the root file system".to_owned());
         let value = disk.mount.display().to_string();
         report.add(Disk, &format!("mount point of {path}"), Warn.unless(own), value, "not /", fix);
         if disk.is_foreign {
-            let fix =
-                Fix::Manual("kqd does not take over Kafka's data: set data_dirs to an empty directory".to_owned());
+            let fix = Fix::Manual(format!("kqd does not take over Kafka's data: set {setting} to an empty directory"));
             report.add(Disk, &format!("owner of {path}"), Fail, "Apache Kafka", "kqd, or empty", fix);
         } else if let (Some(id), Some(other)) = (disk.node, &disk.cluster) {
             let well = id == node.id && cluster.is_none_or(|cluster| cluster == other);

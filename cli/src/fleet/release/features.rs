@@ -28,10 +28,12 @@ pub enum StoredFeature {
     WriteAheadLog,
     /// The limits for topics, and their protection from deletion.
     GuardRails,
+    /// A metadata log outside `log.dirs`.
+    SeparateMetadataDir,
 }
 
 impl StoredFeature {
-    const ALL: [StoredFeature; 10] = [
+    const ALL: [StoredFeature; 11] = [
         StoredFeature::Transactions,
         StoredFeature::ShareGroups,
         StoredFeature::SecurityRecords,
@@ -42,26 +44,29 @@ impl StoredFeature {
         StoredFeature::AdoptedTopics,
         StoredFeature::WriteAheadLog,
         StoredFeature::GuardRails,
+        StoredFeature::SeparateMetadataDir,
     ];
 
     /// The gauge of kqd that is not 0 once the cluster uses the feature. ApiVersions lists features even before that.
-    pub fn gauge(self) -> &'static str {
+    pub fn gauge(self) -> Option<&'static str> {
         match self {
-            StoredFeature::Transactions => "kqd_transactions_enabled",
-            StoredFeature::ShareGroups => "kqd_share_groups_enabled",
-            StoredFeature::StreamsGroups => "kqd_streams_groups_enabled",
-            StoredFeature::SecurityRecords => "kqd_security_entries",
-            StoredFeature::TableRecords => "kqd_table_rows",
-            StoredFeature::ReversedMirrors => "kqd_reversed_topics",
-            StoredFeature::ShareWaits => "kqd_share_groups_with_waits",
-            StoredFeature::AdoptedTopics => "kqd_adopted_topics",
-            StoredFeature::WriteAheadLog => "kqd_write_ahead_bytes",
-            StoredFeature::GuardRails => "kqd_guard_rails",
+            StoredFeature::Transactions => Some("kqd_transactions_enabled"),
+            StoredFeature::ShareGroups => Some("kqd_share_groups_enabled"),
+            StoredFeature::StreamsGroups => Some("kqd_streams_groups_enabled"),
+            StoredFeature::SecurityRecords => Some("kqd_security_entries"),
+            StoredFeature::TableRecords => Some("kqd_table_rows"),
+            StoredFeature::ReversedMirrors => Some("kqd_reversed_topics"),
+            StoredFeature::ShareWaits => Some("kqd_share_groups_with_waits"),
+            StoredFeature::AdoptedTopics => Some("kqd_adopted_topics"),
+            StoredFeature::WriteAheadLog => Some("kqd_write_ahead_bytes"),
+            StoredFeature::GuardRails => Some("kqd_guard_rails"),
+            StoredFeature::SeparateMetadataDir => None,
         }
     }
 
     /// A kqd that supports a feature contains its name, because it sends the name to clients or to the controller.
     fn is_supported_by(self, program: &[u8]) -> bool {
+        let has_gauge = || self.gauge().is_some_and(|gauge| contains(program, gauge));
         match self {
             StoredFeature::Transactions => contains(program, TRANSACTION.name),
             StoredFeature::ShareGroups => contains(program, SHARE.name),
@@ -69,14 +74,13 @@ impl StoredFeature {
             StoredFeature::ReversedMirrors
             | StoredFeature::ShareWaits
             | StoredFeature::WriteAheadLog
-            | StoredFeature::GuardRails => contains(program, self.gauge()),
+            | StoredFeature::GuardRails => has_gauge(),
+            StoredFeature::SeparateMetadataDir => contains(program, kqd::internal::LOCATION_FILE),
             // Release 0.4.0 added both, but had no gauge for this one.
             StoredFeature::AdoptedTopics => StoredFeature::ReversedMirrors.is_supported_by(program),
             // This name is not in a table, so the optimizer may split it into instruction operands.
-            StoredFeature::SecurityRecords => {
-                contains(program, "kq.security.records") || contains(program, self.gauge())
-            }
-            StoredFeature::TableRecords => contains(program, "kq.table.records") || contains(program, self.gauge()),
+            StoredFeature::SecurityRecords => contains(program, "kq.security.records") || has_gauge(),
+            StoredFeature::TableRecords => contains(program, "kq.table.records") || has_gauge(),
         }
     }
 }

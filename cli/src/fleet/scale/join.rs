@@ -86,7 +86,7 @@ pub(super) fn check_hosts(
             let hint = format!("{}; give --address if the hosts know each other by another name", advice(&own));
             return Err(Failure::refusal("UNREACHABLE", message).because(problem).hint(hint).on(host));
         }
-        for disk in facts.inspection.disks.iter().filter(|disk| is_new(host) && node.data_dirs.contains(&disk.path)) {
+        for disk in facts.inspection.disks.iter().filter(|disk| is_new(host) && disk.is_for_logs) {
             if let (Some(id), Some(cluster)) = (disk.node, &disk.cluster)
                 && (id != node.id || report.id.as_ref() != Some(cluster))
             {

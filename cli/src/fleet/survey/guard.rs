@@ -115,7 +115,10 @@ fn with_evidence(survey: &Survey<'_>, mut failure: Failure) -> Failure {
 
 /// Data that is gone from every host has more likely been moved or unmounted than lost.
 pub fn moved_data_hint(topology: &Topology) -> String {
-    let dirs = topology.nodes.iter().filter_map(|node| node.data_dirs.first());
+    let dirs = topology
+        .nodes
+        .iter()
+        .filter_map(|node| node.metadata_dir().or_else(|| Some(node.data_dirs.first()?.as_path())));
     let files: BTreeSet<String> = dirs.map(|dir| dir.join(META_PROPERTIES).display().to_string()).collect();
     format!("if the data was moved or is not mounted, put it where {} exists", Vec::from_iter(files).join(" or "))
 }

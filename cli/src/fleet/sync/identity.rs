@@ -5,6 +5,7 @@ use super::protect::{is_data_dir, stored_node_id};
 use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link};
 use kq::config::{Entry, excerpt, parse_toml};
+use kqd::internal::{METADATA_LOG_DIR, has_metadata_log};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
@@ -13,6 +14,7 @@ use std::path::{Path, PathBuf};
 pub struct Identity {
     node_id: Option<String>,
     log_dirs: Vec<String>,
+    metadata_dir: Option<String>,
 }
 
 /// The difference between a host's identity and a new one.
@@ -50,6 +52,7 @@ impl Identity {
         Identity {
             node_id: value("node.id").or(value("broker.id")).map(str::to_owned),
             log_dirs: dirs.filter(|dir| !dir.is_empty()).map(str::to_owned).collect(),
+            metadata_dir: value(METADATA_LOG_DIR).filter(|dir| !dir.is_empty()).map(str::to_owned),
         }
     }
 
@@ -71,6 +74,10 @@ impl Identity {
             let [from, to] = [&old, self].map(|identity| shown(Some(&identity.log_dirs.join(","))));
             changes.push(format!("log.dirs from {from} to {to}"));
         }
+        if old.metadata_dir != self.metadata_dir {
+            let [from, to] = [&old, self].map(|identity| shown(identity.metadata_dir.as_deref()));
+            changes.push(format!("{METADATA_LOG_DIR} from {from} to {to}"));
+        }
         let is_foreign =
             |dir: &&str| stored_node_id(Path::new(dir)).is_some_and(|id| Some(&id) != self.node_id.as_ref());
         let is_dropped =
@@ -84,7 +91,9 @@ impl Identity {
 
     fn dirs(&self) -> impl Iterator<Item = &str> {
         let default = kq::config::table::find("log.dir").and_then(|setting| setting.default);
-        self.log_dirs.iter().map(String::as_str).chain(default.filter(|_| self.log_dirs.is_empty()))
+        let listed = self.log_dirs.iter().map(String::as_str).chain(default.filter(|_| self.log_dirs.is_empty()));
+        let has_metadata = listed.clone().any(|dir| has_metadata_log(Path::new(dir)));
+        listed.chain(self.metadata_dir.as_deref().filter(|_| !has_metadata))
     }
 }
 

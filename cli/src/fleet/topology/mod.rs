@@ -150,10 +150,21 @@ impl Node {
         zookeeper_entry(&self.settings).is_none().then_some(self.voter_port())
     }
 
+    /// `metadata.log.dir`, as it is written.
+    pub fn metadata_dir(&self) -> Option<&Path> {
+        metadata_dir_of(&self.settings)
+    }
+
     /// Whether the node has `role`.
     pub fn is(&self, role: Role) -> bool {
         self.roles.contains(&role)
     }
+}
+
+/// The value of `metadata.log.dir` in a node's configuration.
+pub fn metadata_dir_of(entries: &[Entry]) -> Option<&Path> {
+    let dir = entries.iter().rfind(|entry| entry.key == kqd::internal::METADATA_LOG_DIR)?.value.trim();
+    (!dir.is_empty()).then(|| Path::new(dir))
 }
 
 impl Topology {
@@ -240,10 +251,14 @@ impl Topology {
 
     /// A warning if a node keeps its data where the system deletes old files.
     pub fn temporary_data_warning(&self) -> Option<String> {
-        let mut dirs = self.nodes.iter().flat_map(|node| &node.data_dirs);
-        let dir = dirs.find(|dir| dir.starts_with("/tmp") || dir.starts_with("/var/tmp"))?.display();
+        let data = self.nodes.iter().flat_map(|node| &node.data_dirs).map(|dir| (dir.as_path(), "data_dirs"));
+        let metadata =
+            self.nodes.iter().filter_map(Node::metadata_dir).map(|dir| (dir, kqd::internal::METADATA_LOG_DIR));
+        let (dir, setting) =
+            data.chain(metadata).find(|(dir, _)| dir.starts_with("/tmp") || dir.starts_with("/var/tmp"))?;
+        let dir = dir.display();
         Some(format!(
-            "the data is in {dir}, where most systems delete old files (hint: set data_dirs before the first start)"
+            "the data is in {dir}, where most systems delete old files (hint: set {setting} before the first start)"
         ))
     }
 

@@ -24,6 +24,8 @@ pub struct Disk {
     pub node: Option<i32>,
     /// Whether the directory holds the data of Apache Kafka.
     pub is_foreign: bool,
+    /// Whether kqd stores partitions or the metadata log there.
+    pub is_for_logs: bool,
 }
 
 pub fn inspect(path: PathBuf) -> Disk {
@@ -41,6 +43,7 @@ pub fn inspect(path: PathBuf) -> Disk {
         cluster: value("cluster.id").map(str::to_owned),
         node: value("node.id").and_then(|id| id.trim().parse().ok()),
         is_foreign: kqd::refuse_foreign(&path).is_err(),
+        is_for_logs: false,
         path,
     }
 }

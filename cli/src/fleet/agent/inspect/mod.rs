@@ -8,6 +8,7 @@ pub use disk::Disk;
 pub use network::{Firewall, HostNetwork, InspectNetwork};
 pub use ports::{NoConnection, ReleasePorts, TryConnect};
 
+use super::service::Deployment;
 use super::{AgentRequest, Link, daemons};
 use crate::failure::Failure;
 use rustix::process::{Resource, getrlimit};
@@ -23,8 +24,7 @@ const KERNEL: [&str; 3] = ["vm.swappiness", "fs.file-max", "net.core.somaxconn"]
 /// Request: inspect the host.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Inspect {
-    /// Directories that kqd writes to.
-    pub dirs: Vec<PathBuf>,
+    pub deployment: Deployment,
 }
 
 /// The result of [`Inspect`].
@@ -40,7 +40,7 @@ pub struct HostInspection {
     pub governor: Option<String>,
     /// Whether the clock is synchronised by NTP; `None` if unknown.
     pub clock_kept: Option<bool>,
-    /// In the order of the requested directories.
+    /// The directories that hold logs, and then that of `server.log`.
     pub disks: Vec<Disk>,
     /// Whether SELinux is enforcing.
     pub selinux: bool,
@@ -60,6 +60,9 @@ impl AgentRequest for Inspect {
         });
         let memory = fs::read_to_string("/proc/meminfo").unwrap_or_default();
         let memory = memory.lines().find_map(|line| line.strip_prefix("MemTotal:")?.split_whitespace().next());
+        let for_logs = |dir| Disk { is_for_logs: true, ..disk::inspect(dir) };
+        let mut disks: Vec<Disk> = self.deployment.storage_dirs().into_iter().map(for_logs).collect();
+        disks.push(disk::inspect(self.deployment.log_dir));
         Ok(HostInspection {
             memory_bytes: memory.and_then(|kib| kib.parse::<u64>().ok()).unwrap_or(0) << 10,
             open_files: getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX),
@@ -68,7 +71,7 @@ impl AgentRequest for Inspect {
                 .ok()
                 .map(|governor| governor.trim().to_owned()),
             clock_kept: clock_synchronized(),
-            disks: self.dirs.into_iter().map(disk::inspect).collect(),
+            disks,
             selinux: fs::read_to_string("/sys/fs/selinux/enforce").is_ok_and(|mode| mode.trim() == "1"),
             versions: running.into_iter().filter_map(|kqd| kqd.version).collect(),
         })

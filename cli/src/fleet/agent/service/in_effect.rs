@@ -109,6 +109,7 @@ mod tests {
             cluster: "prod".to_owned(),
             deploy_dir: dir.path().to_owned(),
             data_dirs: Vec::new(),
+            metadata_dir: None,
             log_dir: dir.path().to_owned(),
             user: None,
             systemd: false,

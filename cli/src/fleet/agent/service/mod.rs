@@ -58,6 +58,8 @@ pub struct Deployment {
     pub deploy_dir: PathBuf,
     /// `log.dirs`.
     pub data_dirs: Vec<PathBuf>,
+    /// `metadata.log.dir`, which a node with a metadata log in `data_dirs` does not use.
+    pub metadata_dir: Option<PathBuf>,
     /// The directory of `server.log`.
     pub log_dir: PathBuf,
     /// The user that kqd runs as. Defaults to the agent's user.
@@ -74,6 +76,7 @@ impl Deployment {
             cluster: cluster.name.clone(),
             deploy_dir: global.deploy_dir.clone(),
             data_dirs: node.data_dirs.clone(),
+            metadata_dir: node.metadata_dir().map(|dir| global.deploy_dir.join(dir)),
             log_dir: global.log_dir.clone(),
             user: global.user.clone(),
             systemd,
@@ -105,13 +108,14 @@ impl Deployment {
         self.deploy_dir.join("config/restarting")
     }
 
+    /// The directories in which kqd stores logs on this machine, beginning with that of the metadata log.
+    pub(super) fn storage_dirs(&self) -> Vec<PathBuf> {
+        ::kqd::internal::with_metadata_dir(&self.data_dirs, self.metadata_dir.as_deref())
+    }
+
     /// All directories that belong to the cluster.
     fn directories(&self) -> impl Iterator<Item = PathBuf> {
         let own = ["releases", "config"].map(|part| self.deploy_dir.join(part));
-        [self.deploy_dir.clone()]
-            .into_iter()
-            .chain(own)
-            .chain(self.data_dirs.iter().cloned())
-            .chain([self.log_dir.clone()])
+        [self.deploy_dir.clone()].into_iter().chain(own).chain(self.storage_dirs()).chain([self.log_dir.clone()])
     }
 }

@@ -39,7 +39,8 @@ fn is_deployed(path: &Path) -> bool {
 /// # Errors
 /// The directory cannot be read.
 pub fn find_foreign_entry(deployment: &Deployment, directory: &Path) -> io::Result<Option<PathBuf>> {
-    let (of_data, of_log) = (deployment.data_dirs.iter().any(|dir| dir == directory), deployment.log_dir == directory);
+    let of_data = deployment.storage_dirs().iter().any(|dir| dir == directory);
+    let of_log = deployment.log_dir == directory;
     let below = |path: &Path| deployment.directories().any(|own| own.starts_with(path));
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();

@@ -41,9 +41,11 @@ impl AgentRequest for Prepare {
     fn handle(self, _: &mut Link) -> Result<Vec<String>, Failure> {
         let Prepare { place: deployment, dry_run } = self;
         if let Some(left) = dropped_data_dir(&deployment) {
-            let message = format!("{} contains partitions but is no longer listed in cluster.toml", left.display());
+            let is_metadata = ::kqd::internal::has_metadata_log(&left) && !super::stored::has_partitions(&left);
+            let contents = if is_metadata { "the metadata log" } else { "partitions" };
+            let message = format!("{} contains {contents} but is no longer listed in cluster.toml", left.display());
             return Err(Failure { kind: Kind::Preflight, ..Failure::new("DATA", message) }.hint(
-                "kqd would start without them: list the directory again, or stop kqd (`kq cluster stop`), move its \
+                "kqd would lack that data: list the directory again, or stop kqd (`kq cluster stop`), move its \
                  contents, and run `kq cluster apply`",
             ));
         }
@@ -63,7 +65,7 @@ impl AgentRequest for Prepare {
         let (runs, configured) = (kqd(&deployment), log_dirs(&deployment));
         let in_use = |path: &Path| {
             let is_next =
-                deployment.data_dirs.iter().any(|dir| dir == path) && !configured.iter().any(|dir| dir == path);
+                deployment.storage_dirs().iter().any(|dir| dir == path) && !configured.iter().any(|dir| dir == path);
             runs.is_some_and(|pid| !is_next || is_locked_by(path, pid))
         };
         let is_anothers = |path: &Path| {
@@ -110,16 +112,19 @@ fn is_locked_by(dir: &Path, pid: Pid) -> bool {
     owner.trim().parse() == Ok(pid.as_raw_nonzero().get())
 }
 
-/// The data directories in the deployed configuration.
+/// The data directories in the deployed configuration, beginning with that of the metadata log.
 pub(super) fn log_dirs(deployment: &Deployment) -> Vec<PathBuf> {
     let entries = kq_connect::input::read_properties(&deployment.config()).unwrap_or_default();
     let dirs = entries.iter().rfind(|entry| entry.key == "log.dirs");
-    dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect()
+    let dirs: Vec<PathBuf> =
+        dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect();
+    let metadata_dir = crate::fleet::topology::metadata_dir_of(&entries).map(|dir| deployment.deploy_dir.join(dir));
+    ::kqd::internal::with_metadata_dir(&dirs, metadata_dir.as_deref())
 }
 
 /// Finds a data directory that contains partitions and is in the deployed configuration but not in the new one.
 fn dropped_data_dir(deployment: &Deployment) -> Option<PathBuf> {
-    let dropped = log_dirs(deployment).into_iter().filter(|dir| !deployment.data_dirs.contains(dir));
+    let dropped = log_dirs(deployment).into_iter().filter(|dir| !deployment.storage_dirs().contains(dir));
     // Nothing can be moved off a failed disk.
     let mut dropped = dropped.filter(|dir| is_usable(dir));
     let is_log = |entry: fs::DirEntry| entry.file_name().to_str().is_some_and(|name| parse_dir_name(name).is_some());
@@ -256,7 +261,7 @@ impl AgentRequest for FixOwnership {
             let device = |path: &Path| fs::metadata(path).map(|meta| meta.dev()).ok();
             let real = fs::canonicalize(dir).unwrap_or_else(|_| dir.clone());
             let is_mounted = real.parent().is_some_and(|parent| device(parent) != device(&real));
-            !deployment.data_dirs.contains(dir) || dir.join(META_PROPERTIES).exists() || is_mounted
+            !deployment.storage_dirs().contains(dir) || dir.join(META_PROPERTIES).exists() || is_mounted
         };
         let settle = |path: &Path| {
             if path.is_dir() {

@@ -86,7 +86,7 @@ impl AgentRequest for SetAside {
         }
         let is_foreign = |dir: &&PathBuf| identity(dir).is_some_and(|own| own.cluster_id != self.cluster_id);
         let mut moved = Vec::new();
-        for dir in self.deployment.data_dirs.iter().filter(is_foreign) {
+        for dir in self.deployment.storage_dirs().iter().filter(is_foreign) {
             let aside = dir.join(format!("other-cluster.{}", now_ms()));
             move_data(dir, &aside).map_err(|error| {
                 Failure::new("DATA", format!("cannot move the data in {} to {}", dir.display(), aside.display()))

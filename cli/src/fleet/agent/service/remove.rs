@@ -41,7 +41,8 @@ impl AgentRequest for Remove {
         if kqd(&deployment).is_some() || supervisor_pid(&deployment).is_some() {
             return Err(Failure::new("RUNNING", "kqd is still running").hint("run `kq cluster stop` first"));
         }
-        for dir in deployment.data_dirs.iter().filter(|_| !keep_data) {
+        let dirs = deployment.storage_dirs();
+        for dir in dirs.iter().filter(|_| !keep_data) {
             if is_in_use(dir) {
                 let message = format!("data directory {} is in use by another kqd", dir.display());
                 return Err(
@@ -61,7 +62,7 @@ impl AgentRequest for Remove {
             remove(&deployment.deploy_dir.join(part))?;
         }
         left.extend(kept.then(|| releases.display().to_string()));
-        for dir in &deployment.data_dirs {
+        for dir in &dirs {
             // A mistake in the topology must not delete unrelated files, or the data of Apache Kafka.
             let identity = dir.join(META_PROPERTIES);
             if !keep_data && identity.exists() && kqd::refuse_foreign(dir).is_ok() {
@@ -76,7 +77,7 @@ impl AgentRequest for Remove {
             false => empty(&deployment.log_dir, is_log)?,
         }
         // Directories are only removed if they are empty.
-        for dir in deployment.data_dirs.iter().chain([&deployment.log_dir, &deployment.deploy_dir]) {
+        for dir in dirs.iter().chain([&deployment.log_dir, &deployment.deploy_dir]) {
             let _ = fs::remove_dir(dir);
         }
         Ok(left)

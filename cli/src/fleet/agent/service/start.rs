@@ -94,7 +94,7 @@ fn require_prepared(deployment: &Deployment) -> Result<(), Failure> {
     let configured = prepare::log_dirs(deployment);
     let has_data = |dir: &PathBuf| dir.join(META_PROPERTIES).exists();
     // Without its data, kqd would start as an empty node, and a majority of them as a new cluster.
-    let moved = deployment.data_dirs.iter().find(|dir| !configured.contains(dir) && has_data(dir));
+    let moved = deployment.storage_dirs().into_iter().find(|dir| !configured.contains(dir) && has_data(dir));
     let (message, command) = if let Some(dir) = moved.filter(|_| !configured.iter().all(has_data)) {
         (format!("the data is in {}, which the host's configuration does not list yet", dir.display()), "apply")
     } else if let Err(error) = prepare::other_user(deployment) {

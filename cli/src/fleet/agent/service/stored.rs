@@ -77,9 +77,11 @@ impl AgentRequest for InspectData {
             (summary, _) => summary,
         };
         let identities: Vec<MetaProperties> = dirs.iter().filter_map(|dir| identity(dir)).collect();
+        let has_lost_metadata = dirs.iter().any(|dir| dir.join(kqd::internal::LOCATION_FILE).exists())
+            && !dirs.iter().any(|dir| kqd::internal::has_metadata_log(dir));
         let cluster_id = match &summary {
             Ok(Some(summary)) => Some(summary.cluster_id.to_text()),
-            Ok(None) if !dirs.iter().any(|dir| has_partitions(dir)) => None,
+            Ok(None) if !has_lost_metadata && !dirs.iter().any(|dir| has_partitions(dir)) => None,
             _ => identities.first().map(|identity| identity.cluster_id.clone()),
         };
         let metadata = summary.map(|summary| {
@@ -190,11 +192,10 @@ pub(super) fn has_partitions(dir: &Path) -> bool {
 /// of the topology and `kq cluster apply`, and the data may be in either.
 fn data_dirs(deployment: &Deployment) -> Vec<PathBuf> {
     let mut dirs = super::prepare::log_dirs(deployment);
+    let wanted = deployment.storage_dirs();
     // The edit may give up a failed disk, or a directory of Apache Kafka.
-    dirs.retain(|dir| {
-        deployment.data_dirs.contains(dir) || (super::prepare::is_usable(dir) && kqd::refuse_foreign(dir).is_ok())
-    });
-    let added: Vec<PathBuf> = deployment.data_dirs.iter().filter(|dir| !dirs.contains(dir)).cloned().collect();
+    dirs.retain(|dir| wanted.contains(dir) || (super::prepare::is_usable(dir) && kqd::refuse_foreign(dir).is_ok()));
+    let added: Vec<PathBuf> = wanted.into_iter().filter(|dir| !dirs.contains(dir)).collect();
     [dirs, added].concat()
 }
 

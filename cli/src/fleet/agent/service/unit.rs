@@ -33,7 +33,8 @@ fn text(deployment: &Deployment, version: u32) -> String {
     let user = deployment.user.as_ref().map(|user| format!("User={user}\n")).unwrap_or_default();
     // kqd runs without a failed data directory, except the first, which holds the metadata. For the others the unit only
     // waits until their mounts have succeeded or failed, and a leading `-` lets their paths be missing.
-    let (first, others) = deployment.data_dirs.split_at(deployment.data_dirs.len().min(1));
+    let dirs = deployment.storage_dirs();
+    let (first, others) = dirs.split_at(dirs.len().min(1));
     let required: Vec<String> = first.iter().chain([&deployment.log_dir]).map(|path| quote_path(path)).collect();
     let optional = others.iter().map(|dir| quote_path(Path::new(&format!("-{}", dir.display()))));
     let written: Vec<String> = required.iter().cloned().chain(optional).collect();
@@ -318,6 +319,7 @@ mod tests {
             cluster: "prod".into(),
             deploy_dir,
             data_dirs: vec!["/var/lib/kq".into(), "/data 2/100%".into()],
+            metadata_dir: None,
             log_dir: "/var/log/kq".into(),
             user: Some("root".into()),
             systemd: true,
