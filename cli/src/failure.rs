@@ -188,6 +188,14 @@ impl Failure {
     }
 }
 
+/// For context that a user with rights to only some topics can do without. Nothing may be removed on this basis.
+pub fn unless_denied<T: Default>(result: Result<T, Failure>) -> Result<T, Failure> {
+    match result {
+        Err(failure) if failure.code == ErrorCode::ClusterAuthorizationFailed.name() => Ok(T::default()),
+        result => result,
+    }
+}
+
 /// A JSON error with its position. Serde quotes the offending text in full, however long it is.
 pub fn json_error(error: &serde_json::Error) -> String {
     let position = format!(" at line {} column {}", error.line(), error.column());

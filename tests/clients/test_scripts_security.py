@@ -71,12 +71,17 @@ def kq(server, *args):
     return [str(BIN / "kq"), *args, "-b", server.bootstrap]
 
 
-def can_log_in(server, tmp_path, user, password):
-    """Whether the Java client is accepted, so that both sides of the check are not kq's."""
+def login_config(tmp_path, user, password):
     config = tmp_path / "client.properties"
     config.write_text("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config="
                       "org.apache.kafka.common.security.scram.ScramLoginModule required "
                       f'username="{user}" password="{password}";\n')
+    return config
+
+
+def can_log_in(server, tmp_path, user, password):
+    """Whether the Java client is accepted, so that both sides of the check are not kq's."""
+    config = login_config(tmp_path, user, password)
     return kafka_tool("topics", "--bootstrap-server", server.scram, "--command-config", config, "--list").returncode == 0
 
 
@@ -207,3 +212,17 @@ def test_a_formatted_user_is_created_once(server, tmp_path):
     subprocess.run(kq(server, "user", "delete", "first", "-y"), capture_output=True, check=True)
     assert server.stop() == 0
     assert not can_log_in(server.start(), tmp_path, "first", "first-secret")
+
+
+def test_rights_to_a_topic_are_enough_to_describe_it(server, tmp_path):
+    admin = ["--bootstrap-server", server.bootstrap, "--topic", "team"]
+    user = ["--bootstrap-server", server.scram, "--command-config", login_config(tmp_path, "first", "first-secret")]
+    assert drop_in("topics", *admin, "--create").returncode == 0
+    # Kafka's tool also needs the right to read the topic's settings.
+    for operation, code in [("Describe", 1), ("DescribeConfigs", 0)]:
+        assert drop_in("acls", *admin, "--add", "--allow-principal", "User:first", "--operation", operation).returncode == 0
+        theirs, ours = (run("topics", *user, "--describe", "--topic", "team") for run in (kafka_tool, drop_in))
+        assert (theirs.returncode, ours.returncode) == (code, code), ours.stderr
+        done = subprocess.run([BIN / "kq", "topic", "describe", "team", *user], capture_output=True, text=True, check=False)
+        assert (done.returncode, done.stderr) == (0, "") and "team" in done.stdout
+    assert ours.stdout == theirs.stdout

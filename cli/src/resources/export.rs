@@ -8,7 +8,7 @@ use crate::client::Kafka;
 use crate::client::acls::explain::Policy;
 use crate::client::acls::grant::{lower_case, parse_host};
 use crate::client::registry::{Registry, readable};
-use crate::failure::Failure;
+use crate::failure::{Failure, unless_denied};
 use crate::pattern::Regex;
 use crate::report::{Reporter, is_unprintable};
 use kq::error::ErrorCode;
@@ -73,7 +73,7 @@ fn topics(reporter: &dyn Reporter, kafka: &mut Kafka, is_selected: &dyn Fn(&str)
     if kafka.topic(PROBE).is_err_and(|failure| failure.code == ErrorCode::TopicAuthorizationFailed.name()) {
         reporter.warn("the export has only the topics that this user may describe");
     }
-    let registry_topic = snapshot::unless_denied(snapshot::broker_setting(kafka, "schema.registry.topic"))?;
+    let registry_topic = unless_denied(snapshot::broker_setting(kafka, "schema.registry.topic"))?;
     let registry_topic = registry_topic.as_deref().unwrap_or("_schemas");
     let mut text = String::new();
     for (name, topic) in snapshot::topics(kafka, |name| name != registry_topic && is_selected(name))? {

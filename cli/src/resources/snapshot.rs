@@ -10,7 +10,7 @@ use crate::client::offsets::{LATEST, select_partitions};
 use crate::client::quotas::{self, Matching};
 use crate::client::throttle::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 use crate::client::{Kafka, To};
-use crate::failure::Failure;
+use crate::failure::{Failure, unless_denied};
 use kq::api::list_config_resources::ListConfigResources;
 use kq::config::security::Mechanism;
 use kq::error::ErrorCode;
@@ -249,12 +249,4 @@ pub fn default_retention_ms(kafka: &mut Kafka) -> Option<i64> {
     let all: Vec<i64> = described.into_iter().map(|settings| of_broker(settings.ok()?)).collect::<Option<_>>()?;
     // As an unsigned number, -1 is the longest.
     all.into_iter().min_by_key(|ms| ms.cast_unsigned())
-}
-
-/// For context that a team with rights on only its own topics can do without. Nothing is pruned on this basis.
-pub fn unless_denied<T: Default>(result: Result<T, Failure>) -> Result<T, Failure> {
-    match result {
-        Err(failure) if failure.code == ErrorCode::ClusterAuthorizationFailed.name() => Ok(T::default()),
-        result => result,
-    }
 }

@@ -12,7 +12,7 @@ use crate::client::topic_admin::describe::{
 };
 use crate::cmd::client::warn_if_incomplete;
 use crate::cmd::{Ctx, quorum};
-use crate::failure::Failure;
+use crate::failure::{Failure, unless_denied};
 use crate::output::{Column, Format, Ui, printable_field, section};
 use clap::ValueEnum;
 use serde_json::json;
@@ -196,7 +196,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
         eligible = kafka.eligible(&names)?;
         if quorum::check_leader(ui, kafka) {
-            moves = kafka.moves_if_supported()?;
+            moves = unless_denied(kafka.moves_if_supported())?;
         }
     }
     let mut lines = partition_rows(&described, &eligible, &moves);

@@ -5,11 +5,10 @@ use crate::client::placement::{Assignments, Storage};
 use crate::client::reassignment::{self, format_partitions};
 use crate::client::topic_admin::reassign::{Throttle, origins, start};
 use crate::client::{Kafka, throttle};
-use crate::failure::Failure;
+use crate::failure::{Failure, unless_denied};
 use crate::report::Reporter;
 use crate::resources::change::Step;
 use crate::resources::plan::Plan;
-use crate::resources::snapshot::unless_denied;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub fn resize(reporter: &dyn Reporter, kafka: &mut Kafka, plan: &Plan, rate: Option<u64>) -> Result<(), Failure> {

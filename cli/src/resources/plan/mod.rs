@@ -18,7 +18,7 @@ pub use owners::parse_owner;
 use super::change::{Action, Change, Field, Phase, Step};
 use super::declared::{Declared, Location};
 use super::{Kind, Target, snapshot};
-use crate::failure::Failure;
+use crate::failure::{Failure, unless_denied};
 use crate::pattern::Regex;
 use kq::config::excerpt;
 use kq::security::quota_config::QuotaEntity;
@@ -94,7 +94,7 @@ pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Resu
     }
     let mut plan = Plan { owners: owners::Owners::read(kafka, declared, options)?, ..Plan::default() };
     let mirrors = snapshot::mirrors(kafka);
-    let mirrors = if options.prune.is_some() { mirrors } else { snapshot::unless_denied(mirrors) }?;
+    let mirrors = if options.prune.is_some() { mirrors } else { unless_denied(mirrors) }?;
     let options = &mirrors::limit_pruning(&mirrors, options, &mut plan);
     let covers = |kind| options.kinds.contains(&kind) && (declared.has(kind) || options.prunes_kind(kind));
     if covers(Kind::Topic) {

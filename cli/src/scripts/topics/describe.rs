@@ -5,7 +5,7 @@ use crate::client::configs::{Bootstrap, Documented, Entity, Setting, Source};
 use crate::client::eligible::Eligible;
 use crate::client::moves::{Reassignment, is_under_replicated};
 use crate::client::{Kafka, To};
-use crate::failure::Failure;
+use crate::failure::{Failure, unless_denied};
 use crate::output::Ui;
 use crate::scripts::admin::{self, print_fields};
 use crate::scripts::configs::name_and_value;
@@ -28,7 +28,7 @@ pub(super) fn run(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(
     let entities: Vec<Entity> = names(&topics).into_iter().map(Entity::Topic).collect();
     let configs = kafka.describe_configs_at(To::Any, &entities, Documented::No)?;
     let configs = configs.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let reassignments = kafka.moves()?;
+    let reassignments = unless_denied(kafka.moves_if_supported())?;
     let has_partition_filter = options.under_replicated_partitions
         || options.unavailable_partitions
         || options.under_min_isr_partitions
