@@ -5,7 +5,7 @@ use crate::environment::Variables;
 use crate::input;
 use clap::Parser;
 use kq::config::table::{self, KnownName};
-use kq::config::{BrokerSettings, ConfigError, Entry, excerpt, jaas, load, parse_toml, provider};
+use kq::config::{BrokerSettings, ConfigError, Entry, excerpt, jaas, load, parse_toml, provider, roles};
 use kq::meta::NewTopic;
 use kq::types::{NodeId, Uuid};
 use std::ffi::OsString;
@@ -172,6 +172,7 @@ pub fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
         entries.push(Entry { line: 0, key: key.clone(), value: value.clone() });
     }
     let mut errors = provider::resolve(&mut entries, &input::Process, load::is_used);
+    roles::advertise_hostname(&mut entries, &rustix::system::uname().nodename().to_string_lossy());
     let jaas_problem = jaas::load_file(&mut entries, &input::Process, &options.working_dir).err();
     // Kafka ignores unknown keys in properties files and variables. TOML and overrides are written for kqd, so unknown
     // keys there are errors.

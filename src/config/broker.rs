@@ -363,6 +363,13 @@ fn placeholder_topic_settings() -> TopicSettings {
     DEFAULTS.clone()
 }
 
+/// Parses only the listeners of a file's values.
+pub(super) fn addresses_of(values: &Values) -> Result<Addresses, ConfigError> {
+    let none = Values::default();
+    let reader = Reader { layers: [&none, &none, values] };
+    reader.addresses()
+}
+
 /// Reads typed values through the layers.
 struct Reader<'a> {
     layers: [&'a Values; 3],

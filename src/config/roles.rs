@@ -1,12 +1,16 @@
 //! `process.roles` and the requirements of each role. A controller needs a controller listener, a broker needs client
 //! listeners, and both need to locate the quorum.
 
+use super::broker::addresses_of;
 use super::cluster::{Addresses, ClusterSettings};
 use super::error::ConfigError;
 use super::listener::{Listener, is_loopback, split_host_port};
+use super::parse::Entry;
 use super::setting::list;
+use super::values::Values;
 use std::net::IpAddr;
 
+const ADVERTISED: &str = "advertised.listeners";
 const ROLES: &str = "process.roles";
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
@@ -42,9 +46,7 @@ pub(super) fn bootstrap_servers(text: &str) -> Result<Vec<(String, u16)>, Config
 /// The controller address of a node that is not listed as a voter: its advertised address, or else its bound address. A
 /// loopback bootstrap server with the same port is taken to be this node.
 pub(super) fn own_address(addresses: &Addresses, servers: &[(String, u16)]) -> Option<(String, u16)> {
-    let listener = addresses.controllers.first()?;
-    let advertised =
-        addresses.advertised_controllers.iter().find(|advertised| advertised.name == listener.name).unwrap_or(listener);
+    let advertised = advertised_controller(addresses)?;
     let is_local = |(host, port): &&(String, u16)| *port == advertised.port && is_loopback(host);
     if let Some(server) = servers.iter().find(is_local) {
         return Some(server.clone());
@@ -52,6 +54,49 @@ pub(super) fn own_address(addresses: &Addresses, servers: &[(String, u16)]) -> O
     let is_wildcard =
         advertised.host.is_empty() || advertised.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
     (!is_wildcard && advertised.port != 0).then(|| (advertised.host.clone(), advertised.port))
+}
+
+/// The first controller listener, as it is advertised.
+fn advertised_controller(addresses: &Addresses) -> Option<&Listener> {
+    let listener = addresses.controllers.first()?;
+    let advertised = addresses.advertised_controllers.iter().find(|advertised| advertised.name == listener.name);
+    Some(advertised.unwrap_or(listener))
+}
+
+/// Adds the controller listener to `advertised.listeners` under the machine's hostname, if no setting gives this
+/// controller an address. Kafka has the same default. Invalid entries are left for the check of the configuration.
+#[doc(hidden)]
+pub fn advertise_hostname(entries: &mut Vec<Entry>, hostname: &str) {
+    let mut values = Values::default();
+    for entry in entries.iter() {
+        values.insert(entry.key.as_str(), entry.value.trim());
+    }
+    let Some(listener) = controller_without_host(&values) else { return };
+
+    let prefix = format!("{}://", listener.name);
+    let url = Listener { host: hostname.to_owned(), ..listener }.url();
+    let mut urls: Vec<&str> = list(values.get(ADVERTISED).unwrap_or_default()).collect();
+    urls.retain(|other| !other.is_empty() && !other.to_ascii_uppercase().starts_with(&prefix));
+    urls.push(&url);
+    let value = urls.join(",");
+
+    if let Some(entry) = entries.iter_mut().rfind(|entry| entry.key == ADVERTISED) {
+        entry.value = value;
+        return;
+    }
+    let line = entries.iter().rfind(|entry| entry.key == "listeners").map_or(0, |entry| entry.line);
+    entries.push(Entry { line, key: ADVERTISED.to_owned(), value });
+}
+
+/// The controller listener, if the node must tell the bootstrap servers its address and does not know its host.
+fn controller_without_host(values: &Values) -> Option<Listener> {
+    let servers = bootstrap_servers(values.get(SERVERS)?).ok()?;
+    let has_voters = values.get(VOTERS).is_some_and(|voters| !voters.is_empty());
+    let addresses = addresses_of(values).ok()?;
+    if servers.is_empty() || has_voters || own_address(&addresses, &servers).is_some() {
+        return None;
+    }
+    advertised_controller(&addresses).cloned()
 }
 
 impl ClusterSettings {

@@ -10,8 +10,10 @@ pub fn warn_if_loopback(settings: &BrokerSettings, endpoints: &[Endpoint]) {
     let bound = settings.listeners.iter().chain(&settings.cluster.controller_listeners).map(|listener| &listener.host);
     // A single broker that listens on all interfaces works under any address of its name.
     let advertised = endpoints.iter().map(|endpoint| &endpoint.host).filter(|_| settings.cluster.is_cluster());
+    let controller = settings.cluster.controller_address.iter().map(|(host, _)| host);
     let is_hostname = |name: &&String| !name.is_empty() && *name != "localhost" && name.parse::<IpAddr>().is_err();
-    let names: std::collections::BTreeSet<String> = bound.chain(advertised).filter(is_hostname).cloned().collect();
+    let names: std::collections::BTreeSet<String> =
+        bound.chain(advertised).chain(controller).filter(is_hostname).cloned().collect();
     if !names.is_empty() {
         let _ = std::thread::Builder::new().spawn(move || names.iter().for_each(|name| check(name)));
     }

@@ -54,3 +54,28 @@ fn a_sole_bootstrap_server_creates_a_cluster() {
     let why = node("kq4:9093", ":9093").expect_err("no controller address");
     assert!(why.contains("write CONTROLLER://HOST:9093"), "{why}");
 }
+
+#[test]
+fn a_controller_without_a_host_advertises_the_hostname() {
+    for (more, host, port) in [
+        ("", "machine", 9093),
+        ("listeners=CONTROLLER://0.0.0.0:9093", "machine", 9093),
+        ("advertised.listeners=controller://:19093", "machine", 19093),
+        ("advertised.listeners=CONTROLLER://kq1:9093", "kq1", 9093),
+        ("listeners=CONTROLLER://kq1:9093", "kq1", 9093),
+        ("controller.quorum.bootstrap.servers=localhost:9093", "localhost", 9093),
+        (VOTERS, "kq1", 9093),
+    ] {
+        let settings = load_on_machine(&format!("process.roles=controller\nlisteners=CONTROLLER://:9093\n{more}"));
+        assert_eq!(settings.cluster.controller_address, Some((host.to_owned(), port)), "{more}");
+    }
+
+    let combined = load_on_machine("listeners=PLAINTEXT://:1,CONTROLLER://:2\nadvertised.listeners=PLAINTEXT://a:1");
+    assert_eq!(combined.value("advertised.listeners"), Some("PLAINTEXT://a:1,CONTROLLER://machine:2"));
+}
+
+fn load_on_machine(text: &str) -> BrokerSettings {
+    let mut entries = parse_properties(&format!("node.id=1\n{SERVERS}=kq1:9093,kq2:9093\n{text}")).expect("properties");
+    super::advertise_hostname(&mut entries, "machine");
+    BrokerSettings::load(&entries).expect(text).0
+}
