@@ -21,8 +21,9 @@ ln -s /opt/kafka opt/bitnami/kafka
 ln -s /opt/kafka/bin/{kq,kqd} usr/bin
 for name in acls broker-api-versions configs console-consumer console-producer consumer-groups consumer-perf-test \
   delegation-tokens delete-records dump-log get-offsets leader-election log-dirs metadata-quorum producer-perf-test \
-  reassign-partitions server-start server-stop storage topics; do
-  for path in "opt/kafka/bin/kafka-$name.sh" "usr/bin/kafka-$name"{,.sh}; do ln -s /opt/kafka/bin/kq "$path"; done
+  reassign-partitions run-class server-start server-stop storage topics; do
+  install -m 755 "$here"/../release/kafka-script.sh "opt/kafka/bin/kafka-$name.sh"
+  for path in "usr/bin/kafka-$name"{,.sh}; do ln -s "/opt/kafka/bin/kafka-$name.sh" "$path"; done
 done
 
 # A new named volume takes the owner of the directory that it covers. Group 0 is for a container with another user ID.

@@ -141,6 +141,16 @@ pub fn rejoin_quorum<D: Disk>(disk: &D, node: RecoveringNode, voter: NodeId) -> 
     restart_with(disk, &local_log::name(), local_log::config(None), &raft_log, node.now)
 }
 
+/// Creates the metadata log of a new cluster, with `node` as its only voter. `disk` must have no metadata log.
+///
+/// # Errors
+/// Any disk error.
+#[doc(hidden)]
+pub fn create_quorum<D: Disk>(disk: &D, node: NodeId, now: Millis, seed: u64) -> DiskResult<()> {
+    let raft_log = StoredRaftLog::founding(now, node, seed);
+    restart_with(disk, &local_log::name(), local_log::config(None), &raft_log, now)
+}
+
 /// The snapshot of `image` after a recovery.
 pub(super) fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis) -> Vec<MetadataRecord> {
     let elapsed_ms = now.saturating_sub(CLOCK_ORIGIN_MS).max(0);

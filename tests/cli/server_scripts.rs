@@ -85,7 +85,8 @@ fn a_detached_broker_is_stopped_only_by_its_own_installation() {
     assert_eq!(other.run(STOP, &[], 1).0, NOTHING_TO_STOP);
     assert_eq!(own.run(STOP, &["--node-id=4"], 1).0, NOTHING_TO_STOP);
     assert_eq!(own.run(STOP, &["--process-role=controller"], 1).0, NOTHING_TO_STOP);
-    own.run(STOP, &["--node-id=3"], 0);
+    assert!(own.run(STOP, &["stop", "--nodeid=4"], 1).1.contains("not a recognized option"));
+    own.run(STOP, &["-daemon", CONFIG, "--node-id=3"], 0);
     assert!(own.read("logs/server.log").contains("stopped cleanly"), "{}", own.read("logs/server.log"));
     assert_eq!(own.run(STOP, &[], 1).0, NOTHING_TO_STOP);
     // The data directory now holds server.log and kafkaServer.out.
@@ -99,7 +100,7 @@ fn in_the_foreground_the_script_becomes_the_broker() {
     let mut command = installation.command(START, &[CONFIG, "--override", "broker.id=5", "--ready", "--quiet"]);
     let mut broker = command.env("LOG_DIR", "elsewhere").stdout(Stdio::piped()).spawn().unwrap();
     let line = BufReader::new(broker.stdout.take().unwrap()).lines().next();
-    installation.run(STOP, &[], 0);
+    installation.run(STOP, &["stop"], 0);
     assert!(broker.wait().unwrap().success());
     assert!(line.unwrap().unwrap().starts_with("READY "));
     let log = installation.read("elsewhere/server.log");

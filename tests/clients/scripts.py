@@ -15,6 +15,7 @@ from jvm import Jvm
 from broker import BIN
 
 TIMEOUT_SECONDS = 120
+SCRIPT = pathlib.Path(__file__).parents[2] / "config/release/kafka-script.sh"
 MAIN_CLASSES = {
     "kafka-acls.sh": "org.apache.kafka.tools.AclCommand",
     "kafka-broker-api-versions.sh": "org.apache.kafka.tools.BrokerApiVersionsCommand",
@@ -50,6 +51,9 @@ def _directory():
     directory = pathlib.Path(tempfile.mkdtemp(prefix="kq-scripts-"))
     atexit.register(shutil.rmtree, directory)
     (directory / "bin").mkdir()
+    (directory / "bin/kq").symlink_to((BIN / "kq").resolve())
+    for name in [*MAIN_CLASSES, "kafka-run-class.sh"]:
+        shutil.copy(SCRIPT, directory / "bin" / name)
     return directory
 
 
@@ -69,11 +73,8 @@ def close_shared_jvm():
 
 
 def script_path(name):
-    """A link to kq with the script's name, for tests that manage the process themselves."""
-    link = _directory() / "bin" / _file_name(name)
-    if not link.is_symlink():
-        link.symlink_to((BIN / "kq").resolve())
-    return link
+    """The script as a release has it, for tests that manage the process themselves."""
+    return _directory() / "bin" / _file_name(name)
 
 
 def drop_in(name, *args, input=None):

@@ -21,6 +21,8 @@ def test_without_variables_it_serves_on_9092_and_stops_cleanly(engine):
     assert broker.execute(*engine.image.healthcheck) == "ready\n"
     for script in ["/opt/kafka/bin/kafka-topics.sh", "/opt/bitnami/kafka/bin/kafka-topics.sh", "kafka-topics"]:
         assert "orders" in broker.execute(script, "--bootstrap-server", "localhost:9092", "--list")
+    run_class = ["sh", "/usr/bin/kafka-run-class", "kafka.tools.GetOffsetShell"]
+    assert "orders:0:" in broker.execute(*run_class, "--broker-list", "localhost:9092")
     assert broker.stop() == 0
     assert "pid 1\n" in broker.log() and "stopped cleanly" in broker.log() and " WARN " not in broker.log()
     data = broker.volumes["/var/lib/kafka/data"]

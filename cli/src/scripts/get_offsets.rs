@@ -48,6 +48,12 @@ struct Options {
     /// Leave out internal topics
     #[arg(long)]
     exclude_internal_topics: bool,
+    /// Has no effect, as in Kafka 2
+    #[arg(long = "offsets", hide = true)]
+    _offsets: Option<u32>,
+    /// Has no effect, as in Kafka 2
+    #[arg(long = "max-wait-ms", hide = true)]
+    _max_wait_ms: Option<u32>,
     #[arg(hide = true)]
     stray: Vec<String>,
 }

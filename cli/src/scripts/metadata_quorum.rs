@@ -1,9 +1,9 @@
 //! `kafka-metadata-quorum.sh`: describes the metadata quorum, and adds and removes voters.
 
 use super::admin::{self, print, print_fields};
+use super::node_config;
 use super::options::{self, ClusterOptions, ControllerOptions};
 use super::partition_lists::join;
-use super::storage;
 use crate::client::configs::Bootstrap;
 use crate::client::profile::Profiles;
 use crate::client::quorum::{self, Member, OBSERVER, Summary};
@@ -236,7 +236,7 @@ fn add(ui: &mut Ui, mut cluster: ClusterOptions, bootstrap: Bootstrap, dry_run: 
 
 /// Reads a controller's identity from its configuration file and its metadata directory.
 fn read_candidate(config: &Path) -> Result<Candidate, String> {
-    let settings = storage::load(config)?;
+    let settings = node_config::load(config)?;
     let cluster = &settings.cluster;
     let (Some(listener), Some((host, port))) = (cluster.controller_listeners.first(), &cluster.controller_address)
     else {

@@ -1,5 +1,5 @@
-//! Drop-in replacements for Apache Kafka's shell scripts. Each is a link to `kq`, which dispatches on the name that it
-//! was started under. Other scripts parse their output, so flags, stdout and exit codes are those of Kafka 4.4.
+//! Drop-in replacements for Apache Kafka's shell scripts. Each runs as `kq --script NAME`, or as a link to `kq` with
+//! that name. Other scripts parse their output, so flags, stdout and exit codes are those of Kafka 4.4.
 
 mod acls;
 mod add_scram;
@@ -21,10 +21,12 @@ mod java_library;
 mod leader_election;
 mod log_dirs;
 mod metadata_quorum;
+mod node_config;
 mod options;
 mod partition_lists;
 mod producer_perf_test;
 mod reassign_partitions;
+mod run_class;
 mod server_start;
 mod server_stop;
 mod storage;
@@ -37,10 +39,13 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
+/// The first argument with which `config/release/kafka-script.sh` runs kq. The name of the script follows it.
+const FLAG: &str = "--script";
+
 /// Runs a script and returns its exit code. The first word is the path that the script was started under.
 type Main = fn(&[OsString]) -> u8;
 
-const SCRIPTS: [(&str, Main); 22] = [
+const SCRIPTS: [(&str, Main); 23] = [
     ("kafka-acls.sh", acls::main),
     ("kafka-broker-api-versions.sh", broker_api_versions::main),
     ("kafka-configs.sh", configs::main),
@@ -57,6 +62,7 @@ const SCRIPTS: [(&str, Main); 22] = [
     ("kafka-metadata-quorum.sh", metadata_quorum::main),
     ("kafka-producer-perf-test.sh", producer_perf_test::main),
     ("kafka-reassign-partitions.sh", reassign_partitions::main),
+    ("kafka-run-class.sh", run_class::main),
     ("kafka-server-start.sh", server_start::main),
     ("kafka-server-stop.sh", server_stop::main),
     ("kafka-storage.sh", storage::main),
@@ -65,27 +71,40 @@ const SCRIPTS: [(&str, Main); 22] = [
     ("xsync", xsync::main),
 ];
 
-/// Runs the script that the first word names, if any. The `.sh` is optional, because some packages of Kafka omit it.
+/// Runs the script that the command line asks for, if any.
 pub fn dispatch(words: &[OsString]) -> Option<ExitCode> {
+    let code = match words {
+        [_, flag, name, ..] if flag == FLAG => run(&words[2..]).unwrap_or_else(|| {
+            let name = name.to_string_lossy();
+            eprintln!("kq has no script {} (hint: link to a script instead of renaming it)", name.escape_debug());
+            options::FAILED
+        }),
+        _ => run(words)?,
+    };
+    Some(ExitCode::from(code))
+}
+
+/// Runs the script that the first word names, if any. The `.sh` is optional, because some packages of Kafka omit it.
+fn run(words: &[OsString]) -> Option<u8> {
     let started_as = Path::new(words.first()?).file_name()?.to_str()?;
     let (_, main) =
         SCRIPTS.into_iter().find(|(name, _)| *name == started_as || name.strip_suffix(".sh") == Some(started_as))?;
-    Some(ExitCode::from(main(words)))
+    Some(main(words))
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::fleet::release::links::SCRIPT_NAMES;
+    use crate::fleet::release::{links, scripts};
 
     #[test]
-    fn a_release_links_every_script() {
-        assert_eq!(super::SCRIPTS.map(|(name, _)| name), SCRIPT_NAMES);
+    fn a_release_has_every_script() {
+        assert_eq!(super::SCRIPTS.map(|(name, _)| name).to_vec(), [scripts::NAMES, links::NAMES].concat());
     }
 
     #[test]
-    fn the_image_links_every_kafka_script() {
+    fn the_image_has_every_kafka_script() {
         let words: Vec<&str> = include_str!("../../../config/container/install.sh").split([' ', ';']).collect();
-        for name in SCRIPT_NAMES.iter().filter_map(|name| name.strip_prefix("kafka-")?.strip_suffix(".sh")) {
+        for name in scripts::NAMES.iter().filter_map(|name| name.strip_prefix("kafka-")?.strip_suffix(".sh")) {
             assert!(words.contains(&name), "{name}");
         }
     }

@@ -33,6 +33,13 @@ struct Options {
     /// Only the node with this id; takes precedence over --process-role
     #[arg(long, value_name = "ID")]
     node_id: Option<i32>,
+    /// Has no effect. Many scripts pass the arguments of the start script.
+    #[arg(long = "daemon", hide = true)]
+    _daemon: bool,
+    /// Words such as `stop`, which Kafka's script ignores. An unknown option is refused, because a misspelled
+    /// `--node-id` would stop every node.
+    #[arg(hide = true)]
+    _stray: Vec<OsString>,
 }
 
 fn parse_roles(text: &str) -> Result<Roles, &'static str> {

@@ -1,7 +1,8 @@
 //! `kafka-storage.sh`: `random-uuid`, `format` and `info`. Formatting sets the cluster id, the feature levels and the
-//! first SCRAM users. kqd takes the quorum from its configuration, so the flags for the quorum are checked against that.
+//! first SCRAM users. With `--standalone`, it also makes the node the first voter of a new quorum.
 
 use super::add_scram;
+use super::node_config::load;
 use super::options::{self, FAILED};
 use crate::output::printable;
 use kq::config::BrokerSettings;
@@ -9,6 +10,7 @@ use kq::log::checkpoint::MetaProperties;
 use kq::meta::InitialFeatures;
 use kq::types::Uuid;
 use kqd::format;
+use kqd::internal::write_standalone_quorum;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -45,7 +47,7 @@ struct FormatOptions {
     /// Skip directories that are already formatted
     #[arg(short = 'g', long)]
     ignore_formatted: bool,
-    /// Check that this node creates the cluster as its only voter
+    /// Create the cluster with this node as its only voter
     #[arg(short = 's', long, conflicts_with = "no_initial_controllers")]
     standalone: bool,
     /// Check that this node does not create a cluster on its own
@@ -78,11 +80,6 @@ pub fn main(words: &[OsString]) -> u8 {
         message.lines().for_each(|line| eprintln!("{}", printable(line)));
         FAILED
     })
-}
-
-pub(super) fn load(config: &Path) -> Result<BrokerSettings, String> {
-    let args = [OsString::from("--config"), config.into()];
-    kqd::settings_of(args, Path::new(""), std::iter::empty()).map_err(|problems| problems.join("\n"))
 }
 
 fn format_dirs(options: &FormatOptions) -> Result<(), String> {
@@ -119,6 +116,7 @@ fn format_dirs(options: &FormatOptions) -> Result<(), String> {
     if unformatted.is_empty() {
         println!("All of the log directories are already formatted.");
     }
+    let is_new_node = unformatted.len() == settings.log_dirs.len();
     for (index, dir) in unformatted {
         let kind = match (index, options.standalone) {
             (0, true) => "dynamic metadata voter",
@@ -131,12 +129,33 @@ fn format_dirs(options: &FormatOptions) -> Result<(), String> {
             features.metadata_version()
         );
         if index == 0 {
+            if options.standalone {
+                make_first_voter(&settings, Path::new(dir), is_new_node)?;
+            }
             format::write_with_features(Path::new(dir), id, settings.node_id, &users, &features)?;
         } else {
             format::write(Path::new(dir), id, settings.node_id)?;
         }
     }
     Ok(())
+}
+
+/// Whether the configuration alone makes this node create a cluster as its only voter.
+fn is_sole_founder(settings: &BrokerSettings) -> bool {
+    settings.cluster.zookeeper.is_none() && settings.cluster.founders(settings.node_id) == [settings.node_id]
+}
+
+/// Carries out `--standalone` for the metadata directory `dir`.
+fn make_first_voter(settings: &BrokerSettings, dir: &Path, is_new_node: bool) -> Result<(), String> {
+    if is_sole_founder(settings) {
+        return Ok(());
+    }
+    if !is_new_node {
+        // A start script may format with the same flags after one disk was replaced.
+        eprintln!("WARN --standalone has no effect, because another directory already belongs to the cluster");
+        return Ok(());
+    }
+    write_standalone_quorum(dir, settings.node_id)
 }
 
 impl FormatOptions {
@@ -153,15 +172,16 @@ impl FormatOptions {
                         can change later)"
                 .to_owned());
         }
-        let (cluster, node) = (&settings.cluster, settings.node_id);
-        let is_sole_founder = cluster.zookeeper.is_none() && cluster.founders(node) == [node];
-        if self.standalone && !is_sole_founder {
-            return Err("--standalone does not match the configuration, in which this node is not the only initial \
-                        controller (hint: omit the flag, or list only this node in \
-                        controller.quorum.bootstrap.servers for its first start)"
+        let cluster = &settings.cluster;
+        if self.standalone && (cluster.zookeeper.is_some() || !cluster.roles.controller) {
+            return Err("--standalone is only for a controller of a Raft quorum (hint: omit the flag)".to_owned());
+        }
+        if self.standalone && cluster.voters.len() > 1 {
+            return Err("--standalone does not match controller.quorum.voters, which lists other controllers (hint: \
+                        omit the flag, or list them in controller.quorum.bootstrap.servers instead)"
                 .to_owned());
         }
-        if self.no_initial_controllers && is_sole_founder && cluster.voters.is_empty() {
+        if self.no_initial_controllers && is_sole_founder(settings) && cluster.voters.is_empty() {
             return Err(
                 "--no-initial-controllers does not match the configuration, with which this node would create \
                         a cluster (hint: list the running controllers in controller.quorum.bootstrap.servers)"

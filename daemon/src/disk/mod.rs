@@ -14,6 +14,7 @@ mod node_id;
 mod page_cache;
 mod progress;
 mod real;
+pub mod standalone;
 mod workers;
 mod writeback;
 mod writers;

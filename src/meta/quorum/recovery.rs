@@ -1,8 +1,8 @@
 //! Reads and rewrites the Raft log of a stopped node, to [recover a lost quorum](crate::meta::recovery).
 
-use super::formation::recovered_term;
+use super::formation::{initial_term, recovered_term};
 use super::store::Base;
-use super::voters::{self, Voter, new_peer_id, vacate_change};
+use super::voters::{self, Voter, initial_peer_id, new_peer_id, vacate_change};
 use super::{Index, Term, raft_log};
 use crate::meta::record::BadRecord;
 use crate::meta::splitmix;
@@ -77,6 +77,14 @@ impl StoredRaftLog {
         let entries: Vec<Entry> = (base.index + 1..).zip(others).map(vacancy).collect();
         let hard = HardState { term, commit: base.index + entries.len() as Index, ..HardState::default() };
         raft_log::encode(now, Some((base.voters[0].peer, &base)), &entries, &hard)
+    }
+
+    /// The Raft log of a new cluster before its first election, with `node` as its only voter.
+    pub fn founding(now: Millis, node: NodeId, seed: u64) -> Vec<u8> {
+        let peer = initial_peer_id(node);
+        let base = Base { voters: vec![Voter { peer, ..Voter::default() }], ..Base::default() };
+        let hard = HardState { term: initial_term(seed), ..HardState::default() };
+        raft_log::encode(now, Some((peer, &base)), &[], &hard)
     }
 
     /// A Raft log without entries for `node`, which never forms a cluster and waits for the quorum of `voter`.

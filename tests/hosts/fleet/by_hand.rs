@@ -74,7 +74,7 @@ fn by_hand(stage: &mut Stage) {
     let processes = stage.kq(&["ps", "-N", "kq[1-3]", "-o", "tsv"]).exits_with(0).stdout;
     assert_eq!(processes.lines().filter(|line| line.contains("9092")).count(), 3, "{processes}");
 
-    let topics = "kafka-topics.sh --zookeeper kq1:2181 --topic first";
+    let topics = "sh /opt/module/kafka/bin/kafka-topics.sh --zookeeper kq1:2181 --topic first";
     ssh(stage, "kq1", &format!("{topics} --create --replication-factor 3 --partitions 1"))
         .exits_with(0)
         .prints("Created topic first.");
@@ -97,7 +97,7 @@ fn by_hand(stage: &mut Stage) {
     ids.prints("kq1 | broker.id=0").prints("kq3 | broker.id=2");
 
     for host in HOSTS {
-        ssh(stage, host, "kafka-server-stop.sh").exits_with(0);
+        ssh(stage, host, "kafka-server-stop.sh stop").exits_with(0);
     }
     ssh(stage, "kq1", "kafka-server-stop.sh").exits_with(1).prints("No kafka server to stop");
     assert_eq!(logs("stopped cleanly").stdout.lines().count(), 3);

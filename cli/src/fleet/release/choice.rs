@@ -1,7 +1,7 @@
 //! Selects the release to deploy: a locally installed one, or else the running kq and the kqd next to it. A
 //! release has one build for each platform.
 
-use super::{Home, Version, damaged, links};
+use super::{Home, Version, damaged, links, scripts};
 use crate::failure::Failure;
 use crate::fleet::agent::service::Deployment;
 use crate::fleet::host::{Agent, Platform, required_platform, strip_debug_data};
@@ -126,6 +126,10 @@ impl Release {
             fs::set_permissions(directory, fs::Permissions::from_mode(0o755))
                 .map_err(|error| assembly_failure(&error))?;
         }
+        for name in scripts::NAMES {
+            write_executable(&bin.join(name), scripts::TEXT.as_bytes(), &kq)
+                .map_err(|error| assembly_failure(&error))?;
+        }
         for program in [kq, kqd] {
             copy_stripped(&program, &bin).map_err(|error| assembly_failure(&error))?;
         }
@@ -152,13 +156,17 @@ fn assembly_failure(error: &io::Error) -> Failure {
     Failure::new("RELEASE", "cannot assemble a release from kq and the kqd next to it").because(error)
 }
 
-/// Copies an executable without its debug data. Keeps the modification time so that the next run sees it as unchanged.
+/// Copies an executable without its debug data.
 fn copy_stripped(program: &Path, to: &Path) -> io::Result<()> {
     let mut content = fs::read(program)?;
     strip_debug_data(&mut content)?;
-    let to = to.join(program.file_name().unwrap_or_default());
-    fs::write(&to, content)?;
-    let file = File::options().write(true).open(&to)?;
+    write_executable(&to.join(program.file_name().unwrap_or_default()), &content, program)
+}
+
+/// The file gets the modification time of `program`, so that the next run sees it as unchanged.
+fn write_executable(path: &Path, content: &[u8], program: &Path) -> io::Result<()> {
+    fs::write(path, content)?;
+    let file = File::options().write(true).open(path)?;
     file.set_permissions(fs::Permissions::from_mode(0o755))?;
     file.set_modified(fs::metadata(program)?.modified()?)
 }

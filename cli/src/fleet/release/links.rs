@@ -1,5 +1,5 @@
-//! The links to `kq` in a release's `bin` directory, which replace Kafka's scripts. `LINKS` lists their paths, one per
-//! line. That file is in the manifest, so the signature covers it. Every link has the same target.
+//! The links to `kq` in a release's `bin` directory. Up to 0.5.0, they included Kafka's scripts. `LINKS` lists their
+//! paths, one per line. That file is in the manifest, so the signature covers it. Every link has the same target.
 
 use super::home::{cannot, sync};
 use super::{Home, Manifest};
@@ -17,35 +17,12 @@ pub const TARGET: &str = "kq";
 /// Maximum size of the list in bytes.
 const BYTES_MAX: u64 = 1 << 20;
 
-/// The scripts that this kq runs when it is started under their names.
-pub const SCRIPT_NAMES: &[&str] = &[
-    "kafka-acls.sh",
-    "kafka-broker-api-versions.sh",
-    "kafka-configs.sh",
-    "kafka-console-consumer.sh",
-    "kafka-console-producer.sh",
-    "kafka-consumer-groups.sh",
-    "kafka-consumer-perf-test.sh",
-    "kafka-delegation-tokens.sh",
-    "kafka-delete-records.sh",
-    "kafka-dump-log.sh",
-    "kafka-get-offsets.sh",
-    "kafka-leader-election.sh",
-    "kafka-log-dirs.sh",
-    "kafka-metadata-quorum.sh",
-    "kafka-producer-perf-test.sh",
-    "kafka-reassign-partitions.sh",
-    "kafka-server-start.sh",
-    "kafka-server-stop.sh",
-    "kafka-storage.sh",
-    "kafka-topics.sh",
-    "xcall.sh",
-    "xsync",
-];
+/// The commands that are links, so that a copy in another directory works too.
+pub const NAMES: &[&str] = &["xcall.sh", "xsync"];
 
 /// The links of this kq's release.
 pub fn own_paths() -> Vec<String> {
-    SCRIPT_NAMES.iter().map(|name| format!("bin/{name}")).collect()
+    NAMES.iter().map(|name| format!("bin/{name}")).collect()
 }
 
 /// The contents of `LINKS` for this kq's release.

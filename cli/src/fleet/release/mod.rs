@@ -3,7 +3,7 @@
 //! ```text
 //! version manifest keys    a release's version, file list and signature
 //! pack                     builds an archive from kq, kqd and the bundled files
-//! links                    the links to kq that replace Kafka's scripts
+//! scripts links            Kafka's scripts, and the links to kq
 //! repository download      fetch archives
 //! unpack                   extracts an archive, writing nothing before the signature is verified
 //! home                     the layout on a machine: `releases/VERSION`, `current`
@@ -20,6 +20,7 @@ pub mod links;
 pub mod manifest;
 mod pack;
 mod repository;
+pub mod scripts;
 #[cfg(test)]
 mod tests;
 mod unpack;

@@ -3,7 +3,7 @@
 
 use super::features::contains;
 use super::keys::hex;
-use super::{Keys, Manifest, Version, links, manifest, repository};
+use super::{Keys, Manifest, Version, links, manifest, repository, scripts};
 use crate::failure::Failure;
 use crate::fleet::host::{required_platform, strip_debug_data};
 use aws_lc_rs::digest::{SHA256, digest};
@@ -52,6 +52,7 @@ pub struct Packed {
 pub fn pack(to: &Path, binaries: Option<&Path>, more: Files, keys: &Keys) -> Result<Packed, Failure> {
     let mut files = more;
     files.extend(TEXTS.map(|(path, text)| (path.to_owned(), text.as_bytes().to_vec())));
+    files.extend(scripts::NAMES.iter().map(|name| (format!("bin/{name}"), scripts::TEXT.as_bytes().to_vec())));
     files.insert(links::FILE.to_owned(), links::own_list().into_bytes());
     let own = std::env::current_exe().map_err(|error| unreadable(Path::new("kq"), &error))?;
     let programs = match binaries {
