@@ -242,7 +242,8 @@ fn read_candidate(config: &Path) -> Result<Candidate, String> {
     else {
         return Err("this is not the configuration of a controller".into());
     };
-    let dir = settings.log_dirs.first().ok_or("log.dirs is empty")?;
+    let dirs = kqd::internal::storage_dirs(&settings);
+    let dir = &dirs[0];
     let meta = kqd::format::read(Path::new(dir))?
         .ok_or_else(|| format!("{dir} is not formatted: start the controller first, and run this on its host"))?;
     let listener = (listener.name.clone(), host.clone(), *port);

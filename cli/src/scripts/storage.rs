@@ -10,7 +10,7 @@ use kq::log::checkpoint::MetaProperties;
 use kq::meta::InitialFeatures;
 use kq::types::Uuid;
 use kqd::format;
-use kqd::internal::write_standalone_quorum;
+use kqd::internal::{storage_dirs, write_standalone_quorum};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -89,9 +89,10 @@ fn format_dirs(options: &FormatOptions) -> Result<(), String> {
     let users = add_scram::parse_all(&options.add_scram)?;
     let given = &options.cluster_id;
     let id = format::named_id(given)?;
+    let dirs = storage_dirs(&settings);
     // Check every directory before the first is written.
     let mut unformatted = Vec::new();
-    for (index, dir) in settings.log_dirs.iter().enumerate() {
+    for (index, dir) in dirs.iter().enumerate() {
         match format::read(Path::new(dir))? {
             None => unformatted.push((index, dir)),
             Some(meta) if Uuid::from_text(&meta.cluster_id) != Some(id) => {
@@ -116,7 +117,7 @@ fn format_dirs(options: &FormatOptions) -> Result<(), String> {
     if unformatted.is_empty() {
         println!("All of the log directories are already formatted.");
     }
-    let is_new_node = unformatted.len() == settings.log_dirs.len();
+    let is_new_node = unformatted.len() == dirs.len();
     for (index, dir) in unformatted {
         let kind = match (index, options.standalone) {
             (0, true) => "dynamic metadata voter",
@@ -196,7 +197,7 @@ impl FormatOptions {
 fn info(settings: &BrokerSettings) -> u8 {
     let (mut found, mut problems) = (Vec::new(), Vec::new());
     let mut first: Option<MetaProperties> = None;
-    let mut dirs = settings.log_dirs.clone();
+    let mut dirs = storage_dirs(settings);
     dirs.sort();
     for dir in dirs {
         if !Path::new(&dir).is_dir() {
