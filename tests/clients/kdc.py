@@ -28,24 +28,26 @@ def shifted_clock(seconds: int) -> dict[str, str]:
 class Kdc:
     """KDCs in one directory share their database. `clock_s` shifts the clock of the KDC and of its tools."""
 
+    realm = REALM
+
     def __init__(self, directory: Path, clock_s: int = 0) -> None:
         self.dir, self.port = directory, free_port()
         self.config, self.output = directory / f"krb5-{self.port}.conf", directory / "kdc.log"
         self.config.write_text(f"""[libdefaults]
-    default_realm = {REALM}
+    default_realm = {self.realm}
     dns_lookup_kdc = false
     dns_lookup_realm = false
     dns_canonicalize_hostname = false
     rdns = false
     qualify_shortname = ""
 [realms]
-    {REALM} = {{
+    {self.realm} = {{
         kdc = 127.0.0.1:{self.port}
     }}
 """)
         profile = directory / f"kdc-{self.port}.conf"
         profile.write_text(f"""[realms]
-    {REALM} = {{
+    {self.realm} = {{
         kdc_listen = 127.0.0.1:{self.port}
         kdc_tcp_listen = 127.0.0.1:{self.port}
         database_name = {directory}/principal
@@ -58,13 +60,23 @@ class Kdc:
         self.environment = {"PATH": f"{os.environ['PATH']}:/usr/sbin", "KRB5_CONFIG": str(self.config),
                             "KRB5_KDC_PROFILE": str(profile)} | (shifted_clock(clock_s) if clock_s else {})
 
-    @contextlib.contextmanager
-    def running(self) -> Iterator["Kdc"]:
+    def prepare(self) -> list[str | Path]:
+        """Creates the realm, and returns the server's command."""
         if not (self.dir / "stash").exists():
             self.run("kdb5_util", "create", "-s", "-P", os.urandom(16).hex())
-        with subprocess.Popen(["krb5kdc", "-n"], env=self.environment, stdin=subprocess.DEVNULL) as process:
+        return ["krb5kdc", "-n"]
+
+    def is_ready(self) -> bool:
+        return is_listening(self.port)
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator["Kdc"]:
+        command = self.prepare()
+        with (self.output.open("a") as log,
+              subprocess.Popen(command, env=self.environment, stdin=subprocess.DEVNULL, stdout=log,
+                               stderr=log) as process):
             try:
-                until("the KDC listens", lambda: process.poll() is not None or is_listening(self.port))
+                until("the KDC listens", lambda: process.poll() is not None or self.is_ready())
                 assert process.poll() is None, self.log_report()
                 yield self
             finally:
@@ -73,13 +85,16 @@ class Kdc:
 
     def run(self, *command: str | Path) -> str:
         done = subprocess.run(command, env=self.environment, stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                              timeout=60, check=False)
+                              timeout=300, check=False)
         assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
         return done.stdout
 
+    def keytab_path(self, principal: str) -> Path:
+        return self.dir / f"{principal.replace('/', '_')}.keytab"
+
     def keytab(self, principal: str, cipher: str | None = None) -> Path:
         """Creates the principal on first use. With `cipher`, that is the type of its keys and its session keys."""
-        path = self.dir / f"{principal.replace('/', '_')}.keytab"
+        path = self.keytab_path(principal)
         if not path.exists():
             self.run("kadmin.local", "addprinc", "-randkey", *(["-e", cipher] if cipher else []), principal)
             self.run("kadmin.local", "ktadd", "-k", path, "-norandkey", principal)
@@ -93,7 +108,7 @@ class Kdc:
 
     def jaas(self, principal: str) -> str:
         return (f'{KERBEROS_MODULE} required useKeyTab=true storeKey=true refreshKrb5Config=true '
-                f'keyTab="{self.keytab(principal)}" principal="{principal}@{REALM}";')
+                f'keyTab="{self.keytab(principal)}" principal="{principal}@{self.realm}";')
 
     def kinit(self, principal: str, *options: str) -> Path:
         """Returns a new ticket cache."""

@@ -1,4 +1,4 @@
-"""SASL GSSAPI with MIT's KDC. Each user may use only the topics with its own prefix, which shows the principal that the
+"""SASL GSSAPI with real KDCs. Each user may use only the topics with its own prefix, which shows the principal that the
 broker saw. Services are named after localhost, so the brokers advertise that name."""
 import contextlib
 import json
@@ -15,6 +15,7 @@ import raw
 import secured
 import stores
 import zookeeper
+from conftest import SOAK
 from kdc import (
     KERBEROS_MODULE,
     REALM,
@@ -25,6 +26,7 @@ from kdc import (
     shifted_clock,
 )
 from mirroring import FAST_SYNC, SMALL, ranges, read, until
+from other_kdcs import ApacheDirectory, Samba
 from secured import TIMEOUT_S, Login, LoginRefused, SecuredBroker, plain_jaas, prefixed
 from secured_cluster import NODE_IDS, SecuredCluster
 
@@ -483,6 +485,10 @@ def cluster(request, kdc, kind, tmp_path):
 
 
 def test_three_brokers_log_in_to_each_other_and_to_zookeeper(cluster):
+    assert_nodes_log_in(cluster, REALM)
+
+
+def assert_nodes_log_in(cluster, realm):
     def is_replicated(node, name):
         data = {"Name": name, "PartitionData": [{"Index": 0, "Records": raw.batch([(None, b"value")])}]}
         with node.connect() as admin:
@@ -499,7 +505,38 @@ def test_three_brokers_log_in_to_each_other_and_to_zookeeper(cluster):
         with zookeeper.Session(cluster.zookeeper) as admin:
             admin.become_super_user()
             for node_id in NODE_IDS:
-                assert f"sasl:kafka/localhost@{REALM}" in admin.identities(f"/kq/brokers/ids/{node_id}")
+                assert f"sasl:kafka/localhost@{realm}" in admin.identities(f"/kq/brokers/ids/{node_id}")
+
+
+@pytest.fixture(scope="module", params=[ApacheDirectory] + [Samba] * SOAK)
+def other_kdc(request, kind, tmp_path_factory):
+    if kind == "kafka":
+        pytest.skip("these KDCs test the Kerberos client of kq and kqd")
+    if request.param is Samba and os.geteuid():
+        pytest.skip("only root can create a domain")
+    with request.param(tmp_path_factory.mktemp("kdc")).running() as kdc:
+        yield kdc
+
+
+def test_kq_logs_in_with_another_kdc(other_kdc, kq, tmp_path):
+    settings = prefixed("KAFKA", {"sasl.enabled.mechanisms": "GSSAPI",
+                                  "gssapi.sasl.jaas.config": other_kdc.jaas("kafka/localhost")})
+    alice = other_kdc.jaas("alice")
+    realm = {"KRB5_CONFIG": other_kdc.config}
+    server = KerberosBroker(other_kdc, "kqd", tmp_path, {"KAFKA": "SASL_PLAINTEXT"}, settings)
+    with contextlib.closing(server):
+        address = server.start().endpoint()
+        kq(address, client_properties(alice), "topic", "list", **realm)
+        kq(address, CACHE_PROPERTIES, "topic", "list", KRB5CCNAME=other_kdc.kinit("alice"), **realm)
+        assert_diagnosis(kq, address, client_properties(alice, "kafak"), "service name", **realm)
+        assert_diagnosis(kq, address, client_properties(alice), "clock skew", **realm, **shifted_clock(HOUR_S))
+
+
+@pytest.mark.skipif(not SOAK, reason="part of the soak")
+@pytest.mark.parametrize("backend", ["raft", "zookeeper"])
+def test_three_brokers_log_in_with_another_kdc(other_kdc, backend, tmp_path):
+    with contextlib.closing(KerberosCluster(other_kdc, "kqd", tmp_path, backend)) as cluster:
+        assert_nodes_log_in(cluster.start(), other_kdc.realm)
 
 
 def test_kq_and_kqd_need_no_kerberos_library(kdc, server):

@@ -1,7 +1,7 @@
 //! Gets tickets from a KDC: the AS and TGS exchanges (RFC 4120, sections 3.1 and 3.3). Every call blocks.
 
 use super::context::Credential;
-use super::key::{ENCRYPTION_HINT, ENCRYPTION_TYPES, Key, nonce};
+use super::key::{ENCRYPTION_HINT, ENCRYPTION_TYPES, Key, SHA1_ENCRYPTION_TYPES, nonce};
 use super::keytab::Keytab;
 use super::krb5_conf::Krb5Conf;
 use super::messages::{VERSION, decode, encode, flags, integer, millis, number, some, split_value, time};
@@ -42,6 +42,7 @@ const PA_ETYPE_INFO2: u32 = 19;
 /// Error codes (RFC 4120, section 7.5.9).
 const CLIENT_UNKNOWN: u32 = 6;
 const SERVICE_UNKNOWN: u32 = 7;
+const BAD_OPTION: u32 = 13;
 const ENCRYPTION_TYPE_UNSUPPORTED: u32 = 14;
 const CLIENT_REVOKED: u32 = 18;
 const KEY_EXPIRED: u32 = 23;
@@ -51,6 +52,7 @@ const UNAVAILABLE: u32 = 29;
 const BAD_INTEGRITY: u32 = 31;
 const TICKET_EXPIRED: u32 = 32;
 const SKEW: u32 = 37;
+const MODIFIED: u32 = 41;
 
 /// Maximum length of [`FAILED_KDCS`].
 const FAILED_KDCS_MAX: usize = 64;
@@ -115,12 +117,14 @@ pub fn service_ticket(
         let is_last = realm == service.realm;
         let next = conf.next_realm(&granting.client.realm, &realm, &service.realm);
         let wanted = if is_last { service.clone() } else { Principal::ticket_granting(next, &realm) };
-        let body = request_body(&wanted, &[CANONICALIZE], &ENCRYPTION_TYPES)?;
-        let checksum = held.key.checksum(TGS_REQ_PA_DATA_AP_REQ_AUTHENTICATOR_CKSUM, &encode(&body))?;
-        let proof =
-            held.request(TGS_REQ_PA_DATA_AP_REQ_AUTHENTICATOR, &[], held.authenticator(checksum, wall_us())?)?;
-        let message = TgsReq::from(request(TGS_REQ_MSG_TYPE, Some(preauthentication(PA_TGS_REQ, &proof)), &body));
-        let reply = match exchange(conf, &realm, &message)? {
+        let mut body = request_body(&wanted, &[CANONICALIZE], &ENCRYPTION_TYPES)?;
+        let mut response = exchange(conf, &realm, &ticket_request(&held, &body)?)?;
+        if response.as_ref().is_err_and(|error| refuses_extension(error.error_code.0)) {
+            body = request_body(&wanted, &[], &SHA1_ENCRYPTION_TYPES)?;
+            response = exchange(conf, &realm, &ticket_request(&held, &body)?)?;
+        }
+
+        let reply = match response {
             Ok(reply) => reply,
             Err(error) if is_last && error.error_code.0 == SERVICE_UNKNOWN => return Ok(None),
             Err(error) => return Err(explain(&error, &held.client, &wanted)),
@@ -133,6 +137,19 @@ pub fn service_ticket(
         }
     }
     Err(format!("{service} is more than {REALMS_MAX} realms away (hint: check [domain_realm] in krb5.conf)"))
+}
+
+/// Whether a KDC may answer so to a request with anything newer than RFC 4120. Apache Directory refuses the option for
+/// referrals. It also verifies the checksum over its own encoding of the request, which lacks the SHA-2 types.
+fn refuses_extension(error_code: u32) -> bool {
+    matches!(error_code, BAD_OPTION | MODIFIED)
+}
+
+fn ticket_request(granting: &Credential, body: &KdcReqBody) -> Result<TgsReq, String> {
+    let checksum = granting.key.checksum(TGS_REQ_PA_DATA_AP_REQ_AUTHENTICATOR_CKSUM, &encode(body))?;
+    let authenticator = granting.authenticator(checksum, wall_us())?;
+    let proof = granting.request(TGS_REQ_PA_DATA_AP_REQ_AUTHENTICATOR, &[], authenticator)?;
+    Ok(TgsReq::from(request(TGS_REQ_MSG_TYPE, Some(preauthentication(PA_TGS_REQ, &proof)), body)))
 }
 
 fn request_body(service: &Principal, options: &[usize], encryption_types: &[u32]) -> Result<KdcReqBody, String> {

@@ -16,6 +16,8 @@ const AES128_SHA2: u32 = 19;
 const AES256_SHA2: u32 = 20;
 /// The supported encryption types, in order of preference. Brokers of release 0.3.0 need an AES-SHA1 session key.
 pub const ENCRYPTION_TYPES: [u32; 4] = [AES256, AES128, AES256_SHA2, AES128_SHA2];
+/// The types that KDCs from before RFC 8009 know.
+pub const SHA1_ENCRYPTION_TYPES: [u32; 2] = [AES256, AES128];
 pub const ENCRYPTION_HINT: &str = "hint: use aes256-cts-hmac-sha1-96 or aes256-cts-hmac-sha384-192";
 
 #[derive(Clone, PartialEq, Eq)]
