@@ -4,6 +4,7 @@ pub use crate::disk::metadata_dir::{
     LOCATION_FILE, METADATA_LOG_DIR, has_metadata_log, storage_dirs, with_metadata_dir,
 };
 pub use crate::disk::standalone::write_standalone_quorum;
+pub use crate::zookeeper::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT, check_zookeeper_version};
 
 /// The warning of a build without optimization.
 pub fn unoptimized_warning() -> Option<&'static str> {

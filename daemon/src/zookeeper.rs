@@ -7,9 +7,11 @@ mod blocking;
 mod old_tools;
 mod order;
 mod security;
+mod version;
 
 pub use blocking::BlockingSession;
 pub use security::zookeeper_connector;
+pub use version::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT, check_zookeeper_version};
 
 use crate::disk::StoredCluster;
 use crate::runtime::mailbox::Sender;
@@ -156,6 +158,7 @@ async fn read_cluster(
         )
     })?;
     let client = client.map_err(failed)?;
+    check_zookeeper_version(&client).await.map_err(failed)?;
     let found = find_id(&client, acls(security), stored, new_id).await;
     let is_own_cluster = found.as_ref().is_ok_and(|id| stored.id.is_none_or(|known| known == *id));
     let restricted = match security.set_acl && is_own_cluster {

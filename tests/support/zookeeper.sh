@@ -2,6 +2,7 @@
 # zookeeper.sh DIR [NAME=VALUE…]: becomes a ZooKeeper server from Debian's package, for the Rust and the Python tests.
 # The settings go into zoo.cfg and override the defaults below; `myid=N` makes it server N of an ensemble. It keeps its
 # data in DIR/data/zookeeper, appends its output to DIR/zookeeper.out, and uses any jaas.conf and krb5.conf in DIR.
+# A zookeeper.jar in DIR takes precedence over Debian's.
 set -euo pipefail
 missing() { echo "cannot start ZooKeeper: $1 is missing (hint: apt-get install $2, as tests/run does)" >&2; exit 1; }
 
@@ -26,6 +27,8 @@ for setting; do
   esac
 done
 
+# ZooKeeper 3.4 does not start without Log4j.
+[ ! -e zookeeper.jar ] || class_path=zookeeper.jar:/usr/share/java/log4j-1.2.jar:$class_path
 jvm=(-Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData -Dorg.slf4j.simpleLogger.defaultLogLevel=warn)
 [ ! -e jaas.conf ] || jvm+=(-Djava.security.auth.login.config=jaas.conf)
 [ ! -e krb5.conf ] || jvm+=(-Djava.security.krb5.conf=krb5.conf)

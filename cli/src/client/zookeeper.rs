@@ -4,6 +4,7 @@ use super::UNREACHABLE;
 use crate::failure::{Failure, Kind};
 use kq::config::security::{KerberosLogin, ZooKeeperSecurity};
 use kq::config::{BrokerSettings, Entry, ZooKeeperSettings, excerpt};
+use kqd::internal::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT};
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
@@ -13,6 +14,8 @@ use zookeeper_client::{Client, Error};
 const BROKERS_PATH: &str = "/brokers/ids";
 /// Failure code for an ensemble that responds, but does not provide a broker's address.
 const LOOKUP_FAILED: &str = "ZOOKEEPER";
+/// Failure code for an ensemble that is too old for kqd.
+pub const TOO_OLD: &str = "ZOOKEEPER_TOO_OLD";
 /// How long [`bootstrap_servers`] tries to reach ZooKeeper. Long enough for a leader election in the ensemble.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between connection attempts.
@@ -182,6 +185,9 @@ async fn run_in_new_session<T>(
                 "check the user name and password, or the keytab, in the Client section of the JAAS configuration",
             ),
             Error::NoAuth => failure.hint("the znodes have ACLs; use the brokers' ZooKeeper login or certificate"),
+            Error::Unimplemented => Failure::new(TOO_OLD, format!("cannot use ZooKeeper at {servers}"))
+                .because(ZOOKEEPER_TOO_OLD)
+                .hint(ZOOKEEPER_UPGRADE_HINT),
             _ => failure,
         }
     })?;

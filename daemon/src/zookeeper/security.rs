@@ -1,5 +1,6 @@
 //! TLS and SASL for connections to ZooKeeper, and the ACLs of kq's znodes.
 
+use super::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT};
 use crate::{kerberos, tls};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -106,7 +107,7 @@ pub fn tls_failure(settings: &ZooKeeperSettings, security: &ZooKeeperSecurity) -
         .map(|why| format!("cannot connect to ZooKeeper at {server}: {why}"))
 }
 
-/// The error, with a hint if the security settings are its cause.
+/// The error, with a hint if the security settings or the server's version are its cause.
 pub fn explain(error: &Error) -> String {
     if let Some(why) = kerberos::zookeeper_failure() {
         return why;
@@ -116,6 +117,7 @@ pub fn explain(error: &Error) -> String {
         Error::AuthFailed => "check the user name and password in the Client section of the JAAS file",
         Error::NoAuth => "the znodes have ACLs; all nodes need the same SASL user or the same certificate subject",
         Error::InvalidAcl => "zookeeper.set.acl needs SASL credentials, or a certificate that ZooKeeper asks for",
+        Error::Unimplemented => return format!("{ZOOKEEPER_TOO_OLD} (hint: {ZOOKEEPER_UPGRADE_HINT})"),
         _ => return error.to_string(),
     };
     format!("{error} (hint: {hint})")

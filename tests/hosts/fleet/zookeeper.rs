@@ -1,8 +1,11 @@
 //! A real three-node ZooKeeper ensemble (Debian's package) on the first three test machines.
 
+use crate::installed::installed;
 use crate::net::{address, netns};
 use crate::stage::Stage;
 use crate::zookeeper_server::Server;
+use std::fs;
+use std::path::Path;
 
 const PORT: u16 = 2181;
 /// The ids of the machines that run a server.
@@ -29,12 +32,22 @@ pub fn start(stage: &Stage) -> Ensemble {
         let mut settings = vec![format!("myid={id}")];
         settings.extend(SETTINGS.map(String::from));
         settings.extend(SERVERS.map(|member| format!("server.{member}={}:2888:3888", address(member))));
-        let mut bash = stage.command("ip");
-        bash.args(["netns", "exec", &netns(id), "bash"]);
-        Server::launch(bash, &stage.home.join(format!("zookeeper-{id}")), &address(id), PORT, &settings)
+        launch(stage, id, &stage.home.join(format!("zookeeper-{id}")), &settings)
     });
     servers.iter_mut().for_each(Server::wait);
     Ensemble { servers }
+}
+
+/// Starts a single server of ZooKeeper 3.4, at the address of the ensemble's first server.
+pub fn start_old(stage: &Stage) -> Server {
+    let dir = stage.home.join("zookeeper-old");
+    let jar = format!("{}/zookeeper/zookeeper-3.4.10.jar", installed("KQ_CACHE"));
+    fs::create_dir(&dir).expect("a directory");
+    fs::copy(jar, dir.join("zookeeper.jar")).expect("the jar that tests/run fetches");
+
+    let mut server = launch(stage, SERVERS[0], &dir, &[]);
+    server.wait();
+    server
 }
 
 /// Writes a cluster.toml for cluster `prod` on the first `machines` machines, with their ids and addresses.
@@ -51,4 +64,10 @@ pub fn topology(stage: &Stage, ensemble: &Ensemble, machines: usize) {
         text += &format!("\n[[nodes]]\nid = {id}\nhost = \"{host}\"\naddress = \"{}\"\n", address(id));
     }
     stage.write("cluster.toml", &text);
+}
+
+fn launch(stage: &Stage, machine: i32, dir: &Path, settings: &[String]) -> Server {
+    let mut bash = stage.command("ip");
+    bash.args(["netns", "exec", &netns(machine), "bash"]);
+    Server::launch(bash, dir, &address(machine), PORT, settings)
 }

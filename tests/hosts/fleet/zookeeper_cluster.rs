@@ -36,6 +36,7 @@ fn lifecycle(stage: &mut Stage) {
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
     drop(ensemble);
     without_the_ensemble(stage);
+    names_the_minimum_version(stage);
 }
 
 /// Writes the topology from a broker's file. The operator's machine needs addresses, since it cannot resolve the hosts.
@@ -133,6 +134,12 @@ fn without_the_ensemble(stage: &Stage) {
     stage.kq(&[&DESTROY[..], &["--keep-znodes"]].concat()).exits_with(0).prints("kept /var/lib/kq");
     let kept: Vec<bool> = stage.machines.iter().map(|machine| machine.path(META).exists()).collect();
     assert_eq!(kept, [true, false, false]);
+}
+
+fn names_the_minimum_version(stage: &Stage) {
+    let _server = zookeeper::start_old(stage);
+    let check = ["cluster", "check", "--category", "net", "-o", "tsv"];
+    stage.kq(&check).exits_with(3).prints("ZooKeeper version\tfail").prints("3.5 or later");
 }
 
 fn topology_text(stage: &Stage) -> String {

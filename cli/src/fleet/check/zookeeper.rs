@@ -4,8 +4,10 @@ use super::collect::HostFacts;
 use super::evaluate::{HostReport, Verdict};
 use super::{Category, Fix};
 use crate::client::znodes::Owner;
+use crate::client::zookeeper::TOO_OLD;
 use crate::fleet::agent::zookeeper::OWN_CHROOT_HINT;
 use crate::fleet::topology::Node;
+use kqd::internal::ZOOKEEPER_UPGRADE_HINT;
 
 /// Adds the checks of the ensemble, if there is one. `cluster` is the cluster id in the hosts' data directories.
 pub(super) fn evaluate(report: &mut HostReport<'_>, facts: &HostFacts, node: &Node, cluster: Option<&str>) {
@@ -19,6 +21,10 @@ pub(super) fn evaluate(report: &mut HostReport<'_>, facts: &HostFacts, node: &No
     let unreachable = format!("cannot connect to {}", ensemble.unreachable.join(", "));
     let owner = match &ensemble.owner {
         Ok(owner) => owner,
+        Err(failure) if failure.code == TOO_OLD => {
+            let upgrade = manual(ZOOKEEPER_UPGRADE_HINT);
+            return report.add(Net, "ZooKeeper version", Fail, "3.4 or earlier", "3.5 or later", upgrade);
+        }
         Err(failure) => {
             let causes = [&failure.message].into_iter().chain(&failure.causes).map(String::as_str);
             let value =
