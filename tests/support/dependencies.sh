@@ -29,7 +29,7 @@ system_packages() {
     command -v shellcheck >/dev/null || need shellcheck "lints the shell scripts"
   fi
   if wants lint clients; then
-    command -v npm >/dev/null || need npm "installs ESLint and KafkaJS's registry client, with Node.js to run them"
+    command -v npm >/dev/null || need npm "installs ESLint, kafka-node and KafkaJS's registry client, with Node.js to run them"
   fi
   if wants fleet bench portable; then
     [ -x /usr/sbin/sshd ] || need openssh-server "is what the test hosts are reached by"
@@ -84,6 +84,7 @@ system_packages() {
   fi
   if wants clients; then
     command -v kcat >/dev/null || need kcat "a client the broker is tested with"
+    command -v go >/dev/null || need golang-go "builds the sarama client"
     [ -x /usr/sbin/krb5kdc ] || need krb5-kdc "the KDC of the Kerberos tests"
     [ -x /usr/sbin/kadmin.local ] || need krb5-admin-server "creates principals and keytabs"
     [ -x /usr/sbin/kcm ] || need heimdal-kcm "holds KCM ticket caches"
@@ -93,6 +94,11 @@ system_packages() {
     command -v chromium >/dev/null || need chromium "the browser that kq ui is tested in"
     command -v chromedriver >/dev/null || need chromium-driver "lets the tests control the browser"
     command -v promtool >/dev/null || need prometheus "evaluates the alerts and the dashboard's queries"
+  fi
+  if wants clients && [ -n "${KQ_SOAK:-}" ]; then
+    command -v Burrow >/dev/null || need burrow "a lag monitor that sends old requests"
+    [ -x /usr/sbin/samba ] || need samba-ad-dc "is the Active Directory of the Kerberos tests"
+    [ -d /usr/share/samba/setup ] || need samba-ad-provision "creates its domain"
   fi
   if wants containers; then
     local pair
@@ -138,26 +144,25 @@ python_environment() {
   tail -n 5 "$log"; missing "Python packages of $want (see $log)"
 }
 
-older_clients() {
+older_clients() { # directory, versions
   local version log=$CACHE/maven-older.log
-  for version in "${OLDER[@]}"; do
-    [ -f "$KAFKA_JARS/../older/kafka-clients-$version.jar" ] && continue
+  for version in "${@:2}"; do
+    [ -f "$1/kafka-clients-$version.jar" ] && continue
     plans "Apache Kafka's Java client $version" && continue
     mvn -q -B dependency:copy -Dartifact="org.apache.kafka:kafka-clients:$version" \
-        -DoutputDirectory="$KAFKA_JARS/../older" >"$log" 2>&1 </dev/null && continue
+        -DoutputDirectory="$1" >"$log" 2>&1 </dev/null && continue
     tail -n 5 "$log"; missing "Apache Kafka's Java client $version (see $log)"
   done
 }
 
-older_brokers() {
+older_brokers() { # versions
   local version dir pom=tests/clients/older-brokers.xml log=$CACHE/maven-older.log
-  for version in "${OLDER_BROKERS[@]}"; do
+  for version; do
     dir=$CACHE/kafka-$version
     up_to_date "$dir/pom.xml" "$pom" && continue
     plans "Apache Kafka $version" && continue
     rm -rf "$dir"; mkdir -p "$dir"
-    mvn -q -B -f "$pom" -P "$version" dependency:copy-dependencies -DincludeScope=runtime \
-        -DoutputDirectory="$dir/lib" >"$log" 2>&1 </dev/null && cp "$pom" "$dir/pom.xml" && continue
+    maven_install "$dir" "$pom" -P "$version" >"$log" 2>&1 </dev/null && cp "$pom" "$dir/pom.xml" && continue
     tail -n 5 "$log"; missing "Apache Kafka $version (see $log)"
   done
 }
@@ -179,6 +184,15 @@ npm_install() { mkdir "$1" && cp "$2" "$1" && npm install --prefix "$1" --ignore
 install_eslint() { npm_install "$1" tests/lint/package.json; }
 install_kafkajs() { npm_install "$1" tests/clients/package.json; }
 install_azurite() { npm install --prefix "$1" --ignore-scripts --no-audit "azurite@$AZURITE"; }
+install_kafka-node() { npm install --prefix "$1" --ignore-scripts --no-audit --omit=optional "kafka-node@$KAFKA_NODE"; }
+maven_install() { mvn -q -B -f "$2" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$1/lib" "${@:3}"; }
+install_flume() { maven_install "$1" tests/clients/old/flume.xml; }
+install_minikdc() { maven_install "$1" tests/clients/minikdc.xml; }
+install_zookeeper() { mvn -q -B dependency:copy -Dartifact="org.apache.zookeeper:zookeeper:$OLD_ZOOKEEPER" -DoutputDirectory="$1"; }
+# It is built without optimization, which takes less time.
+install_sarama() (
+  cd tests/clients/old/sarama && CGO_ENABLED=0 go build -buildvcs=false -gcflags='all=-N -l' -ldflags='-s -w' -o "$1/sarama"
+)
 install_rattler() { python3 -m venv "$1" && "$1/bin/pip" install -q "py-rattler==$RATTLER"; }
 from_conda() { # directory, packages
   tool rattler "$RATTLER"
@@ -232,8 +246,21 @@ announce() {
 downloads() {
   if [ ${#MISSING[@]} = 0 ] && wants hosts fleet clients containers upgrade rolling-upgrade; then python_environment; fi
   if [ ${#MISSING[@]} = 0 ] && wants golden hosts fleet cli clients upgrade; then kafka_jars; fi
-  if [ ${#MISSING[@]} = 0 ] && wants clients; then older_clients; tool kafkajs "$(<tests/clients/package.json)"; fi
-  if [ ${#MISSING[@]} = 0 ] && wants clients && [ -n "${KQ_SOAK:-}" ]; then older_brokers; tool azurite "$AZURITE"; fi
+  if [ ${#MISSING[@]} = 0 ] && wants golden clients; then older_clients "$KAFKA_JARS/.." "$KAFKA_3"; fi
+  if [ ${#MISSING[@]} = 0 ] && wants clients; then
+    older_clients "$KAFKA_JARS/../older" "${OLDER[@]}"
+    older_brokers "${OLDER_BROKERS[0]}"
+    tool kafkajs "$(<tests/clients/package.json)"
+    tool kafka-node "$KAFKA_NODE"
+    tool minikdc "$(<tests/clients/minikdc.xml)"
+    tool sarama "$(cat tests/clients/old/sarama/{go.mod,main.go} | sha256sum)"
+  fi
+  if [ ${#MISSING[@]} = 0 ] && wants clients && [ -n "${KQ_SOAK:-}" ]; then
+    older_brokers "${OLDER_BROKERS[@]:1}"
+    tool azurite "$AZURITE"
+    tool flume "$(<tests/clients/old/flume.xml)"
+  fi
+  if [ ${#MISSING[@]} = 0 ] && wants fleet clients; then tool zookeeper "$OLD_ZOOKEEPER"; fi
   if [ ${#MISSING[@]} = 0 ] && wants lint; then
     tool ruff "$(<tests/lint/requirements.txt)"
     tool eslint "$(<tests/lint/package.json)"
