@@ -12,5 +12,3 @@ pub fn unoptimized_warning() -> Option<&'static str> {
         "this build is not optimized, and not for benchmarks or deployment; config/release/build.sh builds a release",
     )
 }
-
-pub use crate::disk::standalone::write_standalone_quorum;
