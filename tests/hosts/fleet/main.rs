@@ -164,6 +164,7 @@ const WITH_PROGRAMS: &[&str] = &[
     "operators_data_dirs",
     "operators_same_name",
     "operators_share",
+    "recover_metadata_disks",
     "recover_other_cluster",
     "recover_unreachable_hosts",
     "recover_wiped_hosts",
