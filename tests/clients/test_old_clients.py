@@ -233,9 +233,13 @@ def test_the_kafka_sink_of_flume(broker, topic, tmp_path, codec):
 
 
 def zookeeper_serves(address):
-    with socket.create_connection(tuple(address.split(":")), TIMEOUT_S) as connection:
-        connection.sendall(b"srvr")
-        return b"Mode:" in connection.makefile("rb").read()
+    """A server that is still starting may never close the connection."""
+    try:
+        with socket.create_connection(tuple(address.split(":")), timeout=2) as connection:
+            connection.sendall(b"srvr")
+            return b"Mode:" in connection.makefile("rb").read()
+    except OSError:
+        return False
 
 
 class Burrow(Process):
