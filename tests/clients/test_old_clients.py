@@ -15,7 +15,6 @@ from mirroring import (
     SMALL,
     TIMEOUT_S,
     OlderKafka,
-    commit,
     committed,
     plain_zookeeper,
     producer,
@@ -248,12 +247,11 @@ class Burrow(Process):
     def __init__(self, directory, broker, zookeeper_address):
         super().__init__(directory, "burrow")
         self.address = f"127.0.0.1:{free_port()}"
-        client = {"class-name": "kafka", "client-profile": "main", "servers": [broker.bootstrap]}
+        cluster = {"class-name": "kafka", "client-profile": "main", "servers": [broker.bootstrap], "offset-refresh": 1}
         (self.dir / "burrow.json").write_text(json.dumps({
             "zookeeper": {"servers": [zookeeper_address]},
             "client-profile": {"main": {"kafka-version": "2.1.0"}},
-            "cluster": {"main": client | {"offset-refresh": 1}},
-            "consumer": {"main": client | {"cluster": "main"}},
+            "cluster": {"main": cluster},
             "httpserver": {"main": {"address": self.address}},
         }))
 
@@ -273,13 +271,10 @@ class Burrow(Process):
 
 
 @soak_only
-def test_burrow_reports_the_lag_of_a_group(broker, topic, tmp_path):
-    """It gets the end offsets with ListOffsets 0, and reads the commits from __consumer_offsets."""
+def test_burrow_finds_the_end_offset(broker, topic, tmp_path):
+    """ListOffsets 0. This Burrow sees no groups, because it cannot decode the commit records of Kafka 4.1 and kqd."""
     send(producer(broker), topic, values("a", "b", "c"))
     with plain_zookeeper(tmp_path / "zookeeper") as address, contextlib.closing(Burrow(tmp_path, broker, address)) as burrow:
         until("ZooKeeper serves", lambda: zookeeper_serves(address))
         burrow.start()
         until("Burrow has the end offset", lambda: burrow.get(f"/topic/{topic}").get("offsets") == [3])
-        commit(broker, topic, topic, 1)
-        topics = until("Burrow has the commit", lambda: burrow.get(f"/consumer/{topic}").get("topics"))
-        assert topics[topic][0]["current-lag"] == 2
