@@ -39,6 +39,7 @@ class Kdc:
     dns_lookup_realm = false
     dns_canonicalize_hostname = false
     rdns = false
+    udp_preference_limit = 1
     qualify_shortname = ""
 [realms]
     {self.realm} = {{

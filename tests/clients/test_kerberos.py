@@ -466,6 +466,8 @@ class KerberosCluster(SecuredCluster):
             self.zookeeper.jaas = kdc.jaas("zookeeper/localhost")
             shutil.copy(kdc.config, self.zookeeper.dir / "krb5.conf")
             settings |= self.zookeeper_settings(directory) | {"java.security.auth.login.config": None}
+            # On a busy machine, the first logins to a JVM that has just started take several attempts.
+            settings["zookeeper.connection.timeout.ms"] = TIMEOUT_S * 1000
         else:
             settings |= self.raft_settings(ports) | {"listener.name.controller.ssl.client.auth": None}
         jaas, entry, cluster_id = directory / "jaas.conf", kdc.jaas("kafka/localhost"), new_cluster_id()
