@@ -1,5 +1,6 @@
 """What the mirroring tests share: `kq` with JSON output, topics with awkward records, and sources of older releases."""
 import contextlib
+import itertools
 import json
 import pathlib
 import socket
@@ -9,6 +10,7 @@ import zookeeper
 from clients import kq
 from confluent_kafka import (
     OFFSET_BEGINNING,
+    TIMESTAMP_NOT_AVAILABLE,
     Consumer,
     KafkaError,
     KafkaException,
@@ -119,7 +121,10 @@ def read(cluster, topic, isolation="read_committed", partitions=PARTITIONS):
                 assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
                 ended.add(message.partition())
             else:
-                rows.append((message.partition(), message.offset(), message.timestamp(), message.key(),
+                # librdkafka reports a missing timestamp by its type in record format 0, and as -1 in format 2.
+                kind, time_ms = message.timestamp()
+                timestamp = None if kind == TIMESTAMP_NOT_AVAILABLE or time_ms == -1 else (kind, time_ms)
+                rows.append((message.partition(), message.offset(), timestamp, message.key(),
                              message.value(), message.headers()))
     return sorted(rows, key=lambda row: row[:2])
 
@@ -134,7 +139,9 @@ def await_copy(source, target, topic, partitions=PARTITIONS):
     """Waits for equal offsets, then compares the records at both isolation levels."""
     until(f"{topic} is copied", lambda: (ranges(source, topic), ranges(target, topic)), lambda both: both[0] == both[1])
     for isolation in ("read_committed", "read_uncommitted"):
-        assert read(target, topic, isolation, partitions) == read(source, topic, isolation, partitions), isolation
+        copied, original = (read(cluster, topic, isolation, partitions) for cluster in (target, source))
+        for ours, theirs in itertools.zip_longest(copied, original):
+            assert ours == theirs, f"{topic}, {isolation}: the copy has {ours!s:.200}, the source {theirs!s:.200}"
 
 
 def call_coordinator(cluster, group, call):

@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 import raw
+from clients import kq
 from conftest import KIND, SOAK
 from kafka import KafkaProducer
 from kdc import Kdc
@@ -42,6 +43,7 @@ CODECS = ["none", "gzip", "snappy", "lz4"]
 FETCH, OFFSET_COMMIT, OFFSET_FETCH, CREATE_TOPICS, ALTER_CONFIGS = 1, 8, 9, 19, 33
 TOPIC_RESOURCE = 2
 MAGIC_POSITION = 16
+CHECKSUM = slice(17, 21)
 
 
 @pytest.fixture(scope="module")
@@ -113,8 +115,12 @@ def write(broker, topic, records, codec="none"):
         results = [writer.send(topic, value, key) for key, value in records]
         writer.flush(TIMEOUT_S)
         offset = results[-1].get().offset
+    return stored_at(broker, topic, offset)[MAGIC_POSITION]
+
+
+def stored_at(broker, topic, offset):
     with raw.Conn(broker) as connection:
-        return raw.fetch(connection, [(topic, 0, offset, 1)], version=5)["partitions"][0]["records"][MAGIC_POSITION]
+        return raw.fetch(connection, [(topic, 0, offset, 1)], version=5)["partitions"][0]["records"]
 
 
 def write_each_codec(broker, topic, record_format):
@@ -208,9 +214,15 @@ def test_fetches_that_end_inside_messages_give_the_same_batches(old, new):
     await_copy(old, new, "long", 1)
     run(new, "mirror", "verify", "old")
     run(new, "mirror", "verify", "old", "--sample", 7)
+    printed = kq(old, "consume", "long", "--from-beginning", "-n", "2000")
+    assert printed.stdout.splitlines() == [row[4] for row in read(old, "long", partitions=1)], printed.stderr
+
+    # If a new version of a compressor changes these, a mirror takes its last batch for a divergence after an upgrade.
+    checksums = [stored_at(new, "long", offset)[CHECKSUM].hex() for offset in (499, 500, 1000, 1500)]
+    assert checksums == ["76a80f53", "17295ba0", "c7d1db57", "d0156900"]
 
 
-@pytest.mark.parametrize("record_format", [0, 1])
+@pytest.mark.parametrize("record_format", [0, 1] if SOAK else [0])
 def test_compaction_leaves_gaps_and_is_no_divergence(old, new, topic, record_format):
     compacted = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "segment.bytes": "1000"}
     create(old, topic, record_format, compacted)
@@ -230,7 +242,7 @@ def test_compaction_leaves_gaps_and_is_no_divergence(old, new, topic, record_for
     run(new, "mirror", "verify", "old")
 
 
-@pytest.mark.parametrize("codec", ["none", "gzip"])
+@pytest.mark.parametrize("codec", ["none", "gzip"] if SOAK else ["gzip"])
 def test_a_recreated_topic_without_timestamps_is_a_divergence(old, new, topic, codec):
     create(old, topic, 0)
     write(old, topic, [(None, b"a" * 200)], codec)
