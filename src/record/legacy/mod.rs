@@ -18,6 +18,10 @@ use std::borrow::Cow;
 /// The conversion of fetched bytes ends once it has decompressed this much.
 const FETCH_DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 
+/// The limit on a produced wrapper after decompression, unless the topic allows larger batches. It is lower than that of
+/// a batch, because a conversion holds all records in memory twice.
+const WRAPPER_BYTES_MAX: usize = 32 << 20;
+
 const NO_MESSAGES: RecordError = RecordError::BadHeader("a message set has no complete message");
 const BAD_OFFSETS: RecordError = RecordError::BadHeader("the offsets of a message set are out of order or range");
 
@@ -45,7 +49,7 @@ impl ProducedMessages {
         let messages = if first.codec == Codec::None {
             Cow::Borrowed(self.bytes.as_slice())
         } else if outer.next().is_none() {
-            Cow::Owned(first.decompress(budget)?)
+            Cow::Owned(self.decompress(&first, budget)?)
         } else {
             return Err(RecordError::BadHeader("another message follows a compressed message").into());
         };
@@ -66,6 +70,14 @@ impl ProducedMessages {
         // The buffer has held the uncompressed records, and a waiting request is charged only for its length.
         batch.shrink_to_fit();
         Ok(batch)
+    }
+
+    fn decompress(&self, wrapper: &Message<'_>, budget: &mut usize) -> Result<Vec<u8>, RecordError> {
+        let allowed = WRAPPER_BYTES_MAX.max(self.max_bytes).min(*budget);
+        let mut left = allowed;
+        let messages = wrapper.decompress(&mut left);
+        *budget -= allowed - left;
+        messages
     }
 }
 

@@ -158,6 +158,13 @@ fn produced_messages_stay_within_the_limits() {
 }
 
 #[test]
+fn a_produced_wrapper_has_a_lower_limit_than_a_batch() {
+    let bytes = wrapper(0, 0, Codec::Lz4, &vec![0; WRAPPER_BYTES_MAX + 1]);
+    let results = convert_produced(&[ProducedMessages { bytes, max_bytes: 1 << 20 }]);
+    assert!(matches!(results[..], [Err(ValidationError::Unreadable(RecordError::TooLarge { .. }))]));
+}
+
+#[test]
 fn fetched_wrappers_keep_their_offsets_and_gaps() {
     for codec in CODECS {
         assert_eq!(fetched(&wrapper(47, 0, codec, &plain(0, &[42, 43, 47]))), [(42, -1), (43, -1), (47, -1)]);
