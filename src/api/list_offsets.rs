@@ -18,7 +18,7 @@ use crate::message;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
 use crate::replica::ReplicaView;
 use crate::step::Effect;
-use crate::types::{LogId, Millis};
+use crate::types::{LogId, Millis, Offset};
 use crate::wire::Str;
 use std::collections::BTreeSet;
 
@@ -150,7 +150,7 @@ fn next(broker: &mut Broker, mut lookups: Lookups, out: &mut Vec<Effect<'_>>) {
         return lookups.to.reply(&lookups.response, out);
     };
     let timeout_ms = lookups.timeout_ms;
-    let operation = Box::new(DelayedListOffsets { lookups, position: (t, p), log });
+    let operation = Box::new(DelayedListOffsets { lookups, position: (t, p), log, query: query.clone() });
     let is_tiered = broker.replicas.leader_at(log, -1).is_ok_and(|leader| leader.is_tiered());
     match query {
         StorageQuery::FindTime { timestamp, upto, .. } if is_tiered => {
@@ -165,20 +165,29 @@ struct DelayedListOffsets {
     lookups: Lookups,
     position: (usize, usize),
     log: LogId,
+    query: StorageQuery,
 }
 
 impl Delayed<QueryResult> for DelayedListOffsets {
     fn complete(self: Box<Self>, broker: &mut Broker, answer: QueryResult, out: &mut Vec<Effect<'_>>) {
-        let DelayedListOffsets { mut lookups, position: (t, p), log } = *self;
+        let DelayedListOffsets { mut lookups, position: (t, p), log, query } = *self;
         let partition = &mut lookups.response.topics[t].partitions[p];
         match answer {
+            QueryResult::Found(Ok(found)) if lookups.to.version == 0 => match (query, found) {
+                // No record is that recent. The end is the answer only if the records have timestamps.
+                (StorageQuery::FindTime { upto, .. }, None) => {
+                    lookups.queries.push(((t, p), log, StorageQuery::MaxTimestamp { log, upto }));
+                }
+                (StorageQuery::FindTime { .. }, Some((offset, _))) => set_first_offset(partition, offset),
+                (_, Some((_, 0..))) => {}
+                (_, _) => match broker.replicas.hosted(log).and_then(|hosted| hosted.log_start()) {
+                    Some(start) => set_first_offset(partition, start.offset()),
+                    None => partition.error_code = ErrorCode::NotLeaderOrFollower.code(),
+                },
+            },
             QueryResult::Found(Ok(Some((offset, timestamp)))) => {
                 partition.offset = offset;
                 partition.timestamp = timestamp;
-                if let Some(first) = partition.old_style_offsets.first_mut() {
-                    *first = offset;
-                    partition.old_style_offsets.dedup();
-                }
                 let leader = broker.replicas.hosted(log).and_then(|hosted| hosted.leader().ok());
                 partition.leader_epoch = leader.map_or(-1, |leader| leader.epochs().of(offset));
             }
@@ -190,6 +199,13 @@ impl Delayed<QueryResult> for DelayedListOffsets {
             partition.old_style_offsets.clear();
         }
         next(broker, lookups, out);
+    }
+}
+
+fn set_first_offset(partition: &mut from_v0::ListOffsetsPartitionResponse, offset: Offset) {
+    if let Some(first) = partition.old_style_offsets.first_mut() {
+        *first = offset;
+        partition.old_style_offsets.dedup();
     }
 }
 

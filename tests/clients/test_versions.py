@@ -136,6 +136,14 @@ def test_list_offsets_0_lists_the_offset_and_the_log_start(conn, topic):
     assert offsets((-1, 1), (-2, 1), (-1, 5), (-2, 5), (-1, 0), (-1, -1)) == [[3], [0], [3, 0], [0], [], []]
     assert [offsets((now + at, 5))[0] for at in (-9, 1, 9)] == [[0], [1, 0], [3, 0]]
 
+    # Without timestamps, a rewind must not skip to the end.
+    topic += "-untimed"
+    raw.create(conn, topic)
+    eventually(lambda: offsets((-1, 5)), [[0]])
+    raw.produce(conn, topic, raw.batch([(None, b"x")], ts=-1))
+    assert offsets((-1, 1), (-2, 1)) == [[1], [0]]
+    assert offsets((now, 1)) == [[0]]
+
 
 @removed
 def test_offset_commit_1_is_stored(conn, topic):
