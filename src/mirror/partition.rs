@@ -414,12 +414,15 @@ pub(super) fn is_same_batch(own: &BatchHeader, theirs: &BatchHeader, is_compacte
 /// at the first record that is left in it.
 fn is_same_wrapper(own: &BatchHeader, theirs: &BatchHeader) -> bool {
     let is_compressed = own.codec().is_ok_and(|codec| codec != Codec::None);
+    // Another replica of the source may have compacted less, but a recreated topic looks the same without timestamps.
+    let is_less_compacted =
+        theirs.base_offset < own.base_offset && own.max_timestamp >= 0 && own.max_timestamp == theirs.max_timestamp;
     is_converted(theirs)
         && is_compressed
         && !own.has_producer()
         && own.codec().ok() == theirs.codec().ok()
         && own.last_offset() == theirs.last_offset()
-        && own.base_offset != theirs.base_offset
+        && (own.base_offset < theirs.base_offset || is_less_compacted)
 }
 
 #[cfg(test)]
@@ -441,6 +444,9 @@ mod tests {
         assert!(is_same_batch(&own, &header(15..20, -1, b"a"), true));
         assert!(!is_same_batch(&own, &header(15..20, -1, b"a"), false));
         assert!(!is_same_batch(&own, &header(15..20, 3, b"a"), true));
+        let longer = header(5..20, -1, b"a");
+        assert!(is_same_batch(&own, &longer, true));
+        assert!(!is_same_batch(&own, &BatchHeader { max_timestamp: 6, ..longer }, true));
         assert!(!is_same_batch(&own, &header(15..21, -1, b"a"), true));
         assert!(!is_same_batch(&own, &header(10..20, -1, b"b"), true));
     }
