@@ -100,7 +100,8 @@ pub(crate) fn refuse_two_logs(dirs: &[String]) -> Result<(), String> {
     match holders[..] {
         [first, second, ..] => Err(format!(
             "both {first} and {second} hold a metadata log; nothing was changed (hint: compare them with `kq dump-log \
-             --cluster-metadata-decoder`, and move the outdated {METADATA_TOPIC}-0 out of its directory)"
+             --cluster-metadata-decoder`, and move the {METADATA_TOPIC}-0 that lacks your topics out of its directory; \
+             after a start with a release before 0.6.0, that can be the newer one)"
         )),
         _ => Ok(()),
     }
@@ -135,12 +136,16 @@ pub(super) fn check_separate(dir: &Path, log_dirs: &[String]) -> Result<(), Stri
     }
 
     let mut entries = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    if entries.any(|path| is_named_as_partition(&path) && path.is_dir()) {
+    let is_log_dir = |path: &Path| log_dirs.iter().any(|entry| resolve(Path::new(entry)) == path);
+    if let Some(path) = entries.find(|path| is_named_as_partition(path) && path.is_dir()) {
+        if is_log_dir(&resolve(&path)) {
+            let what = format!("contains the log directory {}, which would be taken for a partition", path.display());
+            return refuse(&what, "choose a directory beside it");
+        }
         return refuse("holds partitions, but is not in log.dirs", "add it to log.dirs, or choose another directory");
     }
 
     let real = resolve(dir);
-    let is_log_dir = |path: &Path| log_dirs.iter().any(|entry| resolve(Path::new(entry)) == path);
     if real.ancestors().any(|path| is_named_as_partition(path) && path.parent().is_some_and(is_log_dir)) {
         return refuse("would be taken for a partition", "choose a directory outside log.dirs");
     }

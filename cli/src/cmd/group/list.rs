@@ -48,6 +48,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (states, kinds) = (canonicalize("--state", &args.state, &STATES)?, canonicalize("--type", &args.kind, &KINDS)?);
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let groups = kafka.list_groups(&states, &kinds)?;
+    if !states.is_empty() && groups.iter().any(|group| group.state.is_empty()) {
+        ui.warn("--state has no effect on brokers before Kafka 2.6 (hint: `kq group describe` shows a group's state)");
+    }
     ui.rows(COLUMNS, &groups)?;
     if groups.is_empty() && ui.is_for_people() {
         ui.note(if states.is_empty() && kinds.is_empty() { "no groups" } else { "no group matches" });
