@@ -9,11 +9,11 @@
 //!  6  startup  ports                      from the settings to a running broker
 //!  6  bootstrap  recovery                 finds a running cluster; reads stored metadata and rebuilds a lost quorum
 //!  5  event_loop                          wait, take the requests and completions, step the core, execute its effects
+//!  5  internal                            items for the CLI
 //!  4  admin  registry                     HTTP routes: health checks, probes, metrics and reloads; the schema registry
 //!  4  remote  telemetry                   clients of the object store and of the collector for clients' metrics
 //!  4  zookeeper  mirror_sources           clients of ZooKeeper and of the mirrors' sources
 //!  3  cli  environment                    settings from the command line, files and KAFKA_* variables
-//!  3  internal                            items for the CLI
 //!  2  net  disk  http                     connections and network threads; files and storage workers; the HTTP server
 //!  1  logging  metrics                    server.log; counters and their text format
 //!  0  runtime                             clock, timers, epoll, mailbox and thread pools
