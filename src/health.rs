@@ -7,6 +7,18 @@ use std::ops::Range;
 /// The first line of `/readyz` on a node that has started, but has a fault of its own.
 pub const OUT_OF_SERVICE: &str = "out of service";
 
+/// A certificate is due for renewal this many days before it expires.
+pub const RENEWAL_DAYS: u64 = 30;
+
+/// The expiry of a certificate that a node presents, or of one of its issuers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CertificateExpiry {
+    pub subject: String,
+    pub is_issuer: bool,
+    /// By the wall clock.
+    pub expires_at: Millis,
+}
+
 /// What storage has last observed of a log directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DirHealth {

@@ -68,6 +68,12 @@ metrics! {
 
     HEALTH_PROBLEMS: Gauge "kqd_health_problems", "Problems that make the cluster unhealthy, by kind.";
     HEALTH_WARNINGS: Gauge "kqd_health_warnings", "Warnings known to this node, by kind.";
+    INTERNAL_TOPICS_LACKING_REPLICAS: Gauge "kqd_internal_topics_lacking_replicas",
+        "Internal topics with a lower replication factor than the cluster should give them.";
+    NO_SPARE_REPLICA: Gauge "kqd_no_spare_replica_partitions",
+        "Replicated partitions whose min.insync.replicas requires every replica.";
+    CERTIFICATE_EXPIRY: Gauge "kqd_certificate_expiry_timestamp_seconds",
+        "When a certificate of this node or of its CAs expires, by subject.";
     DIR_SYNCED_AGE: Gauge "kqd_log_dir_synced_age_seconds", "Time since a log directory completed a synced write.";
 
     TOPIC_BYTES_IN: Counter "kqd_topic_bytes_in_total", "Bytes appended as the leader, by topic.";

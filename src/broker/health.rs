@@ -12,7 +12,7 @@ use super::{MetadataLog, NodeState, ReplicaManager};
 use crate::log_message::list;
 
 use crate::collections::{SharedSort, SmallMap};
-use crate::health::{DirHealth, Problem};
+use crate::health::{CertificateExpiry, DirHealth, Problem};
 use crate::log::DiskSpace;
 use crate::meta::mirror::State as MirrorState;
 use crate::metrics::{self, Sink};
@@ -33,6 +33,7 @@ pub(crate) struct Evidence {
     pub watched_since: Option<Millis>,
     /// Why the schema registry has been unable to read its topic for longer than an election takes.
     pub registry_error: Option<String>,
+    pub certificates: Vec<CertificateExpiry>,
     /// What each dedicated standby controller has last reported, and when. They repeat it with every quorum message.
     standbys: SmallMap<NodeId, (Millis, Vec<StandbyProblem>)>,
 }
@@ -124,6 +125,7 @@ impl HealthView<'_> {
         problems.extend(self.retention_problems());
         problems.extend(self.replicas.start_problem(self.state));
         problems.extend(self.set_aside.problem(self.state));
+        problems.extend(self.early_warnings());
         problems.extend(self.share_problems());
         problems.shared_sort_by_key(|problem| problem.is_warning);
         problems
@@ -158,6 +160,7 @@ impl HealthView<'_> {
             let seconds = self.synced_age_ms(dir) as f64 / 1000.0;
             sink.sample(&metrics::DIR_SYNCED_AGE, &[("dir", dir.path.as_str())], seconds);
         }
+        self.collect_early_warning_metrics(sink);
     }
 
     /// The broker that stays in service with a stalled disk, because shared storage can stall all of them at once.

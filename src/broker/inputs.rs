@@ -197,6 +197,7 @@ impl Broker {
             Input::Scrub(event) => self.repairs.on_event(cx, replicas, metadata, *event),
             Input::SetAside(event) => self.set_aside.on_event(cx, replicas, *event),
             Input::RegistryError(error) => self.health.registry_error = error,
+            Input::Certificates(certificates) => self.health.certificates = certificates,
             Input::Reload(file) => self.reload_settings(&file, out),
             Input::LoginFailed(&FailedLogin { user, host, port, scheme, reason }) => {
                 self.state.audit.get_mut().record_failed_login(self.state.now, user, host, port, scheme, reason);

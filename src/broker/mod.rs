@@ -14,6 +14,7 @@ mod coordinator;
 mod events;
 mod fetch;
 pub(crate) mod health;
+mod health_ahead;
 mod health_of_shares;
 mod inputs;
 pub(crate) mod lag;

@@ -2,6 +2,7 @@
 
 use super::directory;
 use super::record::{BrokerFeature, PartitionChangeRecord, PartitionRecord};
+use super::replication_index::{ReplicationIndex, factor_of};
 use super::security::SecurityImage;
 use super::tables::Tables;
 use super::topic_usage::USAGE_FEATURE;
@@ -187,6 +188,7 @@ pub struct Image {
     topics: BTreeMap<TopicId, TopicImage>,
     names: BTreeMap<String, TopicId>,
     partition_count: usize,
+    replication: Box<ReplicationIndex>,
     configs: BTreeMap<(ResourceType, String), Overrides>,
     next_producer_id: ProducerId,
     brokers: BTreeMap<NodeId, BrokerImage>,
@@ -308,6 +310,10 @@ impl Image {
         self.partition_count
     }
 
+    pub(crate) fn replication(&self) -> &ReplicationIndex {
+        &self.replication
+    }
+
     pub(crate) fn has_topic_with_prefix(&self, prefix: &str) -> bool {
         self.names.range(prefix.to_owned()..).next().is_some_and(|(name, _)| name.starts_with(prefix))
     }
@@ -321,7 +327,10 @@ impl Image {
                 // Drop any configs that were set for an earlier topic of this name after its deletion.
                 self.configs.remove(&(ResourceType::Topic, topic.name.clone()));
                 self.names.insert(topic.name.clone(), topic.id);
-                self.partition_count -= self.topics.insert(topic.id, topic).map_or(0, |old| old.partitions.len());
+                if let Some(old) = self.topics.insert(topic.id, topic) {
+                    self.partition_count -= old.partitions.len();
+                    self.replication.remove_topic(old.id, &old.partitions);
+                }
             }
             MetadataRecord::Partition(r) => self.replay_partition(r),
             MetadataRecord::PartitionChange(r) => self.replay_change(r),
@@ -331,6 +340,7 @@ impl Image {
                     self.tables.topic_usage.forget(&topic.id);
                     self.tables.handovers.forget(&topic.id);
                     self.partition_count -= topic.partitions.len();
+                    self.replication.remove_topic(topic.id, &topic.partitions);
                     self.configs.remove(&(ResourceType::Topic, topic.name));
                 }
             }
@@ -339,6 +349,13 @@ impl Image {
             MetadataRecord::Config(r) => {
                 let Some(resource) = ResourceType::from_code(r.resource_type) else { return };
                 let key = (resource, r.resource_name.to_string());
+                if resource == ResourceType::Topic
+                    && r.name == "min.insync.replicas"
+                    && let Some(topic) = self.names.get(&key.1).and_then(|id| self.topics.get(id))
+                {
+                    let min_isr = r.value.as_ref().and_then(|value| value.trim().parse().ok());
+                    self.replication.set_min_isr(topic.id, &topic.partitions, min_isr);
+                }
                 match &r.value {
                     Some(value) => {
                         self.configs.entry(key).or_default().insert(r.name.to_string(), value.to_string());
@@ -433,9 +450,11 @@ impl Image {
         };
         // Partition records are written in index order.
         if r.partition_id as usize == topic.partitions.len() {
+            self.replication.add_partition(r.topic_id, factor_of(&partition));
             topic.partitions.push(partition);
             self.partition_count += 1;
         } else if let Some(known) = topic.partitions.get_mut(r.partition_id as usize) {
+            self.replication.change_factor(r.topic_id, factor_of(known), factor_of(&partition));
             *known = partition;
         }
     }
@@ -443,6 +462,8 @@ impl Image {
     fn replay_change(&mut self, r: &PartitionChangeRecord) {
         let Some(topic) = self.topics.get_mut(&r.topic_id) else { return };
         let Some(partition) = topic.partitions.get_mut(r.partition_id as usize) else { return };
+        let old_factor = factor_of(partition);
         partition.replay(r);
+        self.replication.change_factor(r.topic_id, old_factor, factor_of(partition));
     }
 }

@@ -27,6 +27,7 @@ pub mod owners;
 pub mod quorum;
 pub mod record;
 pub mod recovery;
+pub(crate) mod replication_index;
 pub(crate) mod retention_defaults;
 mod rows;
 mod security;

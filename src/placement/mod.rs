@@ -6,6 +6,7 @@
 
 mod by_capacity;
 mod even;
+pub mod redundancy;
 mod space;
 
 pub use space::{DiskLimit, Space, Usage, capacities_differ};

@@ -3,6 +3,7 @@
 use super::{RemoteResult, SourceEvent, SourceId};
 use crate::config::BrokerSettings;
 use crate::event::{Appended, DisconnectReason, Opened, Peer, PeerChannel, QueryResult, StorageError, ZkEvent};
+use crate::health::CertificateExpiry;
 use crate::record::ValidationSummary;
 use crate::record::job::RecordJobResult;
 use crate::removal::LogStart;
@@ -178,6 +179,8 @@ pub enum Input<'a> {
     LoginFailed(&'a FailedLogin<'a>),
     /// Why the driver's schema registry cannot read its topic, or `None` once it can.
     RegistryError(Option<String>),
+    /// The certificates that the driver uses now, one for each subject.
+    Certificates(Vec<CertificateExpiry>),
     /// `Engine::deadline` has been reached.
     Tick,
     /// Shutdown was requested: finish delayed requests and accept no new ones.

@@ -312,6 +312,21 @@ def test_doctor_warns_once_about_each_certificate_that_expires_soon(server, tmp_
         [stores.CLIENT_NAME, "this client"], ["CN=kq test CA", "this client"], node]
 
 
+def test_health_warns_once_about_each_certificate_that_expires_soon(server, tmp_path):
+    if server.kind == "kafka":
+        pytest.skip("Kafka has no health warnings")
+    config = tmp_path / "client.properties"
+    config.write_text(client_properties(server.admin))
+    listener = types.SimpleNamespace(bootstrap=server.address(server.admin))
+    warnings = run(listener, "cluster", "health", "--command-config", config)["stderr"]
+    assert warnings.count(f'the certificate "{stores.NODE_NAME}" expires within') == 1, warnings
+    assert warnings.count('the CA "CN=kq test CA" expires within') == 1, warnings
+
+    _, metrics = http_request(server, "GET", "/metrics")
+    [expiry] = re.findall(r'kqd_certificate_expiry_timestamp_seconds\{subject="CN=kq test CA"\} (\S+)', metrics)
+    assert 0 < float(expiry) - time.time() <= 2 * 86_400
+
+
 def leaked_secrets(text):
     secrets = [STORE_PASSWORD, KEY_PASSWORD, WRONG_PASSWORD, *map(password, ("admin", "alice", "bob")),
                identity_provider.token().rpartition(".")[2][:40], stores.text("node.key").splitlines()[2]]

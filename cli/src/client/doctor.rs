@@ -12,6 +12,7 @@ use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProdu
 use kq::config::excerpt;
 use kq::config::security::{Credentials, Mechanism};
 use kq::error::ErrorCode;
+use kq::health::RENEWAL_DAYS;
 use kq::record::{BatchHeader, Builder, Codec};
 use kq::wire::Records;
 use rustls::pki_types::CertificateDer;
@@ -46,8 +47,6 @@ impl Outcome {
     }
 }
 
-/// A certificate is due for renewal this many days before it expires.
-pub(crate) const RENEWAL_DAYS: u64 = 30;
 /// API keys required to produce and consume.
 const REQUIRED_APIS: &[i16] = &[0, 1, 2, 3, 18];
 /// Settings that hold a password or a private key.

@@ -23,7 +23,7 @@ use crate::runtime::poller::Poller;
 use crate::runtime::timers::Timers;
 use kq::engine::{ConnectionFact, Engine, Input};
 use kq::storage::SharedBytes;
-use kq::types::ConnId;
+use kq::types::{ConnId, Millis};
 use requests::Staged;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::OwnedFd;
@@ -35,6 +35,8 @@ use std::time::{Duration, Instant};
 
 /// Signals within this interval count as one, because a shutdown may signal both kqd and a parent that forwards it.
 pub const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
+/// Interval between reports of the TLS certificates, which another thread reloads.
+const CERTIFICATES_INTERVAL_MS: Millis = 3_000;
 
 /// The two highest bits of an epoll token give the kind of event source. The rest identify the source.
 const KIND: u64 = 3 << 62;
@@ -63,6 +65,8 @@ enum Timer {
     Admission(ConnId),
     /// Resume accepting after running out of file descriptors.
     Accept,
+    /// Report the TLS certificates to the core.
+    Certificates,
 }
 
 /// State of the event loop.
@@ -162,6 +166,7 @@ impl EventLoop {
         let mut on_ready = Some(on_ready);
         self.executor.now = self.clock.now();
         self.step(Input::Start);
+        self.report_certificates();
         let mut pass_started = Instant::now();
         loop {
             if on_ready.is_some() && self.node.status().is_ready() {
@@ -316,12 +321,22 @@ impl EventLoop {
                 Timer::ConnectionRate(id) => self.check_connection_rate(id),
                 Timer::Admission(id) => self.expire_admission(id),
                 Timer::Accept => self.is_accept_paused = false,
+                Timer::Certificates => self.report_certificates(),
             }
         }
         if self.executor.storage.deadline().is_some_and(|at| at <= self.executor.now) {
             self.executor.storage.tick(self.executor.now);
             let effects = self.executor.effect_buffer();
             self.executor.perform(&mut self.node, effects);
+        }
+    }
+
+    /// A node without a key store gets none while it runs, so it needs no timer.
+    fn report_certificates(&mut self) {
+        let certificates = self.executor.tls.expiries();
+        if !certificates.is_empty() {
+            self.step(Input::Certificates(certificates));
+            self.timers.add(self.executor.now + CERTIFICATES_INTERVAL_MS, Timer::Certificates);
         }
     }
 
@@ -339,7 +354,7 @@ impl EventLoop {
             self.step_all(inputs);
             let connections = &self.executor.connections;
             self.timers.purge(connections.len(), |timer| match timer {
-                Timer::Accept => true,
+                Timer::Accept | Timer::Certificates => true,
                 Timer::ConnectionRate(id) | Timer::Admission(id) => connections.peek(*id).is_some(),
             });
         }

@@ -4,6 +4,7 @@
 mod acks_one;
 mod deletions;
 mod disk;
+mod early_warnings;
 mod elections;
 mod failover;
 mod full;

@@ -5,6 +5,7 @@ use super::{TlsError, certificate, config};
 use crate::tasks;
 use kq::config::BrokerSettings;
 use kq::config::security::TlsSettings;
+use kq::health::CertificateExpiry;
 use rustls::{ClientConfig, ServerConfig};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -47,6 +48,7 @@ struct Usage {
 struct Loaded {
     files: StoreFiles,
     stores: Stores,
+    expiries: Vec<CertificateExpiry>,
     server: Option<Arc<ServerConfig>>,
     client: Option<Arc<ClientConfig>>,
 }
@@ -99,6 +101,22 @@ impl Contexts {
         self.contexts.iter().find(|context| context.usage.targets.contains(&target))?.current().client.clone()
     }
 
+    /// The earliest expiry for each subject, among the certificates in use and their issuers. It reads no file.
+    #[doc(hidden)]
+    pub fn expiries(&self) -> Vec<CertificateExpiry> {
+        let mut earliest: Vec<CertificateExpiry> = Vec::new();
+        for context in &self.contexts {
+            let loaded = context.current();
+            for expiry in &loaded.expiries {
+                match earliest.iter_mut().find(|known| known.subject == expiry.subject) {
+                    Some(known) => known.expires_at = known.expires_at.min(expiry.expires_at),
+                    None => earliest.push(expiry.clone()),
+                }
+            }
+        }
+        earliest
+    }
+
     /// Starts a task that reloads changed store files, if there are any files.
     pub fn watch(self: &Arc<Self>) -> io::Result<()> {
         if self.contexts.iter().any(|context| !context.current().files.paths().is_empty()) {
@@ -140,6 +158,15 @@ fn usage_of<'a>(usages: &'a mut Vec<(TlsSettings, Usage)>, settings: &TlsSetting
         usages.push((settings.clone(), Usage::default()));
     }
     &mut usages[index].1
+}
+
+/// The trust store's other CAs are left out, because a bundle of public CAs always has some that expire.
+fn expiries_of(stores: &Stores) -> Vec<CertificateExpiry> {
+    let Some(key) = &stores.key else { return Vec::new() };
+    let chain = certificate::expiries(&key.cert, stores.trusted.as_deref().unwrap_or_default()).into_iter().enumerate();
+    chain
+        .map(|(index, (subject, expires_at))| CertificateExpiry { subject, is_issuer: index > 0, expires_at })
+        .collect()
 }
 
 impl Context {
@@ -204,6 +231,7 @@ impl Loaded {
         let stores = Stores::decode(settings, &files)?;
         let server = (!usage.listeners.is_empty()).then(|| config::server(settings, &stores)).transpose()?;
         let client = (!usage.targets.is_empty()).then(|| config::client(settings, &stores)).transpose()?;
-        Ok(Loaded { files, stores, server, client })
+        let expiries = expiries_of(&stores);
+        Ok(Loaded { files, stores, expiries, server, client })
     }
 }

@@ -3,12 +3,12 @@
 use super::prepare::replace_private;
 use super::state::kqd;
 use super::{Deployment, http};
-use crate::client::doctor::RENEWAL_DAYS;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::secrets::{AUTHORITY_FILE, KEY_STORE_FILE, Trust};
 use kq::config::Listener;
 use kq::config::security::{KeyStore, TlsSettings, TrustStore};
+use kq::health::RENEWAL_DAYS;
 use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};

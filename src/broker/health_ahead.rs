@@ -1,0 +1,123 @@
+//! The warnings about outages to come: too few replicas, and certificates that expire.
+//!
+//! Only the active controller reports topics, so that each is counted once.
+
+use super::health::HealthView;
+use crate::health::{CertificateExpiry, Problem, RENEWAL_DAYS};
+use crate::meta::ResourceType;
+use crate::meta::controller::static_min_isr;
+use crate::meta::replication_index::PartitionCounts;
+use crate::metrics::{self, Sink};
+use crate::placement::redundancy::{cannot_spare_replica, internal_topics, raised_internal_factor, spare_replica_hint};
+
+const DAY_MS: u64 = 86_400_000;
+/// Even with the longest names, DescribeHealth does not cut a command with this many topics.
+const TOPICS_NAMED_MAX: usize = 3;
+/// Maximum number of `no_spare_replica` warnings, whose number clients choose.
+const SPARE_WARNINGS_MAX: usize = 10;
+
+/// Partitions that need all of their replicas, and have the same settings.
+struct WithoutSpare<'a> {
+    factor: usize,
+    min_isr: usize,
+    counts: &'a PartitionCounts,
+}
+
+impl HealthView<'_> {
+    pub(super) fn early_warnings(&self) -> Vec<Problem> {
+        let mut warnings = self.internal_topic_warnings();
+        warnings.extend(self.without_spare().iter().take(SPARE_WARNINGS_MAX).map(|found| self.spare_warning(found)));
+        warnings.extend(self.evidence.certificates.iter().filter_map(|expiry| self.certificate_warning(expiry)));
+        warnings
+    }
+
+    pub(super) fn collect_early_warning_metrics(&self, sink: &mut dyn Sink) {
+        sink.sample(&metrics::INTERNAL_TOPICS_LACKING_REPLICAS, &[], self.internal_topic_warnings().len() as f64);
+
+        let partitions: usize = self.without_spare().iter().map(|found| found.counts.total).sum();
+        sink.sample(&metrics::NO_SPARE_REPLICA, &[], partitions as f64);
+
+        for expiry in &self.evidence.certificates {
+            let seconds = expiry.expires_at as f64 / 1000.0;
+            sink.sample(&metrics::CERTIFICATE_EXPIRY, &[("subject", expiry.subject.as_str())], seconds);
+        }
+    }
+
+    fn internal_topic_warnings(&self) -> Vec<Problem> {
+        if !self.status.is_controller {
+            return Vec::new();
+        }
+        let image = &self.state.image;
+        let topics = internal_topics(&self.state.internal.registry_topic);
+        let warnings = topics.into_iter().filter_map(|(name, setting)| {
+            let factor = image.replication().lowest_factor(image.topic(name)?.id)?;
+            let configured: usize = self.state.settings.value(setting)?.parse().ok()?;
+            let wanted = raised_internal_factor(factor, configured, image.brokers().count())?;
+            let cause = format!("the internal topic {name} has replication factor {factor}, but should have {wanted}");
+            let hint = format!("run `kq topic alter {name} --replication-factor {wanted}`");
+            Some(Problem { is_warning: true, ..self.problem("internal_topic_replicas", cause, &hint) })
+        });
+        warnings.collect()
+    }
+
+    fn without_spare(&self) -> Vec<WithoutSpare<'_>> {
+        if !self.status.is_controller {
+            return Vec::new();
+        }
+        let inherited = self.inherited_min_isr();
+        let all = self.state.image.replication().iter().map(|(replication, counts)| WithoutSpare {
+            factor: replication.factor,
+            min_isr: replication.min_isr.unwrap_or(inherited),
+            counts,
+        });
+        all.filter(|found| cannot_spare_replica(found.factor, found.min_isr)).collect()
+    }
+
+    /// The highest default among the brokers, since any of them may lead. A dedicated controller's file does not count.
+    fn inherited_min_isr(&self) -> usize {
+        let image = &self.state.image;
+        let is_dynamic = image.overrides(ResourceType::Broker, "").contains_key("min.insync.replicas");
+        match image.brokers().filter_map(static_min_isr).max() {
+            Some(in_files) if !is_dynamic => in_files,
+            _ => usize::try_from(self.state.settings.topic.min_insync_replicas).unwrap_or(1),
+        }
+    }
+
+    fn spare_warning(&self, found: &WithoutSpare<'_>) -> Problem {
+        let WithoutSpare { factor, min_isr, counts } = *found;
+        let image = &self.state.image;
+        let named = counts.by_topic.keys().take(TOPICS_NAMED_MAX).filter_map(|id| image.topic_by_id(*id));
+        let names: Vec<&str> = named.map(|topic| topic.name.as_str()).collect();
+
+        let noun = if names.len() == 1 { "topic" } else { "topics" };
+        let mut topics = names.join(", ");
+        let mut hint = spare_replica_hint(&names.join(" "), factor, min_isr, image.brokers().count());
+        if counts.by_topic.len() > names.len() {
+            topics = format!("{topics} and {} more", counts.by_topic.len() - names.len());
+            hint.push_str("; `kq topic list` shows each topic's replication factor");
+        }
+        let cause = format!(
+            "{noun} {topics} cannot spare a replica: with {factor} replicas and min.insync.replicas={min_isr}, writes \
+             with acks=all fail while one is down"
+        );
+        Problem { is_warning: true, ..self.problem("no_spare_replica", cause, &hint) }
+    }
+
+    /// An expired certificate is a warning too, because its listener may be unused.
+    fn certificate_warning(&self, expiry: &CertificateExpiry) -> Option<Problem> {
+        let left_ms = expiry.expires_at.saturating_sub(self.state.wall_time());
+        let when = match left_ms.max(0).unsigned_abs().div_ceil(DAY_MS) {
+            0 => "has expired".to_owned(),
+            1 => "expires within a day".to_owned(),
+            days @ 2..=RENEWAL_DAYS => format!("expires within {days} days"),
+            _ => return None,
+        };
+        let (noun, hint) = if expiry.is_issuer {
+            ("CA", "begin with `kq cluster rotate-ca trust`; if the CA is your own, renew it and replace the stores")
+        } else {
+            ("certificate", "run `kq cluster rotate-certs`; if the key store is your own, replace it")
+        };
+        let cause = format!("the {noun} {:?} {when}", expiry.subject);
+        Some(Problem { is_warning: true, ..self.problem("certificate_expiring", cause, hint) })
+    }
+}
