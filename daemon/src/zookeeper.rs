@@ -282,6 +282,7 @@ async fn connect_to(
     security: &ZooKeeperSecurity,
     former: Option<SessionInfo>,
 ) -> Result<Client, Error> {
+    kq_connect::client::prefetch_servers(&settings.servers);
     let session_timeout = Duration::from_millis(settings.session_timeout_ms.max(1).unsigned_abs());
     let connector = load_connector(security).await.map_err(Error::UnexpectedError)?;
     // Fail fast: the caller retries at a fixed interval, whereas the library would back off.

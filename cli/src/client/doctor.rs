@@ -17,7 +17,6 @@ use kq::record::{BatchHeader, Builder, Codec};
 use kq::wire::Records;
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeSet;
-use std::net::ToSocketAddrs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -179,9 +178,9 @@ fn security(report: &mut Report, link: &Link, settings: &Settings) {
 fn seeds(report: &mut Report, kafka: &Kafka) -> bool {
     let mut usable = false;
     for (host, port) in kafka.settings().seeds.clone() {
-        match (host.as_str(), port).to_socket_addrs() {
+        match kq_connect::client::resolve(&host) {
             Ok(found) => {
-                let found: Vec<String> = found.map(|address| address.ip().to_string()).collect();
+                let found: Vec<String> = found.iter().map(|address| address.ip().to_string()).collect();
                 report.pass(format!("resolve {host}"), found.join(", "));
             }
             Err(error) => {

@@ -12,7 +12,7 @@ use kq::api::Api;
 use kq::api::transfer_quorum_leader::TransferQuorumLeader;
 use kq::client::{ClientError, Connection, Login, Response, frame_length};
 use kq::wire::STRING_BYTES_MAX;
-use kq_connect::client::{ConnectError, allow_full_window, connect, is_timeout, log_in, negotiate};
+use kq_connect::client::{ConnectError, Race, allow_full_window, is_timeout, log_in, negotiate};
 use rustls::ClientConnection;
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -48,12 +48,15 @@ pub struct Link {
     throttled_until: Instant,
     /// How long the requests ask the broker to wait for records.
     allowed_wait: Duration,
+    /// How long [`Link::open`] waited for the first addresses of the hostname.
+    pub(super) lookup_time: Duration,
     is_established: bool,
     may_fill_window: bool,
 }
 
 impl Link {
-    /// Connects, performs the TLS handshake, negotiates versions and logs in, all before `deadline`.
+    /// Connects, performs the TLS handshake, negotiates versions and logs in, all before `deadline`. The first
+    /// lookup of a name extends the deadline, because a slow name server says nothing about the broker.
     ///
     /// # Errors
     /// Includes the address and the reason for the failure.
@@ -70,8 +73,12 @@ impl Link {
         });
         let login = login.transpose()?;
         let connecting = stall::blocked(format!("no connection to {address} yet (hint: {})", no_route_hint(port)));
-        let socket = connect((host, port), settings.connect_timeout, Some(deadline))
-            .map_err(|error| connect_failure(host, port, error))?;
+        let mut race = Race::start(host, port);
+        let lookup_time = race.await_lookup();
+        let deadline = deadline + lookup_time;
+        let socket =
+            race.wait(settings.connect_timeout, Some(deadline)).map_err(|error| connect_failure(host, port, error))?;
+        drop(race);
         drop(connecting);
         let _ = socket.set_write_timeout(Some(SIGNAL_INTERVAL));
         let mut stream = Stream::new(socket, settings.security.tls_session(host)?);
@@ -86,6 +93,7 @@ impl Link {
             request_timeout: settings.request_timeout,
             throttled_until: Instant::now(),
             allowed_wait: Duration::ZERO,
+            lookup_time,
             is_established: false,
             may_fill_window: false,
             address,
@@ -485,8 +493,10 @@ fn connect_failure(host: &str, port: u16, error: ConnectError) -> Failure {
             Failure::timed_out(format!("{address} did not accept a connection within {timeout:.1?}"))
                 .hint(no_route_hint(port))
         }
-        ConnectError::Failed { error, is_refused: false, .. } => failure.because(error).hint(no_route_hint(port)),
-        ConnectError::Failed { error, .. } => failure.because(error),
+        ConnectError::Failed { error, .. } if error.kind() == io::ErrorKind::ConnectionRefused => {
+            failure.because(error)
+        }
+        ConnectError::Failed { error, .. } => failure.because(error).hint(no_route_hint(port)),
         unresolved => failure
             .because(unresolved)
             .hint(format!("add {host} to this machine's /etc/hosts or DNS, or correct the name")),

@@ -78,6 +78,7 @@ use kq::client::{Cluster, Response, Topic, Verdict, verdict};
 use kq::config::security::ClientSecurity;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
+use kq_connect::client::prefetch;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -97,6 +98,8 @@ pub enum To {
 
 /// Number of brokers from the metadata to try after the bootstrap servers.
 const FALLBACK_BROKERS_MAX: usize = 3;
+/// Number of brokers whose names are looked up together, so that a slow name server delays a command only once.
+const PREFETCHED_BROKERS_MAX: usize = 100;
 
 /// Last Produce version that uses topic names. Later versions use topic ids.
 pub const PRODUCE_VERSION_MAX: i16 = 12;
@@ -124,6 +127,8 @@ pub struct Kafka {
     deadline: Instant,
     /// Set inside [`Kafka::with_timeout`], whose limit a quota does not extend.
     is_deadline_fixed: bool,
+    /// The total time by which the first lookups of hostnames have extended the deadline.
+    lookup_time: Duration,
     seed: Option<Link>,
     links: BTreeMap<NodeId, Link>,
     /// Cached cluster metadata.
@@ -138,6 +143,7 @@ impl Kafka {
             settings,
             deadline,
             is_deadline_fixed: false,
+            lookup_time: Duration::ZERO,
             seed: None,
             links: BTreeMap::new(),
             cluster: Cluster::default(),
@@ -194,10 +200,15 @@ impl Kafka {
 
     /// Runs `ask` with the deadline temporarily shortened to at most `most` from now.
     pub fn with_timeout<T>(&mut self, most: Duration, ask: impl FnOnce(&mut Kafka) -> T) -> T {
-        let (whole, was_fixed) = (self.deadline, self.is_deadline_fixed);
-        (self.deadline, self.is_deadline_fixed) = (whole.min(Instant::now() + most), true);
+        let whole = self.deadline;
+        let earlier_lookups = self.lookup_time;
+        let was_fixed = std::mem::replace(&mut self.is_deadline_fixed, true);
+        self.deadline = whole.min(Instant::now() + most);
+
         let answer = ask(self);
-        (self.deadline, self.is_deadline_fixed) = (whole, was_fixed);
+
+        self.deadline = whole + self.lookup_time.saturating_sub(earlier_lookups);
+        self.is_deadline_fixed = was_fixed;
         answer
     }
 
@@ -220,10 +231,13 @@ impl Kafka {
         request: &A::Request<'_>,
         version_max: i16,
     ) -> Result<Response<A>, Failure> {
-        let (deadline, is_fixed) = (self.deadline, self.is_deadline_fixed);
+        let is_fixed = self.is_deadline_fixed;
         let mut reused = self.is_connected(to);
         loop {
-            let link = self.link_with_fallback(to)?;
+            // Connecting may extend the deadline.
+            self.link_with_fallback(to)?;
+            let deadline = self.deadline;
+            let link = self.link(to)?;
             let throttle_time = link.throttle_time();
             if is_fixed && !throttle_time.is_zero() && Instant::now() + throttle_time >= deadline {
                 return Err(Failure::timed_out(format!("{} is throttling this client", link.address())));
@@ -280,17 +294,25 @@ impl Kafka {
             Some(id) => {
                 if !self.links.contains_key(&id) {
                     let link = self.open(id)?;
+                    self.allow_for_lookup(&link);
                     self.links.insert(id, link);
                 }
                 self.links.get_mut(&id).ok_or_else(|| unknown_broker(id))
             }
             None => {
                 if self.seed.is_none() {
-                    self.seed = Some(self.open_seed()?);
+                    let link = self.open_seed()?;
+                    self.allow_for_lookup(&link);
+                    self.seed = Some(link);
                 }
                 self.seed.as_mut().ok_or_else(|| Failure::new(UNREACHABLE, "no broker could be reached"))
             }
         }
+    }
+
+    fn allow_for_lookup(&mut self, link: &Link) {
+        self.lookup_time += link.lookup_time;
+        self.deadline += link.lookup_time;
     }
 
     /// Opens a dedicated, uncached connection to a broker, for producers, consumers and benchmarks.
@@ -307,6 +329,7 @@ impl Kafka {
     /// See [`Kafka::open`].
     pub fn open_with(&self, id: NodeId, settings: &Settings) -> Result<Link, Failure> {
         let broker = self.cluster.brokers.get(&id).ok_or_else(|| unknown_broker(id))?;
+        self.cluster.brokers.values().take(PREFETCHED_BROKERS_MAX).for_each(|other| prefetch(&other.host));
         Link::open(&broker.host, broker.port, settings, self.deadline).map_err(|mut failure| {
             failure.message = format!("broker {id}: {}", failure.message);
             match (&failure.hint, failure.code.as_str()) {
@@ -484,6 +507,7 @@ impl Kafka {
         let first = usize::try_from(now_ms()).unwrap_or(0) % known.len().max(1);
         known.rotate_left(first);
         endpoints.extend(known.into_iter().take(FALLBACK_BROKERS_MAX));
+        endpoints.iter().skip(1).take(PREFETCHED_BROKERS_MAX).for_each(|(host, _)| prefetch(host));
         for (at, (host, port)) in endpoints.iter().enumerate() {
             // A broker that accepts the connection but never responds must leave time for the remaining candidates.
             let (now, behind) = (Instant::now(), (endpoints.len() - at - 1) as u32);

@@ -140,6 +140,7 @@ async fn run_in_new_session<T>(
     work: &impl AsyncFn(&Client) -> Result<T, Error>,
 ) -> Result<T, Failure> {
     let servers = ensemble.servers.join(",");
+    kq_connect::client::prefetch_servers(&ensemble.servers);
     // The library tries an unresponsive server twice, which must leave time for the other servers.
     let attempts = u32::try_from(2 * ensemble.servers.len()).unwrap_or(u32::MAX).max(1);
     let connector = kqd::zookeeper_connector(security)

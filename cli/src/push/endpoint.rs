@@ -99,6 +99,7 @@ impl Endpoint {
         }
         // Records and credentials go to the given host only.
         let builder = Client::builder()
+            .dns_resolver(kq_connect::client::http_resolver())
             .http1_only()
             .user_agent(concat!("kq/", env!("CARGO_PKG_VERSION")))
             .redirect(Policy::none())

@@ -14,7 +14,6 @@ use clap::Args;
 use kq::error::ErrorCode;
 use signal_hook::consts::SIGTERM;
 use std::collections::BTreeMap;
-use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -73,7 +72,7 @@ pub fn client_settings(ui: &Ui, connect: &ConnectArgs, properties: &[String]) ->
         return Err(Failure::usage("--bootstrap-server must be specified"));
     };
     // Kafka's clients wait for a broker that is down, but not for a hostname that does not resolve.
-    if !settings.seeds.iter().any(|(host, port)| (host.as_str(), *port).to_socket_addrs().is_ok()) {
+    if !settings.seeds.iter().any(|(host, _)| kq_connect::client::resolve(host).is_ok()) {
         return Err(Failure::usage(format!("--bootstrap-server {servers}: cannot resolve any of the hostnames")));
     }
     Ok(settings)

@@ -2,7 +2,7 @@
 //! the documented items that kqd re-exports are released.
 //!
 //! ```text
-//! client            connects, negotiates versions and logs in
+//! client            resolves names, connects, negotiates versions and logs in
 //! oauth, kerberos   gets and checks tokens and tickets
 //! tls               stores, certificate checks and encryption
 //! tasks             the tokio runtime

@@ -9,10 +9,9 @@ use crate::mirror_sources::SourceResult;
 use crate::net::peers::LoginResult;
 use crate::net::processor::Event;
 use kq::engine::RemoteResult;
-use kq::event::{PeerChannel, ZkEvent};
+use kq::event::ZkEvent;
 use kq::log::DiskError;
-use kq::types::{ConnId, NodeId};
-use std::net::SocketAddr;
+use kq::types::ConnId;
 use std::path::PathBuf;
 
 pub enum Completion {
@@ -24,13 +23,6 @@ pub enum Completion {
         conn: ConnId,
         path: PathBuf,
         failure: Option<DiskError>,
-    },
-    /// The result of looking up another node's hostname.
-    Resolved {
-        node: NodeId,
-        channel: PeerChannel,
-        host: String,
-        found: Result<Vec<SocketAddr>, String>,
     },
     /// The result of a SCRAM key derivation for a connection to another node.
     Login(LoginResult),

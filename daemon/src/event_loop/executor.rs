@@ -33,8 +33,6 @@ use kq::wire::Chunk;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Maximum number of concurrent hostname lookups.
-const RESOLVERS: usize = 2;
 /// The capacity that a reused list keeps after a burst.
 pub(super) const SPARE_ITEMS_MAX: usize = 4096;
 
@@ -85,8 +83,6 @@ pub struct EffectExecutor {
     pub stopped: bool,
     /// A fatal error that ends the event loop.
     pub fatal: Option<String>,
-    /// Threads for blocking hostname lookups.
-    pub resolvers: ThreadPool,
     /// The thread for the key derivation of SCRAM logins to other nodes.
     pub logins: ThreadPool,
     pub config_reader: ConfigReader,
@@ -134,7 +130,6 @@ impl EffectExecutor {
             ready: false,
             stopped: false,
             fatal: None,
-            resolvers: ThreadPool::on_runtime(RESOLVERS),
             logins: ThreadPool::on_runtime(1),
             is_container: options.container,
             config_reader: ConfigReader::new(options, tls),
@@ -279,7 +274,6 @@ impl EffectExecutor {
             }
             Completion::Remote(result) => inputs.push(Input::Remote(*result)),
             Completion::Network(event) => return self.network.on_event(event),
-            Completion::Resolved { node, channel, host, found } => self.peers.resolved(node, channel, &host, found),
             Completion::Login(result) => self.peers.continue_login(self.now, result),
             Completion::Source(result) => self.sources.results.push(result),
             Completion::ZooKeeper(event) => inputs.push(Input::Ensemble(event)),

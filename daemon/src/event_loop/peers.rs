@@ -7,11 +7,9 @@ use crate::net::peers::{PeerContext, Peers};
 use crate::net::processor::{Check, Frames};
 use kq::engine::Engine;
 use kq::engine::Input;
-use kq::event::PeerChannel;
 use kq::storage::Pass;
-use kq::types::{Millis, NodeId};
+use kq::types::Millis;
 use rustix::fd::OwnedFd;
-use std::net::ToSocketAddrs;
 
 /// A disconnect can make the core send again, which can fail again. After this many rounds the rest waits a pass.
 const POLL_ROUNDS_MAX: usize = 4;
@@ -72,20 +70,7 @@ fn with_peer_context<T>(
     congestion: Option<&str>,
     then: impl FnOnce(&mut Peers, &mut Network, Millis, &PeerContext<'_>) -> T,
 ) -> T {
-    let EffectExecutor { peers, network, settings, tls, resolvers, mailbox, now, .. } = executor;
-    let resolve = |node: NodeId, channel: PeerChannel, host: String, port: u16| {
-        let mailbox = mailbox.clone();
-        resolvers.run(move || {
-            let found = (host.as_str(), port).to_socket_addrs().map(Iterator::collect);
-            let found = found.map_err(|e| format!("cannot resolve {host}: {e}"));
-            mailbox.post(Completion::Resolved { node, channel, host, found });
-        });
-    };
+    let EffectExecutor { peers, network, settings, tls, now, .. } = executor;
     let cluster_id = &|| engine.status().peer_cluster_id();
-    then(
-        peers,
-        network,
-        *now,
-        &PeerContext { cluster_id, epoll, token: PEER, settings, tls, congestion, resolve: &resolve },
-    )
+    then(peers, network, *now, &PeerContext { cluster_id, epoll, token: PEER, settings, tls, congestion })
 }

@@ -9,11 +9,13 @@ use kq::metrics::{Metric, Sink};
 use object_store::ClientOptions;
 use object_store::azure::{AzureAuthorizer, AzureCredential};
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
+    DnsFuture, DnsResolver, HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
+    HttpService, ReqwestConnector,
 };
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// GCS and R2 allow one write per second to a name. The library's own retries can all fall within that second.
@@ -72,9 +74,30 @@ struct Transport {
     upload_client: HttpClient,
 }
 
+/// Gives the library the addresses that the process shares. Each connection begins with another one, which spreads the
+/// load over the store's servers.
+#[derive(Debug, Default)]
+struct Resolver {
+    connections: AtomicUsize,
+}
+
+impl DnsResolver for Resolver {
+    fn resolve(&self, host: &str) -> DnsFuture {
+        let host = host.to_owned();
+        let turn = self.connections.fetch_add(1, Ordering::Relaxed);
+        Box::pin(async move {
+            let found = tokio::task::spawn_blocking(move || kq_connect::client::resolve(&host)).await??;
+            let mut addresses: Vec<IpAddr> = found.iter().map(SocketAddr::ip).collect();
+            addresses.rotate_left(turn % found.len());
+            Ok(addresses)
+        })
+    }
+}
+
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let options = options.clone().with_timeout_disabled().with_read_timeout_disabled();
+        let options = options.with_dns_resolver(Arc::new(Resolver::default()));
         let upload_client = ReqwestConnector::default().connect(&options)?;
         let client = ReqwestConnector::default().connect(&options.with_read_timeout(self.timeout))?;
         Ok(HttpClient::new(Transport { settings: self.clone(), client, upload_client }))

@@ -6,11 +6,14 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
 use kq::config::ZooKeeperSettings;
+use kq::config::listener::split_host_port;
 use kq::config::security::{TlsSettings, ZooKeeperSecurity};
 use kq::meta::zookeeper::CLUSTER_ID;
 use kq_connect::client;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ParsedCertificate;
+use std::io;
+use std::net::TcpStream;
 use std::time::Duration;
 use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions, TlsOptions};
 
@@ -20,6 +23,8 @@ const SINGLE_ZNODES: [&str; 2] = ["/cluster", CLUSTER_ID];
 const TREES: [&str; 4] = ["/brokers", "/controller", "/controller_epoch", super::KQ_MARKER_PATH];
 /// Maximum number of ACL requests in flight.
 const PIPELINED_REQUESTS_MAX: usize = 256;
+/// Ends an attempt to connect. The library has its own timeout, and usually stops waiting sooner.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connect and read timeout of the handshake that explains a failed start.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -30,6 +35,8 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(1);
 /// # Errors
 /// Returns a one-line message if a store cannot be loaded.
 pub fn zookeeper_connector(security: &ZooKeeperSecurity) -> Result<Connector, String> {
+    async_net::set_connect(open_socket);
+
     let mut connector = Client::connector();
     if let Some(settings) = &security.tls {
         let options = tls_options(settings).map_err(|why| format!("cannot set up TLS for ZooKeeper: {why}"))?;
@@ -41,6 +48,13 @@ pub fn zookeeper_connector(security: &ZooKeeperSecurity) -> Result<Connector, St
         connector = connector.with_sasl(gssapi_options()?);
     }
     Ok(connector)
+}
+
+fn open_socket(host: &str, port: u16) -> io::Result<TcpStream> {
+    let socket = client::connect((host, port), CONNECT_TIMEOUT, None).map_err(client::ConnectError::into_io)?;
+    // A busy server stops reading.
+    client::allow_full_window(&socket);
+    Ok(socket)
 }
 
 #[cfg(feature = "zookeeper-kerberos")]
@@ -96,13 +110,13 @@ fn pem(label: &str, der: &[u8]) -> String {
 /// connection.
 pub fn tls_failure(settings: &ZooKeeperSettings, security: &ZooKeeperSecurity) -> Option<String> {
     let connector = client::Connector::with_tls(tls::webpki_client_config(security.tls.as_ref()?).ok()?);
-    let (server, tcp) = settings
-        .servers
-        .iter()
-        .find_map(|server| Some((server, client::connect(server, DIAGNOSIS_TIMEOUT, None).ok()?)))?;
-    let host = server.rsplit_once(':')?.0;
+    let (server, host, tcp) = settings.servers.iter().find_map(|server| {
+        let (host, port) = split_host_port(server)?;
+        let tcp = client::connect((host.as_str(), port), DIAGNOSIS_TIMEOUT, None).ok()?;
+        Some((server, host, tcp))
+    })?;
     connector
-        .authenticate(tcp, host, DIAGNOSIS_TIMEOUT)
+        .authenticate(tcp, &host, DIAGNOSIS_TIMEOUT)
         .err()
         .map(|why| format!("cannot connect to ZooKeeper at {server}: {why}"))
 }

@@ -54,7 +54,11 @@ impl Registry {
             return Ok(None);
         }
         // Schemas and credentials go to the given hosts only.
-        let builder = Client::builder().http1_only().redirect(Policy::none()).no_proxy();
+        let builder = Client::builder()
+            .dns_resolver(kq_connect::client::http_resolver())
+            .http1_only()
+            .redirect(Policy::none())
+            .no_proxy();
         let builder =
             builder.user_agent(concat!("kq/", env!("CARGO_PKG_VERSION"))).connect_timeout(settings.connect_timeout);
         let builder = match urls.iter().any(|url| url.scheme() == "https") {

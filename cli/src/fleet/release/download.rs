@@ -24,6 +24,7 @@ fn client(url: &str) -> Result<Client, Failure> {
     kq_connect::tls::check_cert_file_size().map_err(|why| Failure::new("HTTP", why))?;
     let builder = || {
         Client::builder()
+            .dns_resolver(kq_connect::client::http_resolver())
             .http1_only()
             .user_agent(concat!("kq/", env!("CARGO_PKG_VERSION")))
             .connect_timeout(TIMEOUT)

@@ -1,17 +1,17 @@
 //! Tests of connections to servers on the loopback interface.
 
+mod addresses;
+
 use super::blocking::exchange;
-use super::{AsyncStream, ConnectError, Connector, connect};
+use super::{AsyncStream, Connector, connect};
 use crate::tasks::runtime;
 use crate::tls::tests::trusting_node;
 use kq::config::security::{ClientSecurity, EndpointOptions};
-use rustix::fd::OwnedFd;
-use rustix::net::{AddressFamily, SocketType};
 use rustls::{ServerConnection, StreamOwned};
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener};
 use std::os::unix::net::UnixStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const HOST: &str = "127.0.0.1";
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -22,14 +22,6 @@ fn listen() -> (TcpListener, SocketAddr) {
     let listener = TcpListener::bind((HOST, 0)).unwrap();
     let address = listener.local_addr().unwrap();
     (listener, address)
-}
-
-/// A socket that holds a port without listening, so that connections to it are refused.
-fn closed_port() -> (OwnedFd, SocketAddr) {
-    let socket = rustix::net::socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
-    rustix::net::bind(&socket, &SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
-    let address = SocketAddr::try_from(rustix::net::getsockname(&socket).unwrap()).unwrap();
-    (socket, address)
 }
 
 fn frame(length: usize) -> Vec<u8> {
@@ -53,16 +45,6 @@ fn echo_server(has_tls: bool) -> (u16, ClientSecurity) {
         if has_tls { echo(StreamOwned::new(ServerConnection::new(config).unwrap(), socket)) } else { echo(socket) }
     });
     (address.port(), if has_tls { settings.security.inter_broker } else { ClientSecurity::default() })
-}
-
-#[test]
-fn every_address_is_tried() {
-    let ((_socket, closed), (_listener, open)) = (closed_port(), listen());
-    let attempt = |addresses: &[SocketAddr]| connect(addresses, TIMEOUT, None);
-    assert_eq!(attempt(&[closed, closed, open]).unwrap().peer_addr().unwrap(), open);
-    assert!(matches!(attempt(&[closed, closed]), Err(ConnectError::Failed { is_refused: true, .. })));
-    assert!(matches!(attempt(&[]), Err(ConnectError::NoAddress)));
-    assert!(matches!(connect(open, TIMEOUT, Some(Instant::now())), Err(ConnectError::Deadline)));
 }
 
 #[test]
@@ -105,7 +87,8 @@ fn cancelling_a_task_ends_its_handshake() {
 fn a_handshake_with_a_silent_server_times_out() {
     let ((_listener, address), security) = (listen(), trusting_node(HOST).0.security.inter_broker);
     let connector = Connector::new(&security, &EndpointOptions::default()).unwrap();
-    let result = connector.authenticate(connect(address, TIMEOUT, None).unwrap(), HOST, Duration::from_millis(20));
+    let socket = connect((HOST, address.port()), TIMEOUT, None).unwrap();
+    let result = connector.authenticate(socket, HOST, Duration::from_millis(20));
     assert_eq!(result.err().as_deref(), Some("the TLS handshake failed: no response arrived in time"));
 }
 

@@ -1,6 +1,6 @@
 //! Finds the KDCs of a realm in SRV records (RFC 4120, section 7.2.3). Every call blocks.
 
-use super::kdc::{over_tcp, over_udp};
+use super::kdc::{TIMEOUT, over_tcp, over_udp};
 use super::key::nonce;
 use super::read_file;
 use kq::config::security::KerberosFile;
@@ -8,7 +8,7 @@ use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE, header_buffer};
 use std::cmp::Reverse;
 use std::error::Error;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream};
 
 const PORT: u16 = 53;
 /// As in the C library.
@@ -41,7 +41,7 @@ fn query(server: SocketAddr, name: &str) -> Result<Vec<String>, Box<dyn Error>> 
     let bytes = request.build_bytes_vec()?;
     let mut response = over_udp(server, &bytes)?;
     if response.len() >= 4 && header_buffer::has_flags(&response, PacketFlag::TRUNCATION)? {
-        response = over_tcp::<2>(server, &bytes)?;
+        response = over_tcp::<2>(TcpStream::connect_timeout(&server, TIMEOUT)?, &bytes)?;
     }
     let response = Packet::parse(&response)?;
     if response.id() != request.id() {

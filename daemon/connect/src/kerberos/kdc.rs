@@ -7,8 +7,10 @@ use super::krb5_conf::Krb5Conf;
 use super::messages::{VERSION, decode, encode, flags, integer, millis, number, some, split_value, time};
 use super::principal::Principal;
 use super::{clock_skew, lock, wall_clock};
+use crate::client::Race;
 use crate::clock::wall_us;
 use kq::config::excerpt;
+use kq::config::listener::split_host_port;
 use picky_asn1::wrapper::{Asn1SequenceOf, OctetStringAsn1, Optional};
 use picky_krb::constants::key_usages::{
     AS_REP_ENC, AS_REQ_TIMESTAMP, TGS_REP_ENC_SESSION_KEY, TGS_REQ_PA_DATA_AP_REQ_AUTHENTICATOR,
@@ -21,7 +23,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
+use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -265,18 +267,8 @@ fn ask(kdc: &str, request: &[u8]) -> io::Result<Response> {
     let kdc = kdc.trim_start_matches("tcp/").trim_start_matches("udp/");
     let has_port = kdc.contains(':') && !kdc.ends_with(']');
     let kdc = if has_port { kdc.to_owned() } else { format!("{kdc}:{PORT}") };
-    let mut response = Err(io::Error::other("the hostname has no addresses"));
-    for address in kdc.to_socket_addrs()? {
-        response = match over_tcp::<4>(address, request) {
-            // Older KDCs listen only on UDP by default.
-            Err(error) if error.kind() == ErrorKind::ConnectionRefused => over_udp(address, request).or(Err(error)),
-            response => response,
-        };
-        if response.is_ok() {
-            break;
-        }
-    }
-    let response = response?;
+    let (host, port) = split_host_port(&kdc).ok_or_else(|| io::Error::other("expected host or host:port"))?;
+    let response = ask_addresses(Race::start(&host, port), request)?;
     match decode::<KrbError>(&response) {
         Some(error) if error.0.error_code.0 == UNAVAILABLE => Err(io::Error::other("the service is unavailable")),
         Some(error) => Ok(Err(Box::new(error.0))),
@@ -284,9 +276,23 @@ fn ask(kdc: &str, request: &[u8]) -> io::Result<Response> {
     }
 }
 
+/// Asks the addresses of one name until one responds. In Active Directory, each is a different KDC.
+fn ask_addresses(mut race: Race, request: &[u8]) -> io::Result<Vec<u8>> {
+    let mut failed_exchange = None;
+    let error = loop {
+        match race.wait(TIMEOUT, None).map(|stream| over_tcp::<4>(stream, request)) {
+            Ok(Ok(response)) => return Ok(response),
+            Ok(Err(error)) => failed_exchange = Some(error),
+            Err(error) => break failed_exchange.unwrap_or_else(|| error.into_io()),
+        }
+    };
+
+    // Older KDCs listen only on UDP by default.
+    race.refused().find_map(|address| over_udp(address, request).ok()).ok_or(error)
+}
+
 /// Each message follows its length, which takes `WIDTH` bytes.
-pub fn over_tcp<const WIDTH: usize>(address: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
-    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+pub fn over_tcp<const WIDTH: usize>(mut stream: TcpStream, request: &[u8]) -> io::Result<Vec<u8>> {
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
     stream.write_all(&[&(request.len() as u32).to_be_bytes()[4 - WIDTH..], request].concat())?;

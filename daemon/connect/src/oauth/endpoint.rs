@@ -114,6 +114,7 @@ pub fn async_http_client(url: &Url, options: &EndpointOptions) -> Result<Client,
 fn client_builder(url: &Url, options: &EndpointOptions) -> Result<ClientBuilder, String> {
     // Credentials go to the configured host only, and a redirect cannot downgrade https to http.
     let mut builder = Client::builder()
+        .dns_resolver(crate::client::http_resolver())
         .user_agent(concat!("kq/", env!("CARGO_PKG_VERSION")))
         .redirect(Policy::none())
         .no_proxy()

@@ -13,14 +13,13 @@ use crate::oauth::Tokens;
 use crate::tls::{Session, Target};
 use kq::event::{DisconnectReason, PeerChannel};
 use kq::types::{Millis, NodeId};
-use kq_connect::client::detect_dead_host;
+use kq_connect::client::{ConnectError, Race, detect_dead_host};
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsFd, OwnedFd};
 use rustix::io::Errno;
-use rustix::net::sockopt::{set_tcp_congestion, set_tcp_nodelay, socket_error};
-use rustix::net::{AddressFamily, SocketFlags, SocketType, connect, getpeername, getsockname, socket_with};
+use rustix::net::sockopt::{set_tcp_congestion, set_tcp_nodelay};
 use std::collections::VecDeque;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,9 +49,6 @@ pub struct PeerConnection {
     waiting_bytes: usize,
     /// Send times of the requests that are waiting for a response, oldest first.
     unanswered: VecDeque<Millis>,
-    /// The result of resolving the hostname, once available.
-    addresses: Option<Result<Vec<SocketAddr>, String>>,
-    resolving: bool,
     failures: u32,
     retry_at: Millis,
     /// The disconnect reason implied by the last connection attempt.
@@ -64,9 +60,16 @@ pub struct PeerConnection {
 #[derive(Debug)]
 enum State {
     Idle,
-    Resolving { until: Millis },
-    Connecting { socket: OwnedFd, address: SocketAddr, left: VecDeque<SocketAddr>, until: Millis, woken: bool },
+    Connecting(Box<Connecting>),
     Open(Box<Open>),
+}
+
+#[derive(Debug)]
+struct Connecting {
+    race: Race,
+    /// When the race must advance. It is never after `until`.
+    advance_at: Millis,
+    until: Millis,
 }
 
 /// An established connection. Its socket belongs to a processor.
@@ -93,8 +96,6 @@ impl PeerConnection {
             waiting: Vec::new(),
             waiting_bytes: 0,
             unanswered: VecDeque::new(),
-            addresses: None,
-            resolving: false,
             failures: 0,
             retry_at: 0,
             disconnect_reason: DisconnectReason::Broken,
@@ -105,11 +106,6 @@ impl PeerConnection {
     /// Whether the connection targets this host and port.
     pub fn has_address(&self, host: &str, port: u16) -> bool {
         self.host == host && self.port == port
-    }
-
-    /// Whether the connection targets this hostname.
-    pub fn has_host(&self, host: &str) -> bool {
-        self.host == host
     }
 
     /// A description for log messages: `node 2 at host:9093 (control)`.
@@ -208,15 +204,9 @@ impl PeerConnection {
 
     /// Records an epoll event for a socket that is connecting.
     pub fn on_ready(&mut self) {
-        if let State::Connecting { woken, .. } = &mut self.state {
-            *woken = true;
+        if let State::Connecting(connecting) = &mut self.state {
+            connecting.advance_at = 0;
         }
-    }
-
-    /// Stores the result of resolving the hostname.
-    pub fn resolved(&mut self, result: Result<Vec<SocketAddr>, String>) {
-        self.resolving = false;
-        self.addresses = Some(result);
     }
 
     /// The next deadline: a retry, a step of the login, or a timeout.
@@ -224,7 +214,7 @@ impl PeerConnection {
         let step = match &self.state {
             State::Idle if self.waiting.is_empty() => None,
             State::Idle => Some(self.retry_at),
-            State::Resolving { until } | State::Connecting { until, .. } => Some(*until),
+            State::Connecting(connecting) => Some(connecting.advance_at),
             State::Open(open) => open.authenticator.deadline(),
         };
         let oldest = self.unanswered.front();
@@ -254,27 +244,24 @@ impl PeerConnection {
                 State::Idle => {
                     *next_id += 1;
                     self.id = *next_id;
-                    self.resolve(context);
-                    self.state = State::Resolving { until: now + CONNECT_MS_MAX };
+                    // The first failure is usually the end of a good connection. After more, another server may have
+                    // the first address.
+                    let race = Race::start(&self.host, self.port).rotated(self.failures.saturating_sub(1) as usize);
+                    let connecting = Connecting { race, advance_at: now, until: now + CONNECT_MS_MAX };
+                    self.state = State::Connecting(Box::new(connecting));
                 }
-                State::Resolving { until } => match self.addresses.take() {
-                    Some(found) => {
-                        let until = *until;
-                        let mut left: VecDeque<SocketAddr> = found?.into();
-                        // Start with a different address each time, because the first may never respond.
-                        left.rotate_left(self.failures as usize % left.len().max(1));
-                        self.state = self.connect(left, until, "the hostname has no addresses".into(), context)?;
+                State::Connecting(connecting) if now < connecting.advance_at => return Ok(()),
+                State::Connecting(connecting) => match connecting.race.advance() {
+                    Ok(Some(socket)) => self.state = self.finish_connect(now, socket.into(), network, context)?,
+                    Ok(None) => return connecting.keep_waiting(now, self.id, context),
+                    Err(ConnectError::Failed { error, is_refused, .. }) => {
+                        if is_refused {
+                            self.disconnect_reason = DisconnectReason::Refused;
+                        }
+                        return Err(format!("cannot connect to {}: {error}", connecting.addresses()));
                     }
-                    None if now >= *until => return Err(format!("timed out resolving {}", self.host)),
-                    None => return Ok(()),
+                    Err(error) => return Err(format!("cannot resolve {}: {}", self.host, error.into_io())),
                 },
-                State::Connecting { woken: false, until, address, .. } => {
-                    return match now >= *until {
-                        true => Err(format!("connecting to {address} timed out after {CONNECT_MS_MAX} ms")),
-                        false => Ok(()),
-                    };
-                }
-                State::Connecting { .. } => self.state = self.finish_connect(now, network, context)?,
                 State::Open(open) => {
                     // Held requests count as unanswered too, so none is in flight if there are no others.
                     if !self.waiting.is_empty() && self.unanswered.len() <= self.waiting.len() {
@@ -342,56 +329,19 @@ impl PeerConnection {
         self.unanswered.len() > self.waiting.len() && self.unanswered.pop_front().is_some()
     }
 
-    /// Uses an IP address directly, or resolves a hostname on a worker thread.
-    fn resolve(&mut self, context: &PeerContext<'_>) {
-        if let Ok(ip) = self.host.parse::<IpAddr>() {
-            self.addresses = Some(Ok(vec![SocketAddr::new(ip, self.port)]));
-        } else if !self.resolving && !matches!(self.addresses, Some(Ok(_))) {
-            // A result that arrived too late for the last attempt is reused instead of starting a new lookup.
-            self.resolving = true;
-            self.addresses = None;
-            (context.resolve)(self.node, self.channel, self.host.clone(), self.port);
-        }
-    }
-
-    /// Starts connecting to the next address. `why` is the error to return if there is none.
-    fn connect(
-        &mut self,
-        mut left: VecDeque<SocketAddr>,
-        until: Millis,
-        mut why: String,
-        context: &PeerContext<'_>,
-    ) -> Result<State, String> {
-        while let Some(address) = left.pop_front() {
-            match start_connect(address, self.id, context) {
-                Ok(socket) => {
-                    // An error from a previous address does not apply to this one.
-                    self.disconnect_reason = DisconnectReason::Broken;
-                    return Ok(State::Connecting { socket, address, left, until, woken: false });
-                }
-                Err(e) => {
-                    self.disconnect_reason = disconnect_reason(e);
-                    why = format!("cannot connect to {address}: {e}");
-                }
-            }
-        }
-        Err(why)
-    }
-
-    /// Completes a non-blocking connect. On failure, tries the next address.
+    /// Hands a connected socket to a processor.
     fn finish_connect(
-        &mut self,
+        &self,
         now: Millis,
+        socket: OwnedFd,
         network: &mut Network,
         context: &PeerContext<'_>,
     ) -> Result<State, String> {
-        let state = std::mem::replace(&mut self.state, State::Idle);
-        let State::Connecting { socket, address, left, until, .. } = state else { return Ok(state) };
-        let outcome = socket_error(&socket).and_then(|result| result).and_then(|()| reject_self_connect(&socket));
-        if let Err(e) = outcome {
-            self.disconnect_reason = disconnect_reason(e);
-            return self.connect(left, until, format!("cannot connect to {address}: {e}"), context);
+        configure_peer_socket(&socket).map_err(|e| format!("cannot configure the socket: {e}"))?;
+        if let Some(name) = context.congestion {
+            let _ = set_tcp_congestion(&socket, name);
         }
+
         let (target, security) = target(self.channel, context.settings);
         let mut out = Outbound::new(socket);
         if security.tls.is_some() {
@@ -412,19 +362,32 @@ impl PeerConnection {
     }
 }
 
-fn start_connect(address: SocketAddr, id: u64, context: &PeerContext<'_>) -> Result<OwnedFd, Errno> {
-    let family = if address.is_ipv6() { AddressFamily::INET6 } else { AddressFamily::INET };
-    let socket = socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None)?;
-    configure_peer_socket(&socket)?;
-    if let Some(name) = context.congestion {
-        let _ = set_tcp_congestion(&socket, name);
+impl Connecting {
+    /// Arranges the next wakeup of a race that has not ended, or returns the reason to give it up.
+    fn keep_waiting(&mut self, now: Millis, id: u64, context: &PeerContext<'_>) -> Result<(), String> {
+        if now >= self.until {
+            return Err(match self.race.tried() {
+                [] => "timed out resolving the hostname".to_owned(),
+                _ => format!("connecting to {} timed out after {CONNECT_MS_MAX} ms", self.addresses()),
+            });
+        }
+
+        for socket in self.race.sockets() {
+            match epoll::add(context.epoll, socket, EventData::new_u64(context.token | id), EventFlags::OUT) {
+                Ok(()) | Err(Errno::EXIST) => {}
+                Err(e) => return Err(format!("cannot update the epoll registration: {e}")),
+            }
+        }
+
+        let pause_ms = self.race.pause().map_or(CONNECT_MS_MAX, |pause| pause.as_micros().div_ceil(1000) as i64);
+        self.advance_at = self.until.min(now + pause_ms);
+        Ok(())
     }
-    match connect(&socket, &address) {
-        Ok(()) | Err(Errno::INPROGRESS | Errno::INTR) => {}
-        Err(e) => return Err(e),
+
+    /// The addresses that have been tried, for log messages.
+    fn addresses(&self) -> String {
+        self.race.tried().iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(", ")
     }
-    epoll::add(context.epoll, &socket, EventData::new_u64(context.token | id), EventFlags::IN | EventFlags::OUT)?;
-    Ok(socket)
 }
 
 /// Sends small frames without delay, and detects a dead host within seconds even if the connection is idle.
@@ -435,17 +398,4 @@ pub fn configure_peer_socket(socket: impl AsFd) -> Result<(), Errno> {
     let socket = socket.as_fd();
     set_tcp_nodelay(socket, true)?;
     detect_dead_host(socket, DEAD_HOST_TIMEOUT)
-}
-
-/// A refused connection shows that the host is up but the node is not listening.
-fn disconnect_reason(error: Errno) -> DisconnectReason {
-    if error == Errno::CONNREFUSED { DisconnectReason::Refused } else { DisconnectReason::Broken }
-}
-
-/// Rejects a TCP self-connection, which can occur when the target is an unused port in the local ephemeral range.
-fn reject_self_connect(socket: &OwnedFd) -> Result<(), Errno> {
-    match getsockname(socket)? == getpeername(socket)?.ok_or(Errno::NOTCONN)? {
-        true => Err(Errno::CONNREFUSED),
-        false => Ok(()),
-    }
 }

@@ -27,7 +27,6 @@ use kq::types::{ConnId, Millis, NodeId};
 use outage::Outages;
 use rustix::fd::OwnedFd;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 
 /// Frames between nodes may always be this large, even if the limit for clients is lower.
 pub const NODE_FRAME_BYTES_MAX: i32 = 100 << 20;
@@ -51,8 +50,6 @@ pub struct PeerContext<'a> {
     pub congestion: Option<&'a str>,
     /// The id with which another broker is asked whether it is the expected one.
     pub cluster_id: &'a dyn Fn() -> Option<&'a str>,
-    /// Starts a hostname lookup. The result is passed to [`Peers::resolved`].
-    pub resolve: &'a dyn Fn(NodeId, PeerChannel, String, u16),
 }
 
 /// All outgoing connections.
@@ -69,8 +66,6 @@ pub struct Peers {
     /// The earliest time of each channel's next warning about failed authentication. It outlives a reset channel.
     next_warning: BTreeMap<(NodeId, PeerChannel), Millis>,
     outages: Outages,
-    /// Each channel's host name and the addresses that it last had, for when DNS is down.
-    last_addresses: BTreeMap<(NodeId, PeerChannel), (String, Vec<SocketAddr>)>,
     /// There is new work since the last call to [`Peers::poll`].
     needs_poll: bool,
 }
@@ -121,6 +116,8 @@ impl Peers {
             }
             return;
         };
+        // The first connection to a node may be needed only in a failover, when DNS may be down too.
+        kq_connect::client::prefetch(&host);
         match at {
             None => self.connections.push(PeerConnection::new(node, channel, host, port)),
             Some(at) if self.connections[at].has_address(&host, port) => {}
@@ -151,19 +148,6 @@ impl Peers {
     pub fn on_ready(&mut self, id: u64) {
         if let Some(connection) = self.connections.iter_mut().find(|connection| connection.id == id) {
             connection.on_ready();
-        }
-    }
-
-    /// Delivers the result of [`PeerContext::resolve`].
-    pub fn resolved(&mut self, node: NodeId, channel: PeerChannel, host: &str, found: Result<Vec<SocketAddr>, String>) {
-        self.needs_poll = true;
-        // The node's address may have changed during the lookup.
-        if let Some(at) = self.position(node, channel).filter(|at| self.connections[*at].has_host(host)) {
-            if let Ok(addresses) = &found {
-                self.last_addresses.insert((node, channel), (host.to_owned(), addresses.clone()));
-            }
-            let last = self.last_addresses.get(&(node, channel)).filter(|(name, _)| name == host);
-            self.connections[at].resolved(found.or_else(|why| last.map(|(_, addresses)| addresses.clone()).ok_or(why)));
         }
     }
 
@@ -308,10 +292,6 @@ impl Peers {
             loss => loss,
         };
         self.disconnects.push((connection.node, connection.channel, loss));
-        if loss == DisconnectReason::Refused {
-            // The node may have moved, and further refusals would get it fenced.
-            self.last_addresses.remove(&key);
-        }
         // A stable connection resets the count of failures.
         if was_open && connection.failures() == 1 {
             self.outages.end(key);

@@ -63,31 +63,14 @@ impl Harness {
 
     /// The next deadline of any connection.
     fn next(&self) -> Option<Millis> {
-        let resolve = |_, _, _, _| {};
         let Harness { epoll, settings, tls, .. } = self;
-        self.peers.deadline(&PeerContext {
-            cluster_id: &|| None,
-            epoll,
-            token: 0,
-            settings,
-            tls,
-            congestion: None,
-            resolve: &resolve,
-        })
+        self.peers.deadline(&PeerContext { cluster_id: &|| None, epoll, token: 0, settings, tls, congestion: None })
     }
 
     fn poll(&mut self) {
         let Harness { peers, epoll, settings, tls, now, network, cluster_id, .. } = self;
-        let resolve = |_, _, host: String, _| panic!("unexpected hostname lookup for {host}");
-        let context = PeerContext {
-            cluster_id: &|| *cluster_id,
-            epoll,
-            token: CONNECTING,
-            settings,
-            tls,
-            congestion: None,
-            resolve: &resolve,
-        };
+        let context =
+            PeerContext { cluster_id: &|| *cluster_id, epoll, token: CONNECTING, settings, tls, congestion: None };
         peers.poll(*now, network, &context);
         network.flush();
     }
@@ -285,15 +268,16 @@ fn a_response_that_keeps_arriving_does_not_time_out() {
 }
 
 #[test]
-fn the_last_address_is_used_while_dns_is_down() {
-    let (mut world, listener) = (Harness::new(), listener());
-    let (address, channel) = (listener.local_addr().unwrap(), PeerChannel::Control);
-    for found in [Ok(vec![address]), Err("no answer".to_owned())] {
-        world.peers.set_address(world.now, 2, channel, None);
-        world.peers.set_address(world.now, 2, channel, Some(("node2".into(), address.port())));
-        world.peers.resolved(2, channel, "node2", found);
-        world.send(channel, b"request");
-        world.until("connected", |world| world.peers.open_count() == 1);
+fn a_hostname_is_resolved_in_the_background() {
+    let mut world = Harness::new();
+    let server = listener();
+    let address = ("localhost".to_owned(), server.local_addr().unwrap().port());
+    world.peers.set_address(world.now, 2, PeerChannel::Control, Some(address));
+    world.send(PeerChannel::Control, b"request");
+    while world.peers.open_count() == 0 {
+        world.now += 1;
+        world.pass();
+        assert_eq!(world.lost, []);
     }
 }
 

@@ -8,7 +8,7 @@ use reqwest::Method;
 use reqwest::blocking::Client;
 use reqwest::redirect::Policy;
 use std::io::Read;
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -60,6 +60,7 @@ fn client() -> Option<&'static Client> {
         return Some(client);
     }
     let builder = Client::builder()
+        .dns_resolver(kq_connect::client::http_resolver())
         .http1_only()
         .no_proxy()
         .redirect(Policy::none())
@@ -92,8 +93,7 @@ pub fn listener_address(deployment: &Deployment, settings: &BrokerSettings) -> O
 /// Connects to a listener, or returns `None`. A timeout is needed because a hung process with a full accept queue never
 /// responds.
 pub fn connect(host: &str, port: u16) -> Option<TcpStream> {
-    let mut addresses = (host, port).to_socket_addrs().ok()?;
-    addresses.find_map(|address| TcpStream::connect_timeout(&address, TIMEOUT).ok())
+    kq_connect::client::connect((host, port), TIMEOUT, None).ok()
 }
 
 /// The address at which a listener is reachable from its own host.
