@@ -86,7 +86,7 @@ impl DiskLimit {
     }
 
     /// A missing replica or rack is worse than a well-filled disk, so it may use half of the space above the limit.
-    pub(crate) fn overfilled_percent(self) -> u64 {
+    pub fn overfilled_percent(self) -> u64 {
         50 + self.0 / 2
     }
 

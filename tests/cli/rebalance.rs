@@ -1,5 +1,5 @@
-//! `kq cluster rebalance` and the throttles of reassignments, on a playground with three brokers and on the suite's
-//! single brokers.
+//! `kq cluster rebalance`, new replication factors and the throttles of reassignments, on a playground with three
+//! brokers and on the suite's single brokers.
 
 use crate::broker::brokers;
 use crate::playground::{eventually, interrupt, partitions, produce, replicas, run, run_unchecked, start_several};
@@ -141,7 +141,51 @@ fn a_move_keeps_the_throttles_of_other_moves_and_of_users() {
     run(home, "topic move --cancel -y");
     run(home, "topic move single -p 0:3 --throttle 500000000 -y --wait --timeout 60s");
     eventually("the completed move has removed its throttle", || throttles(home) == users_throttles);
+
+    raise_the_replication_factor(home);
+    assert_eq!(throttles(home), users_throttles);
+    lower_the_replication_factor(home);
     assert_eq!(interrupt(playground).0, Some(0));
+}
+
+/// Checks a command's exit code and a part of its messages.
+fn expect(home: &str, line: &str, code: i32, text: &str) {
+    let (actual, _, messages) = run_unchecked(home, line);
+    assert!(actual == Some(code) && messages.contains(text), "{line}: {actual:?}: {messages}");
+}
+
+/// `orders` has one replica on broker 1, and the playground's `min.insync.replicas` of 2.
+fn raise_the_replication_factor(home: &str) {
+    expect(home, "topic create pair -r 2", 0, "kq topic alter pair --replication-factor 3");
+    expect(home, "topic alter orders -r 4", 1, "no broker can take another replica");
+    expect(home, "topic alter orders -r 2 --dry-run", 0, "cannot spare one replica");
+    assert_eq!(replicas(home, "orders"), [(1, 3)]);
+
+    let mut slow = kq(home);
+    slow.args("topic alter orders -r 3 --throttle 1000".split(' ')).stdout(Stdio::null()).stderr(Stdio::piped());
+    let slow = slow.spawn().unwrap();
+    let is_copying = || !run(home, "topic move --status -o tsv").is_empty();
+    eventually("the copy has begun", is_copying);
+    let (code, messages) = interrupt(slow);
+    assert!(code == Some(130) && messages.contains("run the same command again"), "{messages}");
+
+    // Writes with acks=all do not wait for the new replicas.
+    let input = scratch(home).join("one.txt");
+    std::fs::write(&input, "one\n").unwrap();
+    run(home, &format!("console-producer -t orders -p 0 --file {}", input.display()));
+    assert!(is_copying());
+
+    run(home, "topic alter orders -r 3 --throttle 500000000 --timeout 60s");
+    assert_eq!(replicas(home, "orders"), [(1, 3), (2, 3), (3, 3)]);
+}
+
+/// The preferred leader normally stays, but not if it is dead.
+fn lower_the_replication_factor(home: &str) {
+    expect(home, "topic alter orders -r 1", 2, "add -y");
+
+    run(home, "playground kill 1");
+    eventually("the replicas are removed", || run_unchecked(home, "topic alter orders -r 1 -y").0 == Some(0));
+    assert_eq!(run(home, "console-consumer -t orders --from-beginning -e -q").lines().count(), 801);
 }
 
 #[test]

@@ -307,6 +307,7 @@ def test_an_interrupted_apply_is_finished_by_the_next(tmp_path):
         with subprocess.Popen(kq.command("apply", "-y", "--throttle", 10_000, text=text), env=ENVIRONMENT,
                               stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
             assert any(b"waiting for" in line for line in process.stderr)
+            cluster.wait_for(lambda: kq.data("topic", "move", "--status"), "the copy has begun")
             process.kill()
         assert "throttled" in str(kq.data("config", "diff", "topic", "t"))
         assert "still being reassigned" in kq("diff", text=text, code=3).stderr
@@ -321,7 +322,8 @@ def test_an_interrupted_apply_is_finished_by_the_next(tmp_path):
 
         kq.apply("[topics.one]\npartitions = 3\nreplication_factor = 1\nconfig.min.insync.replicas = 2\n"
                  "[topics.two]\npartitions = 3\nreplication_factor = 2\nconfig.min.insync.replicas = 1")
-        assert "would fail until the copy ends" in kq.refuse("[topics.one]\nreplication_factor = 2")
+        for text in ["[topics.one]", "[topics.new]\nconfig.min.insync.replicas = 2"]:
+            assert "cannot spare one replica" in kq("diff", text=f"{text}\nreplication_factor = 2", code=3).stderr
         cluster.seats[3].stop()
         cluster.wait_for(lambda: len(cluster.brokers(cluster.seats[1])) == 2, "broker 3 has left")
         assert "a partition is offline" in kq.refuse("[topics.one]\nreplication_factor = 2")

@@ -32,6 +32,7 @@ mod ps;
 mod push;
 mod quorum;
 mod quota;
+mod reassigning;
 mod release;
 mod releases;
 mod resources;

@@ -5,12 +5,15 @@
 //! restart, because waiting would not help.
 
 use super::MetadataCache;
-use crate::meta::NO_LEADER;
 use crate::meta::quorum::Voter;
+use crate::meta::{NO_LEADER, PartitionImage};
+use crate::placement::redundancy::{cannot_spare_replica, spare_replica_hint};
 use crate::types::NodeId;
 
 /// Maximum number of partitions listed by name. The rest are only counted.
 pub const SAMPLE_NAMES_MAX: usize = 100;
+/// Maximum number of topics that get a reason of their own.
+const BLOCKING_TOPICS_MAX: usize = 5;
 
 /// A count of partitions, and the names (`topic-0`) of the first [`SAMPLE_NAMES_MAX`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,9 +68,11 @@ impl MetadataCache<'_> {
     pub fn before_restart(&self) -> BeforeRestart {
         let mut found = BeforeRestart { broker: self.state.node, ..BeforeRestart::default() };
         let local_node = self.state.node;
+        let mut blocking = Vec::new();
         for topic in self.state.image.topics() {
             let hosted = topic.partitions.iter().enumerate().filter(|(_, p)| p.replicas.contains(&local_node));
             let mut min_isr = None;
+            let mut without_spare = None;
             for (index, partition) in hosted {
                 found.leaders += usize::from(partition.leader == local_node);
                 if partition.replicas.len() == 1 {
@@ -79,13 +84,27 @@ impl MetadataCache<'_> {
                 }
                 let min_isr =
                     *min_isr.get_or_insert_with(|| self.state.topic_settings(&topic.name).min_insync_replicas);
-                let min_isr = partition.effective_min_isr(usize::try_from(min_isr).unwrap_or(1));
+                let configured = usize::try_from(min_isr).unwrap_or(1);
+                let min_isr = partition.effective_min_isr(configured);
                 let rest = partition.isr.iter().filter(|id| **id != local_node && self.is_up(**id)).count();
                 if rest == 0 {
                     found.unavailable.add(&topic.name, index);
                 } else if rest < min_isr {
                     found.under_min_isr.add(&topic.name, index);
                 }
+                // Replicas that are being added count, because waiting for them helps.
+                let factor = partition.replicas.len() - partition.removing.len();
+                if rest < min_isr && cannot_spare_replica(factor, configured) {
+                    without_spare = Some((factor, configured));
+                }
+            }
+            if let Some((factor, min_isr)) = without_spare.filter(|_| blocking.len() < BLOCKING_TOPICS_MAX) {
+                let name = &topic.name;
+                let fix = spare_replica_hint(name, factor, min_isr, self.state.image.brokers().count());
+                blocking.push(format!(
+                    "topic {name} cannot spare one of its {factor} replicas with min.insync.replicas={min_isr}, so \
+                     waiting does not help: {fix}"
+                ));
             }
         }
         let reasons = &mut found.reasons;
@@ -97,18 +116,29 @@ impl MetadataCache<'_> {
             let count = found.under_min_isr.count_text();
             reasons.push(format!("{count} would have fewer in-sync replicas than min.insync.replicas"));
         }
+        reasons.extend(blocking);
         reasons.extend(self.quorum_loss_reason());
         found
     }
 
     /// Checks whether all of this broker's replicas have caught up.
     pub fn after_restart(&self, is_ready: bool) -> AfterRestart {
+        self.catch_up_progress(is_ready, |_| true)
+    }
+
+    /// Like [`Self::after_restart`], but leaves out the partitions that have no leader to catch up with.
+    pub(crate) fn after_restart_ignoring_offline(&self, is_ready: bool) -> AfterRestart {
+        self.catch_up_progress(is_ready, |partition| partition.leader != NO_LEADER)
+    }
+
+    fn catch_up_progress(&self, is_ready: bool, counts: fn(&PartitionImage) -> bool) -> AfterRestart {
         let mut found = AfterRestart { broker: self.state.node, ..AfterRestart::default() };
         for topic in self.state.image.topics() {
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let lists = [&partition.adding, &partition.removing];
                 if !partition.replicas.contains(&self.state.node)
                     || lists.iter().any(|list| list.contains(&self.state.node))
+                    || !counts(partition)
                 {
                     continue;
                 }
@@ -248,6 +278,20 @@ mod tests {
         assert_eq!(before(&broker), [vec![], vec!["t-0".to_owned()], vec![]]);
         isr(&mut broker, 0, &[2, 3]);
         assert_eq!(before(&broker)[1], [""; 0]);
+    }
+
+    #[test]
+    fn a_topic_without_a_spare_replica_is_named_once_with_its_fix() {
+        for (replicas, expected) in [(&[1, 2][..], 1), (&[1, 2, 3][..], 0)] {
+            let mut broker = broker(&[replicas, replicas]);
+            let two = MetadataRecord::config(ResourceType::Topic, "t", "min.insync.replicas".into(), Some("2".into()));
+            broker.state.image.apply(&two);
+            isr(&mut broker, 0, &[1, 2]);
+
+            let reasons = broker.cache().before_restart().reasons;
+            let fixes = reasons.iter().filter(|reason| reason.contains("kq topic alter t --replication-factor 3"));
+            assert_eq!(fixes.count(), expected, "{reasons:?}");
+        }
     }
 
     #[test]

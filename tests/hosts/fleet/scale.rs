@@ -144,10 +144,23 @@ fn refusals(stage: &Stage) {
     assert!(!stage.machines[3].path("/opt/kq").exists());
 }
 
-fn dead_host(stage: &mut Stage) {
-    topology(stage);
+/// Grows a cluster from one host to four, after its offsets topic was created with one replica.
+fn grow_from_one_host(stage: &Stage) {
+    stage.kq(&["cluster", "init", "--hosts", "kq1"]).exits_with(0);
+    stage.write("cluster.toml", &format!("{}address = \"{}\"\n", file(stage), address(1)));
     stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
     stage.kq(&["topic", "create", "-C", "prod", "orders", "-p", "8"]).exits_with(0);
+    stage.kq(&["group", "seek", "-C", "prod", "app", "--topic", "orders", "--to", "earliest", "-y"]).exits_with(0);
+
+    let addresses = [2, 3, 4].map(address).join(",");
+    let grown = stage.kq(&["cluster", "scale-out", "kq[2-4]", "--address", &addresses]).exits_with(0);
+    grown.prints("__consumer_offsets has 3 replicas");
+    stage.kq(&["topic", "alter", "-C", "prod", "orders", "--replication-factor", "3"]).exits_with(0);
+}
+
+/// The removal of the dead host would be refused if a partition had its only replica there.
+fn dead_host(stage: &mut Stage) {
+    grow_from_one_host(stage);
     stage.kq(&["topic", "create", "-C", "prod", "wide", "-p", "1", "-r", "4"]).exits_with(0);
     stage.write("numbers", "1\n2\n3\n");
     stage.kq(&["console-producer", "-C", "prod", "-t", "orders", "--file", "numbers"]).exits_with(0);

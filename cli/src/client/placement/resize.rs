@@ -49,11 +49,40 @@ impl Storage {
             plan.extend(self.drain(&plan, PLACEHOLDER, brokers)?);
         }
     }
+
+    /// Returns a broker that `plan` would overfill, and the percentage of its disks that would be used. A disk that is
+    /// already well filled may still give half of its free space, so that small topics can get their replicas.
+    pub fn overfilled(&self, current: &Assignments, plan: &Assignments) -> Option<(i32, i128)> {
+        let percent_max = i128::from(self.limit.overfilled_percent());
+        self.after(current, plan).disks.into_iter().find_map(|(id, disk)| {
+            let added = disk.used - self.disks[&id].used;
+            let free = (disk.total - disk.used).max(0);
+            let percent = disk.used * 100 / disk.total;
+            (percent >= percent_max && added > free).then_some((id, percent))
+        })
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::placement::Disk;
+
+    #[test]
+    fn only_a_copy_that_takes_the_last_space_overfills_a_broker() {
+        let partition: TopicPartition = ("t".into(), 0);
+        let current = Assignments::from([(partition.clone(), vec![1])]);
+        let plan = Assignments::from([(partition.clone(), vec![1, 2])]);
+        for (used, size, percent) in [(10, 75, None), (10, 85, Some(95)), (94, 2, None), (94, 20, Some(114))] {
+            let disk = |used| Disk { capacity: 100, total: 100, used };
+            let storage = Storage {
+                sizes: [(partition.clone(), size)].into(),
+                disks: [(1, disk(100)), (2, disk(used))].into(),
+                ..Storage::default()
+            };
+            assert_eq!(storage.overfilled(&current, &plan), percent.map(|percent| (2, percent)));
+        }
+    }
 
     #[test]
     fn replicas_span_racks_and_stay_in_sync() {

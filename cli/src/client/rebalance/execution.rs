@@ -3,12 +3,14 @@
 use super::snapshot::replica_sizes;
 use super::{Goal, PartitionChange, Progress, RebalancePlan};
 use crate::client::handover::{HANDOVER_WAIT_MAX, Pending, accepted};
-use crate::client::moves::{Reassignments, ReplicationFactorPolicy};
+use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
 use crate::client::offsets::TopicPartition;
 use crate::client::placement::Assignments;
 use crate::client::reassignment::format_partitions;
+use crate::client::topic_admin::reassign::{Throttle, start};
 use crate::client::{Kafka, UNREACHABLE, is_no_response, throttle};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, unless_denied};
+use crate::report::Reporter;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -43,11 +45,24 @@ enum Status {
     Waiting,
 }
 
+/// The part of the cluster that a run is responsible for.
+#[derive(Clone, Copy)]
+pub enum Scope<'a> {
+    /// A rebalance, which takes over all reassignments and elects the preferred leaders.
+    Cluster,
+    /// New replication factors for these topics. Other reassignments keep their throttles, and are not waited for.
+    Topics { names: &'a [String], reporter: &'a dyn Reporter },
+}
+
+/// The new replicas of partitions, as [`Kafka::reassign`] takes them.
+type Requests = BTreeMap<TopicPartition, Option<Vec<i32>>>;
+
 type Entry<'a> = (&'a TopicPartition, &'a PartitionChange);
 
 struct Execution<'a> {
     plan: &'a RebalancePlan,
     goal: &'a Goal,
+    scope: Scope<'a>,
     report: &'a mut dyn FnMut(&Progress) -> bool,
     progress: Progress,
     reported_at: Option<Instant>,
@@ -73,6 +88,7 @@ pub fn run(
     kafka: &mut Kafka,
     plan: &RebalancePlan,
     goal: &Goal,
+    scope: Scope<'_>,
     report: &mut dyn FnMut(&Progress) -> bool,
 ) -> Result<Pending, Failure> {
     let mut pending: Vec<Entry<'_>> =
@@ -81,6 +97,7 @@ pub fn run(
     let mut execution = Execution {
         plan,
         goal,
+        scope,
         report,
         progress: Progress {
             partitions_done: 0,
@@ -116,7 +133,9 @@ impl<'a> Execution<'a> {
         }
         self.poll(kafka, Self::confirm_replicas)?;
         self.poll(kafka, Self::remove_throttle)?;
-        self.poll(kafka, Self::elect_leaders)?;
+        if matches!(self.scope, Scope::Cluster) {
+            self.poll(kafka, Self::elect_leaders)?;
+        }
         // Nothing is left to interrupt.
         (self.report)(&self.progress);
         Ok(())
@@ -161,7 +180,11 @@ impl<'a> Execution<'a> {
 
     fn interruption(&self) -> Failure {
         let Progress { partitions_done, partitions, .. } = self.progress;
-        let message = format!("the rebalance was interrupted after {partitions_done} of {partitions} partitions");
+        let what = match self.scope {
+            Scope::Cluster => "the rebalance",
+            Scope::Topics { .. } => "the change of the replication factor",
+        };
+        let message = format!("{what} was interrupted after {partitions_done} of {partitions} partitions");
         Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", message) }
     }
 
@@ -171,7 +194,14 @@ impl<'a> Execution<'a> {
 
     /// Applies this run's rate, which also changes or lifts the throttle on the reassignments of an earlier run.
     fn set_rates(&mut self, kafka: &mut Kafka) -> Result<Status, Failure> {
-        if self.rate().is_some() && self.plan.replica_moves() > 0 {
+        if let Scope::Topics { names, reporter } = self.scope {
+            let moves = self.moves(kafka)?;
+            if self.rate().is_some() {
+                self.start_resizing(reporter, kafka, &Requests::new(), &moves)?;
+            } else if !moves.is_empty() {
+                throttle::set_lists(kafka, names, &throttle::Lists::new(), &Reassignments::new())?;
+            }
+        } else if self.rate().is_some() && self.plan.replica_moves() > 0 {
             throttle::set_rebalance_rate(kafka, self.rate(), &self.goal.drain)?;
         } else if self.plan.leftover_throttle {
             throttle::set_rebalance_rate(kafka, None, &self.goal.drain)?;
@@ -179,9 +209,41 @@ impl<'a> Execution<'a> {
         Ok(Status::Done)
     }
 
+    /// Returns the reassignments in progress that this run waits for.
+    fn moves(&self, kafka: &mut Kafka) -> Result<Reassignments, Failure> {
+        let mut moves = kafka.moves()?;
+        if matches!(self.scope, Scope::Topics { .. }) {
+            moves.retain(|partition, _| self.plan.partitions.contains_key(partition));
+        }
+        Ok(moves)
+    }
+
+    /// Starts `requests`, and throttles them and this run's `moves` in the way of `kq topic move`.
+    fn start_resizing(
+        &self,
+        reporter: &dyn Reporter,
+        kafka: &mut Kafka,
+        requests: &Requests,
+        moves: &Reassignments,
+    ) -> Result<Results, Failure> {
+        let mut before = Assignments::new();
+        let mut after = Assignments::new();
+        for partition in requests.keys().chain(moves.keys()) {
+            let change = &self.plan.partitions[partition];
+            if change.adding().next().is_some() {
+                before.insert(partition.clone(), change.origin.clone());
+                after.insert(partition.clone(), change.target.clone());
+            }
+        }
+
+        let rate = self.rate().filter(|_| !after.is_empty());
+        let limit = rate.map(|rate| Throttle { rate, before: &before, after: &after });
+        start(reporter, kafka, requests, ReplicationFactorPolicy::MayChange, limit)
+    }
+
     /// Submits a batch when there is room for one. Done when no reassignment is pending or in progress.
     fn reassign(&mut self, kafka: &mut Kafka) -> Result<Status, Failure> {
-        let moves = kafka.moves()?;
+        let moves = self.moves(kafka)?;
         kafka.refresh::<&str>(&[])?;
         self.measure(kafka, &moves);
         let batch = self.next_batch(&moves);
@@ -241,7 +303,7 @@ impl<'a> Execution<'a> {
             }
             reassignments.insert(partition.clone(), Some(change.target.clone()));
         }
-        if self.rate().is_some() {
+        if self.rate().is_some() && matches!(self.scope, Scope::Cluster) {
             let lists = throttle::replicas(&origins, &copying);
             if !lists.is_empty() {
                 // A move that has ended since the last batch has removed the rate from the idle brokers.
@@ -255,7 +317,11 @@ impl<'a> Execution<'a> {
         }
         if !reassignments.is_empty() {
             kafka.reset_deadline();
-            let mut failures = kafka.reassign(&reassignments, factor)?.into_values().filter_map(Result::err);
+            let results = match self.scope {
+                Scope::Cluster => kafka.reassign(&reassignments, factor)?,
+                Scope::Topics { reporter, .. } => self.start_resizing(reporter, kafka, &reassignments, moves)?,
+            };
+            let mut failures = results.into_values().filter_map(Result::err);
             self.rejection = failures.find(|failure| failure.code != ErrorCode::UnknownTopicOrPartition.name());
         }
         Ok(())
@@ -307,7 +373,12 @@ impl<'a> Execution<'a> {
 
     /// Done when the brokers no longer show a throttle.
     fn remove_throttle(&mut self, kafka: &mut Kafka) -> Result<Status, Failure> {
-        if !throttle::remove_unused(kafka, &[], &self.goal.drain)? {
+        let was_set = match self.scope {
+            Scope::Cluster => throttle::remove_unused(kafka, &[], &self.goal.drain)?,
+            // A change without a throttle needs no right to the brokers' configs.
+            Scope::Topics { names, .. } => unless_denied(throttle::remove_unused(kafka, names, &[]))?,
+        };
+        if !was_set {
             return Ok(Status::Done);
         }
         self.wait_up_to(OUTAGE_MAX, || {

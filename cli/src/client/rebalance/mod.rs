@@ -1,8 +1,10 @@
 //! Evens out replicas, leaders and bytes over all brokers, for `kq cluster rebalance`, `scale-out` and `scale-in`.
 //!
 //! All state is in the cluster, so [`plan`] followed by [`execute`] continues any earlier attempt.
+//! [`resize`] changes replication factors in the same way.
 
 mod execution;
+pub mod resize;
 mod snapshot;
 
 pub use snapshot::broker_down;
@@ -13,6 +15,7 @@ use super::placement::Assignments;
 use super::reassignment::format_partitions;
 use super::{Kafka, throttle};
 use crate::failure::Failure;
+use execution::Scope;
 use kq::types::TopicId;
 use serde::{Deserialize, Serialize};
 use snapshot::Snapshot;
@@ -92,7 +95,7 @@ impl PartitionChange {
 }
 
 /// The changes that balance a cluster.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct RebalancePlan {
     /// All brokers, including drained ones that have replicas, sorted by id.
     pub brokers: Vec<BrokerChange>,
@@ -207,7 +210,7 @@ pub fn execute(
     goal: &Goal,
     report: &mut dyn FnMut(&Progress) -> bool,
 ) -> Result<Pending, Failure> {
-    let mut pending = execution::run(kafka, plan, goal, report)?;
+    let mut pending = execution::run(kafka, plan, goal, Scope::Cluster, report)?;
     let mut replans = 0;
     while let Some(id) = drained_broker_in_use(kafka, goal) {
         if replans == REPLANS_MAX {
@@ -216,7 +219,7 @@ pub fn execute(
         }
         replans += 1;
         let remainder = self::plan(kafka, goal)?;
-        pending = execution::run(kafka, &remainder, goal, report)?;
+        pending = execution::run(kafka, &remainder, goal, Scope::Cluster, report)?;
     }
     Ok(pending)
 }

@@ -107,8 +107,9 @@ impl Snapshot {
                 "topic {topic} has replication factor {}, but {remaining} {brokers} would remain",
                 replicas.len()
             );
-            return Err(Failure::new(ErrorCode::InvalidReplicationFactor.name(), message)
-                .hint("add a broker first, or reduce the replication factor with `kq topic move`"));
+            return Err(Failure::new(ErrorCode::InvalidReplicationFactor.name(), message).hint(
+                "add a broker first, or reduce the replication factor with `kq topic alter --replication-factor`",
+            ));
         }
         Ok(())
     }

@@ -1,9 +1,11 @@
 //! Creates topics.
 
 use super::controller::{TopicResult, change_topics, first_error, outcomes};
+use super::replication::{MIN_ISR, spare_replica_warning};
 use super::select::sort_as_named;
 use crate::client::{Kafka, Outcomes, To};
 use crate::failure::Failure;
+use crate::report::{Reporter, Silent};
 use kq::api::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest,
 };
@@ -31,6 +33,8 @@ pub struct Row {
     pub partitions: Option<i32>,
     pub replication_factor: Option<i16>,
     pub result: String,
+    /// Set if the new topic cannot spare one replica.
+    pub warning: Option<String>,
 }
 
 /// Creates the topics. Returns the rows in the order of their names, and the failures.
@@ -49,7 +53,8 @@ pub fn create(kafka: &mut Kafka, new: &NewTopics<'_>) -> Result<(Vec<Row>, Vec<F
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
     let topics = new.names.iter().map(|name| CreatableTopic { name: name.as_str().into(), ..template.clone() });
     for topic in create_topics(kafka, &topics.collect::<Vec<_>>(), new.dry_run)? {
-        let TopicResult { name, code, message, details: (id, partitions, replication_factor) } = topic;
+        let TopicResult { name, code, message, details: Created { id, partitions, replication_factor, warning } } =
+            topic;
         let result = match code {
             ErrorCode::None if new.dry_run => "valid",
             ErrorCode::None => "created",
@@ -69,14 +74,20 @@ pub fn create(kafka: &mut Kafka, new: &NewTopics<'_>) -> Result<(Vec<Row>, Vec<F
             partitions: Some(partitions).filter(|&n| n >= 0),
             replication_factor: Some(replication_factor).filter(|&n| n >= 0),
             result: result.to_string(),
+            warning,
         });
     }
     sort_as_named(&mut rows, new.names, |row| &row.topic);
     Ok((rows, failures))
 }
 
-/// A new topic's id, partition count and replication factor.
-type Created = (TopicId, i32, i16);
+/// The controller's description of a new topic.
+struct Created {
+    id: TopicId,
+    partitions: i32,
+    replication_factor: i16,
+    warning: Option<String>,
+}
 
 fn create_topics(
     kafka: &mut Kafka,
@@ -89,8 +100,17 @@ fn create_topics(
         let request = CreateTopicsRequest { topics: topics.collect(), timeout_ms: kafka.timeout_ms(), validate_only };
         let answer = kafka.call::<CreateTopics>(To::Controller, &request)?;
         let response = answer.read()?;
+        let brokers = kafka.cluster.brokers.len();
         let results = response.topics.iter().map(|topic| {
-            let created = (topic.topic_id, topic.num_partitions, topic.replication_factor);
+            let setting = topic.configs.iter().flatten().find(|config| config.name == MIN_ISR);
+            let min_isr = setting.and_then(|config| config.value.as_deref()?.parse::<usize>().ok()).unwrap_or(1);
+            let factor = usize::try_from(topic.replication_factor).unwrap_or(1);
+            let created = Created {
+                id: topic.topic_id,
+                partitions: topic.num_partitions,
+                replication_factor: topic.replication_factor,
+                warning: spare_replica_warning(&topic.name, factor, min_isr, brokers),
+            };
             TopicResult::new(&topic.name, topic.error_code, topic.error_message.as_deref(), created)
         });
         Ok(results.collect())
@@ -128,7 +148,23 @@ impl Kafka {
     /// # Errors
     /// See [`Kafka::call`].
     pub fn create_topic(&mut self, topic: &CreatableTopic<'_>) -> Result<Option<Refusal>, Failure> {
-        create_topics(self, std::slice::from_ref(topic), false).map(first_error)
+        self.create_topic_and_warn(&Silent, topic)
+    }
+
+    /// Like [`Kafka::create_topic`], and warns if the topic cannot spare one replica.
+    ///
+    /// # Errors
+    /// See [`Kafka::call`].
+    pub fn create_topic_and_warn(
+        &mut self,
+        reporter: &dyn Reporter,
+        topic: &CreatableTopic<'_>,
+    ) -> Result<Option<Refusal>, Failure> {
+        let results = create_topics(self, std::slice::from_ref(topic), false)?;
+        for warning in results.iter().filter_map(|result| result.details.warning.as_deref()) {
+            reporter.warn(warning);
+        }
+        Ok(first_error(results))
     }
 
     /// Creates different topics with one request.

@@ -8,5 +8,6 @@ pub mod describe;
 pub mod elect;
 pub mod lookup;
 pub mod reassign;
+pub mod replication;
 pub mod select;
 pub mod trim;

@@ -2,19 +2,17 @@
 
 use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
-use crate::client::handover::{Pending, warn_of_pending};
+use crate::client::handover::warn_of_pending;
 use crate::client::offsets::TopicPartition;
-use crate::client::rebalance::{self, BrokerChange, Goal, Progress, RebalancePlan, THROTTLE_DEFAULT};
-use crate::client::{Kafka, reassignment_file, throttle};
+use crate::client::rebalance::{self, BrokerChange, Goal, RebalancePlan, THROTTLE_DEFAULT};
+use crate::client::{reassignment_file, throttle};
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
+use crate::cmd::reassigning::follow;
+use crate::failure::Failure;
 use crate::output::{Column, Format, Ui, section};
-use crate::signal::stop_flag;
 use crate::units::format_size;
 use serde_json::json;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
-use std::time::Instant;
 
 /// The hint after Ctrl-C or a timeout.
 const UNFINISHED_HINT: &str = "reassignments in progress continue and stay throttled (see `kq topic move --status`); \
@@ -122,7 +120,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if !args.yes {
         ui.confirm("rebalance the cluster?")?;
     }
-    let result = execute(ui, &mut kafka, args, &plan, &goal);
+    let result = follow(ui, &plan, args.common.timeout.get(), "the rebalance", UNFINISHED_HINT, |report| {
+        rebalance::execute(&mut kafka, &plan, &goal, report)
+    });
     match &result {
         Ok(pending) if pending.is_empty() => ui.note("the cluster is balanced"),
         Ok(pending) => warn_of_pending(&*ui, pending),
@@ -130,28 +130,6 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let shown = show_result(ui, &plan, if result.is_ok() { "rebalanced" } else { "unfinished" });
     result.and(shown)
-}
-
-/// Runs the plan with a progress bar, until Ctrl-C or `--timeout`.
-fn execute(ui: &Ui, kafka: &mut Kafka, args: &Args, plan: &RebalancePlan, goal: &Goal) -> Result<Pending, Failure> {
-    let stop = stop_flag()?;
-    let started = Instant::now();
-    let is_late = || args.common.timeout.get().is_some_and(|timeout| started.elapsed() >= timeout);
-    let by_bytes = plan.bytes() > 0;
-    let bar = if by_bytes {
-        ui.transfer("moving replicas", plan.bytes())
-    } else {
-        ui.progress("reassigning partitions", plan.partitions.len() as u64)
-    };
-    let mut report = |progress: &Progress| {
-        bar.at(if by_bytes { progress.bytes_done } else { progress.partitions_done as u64 });
-        !stop.load(Ordering::Relaxed) && !is_late()
-    };
-    rebalance::execute(kafka, plan, goal, &mut report).map_err(|failure| match failure.kind {
-        Kind::Interrupted if stop.load(Ordering::Relaxed) => failure.hint(UNFINISHED_HINT),
-        Kind::Interrupted => Failure::timed_out("the rebalance did not finish within --timeout").hint(UNFINISHED_HINT),
-        _ => failure,
-    })
 }
 
 /// Prints the tables that a user needs for the confirmation.

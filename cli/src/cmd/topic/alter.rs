@@ -1,20 +1,32 @@
 //! `kq topic alter`.
 
 use crate::args::{CommonArgs, setting};
+use crate::client::Kafka;
 use crate::client::configs::{Change, Entity};
+use crate::client::rebalance::THROTTLE_DEFAULT;
+use crate::client::rebalance::resize::{Factors, Resize};
 use crate::client::share::ordering_warnings;
 use crate::client::topic_admin::alter::alter;
+use crate::client::topic_admin::replication::{BrokerDefaults, MIN_ISR, min_isr, spare_replica_warning};
 use crate::cmd::Ctx;
+use crate::cmd::reassigning::follow;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
+use crate::units::format_size;
 use serde_json::json;
 
-/// Change the settings or partition count of topics
+/// The flags that cannot accompany a new replication factor, because that command must be safe to repeat.
+const OTHER_CHANGES: [&str; 6] = ["set", "unset", "append", "subtract", "partitions", "add_partitions"];
+/// The hint after Ctrl-C or a timeout.
+const UNFINISHED_HINT: &str = "reassignments in progress continue and stay throttled (see `kq topic move --status`); \
+     run the same command again to finish the change and remove the throttle";
+
+/// Change the settings, partition count or replication factor of topics
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "Examples:\n  kq topic alter orders --set retention.ms=7d --unset segment.bytes\n  kq topic alter orders --append cleanup.policy=compact\n  kq topic alter orders --partitions 24"
+    after_help = "Examples:\n  kq topic alter orders --set retention.ms=7d --unset segment.bytes\n  kq topic alter orders --append cleanup.policy=compact\n  kq topic alter orders --partitions 24\n  kq topic alter orders --replication-factor 3"
 )]
-#[group(id = "what", required = true, multiple = true, args = ["set", "unset", "append", "subtract", "partitions", "add_partitions"])]
+#[group(id = "what", required = true, multiple = true, args = ["set", "unset", "append", "subtract", "partitions", "add_partitions", "replication_factor"])]
 pub struct Args {
     /// Topic names
     #[arg(required = true, value_name = "NAME")]
@@ -37,6 +49,17 @@ pub struct Args {
     /// Add this many partitions
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     add_partitions: Option<i32>,
+    /// Add or remove replicas until each partition has this many, and wait for that, up to --timeout if given. After an
+    /// interruption, run the same command again
+    #[arg(short = 'r', long, value_name = "N", conflicts_with_all = OTHER_CHANGES, value_parser = clap::value_parser!(u16).range(1..))]
+    replication_factor: Option<u16>,
+    /// Limit the copying of new replicas to this many bytes per second for each broker; 0 for no limit. It must exceed
+    /// the rate at which the topics are written
+    #[arg(long, value_name = "BYTES", conflicts_with_all = OTHER_CHANGES, default_value_t = THROTTLE_DEFAULT)]
+    throttle: u64,
+    /// Do not ask for confirmation
+    #[arg(short = 'y', long)]
+    yes: bool,
     /// Validate the change on the broker without applying it
     #[arg(long)]
     dry_run: bool,
@@ -86,10 +109,16 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     // Do not wait for leaders: a leaderless partition must not block a config change.
     kafka.refresh(&args.names)?;
     args.names.iter().try_for_each(|name| kafka.topic(name).map(drop))?;
+    if let Some(factor) = args.replication_factor {
+        set_replication_factor(ui, &mut kafka, args, usize::from(factor))?;
+        let result = if args.dry_run { "valid" } else { "altered" };
+        let rows: Vec<Row> = args.names.iter().map(|name| Row { topic: name.clone(), result: result.into() }).collect();
+        return ui.rows(COLUMNS, &rows);
+    }
     if args.partitions.or(args.add_partitions).is_some() {
         let warnings: Vec<String> = args.names.iter().flat_map(|name| ordering_warnings(&mut kafka, name)).collect();
         warnings.iter().for_each(|warning| ui.warn(warning));
-        if !warnings.is_empty() && !args.dry_run && ui.can_prompt() {
+        if !warnings.is_empty() && !args.dry_run && !args.yes && ui.can_prompt() {
             ui.confirm("add the partitions now?")?;
         }
         kafka.reset_deadline();
@@ -102,6 +131,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             Ok(()) => "altered".to_string(),
             Err(failure) => failure.code.clone(),
         };
+        if result.is_ok()
+            && !args.dry_run
+            && changes.iter().any(|change| change.1 == MIN_ISR)
+            && let Some(warning) = min_isr_warning(&mut kafka, name)
+        {
+            ui.warn(warning);
+        }
         rows.push(Row { topic: name.clone(), result: word });
         failures.extend(result.err());
     }
@@ -111,4 +147,55 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, args.names.len())
+}
+
+fn min_isr_warning(kafka: &mut Kafka, name: &str) -> Option<String> {
+    let min_isr = min_isr(kafka, name).ok()?;
+    let factor = kafka.topic(name).ok()?.partitions.iter().map(|partition| partition.replicas.len()).min()?;
+    spare_replica_warning(name, factor, min_isr, kafka.cluster.brokers.len())
+}
+
+fn set_replication_factor(ui: &mut Ui, kafka: &mut Kafka, args: &Args, factor: usize) -> Result<(), Failure> {
+    let factors: Factors<'_> = args.names.iter().map(|name| (name.as_str(), factor)).collect();
+    let mut resize = Resize::new(kafka, &factors)?;
+    resize.require_space()?;
+    let defaults = BrokerDefaults::fetch(kafka)?;
+    for name in &args.names {
+        if let Some(warning) = defaults.check(kafka, &resize, name, factor)? {
+            ui.warn(warning);
+        }
+    }
+
+    describe(ui, &resize, args.throttle);
+    if args.dry_run {
+        return Ok(());
+    }
+    if resize.removals() > 0 && !args.yes {
+        ui.confirm(&format!("lower the replication factor of {} to {factor}?", args.names.join(", ")))?;
+        // Replicas may have fallen out of sync while the question was open.
+        resize = Resize::new(kafka, &factors)?;
+    }
+
+    let ui: &Ui = ui;
+    let timeout = args.common.timeout.get();
+    follow(ui, &resize.plan, timeout, "the change of the replication factor", UNFINISHED_HINT, |report| {
+        resize.execute(ui, kafka, Some(args.throttle), report)
+    })?;
+    for note in defaults.raise_min_isr(kafka, &factors)? {
+        ui.note(note);
+    }
+    Ok(())
+}
+
+/// Says how much the plan copies and deletes.
+fn describe(ui: &Ui, resize: &Resize, rate: u64) {
+    let copies = resize.plan.replica_moves();
+    let size = format_size(resize.plan.bytes());
+    ui.note(format!("replicas to copy: {copies} ({size}); replicas to delete: {}", resize.removals()));
+    if copies > 0 && rate > 0 {
+        ui.note(format!("copying is limited to {}/s for each broker; --throttle changes that", format_size(rate)));
+    }
+    for warning in &resize.plan.warnings {
+        ui.warn(warning);
+    }
 }

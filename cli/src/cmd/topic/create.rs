@@ -84,6 +84,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     for warning in kafka.ineffective_settings(&Entity::Topic(String::new()), configs.iter().map(|(name, _)| *name)) {
         ui.warn(warning);
     }
+    for warning in rows.iter().filter_map(|row| row.warning.as_deref()) {
+        ui.warn(warning);
+    }
     if args.wait {
         let there = rows.iter().filter(|row| matches!(row.result.as_str(), "created" | "exists"));
         let names: Vec<String> = there.map(|row| row.topic.clone()).collect();

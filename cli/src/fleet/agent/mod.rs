@@ -130,6 +130,7 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         zookeeper::InspectEnsemble::NAME => one::<zookeeper::InspectEnsemble>(question, link),
         zookeeper::DeleteZnodes::NAME => one::<zookeeper::DeleteZnodes>(question, link),
         membership::ChangeMembership::NAME => one::<membership::ChangeMembership>(question, link),
+        rebalance::RaiseInternalTopics::NAME => one::<rebalance::RaiseInternalTopics>(question, link),
         rebalance::Rebalance::NAME => one::<rebalance::Rebalance>(question, link),
         features::FeaturesInUse::NAME => one::<features::FeaturesInUse>(question, link),
         features::MissingFeatures::NAME => one::<features::MissingFeatures>(question, link),

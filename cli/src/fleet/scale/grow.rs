@@ -7,9 +7,12 @@ use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::membership::MembershipChange;
 use crate::fleet::plan::Plan;
-use crate::fleet::step::{CheckSecurity, Healthy, Membership, MoveReplicas, SaveTopology, UpdateConfig};
+use crate::fleet::step::{
+    CheckSecurity, Healthy, Membership, MoveReplicas, ReplicateInternalTopics, SaveTopology, UpdateConfig,
+};
 use crate::fleet::topology::{Edit, NewNode, Node, Role, Topology, check_writable, host_list, node_ids};
 use crate::report::Reporter;
+use kq::placement::redundancy::REPLICAS_RECOMMENDED;
 
 /// New nodes become controllers by default until there are this many. More voters only slow down metadata changes.
 const DEFAULT_VOTERS_MAX: usize = 5;
@@ -75,11 +78,25 @@ pub fn scale_out(
         plan = plan.on(&node_ids(&members), UpdateConfig);
     }
     plan = plan.one(member.id, Healthy { within });
-    if new.rebalance && joining.iter().any(|node| node.is(Role::Broker)) {
+    let adds_broker = brokers(&joining) > 0;
+    if adds_broker && brokers(&nodes) >= REPLICAS_RECOMMENDED {
+        plan = plan.one(member.id, ReplicateInternalTopics { throttle: options.throttle, within });
+        if brokers(&members) < REPLICAS_RECOMMENDED {
+            reporter.note(
+                "your own topics keep their replication factor: raise it afterwards with `kq topic alter TOPIC \
+                 --replication-factor 3`, and raise default.replication.factor for new topics",
+            );
+        }
+    }
+    if new.rebalance && adds_broker {
         let goal = Goal { drain: Vec::new(), throttle: options.throttle };
         plan = plan.one(member.id, MoveReplicas { goal, within });
     }
     Ok(plan)
+}
+
+fn brokers(nodes: &[&Node]) -> usize {
+    nodes.iter().filter(|node| node.is(Role::Broker)).count()
 }
 
 /// Describes the hosts that are not in the topology yet.

@@ -34,7 +34,7 @@ pub use elect_leaders::ElectLeaders;
 pub use healthy::Healthy;
 pub use hook::Hooks;
 pub use membership::Membership;
-pub use move_replicas::MoveReplicas;
+pub use move_replicas::{MoveReplicas, ReplicateInternalTopics};
 pub use prepare::Prepare;
 pub use push_config::PushConfig;
 pub use push_release::PushRelease;

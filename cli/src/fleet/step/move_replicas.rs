@@ -1,8 +1,9 @@
-//! Step: move replicas onto new brokers or off leaving ones.
+//! Steps that copy replicas onto new brokers or off leaving ones.
 
 use crate::client::rebalance::Goal;
 use crate::failure::Failure;
-use crate::fleet::agent::rebalance::{Moved, Rebalance};
+use crate::fleet::agent::AgentRequest;
+use crate::fleet::agent::rebalance::{Moved, RaiseInternalTopics, Rebalance, call_with_progress};
 use crate::fleet::plan::{HostContext, Step};
 use crate::units::format_size;
 use std::time::{Duration, Instant};
@@ -18,18 +19,8 @@ pub struct MoveReplicas {
 
 impl MoveReplicas {
     fn call(&self, host: &mut HostContext<'_>, dry_run: bool) -> Result<Moved, Failure> {
-        let (access, goal) = (host.cluster.access(host.node), self.goal.clone());
-        let (agent, observer) = host.agent_and_observer();
-        let mut reported = Instant::now();
-        Rebalance { access, goal, dry_run, within: self.within }.call(agent, |progress| {
-            if reported.elapsed() >= REPORT_INTERVAL {
-                reported = Instant::now();
-                let (done, all) = (format_size(progress.bytes_done), format_size(progress.bytes));
-                let partitions = format!("{} of {} partitions", progress.partitions_done, progress.partitions);
-                observer.report(&format!("moved {partitions}, {done} of {all}"));
-            }
-            !observer.is_interrupted()
-        })
+        let access = host.cluster.access(host.node);
+        follow(host, &Rebalance { access, goal: self.goal.clone(), dry_run, within: self.within })
     }
 }
 
@@ -61,6 +52,50 @@ impl Step for MoveReplicas {
         }
         Ok(describe(moved))
     }
+}
+
+/// Raises the replication factor of the internal topics that were created in a smaller cluster. Runs on any host.
+pub struct ReplicateInternalTopics {
+    /// Replication limit in bytes per second for each broker.
+    pub throttle: Option<u64>,
+    pub within: Duration,
+}
+
+impl Step for ReplicateInternalTopics {
+    fn title(&self) -> String {
+        "Replicate the internal topics".to_owned()
+    }
+
+    fn done(&self, _: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        Ok(None)
+    }
+
+    fn dry_run(&self, _: &mut HostContext<'_>) -> Result<String, Failure> {
+        Ok("if they have too few replicas".to_owned())
+    }
+
+    fn apply(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
+        let access = host.cluster.access(host.node);
+        let request =
+            RaiseInternalTopics { access, throttle: self.throttle, resumed: host.resumed, within: self.within };
+        let details = follow(host, &request)?;
+        Ok(if details.is_empty() { "unchanged".to_owned() } else { details.join("; ") })
+    }
+}
+
+/// Sends a request that moves replicas, and reports its progress.
+fn follow<R: AgentRequest>(host: &mut HostContext<'_>, request: &R) -> Result<R::Response, Failure> {
+    let (agent, observer) = host.agent_and_observer();
+    let mut reported = Instant::now();
+    call_with_progress(agent, request, |progress| {
+        if reported.elapsed() >= REPORT_INTERVAL {
+            reported = Instant::now();
+            let partitions = format!("{} of {} partitions", progress.partitions_done, progress.partitions);
+            let bytes = format!("{} of {}", format_size(progress.bytes_done), format_size(progress.bytes));
+            observer.report(&format!("moved {partitions}, {bytes}"));
+        }
+        !observer.is_interrupted()
+    })
 }
 
 fn describe(moved: Moved) -> String {

@@ -10,10 +10,20 @@ use crate::resources::change::{Action, Change, Field, Phase, Step};
 use crate::resources::declared::{self, Config, Declared, Location};
 use crate::resources::snapshot::{self, Settings, Topic};
 use kq::config::change::Resource;
+use kq::config::guard_rails::Configs;
 use kq::error::ErrorCode;
+use kq::placement::redundancy::cannot_spare_replica;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const RETENTION: &str = "retention.ms";
+
+/// The brokers that a topic's replicas are planned for.
+#[derive(Clone, Copy)]
+struct Brokers {
+    online: usize,
+    /// Unlike Apache Kafka, kqd does not wait for replicas that are being added before it acknowledges a write.
+    is_kqd: bool,
+}
 
 pub fn plan(
     kafka: &mut Kafka,
@@ -46,6 +56,7 @@ pub fn plan(
                 }
                 _ => create(is_kqd, name, wanted, at, plan)?,
             }
+            plan.warnings.extend(creation_warning(name, wanted, at, &broker));
             guard_rails::check(&broker, None, plan, first_change);
             continue;
         };
@@ -57,7 +68,7 @@ pub fn plan(
             let default = default_retention.get_or_insert_with(|| snapshot::default_retention_ms(kafka));
             actual.settings.inherited.extend(default.map(|ms| (RETENTION, ms.to_string())));
         }
-        let brokers = kafka.cluster.brokers.len();
+        let brokers = Brokers { online: kafka.cluster.brokers.len(), is_kqd };
         let Some(mirror) = mirrored.get(name.as_str()) else {
             update(name, wanted, at, &actual, fields, brokers, plan);
             guard_rails::check(&broker, Some(&actual), plan, first_change);
@@ -91,13 +102,33 @@ fn create(is_kqd: bool, name: &str, wanted: &declared::Topic, at: &Location, pla
     Ok(())
 }
 
+fn creation_warning(name: &str, wanted: &declared::Topic, at: &Location, broker: &Configs) -> Option<String> {
+    let factor: usize = match wanted.replication_factor {
+        Some(factor) => factor as usize,
+        None => broker.get("default.replication.factor")?.parse().ok()?,
+    };
+    let own = wanted.config.as_ref().and_then(|config| config.get(MIN_ISR)).map(|(value, _)| value);
+    let min_isr = own.or(broker.get(MIN_ISR))?.trim().parse().ok()?;
+    spare_replica_warning(name, at, factor, min_isr)
+}
+
+/// The fix belongs in the file, because the next apply would undo a command.
+fn spare_replica_warning(name: &str, at: &Location, factor: usize, min_isr: usize) -> Option<String> {
+    cannot_spare_replica(factor, min_isr).then(|| {
+        format!(
+            "{at}: topic {name} cannot spare one replica, which blocks rolling restarts; declare a replication factor \
+             above its {MIN_ISR} of {min_isr}, or lower that setting"
+        )
+    })
+}
+
 fn update(
     name: &str,
     wanted: &declared::Topic,
     at: &Location,
     actual: &Topic,
     mut fields: Vec<Field>,
-    brokers: usize,
+    brokers: Brokers,
     plan: &mut Plan,
 ) {
     let change =
@@ -124,6 +155,9 @@ fn update(
         .map(|text| text.and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(1));
     let factor = wanted.replication_factor.map(|factor| factor as usize);
     let fewest = actual.factors.first().copied().unwrap_or(0);
+    if min_isr != old_min_isr || factor.is_some_and(|factor| factor != fewest) {
+        plan.warnings.extend(spare_replica_warning(name, at, factor.unwrap_or(fewest), min_isr));
+    }
     if let Some(index) = fields.iter().position(|field| field.name == MIN_ISR && min_isr > old_min_isr) {
         if factor.is_some_and(|factor| fewest < factor || actual.is_resizing) {
             plan.changes.push(settings::change(Phase::MinIsr, Kind::Topic, name, Some(at), vec![fields.remove(index)]));
@@ -151,12 +185,12 @@ fn update(
             plan.owner_conflict(Kind::Topic, name, at, field, &owner);
         } else if actual.smallest_isr == Some(0) {
             plan.conflict(Kind::Topic, name, at, field, "a partition is offline", "see `kq cluster health`");
-        } else if fewest < min_isr.min(factor) {
+        } else if !brokers.is_kqd && fewest < min_isr.min(factor) {
             let why = format!("{MIN_ISR} is {min_isr}, so writes with acks=all would fail until the copy ends");
             let hint = format!("apply it once with {MIN_ISR} = {fewest} in its config");
             plan.conflict(Kind::Topic, name, at, field, &why, &hint);
-        } else if fewest < factor && brokers < factor {
-            let why = format!("{factor} replicas need as many brokers, and the cluster has {brokers} online");
+        } else if fewest < factor && brokers.online < factor {
+            let why = format!("{factor} replicas need as many brokers, and the cluster has {} online", brokers.online);
             plan.conflict(Kind::Topic, name, at, field, &why, "see `kq broker list`");
         } else {
             let note = if fewest < factor { "the records are copied to more brokers" } else { "fewer copies stay" };

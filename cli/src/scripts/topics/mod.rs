@@ -199,7 +199,7 @@ fn create(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(), Failu
             .collect(),
     };
     admin::connect(ui, kafka, Bootstrap::Brokers)?;
-    match kafka.create_topic(&topic)? {
+    match kafka.create_topic_and_warn(&*ui, &topic)? {
         Some(error) if error.code == ErrorCode::TopicAlreadyExists && options.if_not_exists => return Ok(()),
         Some(error) => return Err(rejected(error)),
         None => {}

@@ -234,11 +234,15 @@ pub fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         if_not_exists: false,
         dry_run: false,
     };
-    if let Some(failure) = topic_admin::create::create(kafka, &new)?.1.pop() {
+    let (rows, mut failures) = topic_admin::create::create(kafka, &new)?;
+    if let Some(failure) = failures.pop() {
         // The hint names a flag of `kq topic create`.
         return Err(if failure.code == "TOPIC_ALREADY_EXISTS" { failure.hint("choose another name") } else { failure });
     }
-    let notice = format!("Created topic {name}.");
+    let notice = match rows.first().and_then(|row| row.warning.as_deref()) {
+        Some(warning) => format!("Created topic {name}. Warning: {warning}."),
+        None => format!("Created topic {name}."),
+    };
     Ok(match kafka.await_topics(&[name]) {
         Ok(()) => Reply::redirect("topic", &[("name", name)], &notice),
         Err(_) => Reply::redirect("topics", &[], &notice),

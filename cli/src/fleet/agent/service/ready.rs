@@ -7,6 +7,7 @@ use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -17,6 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const EXIT_GRACE: Duration = Duration::from_millis(300);
 /// Interval between probe requests.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum number of topics that the failure of a probe names.
+const LISTED_TOPICS_MAX: usize = 5;
 
 /// Request: wait until kqd is serving clients.
 #[derive(Debug, Serialize, Deserialize)]
@@ -166,9 +169,7 @@ impl AgentRequest for Probe {
             if Instant::now() > deadline {
                 let message = format!("kqd's {} still fails after {:?}", self.page, self.within);
                 let failure = Failure { kind: Kind::TimedOut, ..Failure::new("PROBE", message) };
-                return Err(failure
-                    .because(why)
-                    .hint("raise --wait to wait longer; `kq cluster health` shows the state of the cluster"));
+                return Err(failure.because(why).hint(probe_hint(&report.unwrap_or_default())));
             }
             link.explain_wait(|| why);
             sleep(PROBE_INTERVAL);
@@ -176,9 +177,32 @@ impl AgentRequest for Probe {
     }
 }
 
+/// Names the topics that block a restart, which the reasons of kqd 0.5.0 and earlier do not.
+fn probe_hint(report: &Value) -> String {
+    let lists = ["unavailable", "under_min_isr"].into_iter().filter_map(|key| report[key]["partitions"].as_array());
+    let topics: BTreeSet<&str> = lists.flatten().filter_map(|name| Some(name.as_str()?.rsplit_once('-')?.0)).collect();
+    if topics.is_empty() {
+        return "raise --wait to wait longer; `kq cluster health` shows the state of the cluster".to_owned();
+    }
+
+    let names: Vec<&str> = topics.into_iter().take(LISTED_TOPICS_MAX).collect();
+    format!(
+        "see `kq topic describe {}`: start brokers that are down, raise --wait for replicas that are catching up, or add \
+         replicas with `kq topic alter TOPIC --replication-factor N`",
+        names.join(" ")
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_blocked_restart_names_its_topics() {
+        let report = serde_json::json!({ "under_min_isr": { "partitions": ["a-b-0", "a-b-1", "c-0"] } });
+        assert!(probe_hint(&report).contains("`kq topic describe a-b c`"));
+        assert!(probe_hint(&Value::Null).starts_with("raise --wait"));
+    }
 
     #[test]
     fn only_port_conflicts_get_the_port_hint() {

@@ -1,0 +1,38 @@
+//! Shows the progress of a plan of reassignments, and stops it on Ctrl-C or `--timeout`.
+
+use crate::client::rebalance::{Progress, RebalancePlan};
+use crate::failure::{Failure, Kind};
+use crate::output::Ui;
+use crate::signal::stop_flag;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+/// Calls `execute` with the callback for its progress. `what` names the plan, and `hint` says how to finish it later.
+pub fn follow<T>(
+    ui: &Ui,
+    plan: &RebalancePlan,
+    timeout: Option<Duration>,
+    what: &str,
+    hint: &str,
+    execute: impl FnOnce(&mut dyn FnMut(&Progress) -> bool) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let stop = stop_flag()?;
+    let started = Instant::now();
+    let is_late = || timeout.is_some_and(|timeout| started.elapsed() >= timeout);
+    let by_bytes = plan.bytes() > 0;
+    let bar = if by_bytes {
+        ui.transfer("moving replicas", plan.bytes())
+    } else {
+        ui.progress("reassigning partitions", plan.partitions.len() as u64)
+    };
+    let mut report = |progress: &Progress| {
+        bar.at(if by_bytes { progress.bytes_done } else { progress.partitions_done as u64 });
+        !stop.load(Ordering::Relaxed) && !is_late()
+    };
+
+    execute(&mut report).map_err(|failure| match failure.kind {
+        Kind::Interrupted if stop.load(Ordering::Relaxed) => failure.hint(hint),
+        Kind::Interrupted => Failure::timed_out(format!("{what} did not finish within --timeout")).hint(hint),
+        _ => failure,
+    })
+}
