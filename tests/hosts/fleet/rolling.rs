@@ -152,15 +152,16 @@ fn second_ctrl_c(stage: &Stage) {
     assert_eq!(leaders(stage), [2, 2, 2]);
 }
 
-/// `kq cluster stop` asks on a terminal, except with `-y` or when it is resumed. Leaves kq3 stopped.
+/// `kq cluster stop` and `restart` ask on a terminal, except with `-y` or when resumed. Leaves kq3 stopped.
 fn stop_confirmation(stage: &Stage) {
     let before = pids(stage);
+    on_terminal(stage, "cluster restart", "n\n").exits_with(2).prints("restart all of cluster prod (kq1, kq2, kq3)");
     on_terminal(stage, "cluster stop", "n\n").exits_with(2).prints("stop all of cluster prod (kq1, kq2, kq3)? [y/N]");
     assert_eq!(pids(stage), before);
     assert_eq!(stage.machines[2].signal("kq --keep", Signal::STOP), 1);
     on_terminal(stage, "cluster stop -N kq3 --wait 1s", "y\n").exits_with(124).prints("stop kqd on kq3");
     stage.machines[2].signal("kq --keep", Signal::CONT);
-    for args in ["resume", "cluster stop -N kq3 -y"] {
+    for args in ["resume", "cluster restart -N kq3 -y", "cluster stop -N kq3 -y"] {
         let output = on_terminal(stage, args, "").exits_with(0);
         assert!(!output.stdout.contains("[y/N]"), "{}", output.stdout);
     }

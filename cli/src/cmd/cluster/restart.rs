@@ -1,6 +1,7 @@
 //! `kq cluster restart`.
 
 use super::fleet::{FleetArgs, WaitArgs};
+use super::stop::{describe_nodes, should_ask};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
@@ -12,10 +13,11 @@ use crate::output::Ui;
 /// Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)
 #[derive(clap::Args, Debug)]
 #[command(
-    after_help = "With --rolling, a broker is stopped only if no partition would go offline or reject acks=all, and \
+    after_help = "Without --rolling, nothing is checked first, so kq asks for confirmation on a terminal.\n\nWith \
+         --rolling, a broker is stopped only if no replicated partition would go offline or reject acks=all, and \
          the next restart waits until that broker has caught up. The active controller is restarted last, and \
          a preferred leader election follows. Ctrl-C finishes the current host; `kq resume` continues.\n\nExit codes: \
-         0 success, 4 a host is unreachable, 5 kqd exited, 124 a step took longer than --wait, 130 \
+         0 success, 2 not confirmed, 4 a host is unreachable, 5 kqd exited, 124 a step took longer than --wait, 130 \
          interrupted.\n\nExamples:\n  kq cluster restart --rolling\n  kq cluster restart -N kq2"
 )]
 pub struct Args {
@@ -25,6 +27,9 @@ pub struct Args {
     /// Kill processes that do not stop within --wait
     #[arg(long)]
     force: bool,
+    /// Do not ask for confirmation
+    #[arg(short = 'y', long)]
+    yes: bool,
     #[command(flatten)]
     hooks: Hooks,
     #[command(flatten)]
@@ -36,6 +41,11 @@ pub struct Args {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
+    if !args.rolling && !args.yes && should_ask(ui, ctx, &args.fleet) {
+        ui.note("partitions may go offline; --rolling restarts one host at a time, when that is safe");
+        ui.confirm(&format!("restart {} without a safety check?", describe_nodes(&topology, &nodes)))?;
+    }
+
     let within = args.wait.within;
     let restart = |position: Option<String>| Restart {
         when: RestartPolicy::Once,

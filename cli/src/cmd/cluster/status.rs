@@ -211,12 +211,10 @@ fn verdict(
     metadata_problems: &[String],
     is_partial: bool,
 ) -> Result<(), Failure> {
-    let mut reasons = whole.state.as_ref().map_or(metadata_problems, |health| health.reasons.as_slice()).to_vec();
-    reasons.extend(
-        rows.iter()
-            .filter(|row| !matches!(row.state(), "up" | "outdated"))
-            .map(|row| format!("{} is {}", row.node.host, row.state())),
-    );
+    // The causes come before their effects.
+    let failed = rows.iter().filter(|row| !matches!(row.state(), "up" | "outdated"));
+    let mut reasons: Vec<String> = failed.map(|row| format!("{} is {}", row.node.host, row.state())).collect();
+    reasons.extend_from_slice(whole.state.as_ref().map_or(metadata_problems, |health| health.reasons.as_slice()));
     let asked = rows.iter().any(|row| row.service.as_ref().is_some_and(|service| service.running.is_some()));
     if whole.state.is_none() && asked {
         reasons.push("no broker responds".to_owned());
@@ -242,6 +240,8 @@ fn node_hint(rows: &[Row], is_partial: bool) -> &'static str {
         "run `kq cluster deploy --start` to install and start the absent nodes"
     } else if any("down") {
         "run `kq cluster start` to start stopped nodes, and `kq logs` to see why they stopped"
+    } else if any("unreachable") {
+        "check that the unreachable hosts are up and accept SSH, then run `kq cluster start`"
     } else if is_partial {
         "the selected nodes are running; leave out -N, -R and -x to see the others"
     } else {
@@ -272,6 +272,7 @@ mod tests {
         ] {
             assert!(node_hint(&[row(up.clone()), row(service)], false).starts_with(expected), "{expected}");
         }
+        assert!(node_hint(&[Row { service: None, ..row(up.clone()) }], false).contains("unreachable hosts"));
         assert!(node_hint(&[row(up)], true).starts_with("the selected nodes are running"));
     }
 }

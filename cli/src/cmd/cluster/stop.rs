@@ -5,6 +5,7 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::Stop;
+use crate::fleet::topology::{Node, Topology};
 use crate::output::Ui;
 
 /// Shut down kqd cleanly on the hosts and wait until it exits
@@ -29,13 +30,8 @@ pub struct Args {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
-    if ui.can_prompt() && !(args.yes || args.fleet.dry_run || ctx.resumes.is_some() || ui.wants_schema()) {
-        let hosts: Vec<&str> = nodes.iter().map(|node| node.host.as_str()).collect();
-        let (hosts, name) = (hosts.join(", "), &topology.name);
-        ui.confirm(&match nodes.len() == topology.nodes.len() {
-            true => format!("stop all of cluster {name} ({hosts})?"),
-            false => format!("stop kqd on {hosts} of cluster {name}?"),
-        })?;
+    if !args.yes && should_ask(ui, ctx, &args.fleet) {
+        ui.confirm(&format!("stop {}?", describe_nodes(&topology, &nodes)))?;
     }
     args.fleet.back_up(ui, &topology, &nodes, args.wait.within);
     let plan = Plan::new(format!("stop cluster {}", topology.name), &topology, &nodes).all(Stop {
@@ -45,4 +41,18 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         unless: None,
     });
     args.fleet.execute(ui, ctx, &plan)
+}
+
+/// Whether to ask before nodes stop. Scripts are never asked, and a resumed run was confirmed when it began.
+pub(super) fn should_ask(ui: &Ui, ctx: &Ctx, fleet: &FleetArgs) -> bool {
+    ui.can_prompt() && !(fleet.dry_run || ctx.resumes.is_some() || ui.wants_schema())
+}
+
+/// Names the selected nodes in a question.
+pub(super) fn describe_nodes(topology: &Topology, nodes: &[&Node]) -> String {
+    let hosts: Vec<&str> = nodes.iter().map(|node| node.host.as_str()).collect();
+    match nodes.len() == topology.nodes.len() {
+        true => format!("all of cluster {} ({})", topology.name, hosts.join(", ")),
+        false => format!("kqd on {} of cluster {}", hosts.join(", "), topology.name),
+    }
 }

@@ -26,7 +26,7 @@ impl Step for ElectLeaders {
     fn apply(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
         let request = Elect { access: host.cluster.access(host.node), within: self.within };
         Ok(match host.call_interruptible(&request)? {
-            Election::NoBroker => "nothing to do: no broker is reachable".to_owned(),
+            Election::NoBroker => "skipped: no broker is reachable".to_owned(),
             Election::NoController => "skipped: the cluster has no active controller".to_owned(),
             Election::Finished(tally) => describe(&tally),
         })

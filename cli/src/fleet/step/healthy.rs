@@ -28,6 +28,6 @@ impl Step for Healthy {
         let health = site.call_interruptible(&question)?.health;
         let role = if site.cluster.zookeeper().is_some() { "is the controller" } else { "leads the quorum" };
         let controller = health.controller.map(|id| format!(", node {id} {role}")).unwrap_or_default();
-        Ok(format!("{count} brokers, {} partitions{controller}", health.partitions))
+        Ok(format!("{count} brokers, {} partitions in sync{controller}", health.partitions))
     }
 }

@@ -11,6 +11,7 @@ use crate::fleet::agent::service::{BAD_CONFIG, Deployment, LastLines, Probe, Rea
 use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::release::{Home, Version};
 use crate::fleet::topology::{Node, Role};
+use serde_json::Value;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -78,20 +79,25 @@ impl Restart {
     }
 
     /// Only brokers have replicas that must catch up.
+    fn uses_probes(&self, node: &Node) -> bool {
+        self.probes && node.is(Role::Broker)
+    }
+
+    /// Returns the probe's report, or `None` if the node is not probed.
     fn probe(
         &self,
         site: &mut HostContext<'_>,
         probe: fn(&Deployment, Duration) -> Probe,
         on_interrupt: OnInterrupt,
-    ) -> Result<(), Failure> {
-        if self.probes && site.node.is(Role::Broker) {
-            let request = probe(&site.deployment, self.within);
-            match on_interrupt {
-                OnInterrupt::Stop => site.call_interruptible(&request)?,
-                OnInterrupt::Finish => site.agent.call(&request)?,
-            };
+    ) -> Result<Option<Value>, Failure> {
+        if !self.uses_probes(site.node) {
+            return Ok(None);
         }
-        Ok(())
+        let request = probe(&site.deployment, self.within);
+        match on_interrupt {
+            OnInterrupt::Stop => site.call_interruptible(&request).map(Some),
+            OnInterrupt::Finish => site.agent.call(&request).map(Some),
+        }
     }
 
     /// Waits until the other controllers that are reachable from this host form a majority without this node.
@@ -124,22 +130,21 @@ impl Restart {
     }
 
     /// Waits until the node is safe to stop. A broker that is not ready, for example after a failed upgrade, is not
-    /// waited for, because its probe may never succeed. Returns true if the probe succeeded and can be repeated.
-    fn probe_before(&self, site: &mut HostContext<'_>, on_interrupt: OnInterrupt) -> Result<bool, Failure> {
+    /// waited for, because its probe may never succeed. Returns the report of a probe that can be repeated.
+    fn probe_before(&self, site: &mut HostContext<'_>, on_interrupt: OnInterrupt) -> Result<Option<Value>, Failure> {
         // A broker's probe already covers the voters that are also brokers.
         let is_other = |node: &&Node| node.is(Role::Controller) && node.id != site.node.id;
         let all_told =
             site.node.is(Role::Broker) && site.cluster.nodes.iter().filter(is_other).all(|n| n.is(Role::Broker));
         let question = Ready { place: site.deployment.clone(), within: Duration::ZERO };
-        let mut asked = false;
+        let mut report = None;
         let grace_probe =
             |deployment: &Deployment, within: Duration| Probe::before(deployment, within.min(GRACE_PERIOD));
         match site.agent.call(&question) {
             Ok(_) => {
-                self.probe(site, Probe::before, on_interrupt)?;
-                asked = self.probes && site.node.is(Role::Broker);
+                report = self.probe(site, Probe::before, on_interrupt)?;
                 if all_told {
-                    return Ok(asked);
+                    return Ok(report);
                 }
             }
             // kqd would not start again with this configuration.
@@ -147,22 +152,23 @@ impl Restart {
             Err(_) if self.probe(site, grace_probe, OnInterrupt::Finish).is_err() => site.report("not serving clients"),
             Err(_) => {}
         }
-        self.wait_for_quorum(site, on_interrupt).map(|()| asked)
+        self.wait_for_quorum(site, on_interrupt).map(|()| report)
     }
 
     /// Waits until the running kqd is safe to stop, runs the pre-hook and stops kqd.
     pub(super) fn stop(&self, site: &mut HostContext<'_>) -> Result<(), Failure> {
-        let mut probe = self.probe_before(site, OnInterrupt::Stop)?;
+        let mut report = self.probe_before(site, OnInterrupt::Stop)?;
         site.check_interrupt()?;
         if self.hooks.has_before() {
             self.hooks.before(site)?;
             // The hook may have taken a long time. Only the post-hook undoes its work, so the restart must finish.
-            probe = self.probe_before(site, OnInterrupt::Finish)?;
+            report = self.probe_before(site, OnInterrupt::Finish)?;
         }
         // If kq was suspended, another run may have taken the lock.
         site.check_lock()?;
         site.mark_down();
-        site.report("safe to stop; stopping");
+        site.report(&stop_message(report.as_ref()));
+        let probe = report.is_some();
         let (deployment, within, force) = (site.deployment.clone(), self.within, self.force);
         site.agent
             .call(&Stop { place: deployment, within, force, gives_up_data: false, probe, returns: true })
@@ -253,10 +259,20 @@ impl Restart {
 
     fn start_and_catch_up(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         let started = start(site, self.within)?;
-        site.report("started; catching up");
+        site.report(if self.uses_probes(site.node) { "started; catching up" } else { "started" });
         self.probe(site, Probe::after, OnInterrupt::Finish)?;
         self.hooks.after(site)?;
         Ok(started)
+    }
+}
+
+/// Claims no more than the pre-restart probe has found, if it ran.
+fn stop_message(report: Option<&Value>) -> String {
+    let Some(report) = report else { return "stopping".to_owned() };
+    match report["single_replica"]["count"].as_u64().unwrap_or(0) {
+        0 => "safe to stop; stopping".to_owned(),
+        1 => "stopping; 1 partition has no other replica and goes offline".to_owned(),
+        count => format!("stopping; {count} partitions have no other replica and go offline"),
     }
 }
 
@@ -270,5 +286,19 @@ fn with_log(site: &mut HostContext<'_>, failure: Failure) -> Failure {
             failure.because(format!("{} ends with\n    {}", log.display(), lines.join("\n    ")))
         }
         _ => failure,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_stop_is_called_safe_only_if_the_probe_found_it_harmless() {
+        let probed = |count: u64| stop_message(Some(&json!({ "single_replica": { "count": count } })));
+        assert_eq!(stop_message(None), "stopping");
+        assert_eq!(probed(0), "safe to stop; stopping");
+        assert_eq!(probed(2), "stopping; 2 partitions have no other replica and go offline");
     }
 }

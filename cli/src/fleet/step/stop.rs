@@ -39,7 +39,7 @@ impl Step for Stop {
     fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         site.mark_down();
         let (deployment, within, force) = (site.deployment.clone(), self.within, self.force);
-        let killed = site.agent.call(&service::Stop {
+        let outcome = site.agent.call(&service::Stop {
             place: deployment,
             within,
             force,
@@ -47,6 +47,11 @@ impl Step for Stop {
             probe: false,
             returns: false,
         })?;
-        Ok(if killed { "killed: the next start runs log recovery" } else { "stopped cleanly" }.to_owned())
+        let detail = match outcome {
+            service::StopOutcome::Clean => "stopped cleanly",
+            service::StopOutcome::Unconfirmed => "stopped; the next start may run log recovery (see `kq logs`)",
+            service::StopOutcome::Killed => "killed: the next start runs log recovery",
+        };
+        Ok(detail.to_owned())
     }
 }

@@ -35,7 +35,7 @@ pub use run_as::InspectRunAs;
 pub use start::{AcceptsLostLogs, Start, StartAcceptingLostLogs};
 pub(super) use state::kqd;
 pub use state::{CONFIG_CHANGED, Config, Running, ServiceStatus, State};
-pub use stop::Stop;
+pub use stop::{Stop, StopOutcome};
 pub(super) use stored::log_dirs;
 pub use stored::{AssessLoss, ExportMetadata, InspectData, MetadataCopy, PartitionSample, StoredData};
 pub use unit::{Boot, Install};

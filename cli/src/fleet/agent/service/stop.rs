@@ -8,6 +8,7 @@ use super::unit::{UNIT, is_ours, systemctl};
 use super::{Deployment, http};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
+use kq::log::checkpoint::CLEAN_SHUTDOWN;
 use kq_connect::mounts::Mount;
 use rustix::process::{Signal, kill_process};
 use serde::{Deserialize, Serialize};
@@ -36,16 +37,25 @@ pub struct Stop {
     pub returns: bool,
 }
 
+/// How kqd has ended.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum StopOutcome {
+    /// Every log directory has the clean shutdown marker.
+    Clean,
+    /// A marker is missing, as after a crash or with a failed disk.
+    Unconfirmed,
+    Killed,
+}
+
 impl AgentRequest for Stop {
     const NAME: &'static str = "stop";
-    /// Whether kqd had to be killed.
-    type Response = bool;
+    type Response = StopOutcome;
 
     fn idle_timeout(&self) -> Duration {
         self.within * 2 + KILL_TIMEOUT + http::TIMEOUT
     }
 
-    fn handle(self, link: &mut Link) -> Result<bool, Failure> {
+    fn handle(self, link: &mut Link) -> Result<StopOutcome, Failure> {
         let Stop { place: deployment, within, force, gives_up_data, probe, returns } = self;
         if !gives_up_data {
             refuse_private_tmp(&deployment)?;
@@ -69,7 +79,7 @@ impl AgentRequest for Stop {
             let _ = kill_process(pid, Signal::TERM);
         }
         if wait_for_exit(&deployment, within, link) {
-            return Ok(false);
+            return Ok(if has_clean_markers(&deployment) { StopOutcome::Clean } else { StopOutcome::Unconfirmed });
         }
         let message = format!("kqd is still running after {within:?}");
         let late = Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) };
@@ -83,11 +93,16 @@ impl AgentRequest for Stop {
             let _ = kill_process(pid, Signal::KILL);
         }
         if wait_for_exit(&deployment, KILL_TIMEOUT, link) {
-            Ok(true)
+            Ok(StopOutcome::Killed)
         } else {
             Err(late.because("it did not exit after SIGKILL"))
         }
     }
+}
+
+fn has_clean_markers(deployment: &Deployment) -> bool {
+    let dirs = super::prepare::log_dirs(deployment);
+    !dirs.is_empty() && dirs.iter().all(|dir| deployment.deploy_dir.join(dir).join(CLEAN_SHUTDOWN).exists())
 }
 
 fn wait_for_exit(deployment: &Deployment, within: Duration, link: &mut Link) -> bool {
