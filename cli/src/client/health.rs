@@ -3,7 +3,7 @@
 use super::brokers::{Row, rows};
 use super::configs::{Documented, Entity, Setting};
 use super::moves::{Reassignments, is_under_min_isr, under_replicated};
-use super::problems::Problem;
+use super::problems::{NO_RESPONSE, Problem};
 use super::{Kafka, quorum};
 use crate::failure::Failure;
 use kq::config::setting::parse_bool;
@@ -53,7 +53,7 @@ pub struct Health {
 }
 
 impl Health {
-    /// Returns the reasons why the cluster is unhealthy, if any.
+    /// Returns the reasons why the cluster is unhealthy, if any: first the causes, then their effects on partitions.
     pub fn reasons(&self) -> Vec<String> {
         let mut reasons = Vec::new();
         if self.awaits_zookeeper {
@@ -61,12 +61,12 @@ impl Health {
         } else if self.controller.is_none() {
             reasons.push("the metadata quorum has no leader".to_string());
         }
-        if !self.fenced.is_empty() {
-            let ids: Vec<String> = self.fenced.iter().map(i32::to_string).collect();
-            reasons.push(format!("down: broker {}", ids.join(", broker ")));
-        }
-        let voters = self.down_voters.iter().filter(|id| !self.fenced.contains(id));
+        reasons.extend(down_reason(&self.fenced));
+        reasons.extend(self.unregistered.iter().map(|id| format!("broker {id} has not registered yet")));
+        let voters = self.down_voters.iter().filter(|id| !self.fenced.contains(id) && !self.unregistered.contains(id));
         reasons.extend(voters.map(|id| format!("quorum voter {id} is down")));
+        reasons.extend(self.faults().map(Problem::to_string));
+
         for (count, what) in [
             (self.leaderless, "without a leader"),
             (self.under_min_isr, "below min.insync.replicas"),
@@ -77,7 +77,6 @@ impl Health {
                 reasons.push(format!("{count} {partitions} {what}"));
             }
         }
-        reasons.extend(self.unregistered.iter().map(|id| format!("broker {id} has not registered yet")));
         reasons.extend(self.unmet_offsets_factor.map(|factor| {
             format!(
                 "consumer groups cannot work: offsets.topic.replication.factor is {factor}, but the number of \
@@ -85,9 +84,14 @@ impl Health {
                 self.brokers
             )
         }));
-        reasons.extend(self.problems.iter().filter(|problem| !problem.is_warning).map(Problem::to_string));
         reasons.extend(self.remote_problems.iter().cloned());
         reasons
+    }
+
+    /// Returns the problems that make the cluster unhealthy, except that a node which is down does not respond.
+    pub fn faults(&self) -> impl Iterator<Item = &Problem> {
+        let faults = self.problems.iter().filter(|problem| !problem.is_warning);
+        faults.filter(|problem| problem.kind != NO_RESPONSE || !self.down_voters.contains(&problem.node))
     }
 
     /// Returns the problems that leave the cluster healthy.
@@ -108,6 +112,12 @@ impl Health {
         let is_missing = |id: &i32| !kafka.cluster.brokers.contains_key(id) && !self.fenced.contains(id);
         self.unregistered = expected.iter().copied().filter(is_missing).collect();
     }
+}
+
+/// Names the brokers that are down, if there are any.
+pub fn down_reason(brokers: &[i32]) -> Option<String> {
+    let ids: Vec<String> = brokers.iter().map(i32::to_string).collect();
+    (!ids.is_empty()).then(|| format!("down: broker {}", ids.join(", broker ")))
 }
 
 /// Fetches the health summary, including the problems of the nodes and of the remote store.
@@ -154,7 +164,8 @@ pub fn fetch_health_and_brokers(kafka: &mut Kafka) -> Result<(Health, Vec<Row>),
         for partition in &topic.partitions {
             health.partitions += 1;
             health.leaderless += usize::from(partition.leader.is_none());
-            health.under_min_isr += usize::from(is_under_min_isr(partition, min));
+            let moving = moves.get(&(topic.name.clone(), partition.index));
+            health.under_min_isr += usize::from(is_under_min_isr(partition, min, moving));
         }
     }
     Ok((health, brokers))

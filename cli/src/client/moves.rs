@@ -54,8 +54,11 @@ pub type Results = BTreeMap<TopicPartition, Result<(), Failure>>;
 /// Whether the ISR is smaller than the replication factor. Replicas being added by a reassignment do not count toward
 /// the factor, and any in-sync replica counts toward the ISR.
 pub fn is_under_replicated(partition: &Partition, moving: Option<&Reassignment>) -> bool {
-    let wanted = moving.map_or_else(|| partition.replicas.len(), |moving| moving.origin().len());
-    partition.isr.len() < wanted
+    partition.isr.len() < replication_factor(partition, moving)
+}
+
+fn replication_factor(partition: &Partition, moving: Option<&Reassignment>) -> usize {
+    moving.map_or_else(|| partition.replicas.len(), |moving| moving.origin().len())
 }
 
 /// Counts a topic's under-replicated partitions.
@@ -64,9 +67,9 @@ pub fn under_replicated(topic: &Topic, moves: &Reassignments) -> usize {
     topic.partitions.iter().filter(|partition| is_under_replicated(partition, moving(partition.index))).count()
 }
 
-/// Whether acks=all is rejected: the ISR is smaller than `min_isr`, capped at the replica count.
-pub fn is_under_min_isr(partition: &Partition, min_isr: usize) -> bool {
-    partition.isr.len() < min_isr.min(partition.replicas.len())
+/// Whether acks=all is rejected: the ISR is smaller than `min_isr`, capped at the replication factor.
+pub fn is_under_min_isr(partition: &Partition, min_isr: usize, moving: Option<&Reassignment>) -> bool {
+    partition.isr.len() < min_isr.min(replication_factor(partition, moving))
 }
 
 fn by_topic<T>(parts: impl IntoIterator<Item = (TopicPartition, T)>) -> BTreeMap<String, Vec<(i32, T)>> {

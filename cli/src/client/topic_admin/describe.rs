@@ -55,7 +55,7 @@ impl PartitionRow {
     }
 
     pub fn is_under_min_isr(&self) -> bool {
-        self.min_isr.is_some_and(|min| is_under_min_isr(&self.partition, min))
+        self.min_isr.is_some_and(|min| is_under_min_isr(&self.partition, min, self.moving.as_ref()))
     }
 
     /// Returns the most severe condition that applies.

@@ -13,6 +13,7 @@ use crate::stall;
 use crate::time::parse_duration;
 use serde_json::{Value, json};
 use signal_hook::consts::SIGINT;
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -124,6 +125,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             }
             show(ui, std::slice::from_ref(&health))?;
             ui.flush()?;
+            health.warnings().iter().for_each(|warning| ui.warn(warning));
         }
         if done {
             let start = args
@@ -131,6 +133,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 .as_ref()
                 .map(|path| format!("kq cluster start --topology {}", quoted(&path.to_string_lossy())));
             return verdict(&health)
+                .map_err(|failure| without_repetition(ui, failure))
                 .map_err(|failure| advise_start(failure, &health, start.or(kafka.settings().start_command())));
         }
         if !args.watch {
@@ -142,7 +145,6 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 }
 
 fn show(ui: &mut Ui, health: &[Health]) -> Result<(), Failure> {
-    health.iter().flat_map(Health::warnings).for_each(|warning| ui.warn(&warning));
     let reasons: Vec<Reason> = health.iter().flat_map(Health::reasons).map(Reason).collect();
     let is_table = ui.is_for_people();
     let summary: Vec<Summary> = health.iter().map(|health| Summary { health: health.clone(), is_table }).collect();
@@ -163,9 +165,9 @@ fn verdict(health: &Health) -> Result<(), Failure> {
             "records stay on local disk meanwhile; `kq cluster check` tests the bucket from each host, and `kq backup \
              status` shows what a restore would lose"
         }
-        Some(_) => match health.problems.iter().find(|problem| !problem.is_warning) {
+        Some(_) => match health.faults().next() {
             Some(problem) => problem.hint.as_str(),
-            None => "for details, run `kq broker list` and `kq topic describe --under-replicated --unavailable`",
+            None => "`kq topic describe -r '.*' --under-replicated --unavailable` lists the partitions",
         },
         None if health.awaits_zookeeper => {
             let loss = health.problems.iter().find(|problem| problem.kind == "metadata_lost");
@@ -180,13 +182,27 @@ fn verdict(health: &Health) -> Result<(), Failure> {
     Err(Failure { kind: Kind::OverLimit, ..Failure::new("UNHEALTHY", message) }.hint(hint))
 }
 
+/// On a terminal, the reasons are right above the error. A script may keep only stderr, and finds them there too.
+fn without_repetition(ui: &Ui, mut failure: Failure) -> Failure {
+    if ui.is_for_people() && io::stdout().is_terminal() && io::stderr().is_terminal() {
+        failure.message = String::from("the cluster is unhealthy");
+    }
+    failure
+}
+
 /// Puts the command that starts the cluster before the other advice, if a node is down.
 fn advise_start(failure: Failure, health: &Health, start: Option<String>) -> Failure {
     let is_node_down = [&health.fenced, &health.down_voters, &health.unregistered].iter().any(|ids| !ids.is_empty())
         || (health.controller.is_none() && !health.awaits_zookeeper);
-    let Some(start) = start.filter(|_| is_node_down) else { return failure };
+    if !is_node_down {
+        return failure;
+    }
+    let advice = match start {
+        Some(start) => format!("`{start}` starts the nodes that are down, and tests the network between the hosts"),
+        None => "start the nodes that are down".to_owned(),
+    };
     let other = failure.hint.clone().unwrap_or_default();
-    failure.hint(format!("`{start}` starts the nodes that are down, and tests the network between the hosts; {other}"))
+    failure.hint(format!("{advice}; {other}"))
 }
 
 /// Sleeps until the next check.
@@ -213,7 +229,7 @@ fn sleep_until_next_check(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::problems::Problem;
+    use crate::client::problems::{NO_RESPONSE, Problem};
 
     #[test]
     fn a_problem_is_unhealthy_and_a_warning_is_not() {
@@ -222,6 +238,23 @@ mod tests {
         assert_eq!(health.reasons(), ["broker 2: a (hint: b)"]);
         health.problems[0].is_warning = true;
         assert!(verdict(&health).is_ok() && health.warnings().len() == 1);
+    }
+
+    #[test]
+    fn each_cause_is_given_once_and_before_its_effects() {
+        let silent = Problem { node: 3, kind: NO_RESPONSE.into(), ..Problem::default() };
+        let disk = Problem { node: 2, cause: "a".into(), hint: "b".into(), ..Problem::default() };
+        let health = Health {
+            controller: Some(1),
+            down_voters: vec![3],
+            leaderless: 1,
+            problems: vec![silent, disk],
+            ..Health::default()
+        };
+        assert_eq!(health.reasons(), ["quorum voter 3 is down", "node 2: a (hint: b)", "1 partition without a leader"]);
+
+        let failure = advise_start(verdict(&health).unwrap_err(), &health, None);
+        assert_eq!(failure.hint.as_deref(), Some("start the nodes that are down; b"));
     }
 
     #[test]

@@ -2,8 +2,10 @@
 
 use super::list::replication_factor;
 use crate::args::CommonArgs;
+use crate::client::Kafka;
 use crate::client::applications::{Clients, Identity, Selection};
 use crate::client::configs::Setting;
+use crate::client::health::down_reason;
 use crate::client::moves::Reassignments;
 use crate::client::offsets::TopicPartition;
 use crate::client::remote_logs::RemoteLog;
@@ -186,13 +188,16 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     } else {
         vec![Part::Summary, Part::Partitions, Part::Configs, Part::Remote, Part::Clients]
     };
+    // Health counts the partitions of internal topics too, so a search for problems must not pass over them in silence.
+    let counts_internal = args.filters() && args.names.is_empty() && args.regex.is_none();
+    let regex = if counts_internal { Some(".*") } else { args.regex.as_deref() };
     let mut described = Vec::new();
     let mut kafka = None;
     let mut eligible = BTreeMap::new();
     let mut moves = Reassignments::new();
     if !ui.wants_schema() {
         let kafka = kafka.insert(ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?);
-        described = describe(kafka, &args.names, args.regex.as_deref(), args.with_overrides)?;
+        described = describe(kafka, &args.names, regex, args.with_overrides)?;
         let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
         eligible = kafka.eligible(&names)?;
         if quorum::check_leader(ui, kafka) {
@@ -201,6 +206,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut lines = partition_rows(&described, &eligible, &moves);
     lines.retain(|line| matches_filters(args, line));
+    if let Some(kafka) = &kafka {
+        warn_of_down_brokers(ui, kafka, &lines);
+    }
+    if counts_internal {
+        omit_internal(ui, &mut described, &mut lines);
+    }
     if ui.format() == Format::Tsv && args.sections.is_empty() {
         return print_kafka_format(ui, args, &described, &lines);
     }
@@ -269,6 +280,25 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     ui.sections(&sections)?;
     Failure::of_many(failures, keys.len())
+}
+
+/// Gives the cause of missing replicas in the words of `kq cluster health`.
+fn warn_of_down_brokers(ui: &Ui, kafka: &Kafka, lines: &[PartitionRow]) {
+    let replicas: BTreeSet<i32> = lines.iter().flat_map(|line| &line.partition.replicas).copied().collect();
+    let down: Vec<i32> = replicas.into_iter().filter(|id| !kafka.cluster.brokers.contains_key(id)).collect();
+    if let Some(reason) = down_reason(&down) {
+        let next = kafka.settings().start_command().unwrap_or_else(|| "kq cluster health".to_owned());
+        ui.warn(format!("{reason} (hint: run `{next}`)"));
+    }
+}
+
+/// Removes the internal topics, and says how many of their partitions have matched.
+fn omit_internal(ui: &Ui, described: &mut Vec<TopicDescription>, lines: &mut Vec<PartitionRow>) {
+    let internal: BTreeSet<String> = described.extract_if(.., |d| d.topic.internal).map(|d| d.topic.name).collect();
+    let omitted = lines.extract_if(.., |line| internal.contains(&line.topic)).count();
+    if omitted > 0 {
+        ui.note(format!("internal topics have {omitted} matching partition(s); add -r '.*' to list them too"));
+    }
 }
 
 fn client_rows(topics: &[String], clients: &Clients) -> Vec<(String, &'static str, Identity)> {

@@ -58,10 +58,12 @@ pub(crate) struct HealingStatus {
 
 impl Obstacle {
     /// The name, the explanation and the next command.
-    fn describe(self, node: NodeId, now: Millis) -> (&'static str, String, String) {
+    fn describe(self, node: NodeId, cause: Cause, now: Millis) -> (&'static str, String, String) {
         let seconds = |until: Millis| until.saturating_sub(now).max(0).unsigned_abs().div_ceil(1_000);
         let text = |name: &'static str, detail: &str, hint: &str| (name, detail.to_owned(), hint.to_owned());
-        let (start, add) = ("kq cluster start", "kq cluster scale-out HOST");
+        let start = "kq cluster start";
+        let start_or_add = "kq cluster start, or else kq cluster scale-out HOST";
+        let add = if cause == Cause::BrokerDown { start_or_add } else { "kq cluster scale-out HOST" };
         let start_or_remove = format!("{start}, or kq broker decommission for each broker that is lost");
         match self {
             Obstacle::Paused => text("paused", "self-healing is paused", "kq cluster heal resume"),
@@ -81,9 +83,7 @@ impl Obstacle {
             Obstacle::NoBroker => {
                 text("no_broker", "every other broker has a replica of the partition, or cannot take one", add)
             }
-            Obstacle::NoRack => {
-                text("no_rack", "no broker in another rack can take one", &format!("{start}, or {add}"))
-            }
+            Obstacle::NoRack => text("no_rack", "no broker in another rack can take one", start_or_add),
             Obstacle::NoSpace(percent) => {
                 text("no_space", &format!("no other broker is known to stay within {percent}% of its disk"), add)
             }
@@ -117,7 +117,7 @@ impl Healer {
             }
         }
         let waits = waits.into_iter().map(|((node, cause, obstacle), replicas)| {
-            let (reason, detail, hint) = obstacle.describe(node, cx.now());
+            let (reason, detail, hint) = obstacle.describe(node, cause, cx.now());
             Wait { node, cause, replicas, reason, detail, hint }
         });
         HealingStatus {
@@ -138,7 +138,7 @@ impl Healer {
                 *leaving.entry(node).or_default() += replicas;
                 continue;
             }
-            let (_, detail, hint) = obstacle.describe(node, cx.now());
+            let (_, detail, hint) = obstacle.describe(node, cause, cx.now());
             let cause = format!("self-healing waits to move {replicas} of its replicas ({}): {detail}", cause.name());
             problems.push(Problem { node, kind: "healing_waits", is_warning: true, cause, hint });
         }
