@@ -11,7 +11,7 @@ import clients
 import messages
 import pytest
 import raw
-from backups import create, kq, produce, until
+from backups import create, kq, offset, produce, until
 from cluster import Cluster
 from conftest import KIND
 
@@ -57,6 +57,30 @@ def test_a_stopping_coordinator_stays_until_it_has_redirected_its_producers(tmp_
             assert leaving.number in [broker[0] for broker in trio.brokers(other)]
             assert commit(connection) == NOT_COORDINATOR
             assert leaving.process.wait(30) == 0
+
+
+def test_kq_explains_a_lost_broker_and_reads_from_the_last_survivor(tmp_path):
+    with three_nodes(tmp_path, {"broker.session.timeout.ms": "2000"}) as trio:
+        create(trio, "orders", {}, "--replica-assignment 1:2:3")
+        produce(trio, "orders", [f"key:{number}" for number in range(5)])
+        until(lambda: coordinator(trio.seats[1]) > 0, "the offsets topic exists")
+        trio.seats[3].stop()
+        trio.wait_isr("orders", [1, 2])
+        survivor = trio.seats[trio.partitions("orders")[0][0]]
+
+        until(lambda: "self-healing waits" in kq(survivor, "cluster health", code=10), "self-healing has noticed")
+        health = kq(survivor, "cluster health", code=10)
+        assert "down: broker 3; 4 partitions with out-of-sync replicas" in health
+        assert "hint: kq cluster scale-out" not in health
+        assert len(kq(survivor, "topic describe -r .* --under-replicated -o tsv").splitlines()) == 4
+        described = clients.kq(survivor, "topic", "describe", "--under-replicated", "-o", "tsv")
+        assert len(described.stdout.splitlines()) == 1
+        assert b"down: broker 3" in described.stderr and b"internal topics have 3 matching" in described.stderr
+
+        trio.seats[3 - survivor.number].kill()
+        until(lambda: offset(survivor, "orders", -1) == -1, "the survivor does not report the end of the log")
+        for position in ["2 --max-messages 2", "2:4", "+2:+4"]:
+            assert kq(survivor, f"consume orders --offset {position}").split() == ["2", "3"]
 
 
 def test_a_slow_controller_leaves_every_role_that_another_node_can_take(tmp_path):

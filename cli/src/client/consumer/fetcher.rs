@@ -106,8 +106,8 @@ impl Fetcher {
         limits: Limits,
     ) -> Result<Fetcher, Failure> {
         let mut resolver = OffsetResolver::new(kafka, limits.isolation_level);
-        let from = resolver.offsets(partitions, range.from)?;
-        let to = range.to.map(|to| resolver.offsets(partitions, to)).transpose()?;
+        let from = resolver.read_positions(partitions, range.from)?;
+        let to = range.to.map(|to| resolver.read_positions(partitions, to)).transpose()?;
         let mut fetcher = Fetcher::at(from, to, limits);
         // An explicit end offset may be beyond the log end, in which case the fetcher waits for it.
         if let Some(Point::At(offset)) = range.to {
@@ -159,7 +159,7 @@ impl Fetcher {
         if partitions.is_empty() {
             return Ok(());
         }
-        let from = OffsetResolver::new(kafka, self.limits.isolation_level).offsets(partitions, point)?;
+        let from = OffsetResolver::new(kafka, self.limits.isolation_level).read_positions(partitions, point)?;
         let reading = |(partition, position): (&TopicPartition, &i64)| {
             (partition.clone(), FetchState { position: *position, end: None, epoch: -1 })
         };

@@ -14,16 +14,44 @@ pub type TopicPartition = (String, i32);
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
+const SURVIVOR_HINT: &str = "if this broker is the last survivor, it cannot look up the end of a log or a time; use \
+    --from-beginning or numbers, as in --offset 42 or --offset 42:100";
+
 /// Looks up offsets and caches the results.
 pub struct OffsetResolver<'k> {
     kafka: &'k mut Kafka,
     isolation_level: i8,
+    /// Treat a log as endless if its leader refuses to report the end.
+    is_end_optional: bool,
     cache: BTreeMap<i64, BTreeMap<TopicPartition, i64>>,
 }
 
 impl<'k> OffsetResolver<'k> {
     pub fn new(kafka: &'k mut Kafka, isolation_level: i8) -> Self {
-        OffsetResolver { kafka, isolation_level, cache: BTreeMap::new() }
+        OffsetResolver { kafka, isolation_level, is_end_optional: false, cache: BTreeMap::new() }
+    }
+
+    /// Like [`OffsetResolver::offsets`], for a reader that copes with an offset beyond the end. It can thus read from
+    /// a last survivor, which serves committed records but cannot know whether another leader has more.
+    pub(super) fn read_positions(
+        &mut self,
+        partitions: &[TopicPartition],
+        point: Point,
+    ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+        let isolation_level = match point {
+            Point::At(_) => 0,
+            Point::AfterStart(_) => self.isolation_level,
+            Point::Start => return self.offsets(partitions, point),
+            Point::End | Point::BeforeEnd(_) | Point::Time(_) => {
+                return self.offsets(partitions, point).map_err(|failure| {
+                    let is_refused = failure.code == ErrorCode::NotLeaderOrFollower.name();
+                    if is_refused { failure.and_hint(SURVIVOR_HINT) } else { failure }
+                });
+            }
+        };
+        let mut resolver = OffsetResolver::new(self.kafka, isolation_level);
+        resolver.is_end_optional = true;
+        resolver.offsets(partitions, point)
     }
 
     /// The offset of `point` in each partition, clamped to the available range.
@@ -108,6 +136,9 @@ impl<'k> OffsetResolver<'k> {
                         let topic_partition = (topic.name.to_string(), partition.partition_index);
                         match ErrorCode::from_code(partition.error_code) {
                             ErrorCode::None => drop(found.insert(topic_partition, partition.offset)),
+                            ErrorCode::NotLeaderOrFollower if timestamp == LATEST && self.is_end_optional => {
+                                found.insert(topic_partition, i64::MAX);
+                            }
                             code => last_error = Some((topic_partition, code)),
                         }
                     }

@@ -4,7 +4,7 @@ use super::fetcher::{Fetched, Fetcher, Next};
 use super::limits::Limits;
 use super::offset_resolver::TopicPartition;
 use super::range::{Point, Range};
-use crate::client::Kafka;
+use crate::client::{Kafka, UNREACHABLE};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use std::collections::BTreeSet;
@@ -59,7 +59,13 @@ impl StandaloneConsumer {
         for (topic, partition) in &absent {
             reporter.warn(&format!("{topic}-{partition} has no leader; it will be read once it has one"));
         }
-        let fetcher = Fetcher::new(kafka, here, range, limits)?;
+        let fetcher = Fetcher::new(kafka, here, range, limits).map_err(|failure| {
+            // Without a controller, the metadata keeps naming leaders that are down.
+            match failure.code == UNREACHABLE && here.len() > 1 {
+                true => failure.and_hint("--partition can select the partitions that other brokers lead"),
+                false => failure,
+            }
+        })?;
         let metadata_age = Duration::from_millis(metadata_age).max(LEADERLESS_REFRESH_INTERVAL);
         Ok(StandaloneConsumer { fetcher, range, leaderless: absent, refreshed_at: Instant::now(), metadata_age })
     }
