@@ -150,6 +150,11 @@ impl<'e> Status<'e> {
         self.broker.cache().after_restart(self.is_ready())
     }
 
+    /// Like [`Self::after_restart`], without the partitions that have no leader.
+    pub fn after_restart_ignoring_offline(&self) -> AfterRestart {
+        self.broker.cache().after_restart_ignoring_offline(self.is_ready())
+    }
+
     /// Why the topic of the group, transaction or share coordinator is missing and cannot be created, if it is so.
     pub fn internal_topic_problem(&self) -> Option<String> {
         internal_topic_problem(&self.broker.state)

@@ -35,6 +35,7 @@ class StatefulSet:
         self.spec = objects["StatefulSet", "kq"]["spec"]
         self.pod = self.spec["template"]["spec"]
         self.pods, self.claims = {}, {}
+        self.revision = "kq-first"
 
     def volume(self, ordinal, name):
         if name in [claim["metadata"]["name"] for claim in self.spec["volumeClaimTemplates"]]:
@@ -55,7 +56,8 @@ class StatefulSet:
 
     def run(self, ordinal, container, volumes):
         """Starts one container of a pod. `volumes` has those that the pod has already, by name."""
-        fields = {"metadata.name": f"kq-{ordinal}", "spec.nodeName": "worker", "status.hostIP": GATEWAY}
+        fields = {"metadata.name": f"kq-{ordinal}", "spec.nodeName": "worker", "status.hostIP": GATEWAY,
+                  "metadata.labels['controller-revision-hash']": self.revision}
         env = {item["name"]: item["value"] if "value" in item else fields[item["valueFrom"]["fieldRef"]["fieldPath"]]
                for item in container["env"]}
         env.update(KUBERNETES_SERVICE_HOST=GATEWAY, KUBERNETES_SERVICE_PORT="6443")

@@ -47,18 +47,26 @@ def test_a_secured_cluster_survives_a_rolling_update_new_addresses_and_an_empty_
     secrets = {"kq-tls": files, "kq-sasl": {"admin-password": "admin $ecret,1\n", "node-password": "node secret"}}
     login = {"security.protocol": "SASL_SSL", "ssl.ca.pem": files["ca.crt"], "sasl.mechanism": "SCRAM-SHA-512",
              "sasl.username": "admin", "sasl.password": "admin $ecret,1"}
-    config = {"offsets.topic.num.partitions": 3, "http.security.listener": "CLIENT"}
+    config = {"offsets.topic.num.partitions": 3, "http.security.listener": "CLIENT",
+              "broker.session.timeout.ms": 4000, "broker.heartbeat.interval.ms": 500}
     cluster = StatefulSet(engine, render({**EVERYTHING, "config": config}), secrets)
     cluster.start(0, 1, 2)
     cluster.kq("topic", "create", "orders", "-p", "3")
     cluster.kq("schema", "config", "--compatibility", "full")
     acknowledged = []
+    cluster.revision = "kq-second"
     with load(login, acknowledged):
         for ordinal in [2, 1, 0]:
             assert cluster.pods[ordinal].stop() == 0
             cluster.start(ordinal)
+    # After a crash, this topic is offline until pod 2 is back. That halts an update, but leaves the other pods ready.
+    cluster.kq("topic", "create", "logs", "--replica-assignment", "2:0,2:1", "--wait")
     cluster.kill(0, 1, 2)
-    cluster.start(0, 1, 2)
+    cluster.start(0, 1)
+    probe = cluster.pod["containers"][0]["startupProbe"]["exec"]["command"]
+    assert "logs-0" in cluster.pods[0].execute("env", "POD_REVISION=kq-third", *probe, code=1)
+    cluster.start(2)
+    cluster.kq("topic", "delete", "logs", "-y")
     cluster.kill(1)
     del cluster.claims[1]
     cluster.start(1)

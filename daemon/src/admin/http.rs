@@ -5,7 +5,7 @@ use crate::admin::reload;
 use crate::http::calls::{Detail, HttpRoute, LocalNode, LoopHandle, Unresponsive};
 use crate::http::{Authenticator, Client, Limits, Page};
 use axum::extract::State;
-use axum::http::{HeaderMap, Method};
+use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
@@ -45,8 +45,9 @@ pub fn router(event_loop: LoopHandle, logins: Option<Authenticator>) -> Router {
     ] {
         let handler = move |State(admin): State<Arc<Admin>>,
                             Extension(client): Extension<Client>,
+                            uri: Uri,
                             headers: HeaderMap| async move {
-            match admin.admit(&client, &headers, route).await {
+            match admin.admit(&client, &headers, with_query(route, &uri)).await {
                 Ok(route) => answer(admin.event_loop.begin(move |node, reply| node.serve(route, reply)).await),
                 Err(refusal) => *refusal,
             }
@@ -56,6 +57,14 @@ pub fn router(event_loop: LoopHandle, logins: Option<Authenticator>) -> Router {
     let post_only = || async { text("405 Method Not Allowed", "POST only\n") };
     let router = router.route("/config/reload", post(reload_config).fallback(post_only));
     router.fallback(unknown).with_state(Arc::new(Admin { event_loop, logins }))
+}
+
+/// Older releases ignore the query, so a probe that has one also works after a rollback.
+fn with_query(route: HttpRoute, uri: &Uri) -> HttpRoute {
+    match (route, uri.query()) {
+        (HttpRoute::PostRestart, Some("offline=ignore")) => HttpRoute::PostRestartIgnoringOffline,
+        _ => route,
+    }
 }
 
 fn answer(page: Result<Page, Unresponsive>) -> Response {

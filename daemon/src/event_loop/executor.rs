@@ -328,6 +328,9 @@ impl EffectExecutor {
             HttpRoute::Ready(_) => ("503 Service Unavailable", "text/plain", "opening the logs, or stopping\n".into()),
             HttpRoute::PreRestart => probes::pre_restart(&node.status().before_restart()),
             HttpRoute::PostRestart => probes::post_restart(&node.status().after_restart()),
+            HttpRoute::PostRestartIgnoringOffline => {
+                probes::post_restart(&node.status().after_restart_ignoring_offline())
+            }
             HttpRoute::Metrics => return None,
         })
     }

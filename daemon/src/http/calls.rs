@@ -31,6 +31,8 @@ pub enum HttpRoute {
     PreRestart,
     /// Whether the broker has caught up since it started.
     PostRestart,
+    /// Whether the broker has caught up in the partitions that have a leader.
+    PostRestartIgnoringOffline,
 }
 
 /// How much a health check reveals.

@@ -93,6 +93,8 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_REVISION
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['controller-revision-hash']"}}
             - {name: KQ_DOMAIN, value: {{ include "kq.domain" . | quote }}}
             - {name: KQ_CONTROLLERS, value: {{ .Values.controllers | quote }}}
             {{- with .Values.clusterId }}
@@ -125,10 +127,23 @@ spec:
             - {name: http, containerPort: 9644}
           # A pod is not ready before this has passed, so a rolling update waits until its replicas are in sync. As a
           # readiness probe, it would take all brokers out of the Service whenever the controller is lost.
+          # The volume records the revision that has passed. When that revision starts again, no update is being
+          # verified, and an offline partition must not keep a working broker out of the Service.
           startupProbe:
             # With http.security.listener, this route needs a login unless the request comes from the pod itself.
             exec:
-              command: [curl, -sS, --fail-with-body, --noproxy, "*", --max-time, "2", "http://127.0.0.1:9644/probe/post-restart"]
+              command:
+                - bash
+                - -c
+                - |
+                  probe() { curl -sS --fail-with-body --noproxy '*' --max-time 2 "$1"; }
+                  passed=/var/lib/kafka/data/.pod-revision
+                  if grep -sqxF "$POD_REVISION" "$passed"; then
+                    probe 'http://127.0.0.1:9644/probe/post-restart?offline=ignore'
+                  else
+                    probe 'http://127.0.0.1:9644/probe/post-restart' || exit 1
+                    echo "$POD_REVISION" >"$passed" || true
+                  fi
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: {{ div .Values.startupTimeoutSeconds 2 }}
