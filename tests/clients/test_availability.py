@@ -60,7 +60,7 @@ def test_a_stopping_coordinator_stays_until_it_has_redirected_its_producers(tmp_
 
 
 def test_kq_explains_a_lost_broker_and_reads_from_the_last_survivor(tmp_path):
-    with three_nodes(tmp_path, {"broker.session.timeout.ms": "2000"}) as trio:
+    with three_nodes(tmp_path, {"broker.session.timeout.ms": "2000", "self.healing.enable": "true"}) as trio:
         create(trio, "orders", {}, "--replica-assignment 1:2:3")
         produce(trio, "orders", [f"key:{number}" for number in range(5)])
         until(lambda: coordinator(trio.seats[1]) > 0, "the offsets topic exists")
