@@ -6,6 +6,7 @@ use crate::client::producer::sender::Sender;
 use crate::failure::Failure;
 use csv_core::ReadFieldResult;
 use kq::config::text::{Utf16, strip_bom};
+use kq_connect::input::refuse_cut_lines;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fs::File;
 use std::io::{ErrorKind, Read};
@@ -201,7 +202,7 @@ impl Source {
     /// Performs one read into the buffer.
     ///
     /// # Errors
-    /// Fails if the read fails or a record exceeds the size limit.
+    /// Fails if the read fails, a record exceeds the size limit, or a terminal may have cut a line.
     pub fn fill(&mut self) -> Result<(), Failure> {
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
@@ -221,6 +222,9 @@ impl Source {
             match self.file.read(&mut self.buffer[self.end..]) {
                 Ok(0) => self.ended = true,
                 Ok(n) => {
+                    refuse_cut_lines(&self.file, &self.buffer[before..before + n]).map_err(|error| {
+                        Failure::new("BAD_INPUT", "a long line and the input after it were not sent").because(error)
+                    })?;
                     self.end += n;
                     self.read_bytes += n as u64;
                 }

@@ -3,25 +3,66 @@
 use kq::config::provider::Environment;
 use kq::config::security::Secret;
 use kq::config::text::{Legacy, decode, decode_secret};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::termios::{LocalModes, QueueSelector, tcflush, tcgetattr};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 /// Maximum size of a configuration file (properties, TOML or keys).
 pub const CONFIG_BYTES_MAX: u64 = 4 << 20;
 /// Maximum size of a file that holds one password, key or token.
 pub const SECRET_BYTES_MAX: u64 = 64 << 10;
+/// Maximum length of a line from a terminal, which silently drops all but 4,095 bytes. The margin catches a cut line
+/// whose last characters were then erased.
+const TERMINAL_LINE_BYTES_MAX: usize = 4000;
+/// A paste has ended when no line arrives for this long.
+const PASTE_PAUSE: Timespec = Timespec { tv_sec: 0, tv_nsec: 200_000_000 };
+/// Maximum time spent discarding the rest of a paste.
+const PASTE_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Reads a file or a pipe to its end.
 ///
 /// # Errors
-/// Fails if it cannot be read or is larger than `bytes_max`.
+/// Fails if it cannot be read or is larger than `bytes_max`, and like [`refuse_cut_lines`].
 pub fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
     if file.metadata()?.len() > bytes_max {
         return Err(too_large(bytes_max));
     }
-    read_limited(file, bytes_max)
+    let bytes = read_limited(&file, bytes_max)?;
+    refuse_cut_lines(&file, &bytes)?;
+    Ok(bytes)
+}
+
+/// Checks `bytes` that were read from `file`, in case it is a terminal in line mode.
+///
+/// # Errors
+/// The terminal may have cut a line. The rest of the paste is then discarded, because the shell would run it.
+pub fn refuse_cut_lines(file: &File, bytes: &[u8]) -> io::Result<()> {
+    let may_be_cut = bytes.len() > TERMINAL_LINE_BYTES_MAX
+        && tcgetattr(file).is_ok_and(|terminal| terminal.local_modes.contains(LocalModes::ICANON))
+        && bytes.split(|byte| *byte == b'\n').any(|line| line.len() > TERMINAL_LINE_BYTES_MAX);
+    if !may_be_cut {
+        return Ok(());
+    }
+
+    discard_paste(file);
+    let message =
+        format!("the terminal may have cut a line of more than {TERMINAL_LINE_BYTES_MAX} bytes; use a file or a pipe");
+    Err(io::Error::new(ErrorKind::InvalidData, message))
+}
+
+fn discard_paste(terminal: &File) {
+    let started = Instant::now();
+    while started.elapsed() < PASTE_TIME_MAX {
+        let ready = poll(&mut [PollFd::new(terminal, PollFlags::IN)], Some(&PASTE_PAUSE));
+        let flushed = tcflush(terminal, QueueSelector::IFlush);
+        if ready != Ok(1) || flushed.is_err() {
+            break;
+        }
+    }
 }
 
 /// Like [`read_bytes`], for a stream.
@@ -45,7 +86,7 @@ pub(crate) fn too_large(bytes_max: u64) -> io::Error {
 /// # Errors
 /// Fails like [`read_secret_from`].
 pub fn read_secret(path: &Path) -> io::Result<Secret> {
-    read_secret_from(File::open(path)?)
+    read_secret_from(read_bytes(path, SECRET_BYTES_MAX)?.as_slice())
 }
 
 /// Like [`read_secret`], for standard input or the value of a variable.
