@@ -6,6 +6,7 @@
 
 mod column;
 pub mod dump;
+mod fit;
 pub mod logging;
 mod paint;
 mod progress;

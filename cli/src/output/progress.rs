@@ -3,7 +3,7 @@
 use super::{Ui, print_message, printable};
 use crate::failure::Failure;
 use crate::report::{ProgressFn, Reporter};
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
+use indicatif::{HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
 use std::fmt::Write;
 use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
@@ -39,15 +39,9 @@ impl Progress {
         let template = if total == 0 {
             "{msg} {human_pos} ({rate}/s, {elapsed})"
         } else {
-            "{msg} [{bar:30}] {human_pos}/{human_len} ({rate}/s, {eta} left)"
+            "{msg} [{wide_bar}] {human_pos}/{human_len} ({rate}/s{left})"
         };
-        if let Ok(style) = ProgressStyle::with_template(template) {
-            // The built-in rate has four decimals.
-            let rate = |state: &ProgressState, w: &mut dyn Write| {
-                let _ = write!(w, "{:.0}", state.per_sec());
-            };
-            bar.set_style(style.with_key("rate", rate).progress_chars("=> "));
-        }
+        bar.set_style(style(template));
         bar.set_message(what.to_string());
         let mut bars = BARS.lock().unwrap_or_else(PoisonError::into_inner);
         bars.retain(|other| other.upgrade().is_some());
@@ -60,10 +54,10 @@ impl Progress {
         let progress = Progress::new(what, total, visible);
         let template = match total {
             0 => "{msg} {bytes} ({bytes_per_sec}, {elapsed})",
-            _ => "{msg} [{bar:30}] {bytes}/{total_bytes} ({bytes_per_sec}, {eta} left)",
+            _ => "{msg} [{wide_bar}] {bytes}/{total_bytes} ({bytes_per_sec}{left})",
         };
-        if let (Some(bar), Ok(style)) = (&progress.bar, ProgressStyle::with_template(template)) {
-            bar.set_style(style.progress_chars("=> "));
+        if let Some(bar) = &progress.bar {
+            bar.set_style(style(template));
         }
         progress
     }
@@ -91,6 +85,23 @@ impl Drop for Progress {
             bar.finish_and_clear();
         }
     }
+}
+
+fn style(template: &str) -> ProgressStyle {
+    // The built-in rate has four decimals.
+    let rate = |state: &ProgressState, out: &mut dyn Write| {
+        let _ = write!(out, "{:.0}", state.per_sec());
+    };
+    let left = |state: &ProgressState, out: &mut dyn Write| {
+        let _ = out.write_str(&time_left(state.eta()));
+    };
+    let style = ProgressStyle::with_template(template).expect("the template is valid");
+    style.with_key("rate", rate).with_key("left", left).progress_chars("=> ")
+}
+
+/// The estimate is zero until there is progress to measure, so it is shown only from one second.
+fn time_left(estimate: Duration) -> String {
+    if estimate.as_secs() == 0 { String::new() } else { format!(", {:#} left", HumanDuration(estimate)) }
 }
 
 /// For a command that usually runs in CI: without a terminal, progress is a line every few seconds.
@@ -121,5 +132,16 @@ impl Reporter for LoggedProgress<'_> {
                 print_message(&format!("{what}: {done} of {total}"));
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_time_is_shown_without_an_estimate() {
+        let texts = [0, 400, 5_000, 180_000].map(|ms| time_left(Duration::from_millis(ms)));
+        assert_eq!(texts, ["", "", ", 5s left", ", 3m left"]);
     }
 }

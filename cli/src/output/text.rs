@@ -1,13 +1,12 @@
 //! Renders rows as a table, TSV or schema, and JSON values as YAML.
 
 use super::Section;
+use super::fit::{COLUMN_GAP, Cells, fit};
 use crate::report::{is_unprintable, printable};
 use comfy_table::{Table, presets};
 use serde_json::Value;
 use std::fmt::Write;
-
-/// Spaces between table columns.
-const COLUMN_GAP: u16 = 2;
+use std::os::fd::AsFd;
 
 /// Formats a value for a table cell.
 fn cell(value: &Value, absent: &str) -> String {
@@ -27,15 +26,38 @@ fn cell(value: &Value, absent: &str) -> String {
 
 /// Aligns columns by display width. Headings are upper case without spaces, so that awk can count fields.
 pub fn table(section: &Section, wide: bool, color: bool) -> String {
-    let shown: Vec<usize> = (0..section.columns.len()).filter(|&i| wide || !section.columns[i].2).collect();
-    let heads: Vec<String> = shown.iter().map(|&i| section.columns[i].0.to_uppercase().replace('_', "-")).collect();
+    align(&table_columns(section, wide), color)
+}
+
+/// Like [`table`], but within the width of `stream` if that is a terminal. A wide table keeps one line for each row.
+pub fn fitted_table(section: &Section, wide: bool, color: bool, stream: impl AsFd) -> String {
+    match rustix::termios::tcgetwinsize(stream) {
+        Ok(size) if size.ws_col > 0 && !wide => {
+            let tables = fit(table_columns(section, wide), usize::from(size.ws_col));
+            tables.iter().map(|columns| align(columns, color)).collect::<Vec<_>>().join("\n")
+        }
+        _ => table(section, wide, color),
+    }
+}
+
+fn table_columns(section: &Section, wide: bool) -> Vec<Cells> {
+    let column = |index: usize| -> Cells {
+        let heading = section.columns[index].0.to_uppercase().replace('_', "-");
+        let cells = section.rows.iter().map(|row| one_line(&cell(&row[index], "-")));
+        std::iter::once(heading).chain(cells).collect()
+    };
+    (0..section.columns.len()).filter(|&index| wide || !section.columns[index].2).map(column).collect()
+}
+
+fn align(columns: &[Cells], color: bool) -> String {
+    let row = |index: usize| columns.iter().map(|column| column[index].clone()).collect::<Vec<String>>();
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_header(heads);
-    for row in &section.rows {
-        table.add_row(shown.iter().map(|&i| one_line(&cell(&row[i], "-"))).collect::<Vec<String>>());
+    table.load_preset(presets::NOTHING).set_header(row(0));
+    for index in 1..columns.first().map_or(0, Vec::len) {
+        table.add_row(row(index));
     }
     for column in table.column_iter_mut() {
-        column.set_padding((0, COLUMN_GAP));
+        column.set_padding((0, COLUMN_GAP as u16));
     }
     let mut text = String::new();
     for (index, line) in table.lines().enumerate() {

@@ -6,7 +6,7 @@ use crate::client::set_aside::erased::Item;
 use crate::client::topic_admin::delete::delete;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Format, Section, Ui, section, text_table};
+use crate::output::{Column, Format, Section, Ui, fitted_table, section};
 use kq::types::TopicId;
 use serde_json::json;
 use std::time::Duration;
@@ -144,7 +144,7 @@ fn item_section(items: &[Item]) -> Section {
 }
 
 fn item_table(items: &[Item]) -> String {
-    format!("The erasure destroys:\n{}", text_table(&item_section(items), false, false))
+    format!("The erasure destroys:\n{}", fitted_table(&item_section(items), false, false, std::io::stderr()))
 }
 
 fn warn_if_incomplete(ui: &Ui, items: &[Item]) {
