@@ -8,6 +8,9 @@ use kq::config::{Kind, Setting, excerpt, group_config, topic};
 /// The largest amount with a unit. A float holds every integer up to here.
 const AMOUNT_MAX: f64 = (1u64 << 53) as f64;
 
+/// The advice for an invalid size.
+pub const SIZE_EXPECTED: &str = "expected a number, or a size such as 500K, 20MB or 1.5GiB (K is 1024)";
+
 /// Parses `500K`, `20MB`, `1.5GiB` or a plain number into bytes. Every unit is a power of 1024.
 pub fn parse_size(text: &str) -> Option<f64> {
     let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
@@ -20,6 +23,11 @@ pub fn parse_size(text: &str) -> Option<f64> {
         _ => return None,
     };
     Some(number.parse::<f64>().ok()? * factor as f64)
+}
+
+/// Like [`parse_size`], but rounds up, because 0 often means no limit.
+pub fn whole_bytes(text: &str) -> Option<f64> {
+    parse_size(text).map(f64::ceil)
 }
 
 /// The definition of the topic, group or broker setting with this name.
@@ -64,7 +72,7 @@ pub fn setting_value(name: &str, value: &str) -> Result<String, Failure> {
         "min" => duration_in(value, 60_000),
         "h" => duration_in(value, 3_600_000),
         "bytes" => bytes(value),
-        "bytes per second" => bytes(value.strip_suffix("/s").unwrap_or(value)),
+        "bytes per second" => whole_bytes(value.strip_suffix("/s").unwrap_or(value)).ok_or(SIZE_EXPECTED),
         _ => return Ok(value.to_owned()),
     };
     let max = if setting.is_some_and(|setting| setting.kind == Kind::Int) { f64::from(i32::MAX) } else { AMOUNT_MAX };
@@ -86,16 +94,13 @@ fn duration_in(text: &str, unit_ms: u32) -> Result<f64, &'static str> {
     Ok(micros as f64 / (f64::from(unit_ms) * 1_000.0))
 }
 
-/// A size in an unambiguous unit. `1GB` and `1G` may be decimal, and `30m` may be meant for a duration setting.
+/// The size in a setting. `retention.bytes=30m` may be meant for `retention.ms`, and would then delete records.
 fn bytes(text: &str) -> Result<f64, &'static str> {
-    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.' || c == ' ').to_ascii_lowercase();
-    match parse_size(text) {
-        Some(size) if matches!(unit.as_str(), "b" | "ki" | "kib" | "mi" | "mib" | "gi" | "gib" | "ti" | "tib") => {
-            Ok(size)
-        }
-        Some(_) => Err("the unit is ambiguous; use KiB, MiB, GiB or TiB, or a number of bytes"),
-        None => Err("expected a number, or a size in B, KiB, MiB, GiB or TiB"),
+    let size = whole_bytes(text).ok_or(SIZE_EXPECTED)?;
+    if text.trim_end().ends_with('m') {
+        return Err("the unit is ambiguous, because m also means minutes; use M or MiB");
     }
+    Ok(size)
 }
 
 #[cfg(test)]
@@ -124,6 +129,9 @@ mod tests {
             ("quota.window.size.seconds=1m", "60"),
             ("consumer.session.timeout.ms=50s", "50000"),
             ("retention.bytes=1.5TiB", "1649267441664"),
+            ("retention.bytes=1GB", "1073741824"),
+            ("retention.bytes=1.1k", "1127"),
+            ("producer_byte_rate=50M", "52428800"),
             ("segment.bytes=512 Mi", "536870912"),
             ("leader.replication.throttled.rate=10MiB/s", "10485760"),
             ("producer_byte_rate=1MiB", "1048576"),
@@ -155,7 +163,6 @@ mod tests {
             ("retention.ms=1h30m", "or a duration"),
             ("retention.bytes=7d", "or a size"),
             ("retention.bytes=1MiB/s", "or a size"),
-            ("retention.bytes=1GB", "ambiguous"),
             ("retention.bytes=30m", "ambiguous"),
             ("log.retention.hours=90m", "1.5 h is not a whole number"),
             ("segment.bytes=2GiB", "more than 2147483647 bytes"),

@@ -56,7 +56,7 @@ fn settings_take_durations_and_sizes() {
         "~ topic create with-units -p 1 --wait -c retention.ms=2d -c retention.bytes=1GiB
          ~ topic alter with-units --set segment.ms=90m
          config set topic with-units retention.ms=12h retention.bytes=1.5GiB segment.ms=1d -o tsv
-         config set topic with-units retention.ms=1h retention.bytes=1GB
+         config set topic with-units retention.ms=1h retention.bytes=30m
          topic alter with-units --set retention.ms=1GiB
          topic create too-large -c segment.bytes=2GiB",
         expect![[r#"
@@ -65,8 +65,8 @@ fn settings_take_durations_and_sizes() {
             retention.bytes	1073741824	1610612736	set
             segment.ms	5400000	86400000	set
             exit 0
-            $ kq config set topic with-units retention.ms=1h retention.bytes=1GB
-            ! error: retention.bytes=1GB: the unit is ambiguous; use KiB, MiB, GiB or TiB, or a number of bytes
+            $ kq config set topic with-units retention.ms=1h retention.bytes=30m
+            ! error: retention.bytes=30m: the unit is ambiguous, because m also means minutes; use M or MiB
             exit 2
             $ kq topic alter with-units --set retention.ms=1GiB
             ! error: retention.ms=1GiB: expected a number, or a duration in ms, s, m (minutes), h or d

@@ -46,6 +46,7 @@ mod top;
 mod topic;
 mod txn;
 mod ui;
+mod uniform;
 mod uninstall;
 mod user;
 mod version;

@@ -1,12 +1,14 @@
 //! Rewrites the command lines that people know from other Kafka tools into the form that the command tree defines.
 //! Every form that is rewritten here would otherwise be a usage error.
 
+use super::uniform::size_in_bytes;
 use crate::args::{ConnectArgs, TimeoutArgs};
 use clap::{Arg, Args, Command};
 use std::ffi::OsString;
 
 /// Moves connection flags behind the subcommand, drops `topic` before `produce` and `consume`, and expands the
-/// arguments of those two and of the `topic` and `cluster` commands. `words` starts with the program's name.
+/// arguments of those two and of the `topic` and `cluster` commands. Sizes become numbers of bytes. `words` starts
+/// with the program's name.
 pub fn expand(root: &Command, words: &[OsString]) -> Vec<OsString> {
     let connection = TimeoutArgs::augment_args(ConnectArgs::augment_args(Command::new("connection")));
     let (program, mut rest) = words.split_at(words.len().min(1));
@@ -27,6 +29,7 @@ pub fn expand(root: &Command, words: &[OsString]) -> Vec<OsString> {
         }
     }
     let mut arguments = [flags.as_slice(), rest].concat();
+    arguments = rewrite(command, &arguments, |word, value| Some(vec![size_in_bytes(command, word, value?)?]));
     if matches!(command.get_name(), "console-producer" | "console-consumer") {
         arguments = expand_console(command, &arguments);
     }
@@ -150,6 +153,8 @@ mod tests {
         check("consume t -ohex", "consume --topic t --output=hex");
         check("-b h:1 topic frobnicate", "topic frobnicate -b h:1");
         check("topic create --topic first -p 3 -t b --topic=c", "topic create first -p 3 b c");
+        check("cluster rebalance --throttle 50MB/s", "cluster rebalance --throttle=52428800");
+        check("produce 1K --batch-size=1.5K -k 1K", "produce --topic 1K --batch-size=1536 -k 1K");
         check("cluster start prod -N kq2", "cluster start --cluster=prod -N kq2");
         check("cluster upgrade prod 0.5.0", "cluster upgrade --cluster=prod 0.5.0");
         check("cluster init test --hosts a,b", "cluster init --name=test --hosts a,b");
@@ -164,6 +169,7 @@ mod tests {
             "console-consumer --topic json -o start:end -g json --output json",
             "topic create produce consume -o json",
             "bench produce -t t",
+            "dump-log --max-bytes 18446744073709551615",
             "cluster scale-out kq4 --rack a",
             "cluster destroy --yes-name prod",
             "cluster deploy 0.5.0",

@@ -96,7 +96,7 @@ fn a_mistake_names_its_line_and_the_fix() {
         "[topics.a]\npartitions = 1.000",
         "[topics.a.config]\nretention.ms = 7d",
         "[topics.a.config]\nretention.ms = 1.55e1",
-        "[topics.a.config]\nretention.bytes = '1GB'",
+        "[topics.a.config]\nretention.bytes = '30m'",
         "[topics.a.config]\nretention.ms = 1\n'retention.ms' = 2",
         "[users.a]\npassword = 'hunter2'",
         "[users.a]\nacls = [\n{ topic = 'a*', role = 'consumer' }]",
@@ -143,7 +143,7 @@ fn a_mistake_names_its_line_and_the_fix() {
         f:2: invalid TOML: string values must be quoted, expected literal string
           write NAME = VALUE, with quotes around text and units: "retention.ms" = "7d"
         f:2: Invalid value 1.55e1 for configuration retention.ms: Not a number of type LONG
-        f:2: retention.bytes=1GB: the unit is ambiguous; use KiB, MiB, GiB or TiB, or a number of bytes
+        f:2: retention.bytes=30m: the unit is ambiguous, because m also means minutes; use M or MiB
         f:3: retention.ms is also declared at f:2
           merge the two, or remove one
         f:2: unknown field "password"
