@@ -27,6 +27,9 @@ fn completions_and_man_pages_are_fresh() {
     for name in ["kqd.bash", "_kqd", "kqd.fish", "_kqd.ps1", "man/kqd.1"] {
         assert!(want.get(Path::new(name)).is_some_and(|text| text.contains("override")), "{name}");
     }
+    for name in ["kq.bash", "_kq", "kq.fish", "_kq.ps1"] {
+        assert!(want[Path::new(name)].contains("kq --complete "), "{name} does not complete names");
+    }
     assert_eq!(have.keys().collect::<Vec<_>>(), want.keys().collect::<Vec<_>>(), "{FIX}");
     for (name, text) in &want {
         assert!(have[name] == *text, "completions/{} is stale; {FIX}", name.display());

@@ -84,6 +84,8 @@ system_packages() {
   fi
   if wants clients; then
     command -v kcat >/dev/null || need kcat "a client the broker is tested with"
+    command -v zsh >/dev/null || need zsh "a shell that completion is tested in"
+    command -v fish >/dev/null || need fish "a shell that completion is tested in"
     command -v go >/dev/null || need golang-go "builds the sarama client"
     [ -x /usr/sbin/krb5kdc ] || need krb5-kdc "the KDC of the Kerberos tests"
     [ -x /usr/sbin/kadmin.local ] || need krb5-admin-server "creates principals and keytabs"

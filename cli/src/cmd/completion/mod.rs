@@ -1,5 +1,8 @@
 //! `kq completion` and the other output generated from the command tree: man pages and JSON help.
 
+mod line;
+pub mod names;
+
 use crate::failure::Failure;
 use crate::output::Ui;
 use clap::Command;
@@ -63,10 +66,46 @@ pub fn help_json(ui: &mut Ui, mut command: Command, words: &[String]) -> Result<
     ui.text(&format!("{:#}\n", to_json(at)))
 }
 
-pub fn run(ui: &mut Ui, mut command: Command, args: &Args) -> Result<(), Failure> {
-    let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut command, "kq", &mut script);
-    ui.bytes(&script)
+pub fn run(ui: &mut Ui, command: Command, args: &Args) -> Result<(), Failure> {
+    ui.text(&script(args.shell, command, "kq"))
+}
+
+/// Generates the completion of commands and flags. For kq, it adds the code that asks for [`names`].
+fn script(shell: Shell, mut command: Command, program: &str) -> String {
+    if shell == Shell::Zsh {
+        command = escape_colons(command);
+    }
+    let mut bytes = Vec::new();
+    clap_complete::generate(shell, &mut command, program, &mut bytes);
+    let script = String::from_utf8_lossy(&bytes).into_owned();
+    if program != "kq" {
+        return script;
+    }
+
+    let call_first = |function: &str| {
+        let start = "_kq() {\n";
+        script.replacen(start, &format!("{function}\n{start}    _kq_names \"$@\" && return\n"), 1)
+    };
+    match shell {
+        Shell::Bash => call_first(include_str!("names.bash")),
+        Shell::Zsh => call_first(include_str!("names.zsh")),
+        Shell::Fish => script + include_str!("names.fish"),
+        Shell::Elvish => script + include_str!("names.elv"),
+        Shell::PowerShell => {
+            let parameters = "$cursorPosition)\n";
+            script.replacen(parameters, &[parameters, include_str!("names.ps1")].concat(), 1)
+        }
+        _ => script,
+    }
+}
+
+/// zsh would read a value name such as `HOST:PORT` as two values, and then complete nothing after the flag.
+fn escape_colons(command: Command) -> Command {
+    command.mut_subcommands(escape_colons).mut_args(|arg| {
+        let names = arg.get_value_names().unwrap_or_default();
+        let escaped: Vec<String> = names.iter().map(|name| name.as_str().replace(':', "\\:")).collect();
+        arg.value_names(escaped)
+    })
 }
 
 /// Returns the relative path and content of every generated file, for kq's command tree and for kqd.
@@ -79,9 +118,7 @@ pub fn files(tree: &Command) -> std::io::Result<Vec<(PathBuf, Vec<u8>)>> {
             (Shell::Fish, format!("{program}.fish")),
             (Shell::PowerShell, format!("_{program}.ps1")),
         ] {
-            let mut script = Vec::new();
-            clap_complete::generate(shell, &mut command.clone(), program, &mut script);
-            files.push((PathBuf::from(name), script));
+            files.push((PathBuf::from(name), script(shell, command.clone(), program).into_bytes()));
         }
         command.build();
         pages(&command, program, &mut files)?;
