@@ -21,6 +21,7 @@ mod scripts;
 mod shell;
 mod signal;
 mod stall;
+mod target;
 mod time;
 mod units;
 mod web;

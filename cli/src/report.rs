@@ -14,6 +14,9 @@ pub trait Reporter: Sync {
     /// Reports a failure that does not end the operation.
     fn error(&self, failure: &Failure);
 
+    /// Receives the cluster that the command addresses, such as `cluster prod`, for its questions and plans.
+    fn set_cluster(&self, _: &str) {}
+
     /// Receives the failures that [`Failure::of_hosts`] summarises, for a front end with structured output.
     fn record_host_failures(&self, _: &[Failure]) {}
 

@@ -40,6 +40,7 @@ fn moves_and_elections_show_their_plan() {
             TOPIC  PARTITION  REPLICAS  TARGET  RESULT
             stays  0          1         1       same
             stays  1          1         1       same
+            ! Plan for the cluster at BROKER
             ! dry run: nothing was changed; add -y (or --execute) to run the plan
             exit 0
             $ kq topic move stays --brokers 1 -y
@@ -48,17 +49,21 @@ fn moves_and_elections_show_their_plan() {
             stays  1          1         1       same
             exit 0
             $ kq topic move stays -p 1:1,7
+            ! Plan for the cluster at BROKER
             ! error: broker 7 does not exist or is down
             !   hint:  see `kq broker list`
             exit 2
             $ kq topic move stays -p 7:1
+            ! Plan for the cluster at BROKER
             ! error: topic stays has no partition 7
             exit 2
             $ kq topic move stays --brokers 7
+            ! Plan for the cluster at BROKER
             ! error: broker 7 does not exist or is down
             !   hint:  see `kq broker list`
             exit 2
             $ kq topic move nowhere --brokers 1
+            ! Plan for the cluster at BROKER
             ! error: topic nowhere: no such topic or partition (UNKNOWN_TOPIC_OR_PARTITION)
             !   hint:  run `kq topic list` to see the existing topics
             exit 1
@@ -76,6 +81,7 @@ fn moves_and_elections_show_their_plan() {
             ! For more information, try '--help'.
             exit 2
             $ kq topic move --plan /nowhere
+            ! Plan for the cluster at BROKER
             ! error: cannot read /nowhere
             !   cause: No such file or directory (os error 2)
             exit 1
@@ -99,6 +105,7 @@ fn moves_and_elections_show_their_plan() {
             !   hint:  the topic has 2 partition(s), numbered 0 to 1
             exit 1
             $ kq broker decommission 99
+            ! Plan for the cluster at BROKER
             ! error: broker 99 is not part of the cluster
             !   hint:  see `kq broker list`
             exit 1

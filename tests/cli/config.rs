@@ -33,6 +33,7 @@ fn features_of_the_cluster() {
             $ kq feature downgrade group.version=0 --dry-run
             FEATURE        BEFORE  AFTER  RESULT
             group.version  1       0      valid
+            ! Plan for the cluster at BROKER
             exit 0
             $ kq feature downgrade group.version=0
             ! error: downgrade group.version for the whole cluster: cannot ask for confirmation without a terminal
@@ -124,6 +125,7 @@ fn set_get_diff_unset() {
             $ kq config set topic tuned retention.ms=5 --dry-run
             NAME          BEFORE  AFTER  RESULT
             retention.ms  1000    5      valid
+            ! Plan for the cluster at BROKER
             exit 0
             $ kq config unset topic tuned retention.ms max.message.bytes -q -o tsv
             retention.ms	1000		unset

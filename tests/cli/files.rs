@@ -180,6 +180,7 @@ fn impossible_dates_and_settings_without_effect_are_reported() {
             $ kq config set cluster log.cleaner.io.buffer.size=524288 --dry-run
             NAME                        BEFORE  AFTER   RESULT
             log.cleaner.io.buffer.size  -       524288  valid
+            ! Plan for the cluster at BROKER
             ! warning: log.cleaner.io.buffer.size has no effect: kq sizes the compaction buffers for each log
             exit 0
         "#]],

@@ -62,6 +62,7 @@ fn seek_describe_lag_copy_delete() {
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
             mover  moved  0          -               0           planned
             mover  moved  1          -               0           planned
+            ! Plan for the cluster at BROKER
             ! dry run: nothing was changed; add -y (or --execute) to apply
             exit 0
             $ kq group describe mover
@@ -105,23 +106,27 @@ fn seek_describe_lag_copy_delete() {
             $ kq group seek mover --to 100 --topic moved:1
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
             mover  moved  1          2               2           planned
+            ! Plan for the cluster at BROKER
             ! warning: moved-1: offset 100 is outside the log's range of 0 to 2; using 2
             ! dry run: nothing was changed; add -y (or --execute) to apply
             exit 0
             $ kq group seek mover --to @now --topic moved:0
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
             mover  moved  0          1               5           planned
+            ! Plan for the cluster at BROKER
             ! dry run: nothing was changed; add -y (or --execute) to apply
             exit 0
             $ kq group seek mover --to current --export -
             moved,0,1
             moved,1,2
+            ! Plan for the cluster at BROKER
             ! dry run: nothing was changed; add -y (or --execute) to apply
             exit 0
             $ kq group seek mover --to nowhere
             ! error: --to: `nowhere` is not a valid position: expected earliest, latest, current, an OFFSET, +N, -N, @TIME, -PT1H, group:GROUP or file:CSV
             exit 2
             $ kq group seek mover --to earliest --topic moved:9
+            ! Plan for the cluster at BROKER
             ! error: topic moved has no partition 9
             !   hint:  the topic has 2 partition(s), numbered 0 to 1
             exit 1
@@ -143,6 +148,7 @@ fn seek_describe_lag_copy_delete() {
             GROUP  TOPIC  PARTITION  CURRENT-OFFSET  NEW-OFFSET  RESULT
             twin   moved  0          5               1           planned
             twin   moved  1          2               2           planned
+            ! Plan for the cluster at BROKER
             ! dry run: nothing was changed; add -y (or --execute) to apply
             exit 0
             $ kq group describe mover twin --only-lag
@@ -366,6 +372,7 @@ fn settings_of_a_group() {
             exit 1
             $ kq config set group tuned-group consumer.session.timeout.ms=55000 --dry-run -o tsv
             consumer.session.timeout.ms	50000	55000	valid
+            ! Plan for the cluster at BROKER
             exit 0
             $ kq config get group tuned-group consumer.session.timeout.ms
             NAME                         VALUE  SOURCE

@@ -33,6 +33,7 @@ mod secure;
 mod server_scripts;
 mod share_group;
 mod shorthand;
+mod target;
 mod throttled;
 mod topic;
 mod topology;

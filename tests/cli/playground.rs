@@ -288,7 +288,7 @@ fn partitions_move_and_a_broker_leaves() {
 
     let (code, plan, stderr) = run_unchecked(home, "broker decommission 4 -o tsv");
     assert_eq!(code, Some(0));
-    assert!(stderr.starts_with("dry run: nothing was changed; add -y to run the plan"), "{stderr}");
+    assert!(stderr.contains("\ndry run: nothing was changed; add -y to run the plan"), "{stderr}");
     assert!(plan.lines().count() >= 3 && plan.lines().all(|line| line.ends_with("\tplanned")), "{plan}");
     let (code, _, stderr) = run_unchecked(home, "broker decommission 4 -y --timeout 60s");
     assert_eq!(

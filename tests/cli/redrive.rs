@@ -54,6 +54,7 @@ fn records_return_once_from_the_topic_or_from_their_copy() {
             $ kq group redrive plain --dry-run
             TOPIC    RECORDS  WITHOUT-HEADERS  DUPLICATES  LOST  RESULT
             returns  1        0                0           1     planned
+            ! Plan for the cluster at BROKER
             ! warning: every group that reads returns receives the 1 record(s) again
             ! warning: 1 record(s) cannot be sent, because they are gone and their dead letters have no copy: returns-0 at offset 0
             exit 0

@@ -71,6 +71,7 @@ fn check_start_offsets(broker: &Broker) {
             crew-reader	chores	1		0	moved
             exit 0
             $ kq group seek crew-reader --share --to earliest
+            ! Plan for the cluster at BROKER
             ! error: group crew-reader is not a share group
             !   hint:  leave out --share, or choose another group id
             exit 1

@@ -192,6 +192,7 @@ fn a_dry_run_changes_nothing() {
             $ kq topic create dry -p 2 --dry-run
             TOPIC  PARTITIONS  REPLICATION-FACTOR  RESULT
             dry    2           1                   valid
+            ! Plan for the cluster at BROKER
             exit 0
             $ kq topic list -r dry
             TOPIC  PARTITIONS  REPLICATION-FACTOR
@@ -204,10 +205,12 @@ fn a_dry_run_changes_nothing() {
             $ kq topic alter dry --partitions 4 --dry-run
             TOPIC  RESULT
             dry    valid
+            ! Plan for the cluster at BROKER
             exit 0
             $ kq topic delete dry --dry-run
             TOPIC  RESULT
             dry    exists
+            ! Plan for the cluster at BROKER
             exit 0
             $ kq topic list -r dry -o tsv
             dry	2	1	0	0	false	THE-22-LETTERS-OF-A-ID
@@ -377,6 +380,7 @@ fn offsets_by_time() {
             $ kq topic trim times --to @2100-01-01 --dry-run
             PARTITION  START  RESULT
             0          1000   valid
+            ! Plan for the cluster at BROKER
             exit 0
             $ kq topic delete times -y
             TOPIC  RESULT

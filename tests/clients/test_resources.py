@@ -255,6 +255,7 @@ def test_consent_covers_only_the_plan_that_was_shown(start, answer, recreates, c
             while b"[y/N]" not in screen:
                 screen += user.read(4096)
             assert b"- topic old (DELETES RECORDS)" in screen
+            assert screen.splitlines()[-1].startswith(b"[the cluster at ")
             if recreates:
                 kq("topic", "delete", "old", "-y")
                 kq("topic", "create", "old")

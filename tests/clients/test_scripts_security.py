@@ -203,7 +203,9 @@ def test_the_prompt_hides_the_password(server, tmp_path):
 
     assert answer(b"abc\x03")[0] == 130
     assert answer(b"one\n", b"two\n")[0] == 2
-    assert answer(b"typed secret\n", b"typed secret\n") == (0, b"New password for typed: \r\nRepeat the password: ")
+    code, screen = answer(b"typed secret\n", b"typed secret\n")
+    assert code == 0 and screen.startswith(b"[the cluster at ")
+    assert screen.endswith(b"] New password for typed: \r\nRepeat the password: ")
     assert can_log_in(server, tmp_path, "typed", "typed secret")
 
 

@@ -25,7 +25,7 @@ const CLI_BASE: [&str; 10] =
     ["diff", "failure", "password", "pattern", "report", "shell", "signal", "stall", "time", "units"];
 
 /// The other modules of `cli/src`, each with the modules that it may import.
-const CLI_IMPORTS: [(&str, &str); 13] = [
+const CLI_IMPORTS: [(&str, &str); 14] = [
     ("client", ""),
     ("log_files", "client"),
     ("push", "client"),
@@ -35,10 +35,11 @@ const CLI_IMPORTS: [(&str, &str); 13] = [
     ("input", "client output"),
     ("args", "client output"),
     ("fleet", "client"),
+    ("target", "client fleet"),
     ("perf", "client"),
-    ("web", "client output"),
-    ("cmd", "args client fleet input output perf playground push resources web"),
-    ("scripts", "args client cmd fleet input output perf"),
+    ("web", "client output target"),
+    ("cmd", "args client fleet input output perf playground push resources target web"),
+    ("scripts", "args client cmd fleet input output perf target"),
 ];
 
 /// Code that uses the terminal or parses the command line. A module that may not import `output` has none.

@@ -1,8 +1,9 @@
 //! Profiles: named clusters with their client settings, in `profiles.toml` under `~/.config/kq` (or `KQ_CONFIG_HOME`).
 
 use crate::failure::Failure;
+use kq::config::security::{Mechanism, Secret};
 use kq::config::text::{LineIndex, with_pasted_cause};
-use kq::config::{client, excerpt};
+use kq::config::{client, excerpt, jaas};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,6 +12,10 @@ use std::path::{Path, PathBuf};
 
 /// Replaces a secret in output.
 const HIDDEN: &str = "[hidden]";
+
+pub const JAAS_SETTING: &str = "sasl.jaas.config";
+const USER_SETTING: &str = "sasl.username";
+const PASSWORD_SETTING: &str = "sasl.password";
 
 /// The contents of `profiles.toml`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +53,29 @@ impl Profile {
         self.settings.insert(name.to_owned(), path.map_or_else(|| value.to_owned(), |path| path.display().to_string()));
     }
 
+    /// Whether the profile stores the password of this user for this mechanism.
+    pub fn logs_in_as(&self, user: &str, mechanism: Mechanism) -> bool {
+        let get = |name: &str| self.settings.get(name).map(String::as_str);
+        let module = get(JAAS_SETTING).and_then(|text| jaas::parse_entry(text).ok());
+        let jaas_user = module.as_ref().and_then(|module| module.options.get("username")).map(Secret::expose);
+        let own_user = get(PASSWORD_SETTING).and(get(USER_SETTING)).or(jaas_user);
+        let own_mechanism = get("sasl.mechanisms").or(get("sasl.mechanism"));
+        own_user == Some(user) && own_mechanism.is_some_and(|name| name.eq_ignore_ascii_case(mechanism.name()))
+    }
+
+    /// Replaces the user and the password. Only a JAAS configuration preserves spaces around a password.
+    pub fn set_scram_login(&mut self, user: &str, password: &Secret) {
+        let text = password.expose();
+        if self.settings.contains_key(JAAS_SETTING) || text.trim() != text {
+            self.settings.remove(USER_SETTING);
+            self.settings.remove(PASSWORD_SETTING);
+            self.set(JAAS_SETTING, &scram_jaas_config(user, password));
+        } else {
+            self.set(USER_SETTING, user);
+            self.set(PASSWORD_SETTING, text);
+        }
+    }
+
     /// The settings with their secrets hidden.
     pub fn shown_settings(&self) -> BTreeMap<&str, &str> {
         self.settings.iter().map(|(name, value)| (name.as_str(), shown_value(name, value))).collect()
@@ -62,6 +90,16 @@ impl fmt::Debug for Profile {
             .field("settings", &self.shown_settings())
             .finish()
     }
+}
+
+/// The value of `sasl.jaas.config` for a SCRAM login.
+pub fn scram_jaas_config(user: &str, password: &Secret) -> String {
+    let escape = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
+    format!(
+        "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"{}\" password=\"{}\";",
+        escape(user),
+        escape(password.expose())
+    )
 }
 
 /// A client setting's value, or a placeholder if it may be a secret.

@@ -10,6 +10,7 @@ use crate::fleet::revision::RevisionArgs;
 use crate::fleet::sync::Options;
 use crate::fleet::topology::HostArgs;
 use crate::output::{Column, Ui};
+use crate::target;
 use crate::units::parse_size;
 use serde_json::json;
 use std::path::PathBuf;
@@ -106,13 +107,16 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return copy_cluster_files(ui, ctx, args, &options);
     }
     let items = distribute::items(&args.paths, args.to.as_deref())?;
-    let copied = distribute::copy(ui, &args.hosts, &items, &args.exclude_path, &options)?;
+    let targets = target::hosts(ui, &args.hosts)?;
+    ctx.begin_plan(ui);
+    let copied = distribute::copy(ui, &args.hosts, &targets, &items, &args.exclude_path, &options)?;
     report(ui, args, copied)
 }
 
 /// Changes to the cluster's own files take the cluster lock and are recorded in the journal.
 fn copy_cluster_files(ui: &mut Ui, ctx: &Ctx, args: &Args, options: &Options) -> Result<(), Failure> {
-    let cluster = &args.hosts.topology()?;
+    let cluster = &target::topology(ui, &args.hosts)?;
+    ctx.begin_plan(ui);
     cluster.warnings.iter().for_each(|warning| ui.warn(warning));
     if let Some(stranger) = args.hosts.choose(Some(cluster))?.iter().find(|target| target.id.is_none()) {
         let message = format!("{} is not a node in {}", stranger.host, cluster.path.display());

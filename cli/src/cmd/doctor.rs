@@ -6,8 +6,9 @@ use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::fleet::bundle::{self, Item, Sources};
 use crate::fleet::host::SshArgs;
-use crate::fleet::topology::{HostArgs, Topology};
+use crate::fleet::topology::HostArgs;
 use crate::output::{Column, Ui};
+use crate::target;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -78,12 +79,10 @@ fn run_bundle(ui: &mut Ui, ctx: &Ctx, args: &Args, path: &Path) -> Result<(), Fa
     args.ssh.resolve()?;
     let connect = &args.common.connect;
     let has_bootstrap = connect.bootstrap_server.is_some();
-    let topology = match Topology::load(args.topology.as_deref(), connect.cluster.as_deref()) {
+    let topology = match args.topology.as_deref() {
         // A topology that is found by default may describe another cluster than -b.
-        _ if has_bootstrap && args.topology.is_none() => None,
-        Ok(topology) => Some(topology),
-        Err(failure) if args.topology.is_some() || failure.code == "TOPOLOGY" => return Err(failure),
-        Err(_) => None,
+        None if has_bootstrap => None,
+        flag => target::optional_topology(ui, flag, connect.cluster.as_deref())?,
     };
     let hosts = HostArgs { nodes: args.nodes.clone(), ssh: args.ssh, ..HostArgs::default() };
     let targets = if topology.is_none() && hosts.nodes.is_empty() {

@@ -5,8 +5,10 @@ use crate::failure::Failure;
 use crate::fleet::agent::tail::{Level, Tail};
 use crate::fleet::logs::merge;
 use crate::fleet::logs::source;
-use crate::fleet::topology::{self, HostArgs, LOG_DIR, Topology};
+use crate::fleet::topology::{HostArgs, LOG_DIR, Topology};
 use crate::output::{Paint, Ui};
+use crate::report::Silent;
+use crate::target;
 use crate::time::{format_time, now_ms, parse_duration, parse_time};
 use std::io::stdout;
 use std::path::PathBuf;
@@ -96,11 +98,11 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         crate::pattern::compile(grep).map_err(|error| Failure::usage(format!("--grep {grep}: {error}")))?;
     }
     let nodes = [args.hosts.nodes.as_slice(), args.host_names.as_slice()].concat();
-    let targets = HostArgs { nodes, ..args.hosts.clone() }.targets()?;
+    let targets = target::hosts(ui, &HostArgs { nodes, ..args.hosts.clone() })?;
     // The default cluster says nothing about other hosts.
-    let is_named = topology::find(args.hosts.topology.as_deref(), args.hosts.cluster.as_deref()).is_ok();
+    let is_named = target::find(args.hosts.topology.as_deref(), args.hosts.cluster.as_deref()).is_ok();
     let applies = |topology: &Topology| is_named || targets.iter().any(|target| topology.node(&target.host).is_some());
-    let topology = args.hosts.topology().ok().filter(applies);
+    let topology = target::topology(&Silent, &args.hosts).ok().filter(applies);
     let dir = topology.map_or_else(|| PathBuf::from(LOG_DIR), |topology| topology.global.log_dir);
     let question = Tail {
         path: dir.join("server.log"),

@@ -53,10 +53,10 @@ mod version;
 pub mod xcall;
 
 use crate::args::ConnectArgs;
-use crate::client::profile::Profiles;
-use crate::client::{Kafka, Settings, known_settings};
+use crate::client::{Kafka, known_settings};
 use crate::failure::Failure;
 use crate::output::{Format, Settings as UiSettings, Ui};
+use crate::target;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -150,6 +150,8 @@ Exit codes: 0 success, 1 failed, 2 usage error, 3 check failed, 4 host unreachab
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
+    #[arg(skip)]
+    prints_plan: bool,
 }
 
 #[derive(Subcommand, Debug)]
@@ -310,18 +312,18 @@ impl Cli {
     /// # Errors
     /// The command line is invalid, or asks for help.
     pub fn from_words(words: &[OsString]) -> Result<Cli, clap::Error> {
-        let tree = Cli::command();
-        let words = shorthand::expand(&tree, words);
-        Cli::from_arg_matches(&tree.try_get_matches_from(words)?)
+        let matches = uniform::parse(Cli::command(), words)?;
+        Ok(Cli { prints_plan: plan_output::prints_plan(&matches), ..Cli::from_arg_matches(&matches)? })
     }
 
     /// Runs the command and returns the exit code.
     pub fn run(self) -> u8 {
-        self.run_in(&Ctx::default())
+        self.run_in(None)
     }
 
-    /// Runs the command with the given context, as `kq resume` does.
-    fn run_in(self, ctx: &Ctx) -> u8 {
+    /// Runs the command as the continuation of the run `resumes`, if there is one.
+    fn run_in(self, resumes: Option<String>) -> u8 {
+        let ctx = &Ctx { resumes, prints_plan: self.prints_plan };
         match self.command {
             Command::Topic { verb } => verb.run(ctx),
             Command::ConsoleProducer(args) => perform("console-producer", args.story.settings(Format::Table), |ui| {
@@ -396,6 +398,7 @@ impl Cli {
 pub struct Ctx {
     /// Id of the run that `kq resume` is continuing.
     pub resumes: Option<String>,
+    prints_plan: bool,
 }
 
 impl Ctx {
@@ -404,9 +407,16 @@ impl Ctx {
     /// # Errors
     /// A usage error if a setting is invalid.
     pub fn kafka(&self, ui: &Ui, connect: &ConnectArgs, timeout: Option<Duration>) -> Result<Kafka, Failure> {
-        let settings = Settings::resolve(&connect.sources(), timeout, &Profiles::load()?)?;
-        settings.warnings.iter().for_each(|warning| ui.warn(warning));
+        let settings = target::client_settings(ui, &connect.sources(), timeout)?;
+        self.begin_plan(ui);
         Ok(Kafka::new(settings))
+    }
+
+    /// Names the selected cluster, if the command is going to print a plan.
+    fn begin_plan(&self, ui: &Ui) {
+        if self.prints_plan {
+            ui.begin_plan();
+        }
     }
 }
 
@@ -433,6 +443,9 @@ fn without_timeout_flag(failure: Failure) -> Failure {
 
 /// Handles the invocations that bypass clap: daemon, agent and supervisor modes, `--help-json` and `-X list`.
 pub fn run_before_parsing(words: &[OsString]) -> Option<ExitCode> {
+    if words.get(1).is_some_and(|word| word == completion::names::FLAG) {
+        return Some(completion::names::run(Cli::command(), &words[2..]));
+    }
     if words.get(1).is_some_and(|word| word == crate::DAEMON_FLAG) {
         return Some(kqd::main(words.iter().skip(2).cloned()));
     }

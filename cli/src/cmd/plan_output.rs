@@ -5,6 +5,7 @@ use crate::fleet::plan::journal::{Outcome, StepResult};
 use crate::fleet::plan::{Plan, PlanReporter, RunOptions, RunProgress, run};
 use crate::fleet::topology::Node;
 use crate::output::{Column, Progress, Ui};
+use clap::ArgMatches;
 use serde_json::json;
 use std::io::{IsTerminal, stderr};
 use std::sync::{Mutex, PoisonError};
@@ -17,6 +18,23 @@ const OUTCOMES: &[Column<Outcome>] = &[
     Column::new("detail", "string: a description of the result", |o| json!(o.detail)),
     Column::new("took_ms", "integer: duration in milliseconds", |o| json!(o.took_ms)),
 ];
+
+/// Whether a command line prints a plan of changes to a cluster.
+pub fn prints_plan(matches: &ArgMatches) -> bool {
+    let mut path = Vec::new();
+    let mut arguments = matches;
+    while let Some((name, inner)) = arguments.subcommand() {
+        path.push(name);
+        arguments = inner;
+    }
+    let has = |flag: &str| matches!(arguments.try_get_one::<bool>(flag), Ok(Some(true)));
+    match path.join(" ").as_str() {
+        "apply" | "diff" | "cluster rebalance" | "mirror failback" | "mirror switch" => true,
+        "restore" => !has("list"),
+        "broker decommission" | "group seek" | "topic move" => !(has("yes") || has("status")),
+        _ => has("dry_run"),
+    }
+}
 
 /// Describes the output of a run, for `-o schema`.
 ///
@@ -58,7 +76,7 @@ struct RunPrinter<'a> {
 impl RunProgress for RunPrinter<'_> {
     fn plan(&self, title: &str, steps: &[(String, Vec<String>)], run: Option<&str>) {
         let run = run.map(|run| format!("   run {run}")).unwrap_or_default();
-        self.ui.note(format!("Plan: {title}{run}"));
+        self.ui.note(format!("Plan: {}{run}", self.ui.with_cluster(title)));
         let width = steps.iter().map(|(title, _)| title.chars().count()).max().unwrap_or(0);
         for (number, (title, hosts)) in (1..).zip(steps) {
             self.ui.note(format!("  {number:2}. {title:width$}  {}", hosts.join(" ")));

@@ -6,6 +6,7 @@ use crate::fleet::agent::daemons::{Daemon, Daemons};
 use crate::fleet::host::{Agent, connect, each};
 use crate::fleet::topology::{HostArgs, Target};
 use crate::output::{Column, Ui};
+use crate::target;
 use serde_json::json;
 
 /// List the kqd processes on every host, with version, uptime, memory and ports
@@ -46,7 +47,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let targets = args.hosts.targets()?;
+    let targets = target::hosts(ui, &args.hosts)?;
     let reach = args.hosts.connect_options();
     let answers = each(&targets, args.hosts.concurrency(), |target: &Target| {
         let host = connect(&target.host, reach)?;

@@ -1,7 +1,7 @@
 //! `kq resume`: repeats a run's command in its original directory, under the same run id. Each step detects work that
 //! is already done.
 
-use super::{Cli, Ctx, perform};
+use super::{Cli, perform};
 use crate::failure::Failure;
 use crate::fleet::host::SshArgs;
 use crate::fleet::plan::journal::Run;
@@ -26,12 +26,13 @@ pub fn run(args: &Args) -> u8 {
         Ok(())
     });
     match found {
-        Some((cli, ctx)) => cli.run_in(&ctx),
+        Some((cli, id)) => cli.run_in(Some(id)),
         None => code,
     }
 }
 
-fn find(ui: &Ui, args: &Args) -> Result<(Cli, Ctx), Failure> {
+/// The command line and the id of the run.
+fn find(ui: &Ui, args: &Args) -> Result<(Cli, String), Failure> {
     let run = match &args.id {
         Some(id) => Run::load(id)?,
         // Never pick an older run, because later runs may have reversed it.
@@ -69,5 +70,5 @@ fn find(ui: &Ui, args: &Args) -> Result<(Cli, Ctx), Failure> {
     let cli = Cli::from_words(&words).map_err(|error| {
         Failure::usage(format!("run {} was started by a different version of kq: {error}", began.id))
     })?;
-    Ok((cli, Ctx { resumes: Some(began.id) }))
+    Ok((cli, began.id))
 }

@@ -7,10 +7,11 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::gauges::Gauges;
 use crate::fleet::host::{ConnectOptions, SshArgs};
-use crate::fleet::topology::Topology;
 use crate::output::top::sample::{BROKERS, GROUPS, Sort, TOPICS};
 use crate::output::top::screen;
 use crate::output::{Ui, section};
+use crate::report::Silent;
+use crate::target;
 use crate::time::parse_duration;
 use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
@@ -54,13 +55,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Err(Failure::usage("kq top requires a terminal")
             .hint("use --once to print a single sample; it also supports -o json"));
     }
-    let topology = match Topology::load(args.topology.as_deref(), args.connect.cluster.as_deref()) {
-        Ok(topology) => Some(topology),
-        Err(failure) if args.topology.is_some() || failure.code == "TOPOLOGY" => return Err(failure),
-        Err(_) => None,
-    };
+    let mut topology = target::optional_topology(&Silent, args.topology.as_deref(), args.connect.cluster.as_deref())?;
     let interval = args.interval.unwrap_or(if args.once { ONCE_INTERVAL } else { Duration::from_secs(2) });
     let kafka = ctx.kafka(ui, &args.connect, None)?;
+    if args.topology.is_none() && target::other_nearby_cluster(&args.connect.sources(), kafka.settings()).is_some() {
+        // Its hosts' load would be shown for the brokers with the same IDs.
+        topology = None;
+    }
     args.ssh.resolve()?;
     let options = ConnectOptions { ssh: args.ssh, ..ConnectOptions::default() };
     let gauges = topology.map_or_else(Gauges::none, |topology| Gauges::start(&topology, interval, options));

@@ -1,6 +1,7 @@
 //! What the operator's machine remembers about a cluster, in `clusters/NAME.id.json`. Further clusters of the same name
 //! get `NAME+2.id.json` and so on, and are distinguished by their hosts.
 
+use super::profile_values::ProfileValues;
 use super::revision::Revision;
 use super::topology::Topology;
 use crate::client::profile::{config_home, write_private};
@@ -17,6 +18,8 @@ pub struct KnownCluster {
     pub id: Option<String>,
     /// The name of the profile that kq has saved for the cluster.
     pub profile: Option<String>,
+    /// What kq last put into that profile. Release 0.5.0 did not record it.
+    pub profile_values: Option<ProfileValues>,
     /// The latest revision that this machine has seen.
     pub latest: Option<Revision>,
     /// For each topology file, the digest of the revision that it last matched. Edits are based on that revision.

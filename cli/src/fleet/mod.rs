@@ -12,6 +12,7 @@ pub mod known_cluster;
 pub mod logs;
 pub mod peers;
 pub mod plan;
+pub mod profile_values;
 pub mod recover;
 pub mod release;
 pub mod revision;

@@ -1,7 +1,7 @@
 //! Reads a new password from a hidden prompt or standard input.
 
 use crate::failure::{Failure, Kind};
-use crate::output::printable;
+use crate::output::{Ui, printable};
 use crate::password::{read, unreadable};
 use kq::config::security::Secret;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
@@ -21,8 +21,8 @@ pub fn from_stdin() -> Result<Secret, Failure> {
 ///
 /// # Errors
 /// The user presses Ctrl-C, or the answers are empty or differ.
-pub fn prompt(user: &str) -> Result<Secret, Failure> {
-    let password = read_hidden(&format!("New password for {}:", printable(user)))?;
+pub fn prompt(ui: &Ui, user: &str) -> Result<Secret, Failure> {
+    let password = read_hidden(&printable(&ui.with_cluster(&format!("New password for {user}:"))))?;
     if read_hidden("Repeat the password:")? != password {
         return Err(Failure::usage("the passwords differ; nothing was changed"));
     }

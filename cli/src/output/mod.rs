@@ -19,14 +19,16 @@ pub use crate::report::printable;
 pub use column::{Column, Section, section};
 pub use paint::Paint;
 pub use progress::{LoggedProgress, Progress};
-pub use text::{printable_field, printable_lines, table as text_table};
+#[cfg(test)]
+pub use text::table as text_table;
+pub use text::{fitted_table, printable_field, printable_lines};
 
 use crate::failure::{ALREADY_REPORTED, Failure};
 use crate::report::{ProgressFn, Reporter};
 use clap::ValueEnum;
 use serde_json::{Map, Value, json};
 use std::io::{self, BufWriter, IsTerminal, Write};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 /// The output format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
@@ -88,6 +90,8 @@ pub struct Ui {
     documents: Option<Value>,
     /// The `error.hosts` array of the JSON envelope.
     host_failures: Mutex<Vec<Value>>,
+    /// The cluster that the command addresses, such as `cluster prod`.
+    cluster: OnceLock<String>,
 }
 
 /// Code of the pseudo-failure for a closed stdout, as in `kq … | head`.
@@ -117,7 +121,7 @@ impl Ui {
     /// Creates the UI for `command`, the dotted name used in the JSON envelope.
     pub fn new(command: &'static str, settings: Settings) -> Self {
         let out = BufWriter::with_capacity(64 << 10, io::stdout());
-        Ui { command, settings, out, documents: None, host_failures: Mutex::default() }
+        Ui { command, settings, out, documents: None, host_failures: Mutex::default(), cluster: OnceLock::new() }
     }
 
     pub fn format(&self) -> Format {
@@ -155,7 +159,7 @@ impl Ui {
             Format::Json | Format::Yaml => self.document(section.to_json()),
             Format::Table | Format::Wide => {
                 let wide = self.settings.format == Format::Wide;
-                let text = text::table(&section, wide, self.colored(&io::stdout()));
+                let text = fitted_table(&section, wide, self.colored(&io::stdout()), io::stdout());
                 self.text(&text)
             }
             Format::Tsv => self.text(&text::tsv(&section)),
@@ -180,7 +184,7 @@ impl Ui {
                     let gap = if index == 0 { "" } else { "\n" };
                     let title = section.name.to_uppercase();
                     let line = "=".repeat(title.len());
-                    self.text(&format!("{gap}{title}\n{line}\n{}", text::table(section, wide, color)))?;
+                    self.text(&format!("{gap}{title}\n{line}\n{}", fitted_table(section, wide, color, io::stdout())))?;
                 }
                 Ok(())
             }
@@ -284,6 +288,21 @@ impl Ui {
         io::stdin().is_terminal() && io::stderr().is_terminal()
     }
 
+    /// Prefixes a question or the title of a plan with the command's cluster, unless the text names it.
+    pub fn with_cluster(&self, text: &str) -> String {
+        match self.cluster.get() {
+            Some(cluster) if !text.to_lowercase().contains(&cluster.to_lowercase()) => format!("[{cluster}] {text}"),
+            _ => text.to_owned(),
+        }
+    }
+
+    /// Prints the heading of a plan that has no title of its own.
+    pub fn begin_plan(&self) {
+        if let Some(cluster) = self.cluster.get() {
+            self.note(format!("Plan for {cluster}"));
+        }
+    }
+
     /// Asks for confirmation of an irreversible action. The default is no.
     ///
     /// # Errors
@@ -294,7 +313,7 @@ impl Ui {
             return Err(Failure::usage(format!("{action}: cannot ask for confirmation without a terminal"))
                 .hint("add -y to proceed without confirmation"));
         }
-        eprint!("{} [y/N] ", printable(question));
+        eprint!("{} [y/N] ", printable(&self.with_cluster(question)));
         let mut line = String::new();
         let read = io::stdin().read_line(&mut line);
         match read {
@@ -311,7 +330,7 @@ impl Ui {
         if !self.can_prompt() {
             return Err(Failure::usage(format!("{question} cannot prompt without a terminal")).hint(instead));
         }
-        eprint!("{} ", printable(question));
+        eprint!("{} ", printable(&self.with_cluster(question)));
         let mut line = String::new();
         io::stdin()
             .read_line(&mut line)
@@ -395,6 +414,10 @@ impl Reporter for Ui {
 
     fn error(&self, failure: &Failure) {
         Ui::error(self, failure);
+    }
+
+    fn set_cluster(&self, cluster: &str) {
+        self.cluster.get_or_init(|| cluster.to_owned());
     }
 
     /// Keeps per-host failures for the JSON envelope, whose error may only be their summary.

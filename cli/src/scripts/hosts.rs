@@ -3,8 +3,9 @@
 
 use super::installation::Installation;
 use crate::failure::Failure;
-use crate::fleet::topology::{self, HostArgs};
+use crate::fleet::topology::HostArgs;
 use crate::output::Ui;
+use crate::target;
 use kq::config::Entry;
 use kq::config::listener::split_host_port;
 use std::net::IpAddr;
@@ -34,7 +35,7 @@ pub fn complete(ui: &Ui, hosts: &mut HostArgs, installation: &Installation, purp
     if !hosts.nodes.is_empty()
         || hosts.topology.is_some()
         || hosts.cluster.is_some()
-        || topology::find(None, None).is_ok()
+        || target::find(None, None).is_ok()
     {
         return Ok(());
     }
@@ -51,7 +52,7 @@ pub fn complete(ui: &Ui, hosts: &mut HostArgs, installation: &Installation, purp
     if let Some((setting, names)) = entries.as_ref().ok().and_then(|entries| other_hosts(entries, left_out)) {
         ui.note(format!("{action} {} (from {setting} in {})", names.join(", "), file.display()));
         hosts.nodes = names;
-    } else if topology::default_cluster().is_none() {
+    } else if target::default_cluster().is_none() {
         let failure = Failure::usage(format!("no hosts were given, and {} names no other host", file.display()))
             .hint(format!("set zookeeper.connect there, pass --hosts a,b,c, or export {HOSTS_VARIABLE}=a,b,c"));
         return Err(entries.err().into_iter().fold(failure, |failure, error| failure.because(error)));

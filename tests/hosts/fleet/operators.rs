@@ -79,6 +79,14 @@ fn same_name(stage: &mut Stage) {
             .prints(&format!("-C {profile} "));
         stage.run(&format!("topic create -C {profile} on-kq{id} --wait")).exits_with(0);
     }
+
+    // The profile follows an edit only once that is applied.
+    stage.edit("2.toml", "[[nodes]]", "[global]\nschema_registry_port = 8081\n[[nodes]]");
+    stage.run("cluster start -C prod-2").exits_with(0).prints("Plan: [cluster prod (profile prod-2)] start");
+    assert!(!stage.read("config/profiles.toml").contains("schema.registry.url"));
+    stage.run("cluster apply -C prod-2 --skip-probe").exits_with(0);
+    assert!(stage.read("config/profiles.toml").contains(&format!("http://{}:8081", address(2))));
+
     stage.run("cluster pull kq2 --topology 1.toml").exits_with(3).prints("does not describe the cluster on kq2");
     let second = stage.read("2.toml");
     stage.write("2.toml", &stage.read("1.toml"));

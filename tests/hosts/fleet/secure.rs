@@ -116,6 +116,10 @@ fn new_authority(stage: &mut Stage) {
         stage.run(line).exits_with(0);
     }
     assert!(stage.command("cp").args(["-r", "prod-secrets", "old"]).status().expect("cp").success());
+    stage.run("profile use prod").exits_with(0);
+    stage
+        .run(&format!("profile create copy -b {}:9092 --command-config old/admin.properties", address(1)))
+        .exits_with(0);
     stage.write("stolen.pem", &stage.machines[0].read(KEY_STORE));
     stage.write(
         "stolen.properties",
@@ -144,6 +148,7 @@ fn new_authority(stage: &mut Stage) {
     assert_eq!(pids(stage), processes);
     list(9094, "stolen.properties").exits_with(6);
     list(9092, "prod-secrets/admin.properties").exits_with(0);
+    stage.run("topic list -C copy").exits_with(0);
 
     // An operator with the old secrets cannot bring the old CA back, not even to a stopped node.
     stage.run("cluster stop -N kq3").exits_with(0);

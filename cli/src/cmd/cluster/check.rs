@@ -12,6 +12,7 @@ use crate::fleet::plan::{Intent, Record};
 use crate::fleet::revision::RevisionArgs;
 use crate::fleet::topology::{HostArgs, Topology};
 use crate::output::{Column, Ui};
+use crate::target;
 use serde_json::json;
 use std::time::Instant;
 
@@ -58,7 +59,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let topology = args.hosts.topology()?;
+    let topology = target::topology(ui, &args.hosts)?;
     let hosts: Vec<String> = args.hosts.choose(Some(&topology))?.into_iter().map(|target| target.host).collect();
     args.revision.check(ui, &topology, &args.hosts)?;
     let (mut rows, mut failures) = check_all(args, &topology, &hosts);

@@ -62,7 +62,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Ok(());
     }
     if args.start {
-        return start::print_next_steps(ui, &args.fleet, &topology, is_first);
+        start::print_next_steps(ui, &args.fleet, &topology, is_first);
+        return Ok(());
     }
     ui.note(format!("cluster {} is deployed; next: kq cluster start", topology.name));
     Ok(())

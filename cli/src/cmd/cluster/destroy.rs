@@ -6,8 +6,9 @@ use crate::failure::Failure;
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::plan::Plan;
 use crate::fleet::step::{Remove, RemoveZnodes, Stop};
-use crate::fleet::topology::{self, Topology};
+use crate::fleet::topology::Topology;
 use crate::output::Ui;
+use crate::target;
 
 /// Stop the cluster and remove it from its hosts, including all data
 #[derive(clap::Args, Debug)]
@@ -38,7 +39,7 @@ pub struct Args {
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     // The current profile is not enough to select what is destroyed.
-    topology::find(args.fleet.hosts.topology.as_deref(), args.fleet.hosts.cluster.as_deref())?;
+    target::find(args.fleet.hosts.topology.as_deref(), args.fleet.hosts.cluster.as_deref())?;
     let topology = args.fleet.topology(ui)?;
     let nodes = args.fleet.hosts.nodes(&topology)?;
     // This comes before the prompt, so that the operator can react to its warning.

@@ -1,7 +1,7 @@
 //! Arguments and helpers shared by the subcommands.
 
-use crate::args::{CommonArgs, ConnectArgs, OutputArgs};
-use crate::client::{BOOTSTRAP_DEFAULT, Kafka, parse_seeds};
+use crate::args::{CommonArgs, OutputArgs};
+use crate::client::Kafka;
 use crate::cmd::Ctx;
 use crate::cmd::plan_output::run_and_print;
 use crate::failure::Failure;
@@ -12,6 +12,7 @@ use crate::fleet::plan::{Plan, RunOptions, start_agent_read_only, start_client_a
 use crate::fleet::revision::RevisionArgs;
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::output::{Settings, Ui};
+use crate::target;
 use crate::time::parse_duration;
 use std::path::Path;
 use std::time::Duration;
@@ -49,7 +50,7 @@ impl FleetArgs {
     /// # Errors
     /// The file is missing, invalid or outdated.
     pub fn topology(&self, ui: &Ui) -> Result<Topology, Failure> {
-        let topology = self.hosts.topology()?;
+        let topology = target::topology(ui, &self.hosts)?;
         if !ui.wants_schema() {
             self.revision.check(ui, &topology, &self.hosts)?;
         }
@@ -127,35 +128,11 @@ pub fn connect_to_topology(
     common: &CommonArgs,
     path: Option<&Path>,
 ) -> Result<(Kafka, Vec<i32>), Failure> {
-    let (connect, timeout) = (&common.connect, common.timeout.get());
-    let Some(path) = path else {
-        let kafka = ctx.kafka(ui, connect, timeout)?;
-        if let Some(warning) = other_cluster_warning(connect, &kafka) {
-            ui.warn(&warning);
-        }
-        return Ok((kafka, Vec::new()));
-    };
-    let topology = Topology::load(Some(path), None)?;
+    let timeout = common.timeout.get();
+    let Some(path) = path else { return Ok((ctx.kafka(ui, &common.connect, timeout)?, Vec::new())) };
+    let topology = Topology::load(path)?;
     let brokers = topology.nodes.iter().filter(|node| node.is(Role::Broker)).map(|node| node.id).collect();
-    let admin_file = topology.admin_file().filter(|_| connect.cluster.is_none());
-    let command_config = connect.command_config.clone().or(admin_file);
-    let connect = ConnectArgs { bootstrap_server: Some(topology.bootstrap()), command_config, ..connect.clone() };
-    Ok((ctx.kafka(ui, &connect, timeout)?, brokers))
-}
-
-/// Without flags, the subcommands that use SSH take a nearby `cluster.toml`, and the others take the current profile.
-fn other_cluster_warning(connect: &ConnectArgs, kafka: &Kafka) -> Option<String> {
-    if connect.bootstrap_server.is_some() || connect.cluster.is_some() {
-        return None;
-    }
-    let (nearby, settings) = (Topology::load(None, None).ok()?, kafka.settings());
-    let is_same = parse_seeds(&nearby.bootstrap()).ok()?.iter().any(|broker| settings.seeds.contains(broker));
-    (!is_same).then(|| {
-        format!(
-            "connecting to {}, which is not listed in {}; for cluster {}, pass that file with --topology",
-            settings.get("bootstrap.servers").unwrap_or(BOOTSTRAP_DEFAULT),
-            nearby.path.display(),
-            nearby.name
-        )
-    })
+    let settings = target::topology_settings(ui, &topology, common.connect.sources(), timeout)?;
+    ctx.begin_plan(ui);
+    Ok((Kafka::new(settings), brokers))
 }

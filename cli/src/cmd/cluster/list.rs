@@ -2,8 +2,9 @@
 
 use crate::args::OutputArgs;
 use crate::failure::Failure;
-use crate::fleet::topology::{self, Topology};
+use crate::fleet::topology::Topology;
 use crate::output::{Column, Ui};
+use crate::target;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -39,16 +40,16 @@ pub fn run(ui: &mut Ui) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let nearby = topology::find(None, None).ok().map(|path| resolve(&path));
-    let default = topology::default_cluster().map(|(name, _)| name);
-    let named = topology::known_files()?.into_iter().map(|(name, path)| (Some(name), resolve(&path)));
+    let nearby = target::find(None, None).ok().map(|path| resolve(&path));
+    let default = target::default_cluster().map(|(name, _)| name);
+    let named = target::known_files()?.into_iter().map(|(name, path)| (Some(name), resolve(&path)));
     let mut rows: Vec<Row> = Vec::new();
     for (name, path) in named.chain(nearby.clone().map(|path| (None, path))) {
         if rows.iter().any(|row| if name.is_some() { row.name == name } else { row.path == path }) {
             continue;
         }
         let is_default = nearby.as_ref() == Some(&path) || (name.is_some() && name == default);
-        let topology = Topology::load(Some(&path), None).map_err(|failure| ui.warn(failure.message)).ok();
+        let topology = Topology::load(&path).map_err(|failure| ui.warn(failure.message)).ok();
         rows.push(Row { name, is_default, path, topology });
     }
     if rows.is_empty() {

@@ -4,6 +4,7 @@ use crate::args::OutputArgs;
 use crate::failure::Failure;
 use crate::fleet::topology::{HostArgs, Node, Topology};
 use crate::output::{Column, Ui, printable};
+use crate::target;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -42,8 +43,8 @@ struct SourceArgs {
 }
 
 impl SourceArgs {
-    fn load(&self) -> Result<Topology, Failure> {
-        Topology::load_or_default(self.topology.as_deref(), self.cluster.as_deref())
+    fn load(&self, ui: &Ui) -> Result<Topology, Failure> {
+        target::topology_file(ui, self.topology.as_deref(), self.cluster.as_deref())
     }
 }
 
@@ -66,7 +67,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let topology = args.source.load()?;
+    let topology = args.source.load(ui)?;
     let Some(wanted) = &args.rendered else { return ui.rows(COLUMNS, &topology.nodes) };
     let hosts = HostArgs { nodes: vec![wanted.clone()], ..HostArgs::default() };
     for target in hosts.choose(Some(&topology))? {
@@ -80,7 +81,7 @@ pub fn validate(ui: &mut Ui, args: &ValidateArgs) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let topology = args.source.load()?;
+    let topology = args.source.load(ui)?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     if !ui.is_for_people() {
         return ui.rows(COLUMNS, &topology.nodes);

@@ -64,9 +64,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Ok(());
     }
     if down.is_empty() {
-        return print_next_steps(ui, &args.fleet, &topology, is_first);
+        print_next_steps(ui, &args.fleet, &topology, is_first);
+        return Ok(());
     }
-    topology.save_profile()?;
     let (hosts, profile) = (host_list(&down), announce_profile(ui, &topology));
     ui.note(format!("cluster {} is running without {hosts}", topology.name));
     if is_first {
@@ -136,9 +136,8 @@ pub fn is_first_start(topology: &Topology) -> bool {
     KnownCluster::load(topology).profile.is_none()
 }
 
-/// Saves the cluster's profile and prints the suggested next steps.
-pub fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology, is_first: bool) -> Result<(), Failure> {
-    topology.save_profile()?;
+/// Prints the suggested next steps.
+pub fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology, is_first: bool) {
     fleet.report_observers(ui, topology);
     let profile = announce_profile(ui, topology);
     if is_first {
@@ -146,7 +145,6 @@ pub fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology, is_firs
     }
     ui.note(format!("cluster {} is running at {}", topology.name, topology.bootstrap()));
     ui.note(format!("next: kq topic create -C {profile} orders"));
-    Ok(())
 }
 
 /// Returns the name of the cluster's profile, with a warning if it is not the cluster's name.

@@ -8,8 +8,10 @@ use crate::client::rebalance::THROTTLE_DEFAULT;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{LoggedProgress, Ui};
+use crate::resources::change::Step;
 use crate::resources::execute::{Run, validate};
 use crate::resources::{passwords, plan};
+use crate::target::save_password;
 
 /// Create and change topics, users, ACLs, quotas and schemas as files declare them
 #[derive(clap::Args, Debug)]
@@ -86,6 +88,13 @@ fn apply(ui: &mut Ui, args: &Args, planned: &mut Planned, outcomes: &mut Outcome
     let run =
         Run { declared, options, plan, passwords: &passwords, throttle: Some(args.throttle).filter(|rate| *rate > 0) };
     let result = run.execute(&LoggedProgress(ui), target, outcomes);
+    for (change, outcome) in plan.changes.iter().zip(outcomes.iter()) {
+        if let Step::SetCredentials(credentials) = &change.step
+            && outcome.is_ok()
+        {
+            save_password(ui, target.kafka.settings(), credentials, &passwords[&change.name]);
+        }
+    }
     let applied = outcomes.iter().filter(|outcome| outcome.is_ok()).count();
     if total > 0 {
         ui.note(format!("applied {applied} of {total} changes"));

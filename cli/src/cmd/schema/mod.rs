@@ -13,6 +13,7 @@ use crate::args::{CommonArgs, RegistryArgs};
 use crate::client::registry::{Registry, SchemaChoice, parse_type, read_schema};
 use crate::failure::Failure;
 use crate::output::Ui;
+use crate::target;
 use clap::Subcommand;
 use kq_registry::{Reference, Schema, SchemaType};
 use std::path::PathBuf;
@@ -66,7 +67,9 @@ struct TargetArgs {
 impl TargetArgs {
     fn open(&self, ui: &Ui, ctx: &Ctx) -> Result<Registry, Failure> {
         let connect = self.registry.add_to(self.common.connect.clone());
-        Registry::required(ctx.kafka(ui, &connect, self.common.timeout.get())?.settings())
+        let settings = target::registry_settings(ui, &connect.sources(), self.common.timeout.get())?;
+        ctx.begin_plan(ui);
+        Registry::required(&settings)
     }
 }
 

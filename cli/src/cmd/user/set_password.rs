@@ -8,7 +8,7 @@ use crate::client::{Kafka, To};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
-use crate::{input, password};
+use crate::{input, password, target};
 use kq::config::security::{Mechanism, Secret};
 use kq::meta::SCRAM_MECHANISMS;
 use kq::security::sasl::scram::ITERATIONS_MIN;
@@ -143,6 +143,7 @@ impl CredentialArgs {
         password::warn_about_spaces(ui, "the password", &password);
         kafka.reset_deadline();
         kafka.set_credentials(Bootstrap::Brokers, credentials, &password)?;
+        target::save_password(ui, kafka.settings(), credentials, &password);
         let generated = self.generate.then_some(password);
         ui.rows(
             COLUMNS,
@@ -156,7 +157,7 @@ impl CredentialArgs {
             None if self.generate => password::generate(),
             // A terminal would echo the password.
             None if self.password_stdin && !std::io::stdin().is_terminal() => input::password::from_stdin(),
-            None if ui.can_prompt() => input::password::prompt(&self.name),
+            None if ui.can_prompt() => input::password::prompt(ui, &self.name),
             None => Err(Failure::usage("cannot prompt for a password without a terminal")
                 .hint("use --password-stdin with a pipe, --password-file or --generate")),
         }

@@ -11,6 +11,7 @@ use crate::fleet::xcall::state::{Call, End};
 use crate::output::Ui;
 use crate::shell::quoted;
 use crate::signal::stop_flag_on;
+use crate::target;
 use crate::time::parse_duration;
 use screen::{Screen, ScreenOptions};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
@@ -73,7 +74,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(tally::COLUMNS, &[]);
     }
-    let hosts: Vec<String> = args.hosts.targets()?.into_iter().map(|target| target.host).collect();
+    let hosts: Vec<String> = target::hosts(ui, &args.hosts)?.into_iter().map(|target| target.host).collect();
     // If a second Ctrl-C exits kq immediately, the control pipes close and the commands still end.
     let stop = stop_flag_on(&[SIGINT, SIGTERM, SIGHUP])?;
     if args.local_first {

@@ -7,7 +7,7 @@ pub use cluster::{ClusterFiles, STEP};
 use crate::failure::Failure;
 use crate::fleet::host::{Agent, connect, each, split_results};
 use crate::fleet::sync::{Excludes, Item, Options, Outcome, Source};
-use crate::fleet::topology::HostArgs;
+use crate::fleet::topology::{HostArgs, Target};
 use crate::report::Reporter;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,11 +34,12 @@ pub struct Copied {
 pub fn copy(
     reporter: &dyn Reporter,
     hosts: &HostArgs,
+    targets: &[Target],
     items: &[Item],
     exclude_path: &[String],
     options: &Options,
 ) -> Result<Copied, Failure> {
-    let (targets, excludes) = (hosts.targets()?, Excludes::new(exclude_path)?);
+    let excludes = Excludes::new(exclude_path)?;
     let source: OnceLock<Result<Source, Failure>> = OnceLock::new();
     // The local files are scanned while the connections are being set up.
     let scan = || match source.get_or_init(|| Source::scan(items, &excludes, options, targets.len())) {
@@ -46,7 +47,7 @@ pub fn copy(
         Err(_) => &[],
     };
     let results = with_progress(reporter, scan, || {
-        each(&targets, hosts.concurrency(), |target| {
+        each(targets, hosts.concurrency(), |target| {
             let began = Instant::now();
             let mut agent = Agent::start(&connect(&target.host, hosts.connect_options())?)?;
             let outcome = source.wait().as_ref().map_err(Clone::clone)?.push(&mut agent, options);

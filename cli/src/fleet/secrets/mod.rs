@@ -6,7 +6,7 @@ mod trust;
 
 pub use trust::Trust;
 
-use crate::client::profile::write_private;
+use crate::client::profile::{JAAS_SETTING, scram_jaas_config, write_private};
 use crate::failure::{Failure, Kind};
 use crate::password;
 use crate::time::now_ms;
@@ -69,10 +69,9 @@ impl Secrets {
         let password = password::generate()?;
         let admin = format!(
             "# The admin of cluster {cluster}, for --command-config.\nsecurity.protocol=SASL_SSL\nsasl.mechanism={}\n\
-             sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=\"{ADMIN}\" \
-             password=\"{}\";\nssl.truststore.type=PEM\n{}",
+             {}ssl.truststore.type=PEM\n{}",
             ADMIN_MECHANISM.name(),
-            password.expose(),
+            login_setting(&password),
             trust_setting(&certificate)
         );
         let files = [
@@ -125,6 +124,42 @@ impl Secrets {
         }
     }
 
+    /// Replaces the password in [`Secrets::admin_file`].
+    ///
+    /// # Errors
+    /// The file cannot be read or written, or has the password in another form than kq gave it.
+    pub fn set_admin_password(&self, password: &Secret) -> Result<(), Failure> {
+        self.replace_admin_setting(JAAS_SETTING, &login_setting(password))?;
+        if self.admin_password()? != *password {
+            return Err(self.unwritable(ADMIN_FILE, &format!("the password is not in {JAAS_SETTING}")));
+        }
+        Ok(())
+    }
+
+    fn replace_admin_setting(&self, name: &str, lines: &str) -> Result<(), Failure> {
+        let mut text = String::new();
+        let mut is_continued = false;
+        for line in self.read(ADMIN_FILE)?.lines() {
+            let is_setting = line.trim_start().starts_with(name);
+            if is_setting {
+                text += lines;
+            } else if !is_continued {
+                text += &format!("{line}\n");
+            }
+            is_continued = (is_setting || is_continued) && line.ends_with('\\');
+        }
+        self.write(ADMIN_FILE, &text)
+    }
+
+    fn write(&self, name: &str, text: &str) -> Result<(), Failure> {
+        let written = write_private(&self.0.join(name), text.as_bytes());
+        written.and_then(|()| fs::File::open(&self.0)?.sync_all()).map_err(|error| self.unwritable(name, &error))
+    }
+
+    fn unwritable(&self, name: &str, why: &dyn Display) -> Failure {
+        Failure::new("SECRETS", format!("cannot write {}", self.0.join(name).display())).because(why)
+    }
+
     fn read(&self, name: &str) -> Result<String, Failure> {
         kq_connect::input::read_config(&self.0.join(name)).map_err(|why| self.unusable(name, &why))
     }
@@ -165,6 +200,19 @@ impl Authority {
                 .hint("check the node's `address` and `advertised` in the topology")
         })
     }
+}
+
+/// The line of `admin.properties` that holds the login. It is ASCII, because Java reads the file as Latin-1.
+fn login_setting(password: &Secret) -> String {
+    let mut line = format!("{JAAS_SETTING}=");
+    for unit in scram_jaas_config(ADMIN, password).encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(b'\\') => line += "\\\\",
+            Ok(byte) if byte.is_ascii() => line.push(char::from(byte)),
+            _ => line += &format!("\\u{unit:04x}"),
+        }
+    }
+    line + "\n"
 }
 
 /// The lines of `admin.properties` that hold the trusted certificates.

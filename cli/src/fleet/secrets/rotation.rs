@@ -1,12 +1,9 @@
 //! The changes to the secrets directory that replace its CA. Each can be repeated, and none needs the old CA's key.
 
-use super::{
-    ADMIN_FILE, AUTHORITY_FILE, AUTHORITY_KEY_FILE, Secrets, TRUST_SETTING, Trust, new_authority, trust_setting,
-};
-use crate::client::profile::write_private;
+use super::{AUTHORITY_FILE, AUTHORITY_KEY_FILE, Secrets, TRUST_SETTING, Trust, new_authority, trust_setting};
+use crate::client::profile::Profiles;
 use crate::failure::Failure;
 use crate::time::{format_time, now_ms};
-use std::fmt::Display;
 use std::fs;
 
 /// The new CA's key and certificate. The file exists from the first step of a rotation until the last.
@@ -66,34 +63,31 @@ impl Secrets {
     fn set_trust(&self, trust: &Trust) -> Result<(), Failure> {
         let pem = trust.to_pem();
         if self.admin_file().exists() {
-            let (mut text, mut is_continued) = (String::new(), false);
-            for line in self.read(ADMIN_FILE)?.lines() {
-                let is_setting = line.trim_start().starts_with(TRUST_SETTING);
-                if is_setting {
-                    text += &trust_setting(&pem);
-                } else if !is_continued {
-                    text += &format!("{line}\n");
-                }
-                is_continued = (is_setting || is_continued) && line.ends_with('\\');
-            }
-            self.write(ADMIN_FILE, &text)?;
+            self.replace_admin_setting(TRUST_SETTING, &trust_setting(&pem))?;
+        }
+        if let Ok(old) = self.read(AUTHORITY_FILE) {
+            update_profiles(&old, &pem)?;
         }
         self.write(AUTHORITY_FILE, &pem)
     }
+}
 
-    fn write(&self, name: &str, text: &str) -> Result<(), Failure> {
-        let written = write_private(&self.0.join(name), text.as_bytes());
-        written.and_then(|()| fs::File::open(&self.0)?.sync_all()).map_err(|error| self.unwritable(name, &error))
+/// A profile that was created from `admin.properties` has a copy of the certificates instead of their path.
+fn update_profiles(old: &str, new: &str) -> Result<(), Failure> {
+    let before = Profiles::load().unwrap_or_default();
+    let mut after = before.clone();
+    for profile in after.profiles.values_mut() {
+        if profile.settings.get(TRUST_SETTING).is_some_and(|own| own.split_whitespace().eq(old.split_whitespace())) {
+            profile.set(TRUST_SETTING, new);
+        }
     }
-
-    fn unwritable(&self, name: &str, why: &dyn Display) -> Failure {
-        Failure::new("SECRETS", format!("cannot write {}", self.0.join(name).display())).because(why)
-    }
+    if after == before { Ok(()) } else { after.save() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fleet::secrets::ADMIN_FILE;
 
     #[test]
     fn each_step_can_be_repeated_and_keeps_the_password() {

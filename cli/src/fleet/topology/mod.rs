@@ -4,7 +4,6 @@
 mod access;
 mod edit;
 mod import;
-mod locate;
 mod profile;
 mod read;
 mod remote_storage;
@@ -19,7 +18,6 @@ mod tests;
 pub use access::{BrokerAccess, Endpoint, NodeSettings};
 pub use edit::{Edit, NewNode, begin_migration, check_writable, write_file};
 pub use import::import;
-pub use locate::{default_cluster, find, known_files};
 pub use read::without_brackets;
 pub use render::cluster_of;
 pub use security::{NEW_CLUSTER_SECTION, Security, SecurityStage};
@@ -30,7 +28,6 @@ use crate::failure::Failure;
 use kq::config::Entry;
 use kq::config::security::Secret;
 use std::path::{Path, PathBuf};
-use std::sync::Once;
 
 /// The default name of the topology file.
 pub const FILE: &str = "cluster.toml";
@@ -168,39 +165,17 @@ pub fn metadata_dir_of(entries: &[Entry]) -> Option<&Path> {
 }
 
 impl Topology {
-    /// Loads the topology. Uses the flag, else the named cluster's profile or `~/.config/kq/clusters/NAME.toml`, else
-    /// `KQ_TOPOLOGY`, else `./cluster.toml`.
+    /// Loads a topology file.
     ///
     /// # Errors
     /// A usage failure with the file, the line and the problem.
-    pub fn load(flag: Option<&Path>, cluster: Option<&str>) -> Result<Topology, Failure> {
-        let path = find(flag, cluster)?;
-        let text = kq_connect::input::read_config(&path).map_err(|error| {
+    pub fn load(path: &Path) -> Result<Topology, Failure> {
+        let text = kq_connect::input::read_config(path).map_err(|error| {
             let hint = (error.kind() == std::io::ErrorKind::NotFound)
                 .then(|| "give the topology's path with --topology, or create one with `kq cluster init`".to_owned());
             Failure { hint, ..Failure::usage(format!("cannot read {}", path.display())).because(error) }
         })?;
-        let topology = read::read(&path, &text)?;
-        if let Some(profile) = cluster.filter(|_| flag.is_none()) {
-            crate::fleet::known_cluster::KnownCluster::check_profile(profile, &topology)?;
-        }
-        Ok(topology)
-    }
-
-    /// Like [`Topology::load`], but uses the [default cluster](default_cluster) if nothing else names a topology.
-    ///
-    /// # Errors
-    /// As for [`Topology::load`].
-    pub fn load_or_default(flag: Option<&Path>, cluster: Option<&str>) -> Result<Topology, Failure> {
-        static NOTE: Once = Once::new();
-        let is_unnamed = flag.is_none() && cluster.is_none();
-        let Some((name, source)) = is_unnamed.then(default_cluster).flatten() else {
-            return Topology::load(flag, cluster);
-        };
-        let topology =
-            Topology::load(None, Some(&name)).map_err(|failure| failure.because(format!("{name} is {source}")))?;
-        NOTE.call_once(|| tracing::info!("using cluster {name}, {source}"));
-        Ok(topology)
+        read::read(path, &text)
     }
 
     /// Parses `text` as the contents of the file at `path`.

@@ -1,10 +1,12 @@
 //! The profile of a cluster. It has the cluster's name, with a number if that profile belongs to another cluster.
 
-use super::{Node, Topology};
+use super::{Node, SecurityStage, Topology};
 use crate::client::profile::{Profile, Profiles};
-use crate::client::registry::URL_SETTING;
 use crate::failure::Failure;
 use crate::fleet::known_cluster::KnownCluster;
+use crate::fleet::profile_values::{Connection, Login};
+use crate::fleet::secrets::AUTHORITY_FILE;
+use crate::report::Reporter;
 
 impl Topology {
     /// The name that selects this cluster with `-C`.
@@ -19,40 +21,67 @@ impl Topology {
     pub fn remove_profile(&self) -> Result<(), Failure> {
         let mut profiles = Profiles::load()?;
         let name = self.name_among(&profiles);
-        if profiles.profiles.remove(&name).and_then(|profile| profile.bootstrap_server) != Some(self.bootstrap()) {
+        let servers = profiles.profiles.remove(&name).and_then(|profile| profile.bootstrap_server).unwrap_or_default();
+        if !self.bootstrap().split(',').all(|own| servers.split(',').any(|server| server == own)) {
             return Ok(());
         }
         profiles.current.take_if(|current| *current == name);
         profiles.save()
     }
 
-    /// Saves the profile, so that `-C NAME` works.
+    /// Saves the profile, so that `-C NAME` works. The user's own changes to it stay.
     ///
     /// # Errors
     /// If the profiles file cannot be read or written.
     pub fn save_profile(&self) -> Result<(), Failure> {
         let mut profiles = Profiles::load()?;
         let name = self.name_among(&profiles);
-        KnownCluster::update(self, |known| known.profile = Some(name.clone()))?;
-        let profile = profiles.profiles.entry(name).or_default();
-        let (bootstrap, path) = (Some(self.bootstrap()), std::path::absolute(&self.path).ok());
+        let profile = profiles.profiles.entry(name.clone()).or_default();
         let before = profile.clone();
-        (profile.bootstrap_server, profile.topology) = (bootstrap, path);
-        if let Some(security) = &self.security {
-            // Another topology file has its own secrets directory.
-            let has_moved = before.topology.is_some() && before.topology != profile.topology;
-            security.update_profile(profile, has_moved && self.admin_file().is_some())?;
+        let known = KnownCluster::load(self);
+        // `kq profile create` may have replaced the profile that the record describes.
+        let saved = known.profile_values.filter(|_| before.topology.is_some());
+        let values = self.connection()?.merge_into(profile, saved);
+        if *profile != before {
+            profiles.save()?;
         }
-        // A URL that the user has entered, such as that of a load balancer, stays.
-        let old_hosts = before.bootstrap_server.iter().flat_map(|servers| servers.split(','));
-        let mut old_hosts = old_hosts.filter_map(|server| Some(format!("://{}:", server.rsplit_once(':')?.0)));
-        let urls = self.registry_urls();
-        if !urls.is_empty()
-            && before.settings.get(URL_SETTING).is_none_or(|old| old_hosts.any(|host| old.contains(&host)))
-        {
-            profile.set(URL_SETTING, &urls);
+        KnownCluster::update(self, |known| {
+            known.profile = Some(name);
+            known.profile_values = Some(values);
+        })
+    }
+
+    /// Saves the profile after a run that has started kqd. The run has succeeded, so a failure is only a warning.
+    pub fn refresh_profile(&self, reporter: &dyn Reporter) {
+        let latest = KnownCluster::load(self).latest;
+        let has_undeployed_edits = latest.is_some_and(|latest| latest.differs_from(self.text.expose()));
+        // The brokers do not use the file's addresses yet.
+        if has_undeployed_edits && Profiles::load().is_ok_and(|all| all.profiles.contains_key(&self.name_among(&all))) {
+            return;
         }
-        if *profile == before { Ok(()) } else { profiles.save() }
+        if let Err(failure) = self.save_profile() {
+            let why = failure.message;
+            reporter.warn(&format!("the profile is not updated: {why}; correct that, and run `kq cluster start`"));
+        }
+    }
+
+    /// Whether clients reach one of the nodes at this `HOST:PORT`.
+    pub fn has_address(&self, server: &str) -> bool {
+        self.nodes.iter().any(|node| node.client_address() == server.trim() || node.advertised == server.trim())
+    }
+
+    fn connection(&self) -> Result<Connection, Failure> {
+        let login = match &self.security {
+            Some(security) if security.stage < SecurityStage::MoveNodes => Login::Plaintext,
+            Some(security) if self.admin_file().is_some() => {
+                let authority = security.secrets.0.join(AUTHORITY_FILE);
+                let trust_store = std::path::absolute(&authority).unwrap_or(authority).display().to_string();
+                Login::Admin { trust_store, password: security.secrets.admin_password()? }
+            }
+            _ => Login::Unknown,
+        };
+        let topology = std::path::absolute(&self.path).ok();
+        Ok(Connection { topology, bootstrap: self.bootstrap(), registry: self.registry_urls(), login })
     }
 
     /// The URLs of the brokers that serve the schema registry, comma-separated.
@@ -73,11 +102,10 @@ impl Topology {
             let has_this_file = profile.topology == std::path::absolute(&self.path).ok();
             // The addresses may all have changed. Release 0.3.0 recorded an ID, but no profile.
             let saved = known.profile.as_ref().or(known.id.as_ref().map(|_| &self.name));
-            let is_broker = |server: &str| {
-                self.nodes.iter().any(|node| node.client_address() == server.trim() || node.advertised == server.trim())
-            };
             match &profile.bootstrap_server {
-                Some(servers) => servers.split(',').any(is_broker) || (has_this_file && saved == Some(name)),
+                Some(servers) => {
+                    servers.split(',').any(|server| self.has_address(server)) || (has_this_file && saved == Some(name))
+                }
                 None => has_this_file || profile.topology.is_none(),
             }
         };

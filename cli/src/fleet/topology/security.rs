@@ -5,9 +5,7 @@
 
 use super::{Node, Role, Topology};
 use crate::client::host_port;
-use crate::client::profile::Profile;
-use crate::failure::Failure;
-use crate::fleet::secrets::{ADMIN, ADMIN_MECHANISM, AUTHORITY_FILE, KEY_STORE_FILE, NODE_COMMON_NAME, Secrets};
+use crate::fleet::secrets::{ADMIN, AUTHORITY_FILE, KEY_STORE_FILE, NODE_COMMON_NAME, Secrets};
 use kq::config::listener::split_host_port;
 use kq::config::{ConfigError, Entry};
 use serde::Deserialize;
@@ -101,7 +99,7 @@ pub struct Security {
     pub secrets: Secrets,
     /// The validity of a new host certificate.
     pub certificate_days: u32,
-    stage: SecurityStage,
+    pub(super) stage: SecurityStage,
     /// The port of the secure client listener, if it is not the node's own.
     port: Option<u16>,
     /// The port of the secure controller listener, if it is not the node's own.
@@ -149,32 +147,6 @@ impl Security {
         if let Some((_, port)) = node.ports().find(|(_, port)| !ports.insert(*port)) {
             let what = format!("port {port} is not free for a secure listener of node {}", node.id);
             return refuse(self.line, what, "set port, controller_port and inter_broker_port under [security]");
-        }
-        Ok(())
-    }
-
-    /// Lets a profile log in as the admin. A profile that has security settings keeps them, unless `replace` is set.
-    pub(super) fn update_profile(&self, profile: &mut Profile, replace: bool) -> Result<(), Failure> {
-        const PROTOCOL: &str = "security.protocol";
-        const TRUST_STORE: &str = "ssl.truststore.location";
-        let is_other = |name: &str| name != PROTOCOL && !name.starts_with("sasl.") && !name.starts_with("ssl.");
-        if replace || self.stage < SecurityStage::MoveNodes {
-            profile.settings.retain(|name, _| is_other(name));
-        }
-        // An operator without the secrets can still manage the hosts.
-        let has_login = self.stage >= SecurityStage::MoveNodes && self.secrets.admin_file().exists();
-        if has_login && !profile.settings.contains_key(PROTOCOL) {
-            let authority = self.secrets.0.join(AUTHORITY_FILE);
-            let authority = std::path::absolute(&authority).unwrap_or(authority).display().to_string();
-            let password = self.secrets.admin_password()?;
-            let settings = [
-                (PROTOCOL, "SASL_SSL"),
-                (TRUST_STORE, authority.as_str()),
-                ("sasl.mechanism", ADMIN_MECHANISM.name()),
-                ("sasl.username", ADMIN),
-                ("sasl.password", password.expose()),
-            ];
-            profile.settings.extend(settings.map(|(name, value)| (name.to_owned(), value.to_owned())));
         }
         Ok(())
     }

@@ -41,45 +41,10 @@ impl HostArgs {
         self.concurrency.unwrap_or(16).into()
     }
 
-    /// Loads the topology given by the flags or the environment. Also validates the ssh settings, so that a mistake is
-    /// reported once and before any connection.
+    /// The selected hosts, in topology order. `-N` may also name other ssh destinations.
     ///
     /// # Errors
-    /// The topology is missing or invalid, or an ssh setting is invalid.
-    pub fn topology(&self) -> Result<Topology, Failure> {
-        self.ssh.resolve()?;
-        Topology::load_or_default(self.topology.as_deref(), self.cluster.as_deref())
-    }
-
-    /// The selected hosts, in topology order. `-N` may also name other ssh destinations, and makes the topology
-    /// optional.
-    ///
-    /// # Errors
-    /// No host is selected, or a name or an ssh setting is invalid.
-    pub fn targets(&self) -> Result<Vec<Target>, Failure> {
-        self.ssh.resolve()?;
-        // A list of ssh destinations needs no cluster, so the default one cannot get in its way.
-        let needs_cluster = self.nodes.is_empty()
-            || self.role.is_some()
-            || [&self.nodes, &self.exclude].into_iter().flatten().any(|word| word.contains("id="));
-        let load = if needs_cluster { Topology::load_or_default } else { Topology::load };
-        let topology = match load(self.topology.as_deref(), self.cluster.as_deref()) {
-            Ok(topology) => Some(topology),
-            Err(missing) => {
-                let named = self.topology.is_some() || self.cluster.is_some();
-                if self.nodes.is_empty() || named || missing.code == "TOPOLOGY" {
-                    return Err(missing);
-                }
-                None
-            }
-        };
-        self.choose(topology.as_ref())
-    }
-
-    /// Like [`HostArgs::targets`], with an already loaded topology.
-    ///
-    /// # Errors
-    /// As for [`HostArgs::targets`].
+    /// No host is selected, or a name is invalid.
     pub fn choose(&self, topology: Option<&Topology>) -> Result<Vec<Target>, Failure> {
         let nodes = topology.map(|topology| topology.nodes.as_slice()).unwrap_or_default();
         let all = nodes.iter().map(|node| Target { host: node.host.clone(), id: Some(node.id) }).collect::<Vec<_>>();

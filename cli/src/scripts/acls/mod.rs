@@ -10,6 +10,7 @@ use crate::client::configs::Bootstrap;
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::output::Ui;
+use crate::target;
 use arguments::{Changes, Entry, Options, Resource};
 use kq::security::acl::{Acl, AclFilter, PatternFilter, PatternType};
 use std::collections::BTreeSet;
@@ -140,6 +141,7 @@ impl Session<'_> {
         if !self.ui.can_prompt() {
             return Err(Failure::usage("cannot ask for confirmation without a terminal").hint("add --force"));
         }
+        self.ui.note(format!("[{}]", target::cluster_label(self.kafka.settings())));
         let mut answer = String::new();
         std::io::stdin().read_line(&mut answer).map_err(|e| Failure::usage("cannot read the answer").because(e))?;
         self.kafka.reset_deadline();

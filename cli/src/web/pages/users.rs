@@ -6,6 +6,8 @@ use crate::client::users::{Credential, unknown_user};
 use crate::client::{Kafka, To};
 use crate::failure::Failure;
 use crate::password;
+use crate::report::Silent;
+use crate::target;
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
@@ -32,7 +34,10 @@ fn store(request: &Request, kafka: &mut Kafka, credentials: &[Credential]) -> Re
     if request.get("repeated") != Some(text) {
         return Err(Failure::usage("the two passwords differ, so nothing was changed"));
     }
-    kafka.set_credentials(Bootstrap::Brokers, credentials, &password::read(text.as_bytes(), "the form")?)
+    let password = password::read(text.as_bytes(), "the form")?;
+    kafka.set_credentials(Bootstrap::Brokers, credentials, &password)?;
+    target::save_password(&Silent, kafka.settings(), credentials, &password);
+    Ok(())
 }
 
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {

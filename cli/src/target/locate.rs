@@ -1,11 +1,11 @@
 //! Finds the topology file that a command refers to.
 
-use super::{FILE, Topology};
 use crate::client::profile::{Profiles, config_home};
 use crate::failure::Failure;
+use crate::fleet::topology::{FILE, Topology};
 use std::path::{Path, PathBuf};
 
-/// The path of the topology file, as for [`Topology::load`].
+/// The path of the topology file: the flag, else the named cluster's file, else `KQ_TOPOLOGY`, else `./cluster.toml`.
 ///
 /// # Errors
 /// Nothing names one, and the current directory has none.
@@ -40,7 +40,7 @@ pub fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failu
 pub fn known_files() -> Result<Vec<(String, PathBuf)>, Failure> {
     let profiles = Profiles::load()?.profiles;
     // A profile without a topology is another cluster than a file of the same name.
-    let nearby = nearby_file().and_then(|path| Some((Topology::load(Some(&path), None).ok()?.name, path)));
+    let nearby = nearby_topology().map(|topology| (topology.name, topology.path));
     let nearby = nearby.filter(|(name, _)| !profiles.contains_key(name));
     let stored = std::fs::read_dir(config_home().join("clusters")).into_iter().flatten().flatten();
     let stored =
@@ -61,6 +61,12 @@ pub fn default_cluster() -> Option<(String, &'static str)> {
     let (name, source) = from_variable.or(current.map(|name| (name, "the current profile")))?;
     profiles.get(&name)?.topology.as_ref()?;
     Some((name, source))
+}
+
+/// The cluster in `KQ_TOPOLOGY` or the current directory, if its file is valid.
+pub(super) fn nearby_topology() -> Option<Topology> {
+    // A pipe can be read only once.
+    Topology::load(&nearby_file().filter(|path| path.is_file())?).ok()
 }
 
 fn nearby_file() -> Option<PathBuf> {

@@ -1,0 +1,129 @@
+//! The cluster of the commands that connect to brokers or to a schema registry.
+
+use super::locate::nearby_topology;
+use crate::client::profile::Profiles;
+use crate::client::registry::URL_SETTING;
+use crate::client::{SettingSources, Settings, host_port};
+use crate::failure::Failure;
+use crate::fleet::topology::Topology;
+use crate::report::Reporter;
+use std::time::Duration;
+
+const BOOTSTRAP_SETTING: &str = "bootstrap.servers";
+
+/// The client settings that the flags, the environment and the profiles select.
+///
+/// # Errors
+/// A usage error if a setting is invalid.
+pub fn client_settings(
+    reporter: &dyn Reporter,
+    sources: &SettingSources,
+    timeout: Option<Duration>,
+) -> Result<Settings, Failure> {
+    let settings = resolve(reporter, sources, timeout)?;
+    report_cluster(reporter, sources, &settings);
+    Ok(settings)
+}
+
+/// Like [`client_settings`], for a command that uses only the registry. A URL that is not from the profile may belong
+/// to any cluster.
+///
+/// # Errors
+/// A usage error if a setting is invalid.
+pub fn registry_settings(
+    reporter: &dyn Reporter,
+    sources: &SettingSources,
+    timeout: Option<Duration>,
+) -> Result<Settings, Failure> {
+    let settings = resolve(reporter, sources, timeout)?;
+    match settings.get(URL_SETTING).filter(|_| source_profile(&settings, URL_SETTING).is_none()) {
+        Some(urls) => {
+            let without_login = urls.rsplit_once('@').map_or(urls, |(_, address)| address);
+            reporter.set_cluster(&format!("the registry at {without_login}"));
+        }
+        None => report_cluster(reporter, sources, &settings),
+    }
+    Ok(settings)
+}
+
+/// The client settings for the brokers of a topology. The login is the admin's, unless `sources` has a profile or a file.
+///
+/// # Errors
+/// A usage error if a setting is invalid.
+pub fn topology_settings(
+    reporter: &dyn Reporter,
+    topology: &Topology,
+    mut sources: SettingSources,
+    timeout: Option<Duration>,
+) -> Result<Settings, Failure> {
+    sources.bootstrap_server = Some(topology.bootstrap());
+    if sources.cluster.is_none() && sources.command_config.is_none() {
+        sources.command_config = topology.admin_file();
+    }
+    let settings = resolve(reporter, &sources, timeout)?;
+    reporter.set_cluster(&format!("cluster {} at {}", topology.name, first_address(&settings)));
+    Ok(settings)
+}
+
+/// `cluster prod at kq1:9092`. The name is that of the profile that has supplied the address.
+pub fn cluster_label(settings: &Settings) -> String {
+    let address = first_address(settings);
+    match source_profile(settings, BOOTSTRAP_SETTING) {
+        Some(name) => format!("cluster {name} at {address}"),
+        None => format!("the cluster at {address}"),
+    }
+}
+
+/// The cluster of a nearby topology file, if the command line names no cluster and `settings` lead to another.
+pub fn other_nearby_cluster(sources: &SettingSources, settings: &Settings) -> Option<Topology> {
+    let is_default = match source_profile(settings, BOOTSTRAP_SETTING) {
+        Some(_) => sources.cluster.is_none(),
+        None => settings.all.get(BOOTSTRAP_SETTING).is_none_or(|origin| origin.from.starts_with("env ")),
+    };
+    is_default.then(nearby_topology).flatten().filter(|nearby| !is_same_cluster(nearby, settings))
+}
+
+/// The address that the environment or the current profile selects, if it is not of `topology`'s cluster.
+pub(super) fn other_default_address(topology: &Topology) -> Option<String> {
+    let settings = Settings::resolve(&SettingSources::default(), None, &Profiles::load().ok()?).ok()?;
+    let origin = settings.all.get(BOOTSTRAP_SETTING).filter(|_| !is_same_cluster(topology, &settings))?;
+    Some(format!("{} ({})", first_address(&settings), origin.from))
+}
+
+/// The cluster's own profile counts whatever its addresses are, because the file may have been edited since.
+pub(super) fn is_same_cluster(topology: &Topology, settings: &Settings) -> bool {
+    settings.seeds.iter().any(|(host, port)| topology.has_address(&host_port(host, port)))
+        || source_profile(settings, BOOTSTRAP_SETTING).is_some_and(|name| name == topology.profile_name())
+}
+
+fn resolve(reporter: &dyn Reporter, sources: &SettingSources, timeout: Option<Duration>) -> Result<Settings, Failure> {
+    let settings = Settings::resolve(sources, timeout, &Profiles::load()?)?;
+    settings.warnings.iter().for_each(|warning| reporter.warn(warning));
+    Ok(settings)
+}
+
+fn report_cluster(reporter: &dyn Reporter, sources: &SettingSources, settings: &Settings) {
+    reporter.set_cluster(&cluster_label(settings));
+    let Some(nearby) = other_nearby_cluster(sources, settings) else { return };
+
+    let source = source_profile(settings, BOOTSTRAP_SETTING).map(|name| format!(" (profile {name})"));
+    let profile = nearby.profile_name();
+    let has_profile = Profiles::load().is_ok_and(|all| all.profiles.contains_key(&profile));
+    let flag = if has_profile { format!("-C {profile}") } else { format!("-b {}", nearby.bootstrap()) };
+    reporter.warn(&format!(
+        "connecting to {}{}, which is not listed in {}; for cluster {}, add {flag}",
+        first_address(settings),
+        source.unwrap_or_default(),
+        nearby.path.display(),
+        nearby.name
+    ));
+}
+
+/// The name of the profile that has supplied a setting.
+fn source_profile<'a>(settings: &'a Settings, setting: &str) -> Option<&'a str> {
+    settings.all.get(setting)?.from.strip_prefix("profile ")
+}
+
+fn first_address(settings: &Settings) -> String {
+    settings.seeds.first().map(|(host, port)| host_port(host, port)).unwrap_or_default()
+}
