@@ -218,6 +218,31 @@ fn a_zookeeper_topology_has_only_brokers() {
 }
 
 #[test]
+fn init_reports_a_cluster_that_cannot_lose_a_host() {
+    check_with(
+        "server.properties",
+        "default.replication.factor=2\noffsets.topic.replication.factor=1\n",
+        "cluster init --hosts a b c
+         cluster init --hosts a b
+         cluster init test --hosts a,b --from server.properties --file test.toml",
+        expect![[r#"
+            $ kq cluster init --hosts a b c
+            ! error: unexpected arguments: b c
+            !   hint:  separate hosts with commas, as in --hosts a,b,c
+            exit 2
+            $ kq cluster init --hosts a b
+            ! warning: b is the cluster's name, and a is its only host (hint: for two hosts, remove cluster.toml and pass --hosts a,b)
+            ! wrote cluster.toml with hosts a; next: kq dist, then kq cluster start
+            exit 0
+            $ kq cluster init test --hosts a,b --from server.properties --file test.toml
+            ! warning: server.properties: with these settings, topics get one replica and go offline with one host (hint: under [server], set "offsets.topic.replication.factor" to 2 before the first start)
+            ! wrote test.toml with hosts a, b; next: kq cluster check
+            exit 0
+        "#]],
+    );
+}
+
+#[test]
 fn a_topology_is_imported_from_server_properties() {
     check_with(
         "server.properties",
@@ -228,6 +253,7 @@ fn a_topology_is_imported_from_server_properties() {
         expect![[r#"
             $ kq cluster init --from server.properties --hosts hadoop102,hadoop103,hadoop104
             ! warning: server.properties:5: unknown setting log.retention.hour: left out (hint: did you mean log.retention.hours?)
+            ! warning: server.properties: with these settings, topics get one replica and go offline with one host (hint: under [server], set "default.replication.factor" to 3 before the first start)
             ! wrote cluster.toml with hosts hadoop102, hadoop103, hadoop104; next: kq cluster check
             exit 0
             $ kq cluster show --rendered hadoop104

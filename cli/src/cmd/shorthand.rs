@@ -56,7 +56,7 @@ fn expand_console(command: &Command, arguments: &[OsString]) -> Vec<OsString> {
 
 /// Turns a bare word into the cluster's name, unless the command may take it for a host or a version.
 fn expand_cluster_name(command: &Command, arguments: &[OsString]) -> Vec<OsString> {
-    let flag = command.get_arguments().filter_map(Arg::get_long).find(|long| ["cluster", "name"].contains(long));
+    let flag = command.get_arguments().filter_map(Arg::get_long).find(|long| *long == "cluster");
     let is_name = |word: &str| {
         let may_be_version = word.starts_with(|c: char| c.is_ascii_digit()) || word.contains('.');
         !word.starts_with('-') && command.get_positionals().all(|arg| arg.get_id() == "version" && !may_be_version)
@@ -157,7 +157,6 @@ mod tests {
         check("produce 1K --batch-size=1.5K -k 1K", "produce --topic 1K --batch-size=1536 -k 1K");
         check("cluster start prod -N kq2", "cluster start --cluster=prod -N kq2");
         check("cluster upgrade prod 0.5.0", "cluster upgrade --cluster=prod 0.5.0");
-        check("cluster init test --hosts a,b", "cluster init --name=test --hosts a,b");
     }
 
     #[test]
@@ -173,6 +172,7 @@ mod tests {
             "cluster scale-out kq4 --rack a",
             "cluster destroy --yes-name prod",
             "cluster deploy 0.5.0",
+            "cluster init test --hosts a,b",
             "topic delete --topic=--regex",
             "topic delete -topic keep",
             "xcall -- kq -b h:1 consume t",

@@ -40,6 +40,9 @@ pub struct Args {
     /// Cluster name
     #[arg(long, value_name = "NAME", default_value = "prod")]
     name: String,
+    /// The name without its flag. It may also be a host after a missing comma
+    #[arg(hide = true, value_name = "NAME", conflicts_with_all = ["name", "secure_existing"])]
+    words: Vec<String>,
     /// The ssh host names; `local` is this machine [default: kq1, kq2 and so on, one per node of the template]
     #[arg(long, value_delimiter = ',', value_name = "HOSTS")]
     hosts: Vec<String>,
@@ -112,7 +115,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         true => (1..=count).map(|id| format!("kq{id}")).collect(),
         false => args.hosts.iter().map(|host| without_brackets(host).to_owned()).collect::<Vec<_>>(),
     };
-    let mut starter = from_template(&args.name, &hosts, args.template);
+    let mut starter = from_template(cluster_name(ui, args)?, &hosts, args.template);
     if let Some(dir) = args.dir.as_deref().map(|dir| dir.trim_end_matches('/')) {
         if !dir.starts_with('/') {
             return Err(
@@ -125,6 +128,9 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if let Some(path) = &args.from {
         let default_dirs = starter.data_dirs.clone();
         import(path, &mut starter)?.iter().for_each(|warning| ui.warn(warning));
+        if let Some(warning) = starter.single_replica_warning() {
+            ui.warn(format!("{}: {warning}", path.display()));
+        }
         if args.dir.is_some() && starter.data_dirs != default_dirs {
             ui.note(format!(
                 "the data stays in {}, as log.dirs in {} says",
@@ -162,6 +168,25 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let next = if args.from.is_some() { "kq cluster check" } else { "kq dist, then kq cluster start" };
     ui.note(format!("wrote {} with hosts {}; next: {next}", args.file.display(), hosts.join(", ")));
     Ok(())
+}
+
+fn cluster_name<'a>(ui: &Ui, args: &'a Args) -> Result<&'a str, Failure> {
+    let all_hosts = [args.hosts.as_slice(), args.words.as_slice()].concat().join(",");
+    match args.words.as_slice() {
+        [] => Ok(&args.name),
+        [name] => {
+            if let [host] = args.hosts.as_slice() {
+                ui.warn(format!(
+                    "{name} is the cluster's name, and {host} is its only host (hint: for two hosts, remove {} and pass \
+                     --hosts {all_hosts})",
+                    args.file.display()
+                ));
+            }
+            Ok(name)
+        }
+        words => Err(Failure::usage(format!("unexpected arguments: {}", words.join(" ")))
+            .hint(format!("separate hosts with commas, as in --hosts {all_hosts}"))),
+    }
 }
 
 fn create_secrets(ui: &Ui, topology: &Topology) -> Result<(), Failure> {

@@ -61,6 +61,32 @@ impl Starter {
         self.controller_port = None;
     }
 
+    /// A warning if imported settings give topics only one replica, although there are several nodes.
+    pub fn single_replica_warning(&self) -> Option<String> {
+        const DEFAULT_FACTOR: &str = "default.replication.factor";
+        const INTERNAL_FACTORS: [&str; 3] = [
+            "offsets.topic.replication.factor",
+            "transaction.state.log.replication.factor",
+            "share.coordinator.state.topic.replication.factor",
+        ];
+        let factor = |name: &str| self.server.iter().find(|(key, _)| key == name)?.1.parse::<usize>().ok();
+        let mut names = Vec::new();
+        if factor(DEFAULT_FACTOR).unwrap_or(1) == 1 {
+            names.push(DEFAULT_FACTOR);
+        }
+        // Without a setting, the internal topics get as many replicas as the cluster allows.
+        names.extend(INTERNAL_FACTORS.into_iter().filter(|name| factor(name) == Some(1)));
+
+        let replicas = self.nodes.len().min(REPLICAS_MAX);
+        (replicas > 1 && !names.is_empty()).then(|| {
+            format!(
+                "with these settings, topics get one replica and go offline with one host (hint: under [server], set \
+                 \"{}\" to {replicas} before the first start)",
+                names.join("\", \"")
+            )
+        })
+    }
+
     /// The text of the file.
     pub fn to_toml(&self) -> String {
         let mut text = format!(
