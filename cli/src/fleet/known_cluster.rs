@@ -41,6 +41,28 @@ impl KnownCluster {
         find(topology).0
     }
 
+    /// The latest revision of each cluster that this file has described, whatever hosts the file lists now.
+    pub fn revisions_of_file(topology: &Topology) -> Vec<Revision> {
+        records_of_file(topology).into_iter().filter_map(|(_, known)| known.latest).collect()
+    }
+
+    /// Keeps the record of a cluster whose hosts all have new addresses, at which they hold `revision`. The file must be
+    /// the same, because clones of the hosts hold that revision too.
+    ///
+    /// # Errors
+    /// The record cannot be written.
+    pub fn follow(topology: &Topology, revision: &Revision) -> Result<(), Failure> {
+        if KnownCluster::path(topology).exists() {
+            return Ok(());
+        }
+        let is_same = |known: &KnownCluster| known.latest.as_ref().is_some_and(|seen| seen.has_series_of(revision));
+        let moved = records_of_file(topology).into_iter().find(|(_, known)| is_same(known));
+        let Some((path, mut known)) = moved else { return Ok(()) };
+        known.locations = locations(topology);
+        write_private(&path, &serde_json::to_vec(&known).expect("a record is JSON"))
+            .map_err(|error| Failure::new("FILE", format!("cannot write {}: {error}", path.display())))
+    }
+
     /// Changes the record, and stores the cluster's current hosts in it.
     ///
     /// # Errors
@@ -88,7 +110,8 @@ impl KnownCluster {
         let (path, hosts) = (topology.path.display(), owners[0].addresses.join(", "));
         let message = format!("profile {profile} is the cluster on {hosts}, but its file {path} lists other hosts");
         Err(Failure::refusal("OTHER_CLUSTER", message).hint(
-            "get that cluster's file with `kq cluster pull HOST --topology FILE`, or use --topology instead of -C",
+            "get that cluster's file with `kq cluster pull HOST --topology FILE`; if the hosts have new addresses, use \
+             --topology instead of -C",
         ))
     }
 
@@ -111,6 +134,12 @@ fn records() -> impl Iterator<Item = (String, PathBuf, KnownCluster)> {
         let name = entry.file_name().to_str()?.strip_suffix(".id.json")?.split('+').next()?.to_owned();
         Some((name, entry.path(), serde_json::from_slice(&fs::read(entry.path()).ok()?).ok()?))
     })
+}
+
+fn records_of_file(topology: &Topology) -> Vec<(PathBuf, KnownCluster)> {
+    let file = topology.file_key();
+    let own = records().filter(|(name, _, known)| *name == topology.name && known.bases.contains_key(&file));
+    own.map(|(_, path, known)| (path, known)).collect()
 }
 
 fn find(topology: &Topology) -> (PathBuf, KnownCluster) {

@@ -105,7 +105,19 @@ fn data_dirs(stage: &mut Stage) {
     for line in ["cluster deploy --start", "topic create -C prod orders", "produce -C prod orders --file records"] {
         stage.run(line).exits_with(0);
     }
-    stage.edit("cluster.toml", "/var/lib/kq", "/data/kq");
+    let deployed = stage.read("cluster.toml");
+    for (old, new, line, reason) in [
+        ("/opt/kq", "/srv/kq", "cluster status", "cluster prod is deployed in /opt/kq"),
+        ("/kq\"", "/other\"", "cluster deploy", "cluster prod is deployed in /opt/kq"),
+        ("[server]\n", "[server]\n'zookeeper.connect' = 'kq1:2181'\n", "dist", "metadata cannot move"),
+        ("id = 3\n", "id = 3\nroles = ['broker']\n", "cluster apply", "node 3 is a voter"),
+        ("id = 3\n", "id = 3\nroles = ['controller']\n", "dist", "node 3 has replicas"),
+    ] {
+        // Two brokers must be enough for the file.
+        stage.write("cluster.toml", &deployed.replace(old, new).replace("factor\" = 3", "factor\" = 2"));
+        stage.run(line).exits_with(3).prints(reason);
+    }
+    stage.write("cluster.toml", &deployed.replace("/var/lib/kq", "/data/kq"));
     let expect = |line: &str, code: i32, text: &str| {
         let output = stage.run(line).exits_with(code).prints(text);
         assert!(
@@ -113,7 +125,7 @@ fn data_dirs(stage: &mut Stage) {
             "{line}"
         );
     };
-    expect("cluster start", 0, "already running");
+    expect("cluster start", 0, "(log.dirs on kq1, kq2, kq3); this command does not deploy them");
     expect("cluster status", 0, "has changes that the hosts lack");
     for line in ["cluster apply", "cluster deploy --start", "dist"] {
         expect(line, 3, "/var/lib/kq contains partitions but is no longer listed");

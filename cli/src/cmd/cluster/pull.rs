@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::fleet::host::SshArgs;
 use crate::fleet::revision::Revision;
 use crate::fleet::revision::pull::{Pull, Pulled};
-use crate::fleet::topology::{self, FILE, HostArgs, Topology};
+use crate::fleet::topology::{FILE, HostArgs, Topology};
 use crate::output::{Column, Ui};
 use crate::time::parse_duration;
 use serde_json::json;
@@ -57,7 +57,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     args.ssh.resolve()?;
-    let path = &topology::find(args.topology.as_deref(), None).unwrap_or_else(|_| FILE.into());
+    let path = &crate::target::find(args.topology.as_deref(), None).unwrap_or_else(|_| FILE.into());
     let hosts = &HostArgs { connect_timeout: args.connect_timeout, ssh: args.ssh, ..HostArgs::default() };
     let (deploy_dir, with_secrets, dry_run) = (args.deploy_dir.as_deref(), args.with_secrets, args.dry_run);
     let Pulled { revision, diff, backup, failures, topology } =
@@ -77,7 +77,8 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if let Some(security) = topology.security.as_ref().filter(|security| !security.secrets.admin_file().exists()) {
         let dir = security.secrets.0.display();
         ui.warn(format!(
-            "to log in as the admin or issue certificates, copy {dir} from another operator and pull again"
+            "to log in as the admin or issue certificates, copy {dir} from another operator and pull again; if it is \
+             lost, follow the runbook \"Replace a lost operator's machine\""
         ));
     }
     announce_profile(ui, &topology);

@@ -5,10 +5,10 @@ use crate::args::OutputArgs;
 use crate::client::quorum::ZOOKEEPER_HINT;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::health::{Health, HealthReport};
-use crate::fleet::agent::service::{InspectCertificate, InspectData, ReadRevision, ServiceStatus, State, StoredData};
+use crate::fleet::agent::service::{InspectCertificate, InspectData, ServiceStatus, State, StoredData};
 use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
-use crate::fleet::revision::{Revision, RevisionArgs};
+use crate::fleet::revision::{Deployed, Edits, RevisionArgs};
 use crate::fleet::survey::{HostData, RECOVER_HINT, Responses, Survey, cluster_id};
 use crate::fleet::topology::{HostArgs, Node, Topology};
 use crate::output::{Column, Ui, section};
@@ -42,7 +42,7 @@ struct NodeReport {
     certificate_problem: Option<String>,
     /// `None` with ZooKeeper, or if the data directories cannot be inspected.
     stored: Option<StoredData>,
-    revision: Result<Option<Revision>, Failure>,
+    deployed: Deployed,
 }
 
 struct ClusterSummary {
@@ -123,16 +123,16 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.sections(&[section("cluster", CLUSTER, &[]), section("nodes", NODES, &[])]);
     }
-    let topology = args.hosts.topology()?;
+    let topology = crate::target::topology(ui, &args.hosts)?;
     let nodes = args.hosts.nodes(&topology)?;
     let answers = each(&nodes, args.hosts.concurrency(), |node| query_node(args, &topology, node));
-    let revisions =
-        nodes.iter().zip(&answers).filter_map(|(node, report)| Some((*node, report.as_ref().ok()?.revision.clone())));
-    if args.revision.compare(ui, &topology, revisions.collect())? {
-        ui.note(format!(
-            "{} has changes that the hosts lack; `kq cluster apply` deploys them",
-            topology.path.display()
-        ));
+    let deployed =
+        nodes.iter().zip(&answers).filter_map(|(node, report)| Some((*node, report.as_ref().ok()?.deployed.clone())));
+    let is_edited = args.revision.compare(ui, &topology, deployed.clone().collect())?;
+    let pending = Edits::of(&topology).pending(deployed.filter_map(|(node, host)| Some((node, host.config?))));
+    let unnamed = is_edited.then(|| format!("{} has changes that the hosts lack", topology.path.display()));
+    if let Some(changes) = pending.or(unnamed) {
+        ui.note(format!("{changes}; `kq cluster apply` deploys them"));
     }
     if topology.security.as_ref().is_some_and(|security| security.secrets.is_rotating()) {
         ui.warn("the old CA is still trusted: finish `kq cluster rotate-ca`, whose last step is `drop`");
@@ -192,7 +192,7 @@ fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<NodeRepor
     let (mut agent, deployment) = start_agent_read_only(topology, node, args.hosts.connect_options())?;
     let service = agent.call(&State(deployment.clone()))?;
     let stored = if topology.zookeeper().is_none() { agent.call(&InspectData(deployment.clone())).ok() } else { None };
-    let revision = agent.call(&ReadRevision(deployment.deploy_dir.clone()));
+    let deployed = Deployed::read(topology, &mut agent, &deployment);
     let certificate_problem = if topology.security.is_some() && service.whole {
         agent.call(&InspectCertificate { deployment, names: node.certificate_names() })?.problem
     } else {
@@ -202,7 +202,7 @@ fn query_node(args: &Args, topology: &Topology, node: &Node) -> Result<NodeRepor
         topology.nodes.iter().filter(|node| node.is(crate::fleet::topology::Role::Broker)).map(|node| node.id);
     let question = Health { access: topology.access(node), brokers: brokers.collect(), within: Duration::ZERO };
     let health = if service.running.is_some() { agent.call(&question).ok() } else { None };
-    Ok(NodeReport { service, health, certificate_problem, stored, revision })
+    Ok(NodeReport { service, health, certificate_problem, stored, deployed })
 }
 
 fn verdict(

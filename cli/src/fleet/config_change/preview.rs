@@ -22,6 +22,12 @@ pub fn preview(reporter: &dyn Reporter, hosts: &HostArgs, topology: &Topology, n
         let Ok((status, overrides)) = inspection else { continue };
         let wanted = topology.server_properties(node);
         warnings.extend(status.current().and_then(|current| retention_warning(current, &wanted)));
+        if status.current().is_none() {
+            warnings.insert(format!(
+                "this command does not install kqd on {0}; for that, run `kq cluster deploy --start -N {0}`",
+                node.host
+            ));
+        }
         for line in change_lines(&node.host, &status, &wanted, write_only) {
             reporter.note(&line);
         }

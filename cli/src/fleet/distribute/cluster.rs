@@ -8,10 +8,10 @@ use crate::fleet::downgrade::check_features;
 use crate::fleet::host::split_results;
 use crate::fleet::plan::{HostContext, Plan, PlanReporter, Record, RunOptions, Step, with_hosts};
 use crate::fleet::release::{Home, Release};
-use crate::fleet::revision::Publisher;
+use crate::fleet::revision::{Edits, Publisher};
 use crate::fleet::step::{CheckSecurity, IssueCertificate, Prepare, PushConfig, Service, Switch};
 use crate::fleet::sync::{Options, Outcome, Source, put_with};
-use crate::fleet::topology::{Node, Topology};
+use crate::fleet::topology::{Node, Topology, node_ids};
 use std::path::Path;
 use std::time::Instant;
 
@@ -86,6 +86,8 @@ impl<'a> ClusterFiles<'a> {
                 Failure::of_hosts(reporter, [failures.as_slice(), &unfit].concat(), nodes.len())
                     .map_err(|failure| failure.and_hint("nothing was changed"))?;
             }
+            let edits = Edits::of(self.topology);
+            edits.check_run(reporter, hosts, &node_ids(nodes))?;
             let mut publisher = Publisher::begin(self.topology, hosts, run)?;
             let deliver = |host: &mut HostContext<'_>| {
                 let began = Instant::now();
@@ -100,6 +102,7 @@ impl<'a> ClusterFiles<'a> {
             if rows.iter().any(|row| row.outcome.failed == 0) {
                 publisher.publish(reporter, hosts)?;
             }
+            edits.report_release(reporter, hosts);
             failures.extend(failed);
             Ok::<_, Failure>((rows, failures))
         })?;

@@ -178,6 +178,13 @@ impl Plan {
         starting.flat_map(|planned| &planned.on).map(|at| self.nodes[*at].id).collect()
     }
 
+    /// The IDs of the nodes whose configuration the plan writes.
+    fn deployed_nodes(&self) -> Vec<i32> {
+        let deploying =
+            self.steps.iter().filter(|planned| planned.step.topology_change() == Some(TopologyChange::Deploys));
+        deploying.flat_map(|planned| &planned.on).map(|at| self.nodes[*at].id).collect()
+    }
+
     /// The host names of a step.
     fn hosts(&self, planned: &Planned) -> Vec<String> {
         planned.on.iter().map(|at| self.nodes[*at].host.clone()).collect()

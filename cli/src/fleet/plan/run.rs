@@ -10,7 +10,7 @@ use super::{Hosts, Plan, Planned, TopologyChange};
 use crate::failure::{Failure, Kind};
 use crate::fleet::host::{each, split_results};
 use crate::fleet::peers::check_before_start;
-use crate::fleet::revision::Publisher;
+use crate::fleet::revision::{Edits, Publisher};
 use crate::fleet::survey::{check_start, record_new_cluster};
 use crate::fleet::topology::HostArgs;
 use crate::report::Reporter;
@@ -106,6 +106,7 @@ impl Run<'_> {
             failure
         })?;
         tracing::debug!("connected in {:?}", connecting.elapsed());
+        Edits::of(&plan.cluster).check_run(reporter, &hosts, &plan.deployed_nodes())?;
         if plan.checks_peers {
             check_before_start(reporter, &plan.cluster, &hosts, order)?;
         }

@@ -1,9 +1,9 @@
 //! Distinguishes a topology file that was edited from one that is outdated.
 
-use super::{Revision, digest};
+use super::{Revision, deploy_dir, digest};
 use crate::failure::Failure;
-use crate::fleet::agent::service::ReadRevision;
-use crate::fleet::host::each;
+use crate::fleet::agent::service::{Config, Deployment, ReadRevision};
+use crate::fleet::host::{Agent, each};
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::plan::{operator, start_agent_read_only};
 use crate::fleet::topology::{HostArgs, Node, Topology};
@@ -14,6 +14,25 @@ use crate::report::Reporter;
 pub struct RevisionArgs {
     /// Accept an outdated file.
     pub force_topology: bool,
+}
+
+/// What a host has of the topology.
+#[derive(Clone)]
+pub struct Deployed {
+    /// Its `server.properties`.
+    pub config: Option<String>,
+    revision: Result<Option<Revision>, Failure>,
+    /// Set if the node is deployed in another `deploy_dir` than the file's.
+    refusal: Option<Failure>,
+}
+
+impl Deployed {
+    pub fn read(topology: &Topology, agent: &mut Agent, deployment: &Deployment) -> Deployed {
+        let revision = agent.call(&ReadRevision(deployment.deploy_dir.clone()));
+        let config = agent.call(&Config(deployment.clone())).ok().flatten();
+        let refusal = if config.is_none() { deploy_dir::refusal(topology, agent, deployment) } else { None };
+        Deployed { config, revision, refusal }
+    }
 }
 
 /// How a file relates to the latest revision.
@@ -31,7 +50,7 @@ impl RevisionArgs {
     /// too, because a host that has left the cluster does not know it.
     ///
     /// # Errors
-    /// The file is outdated.
+    /// As for [`RevisionArgs::compare`].
     pub fn check(self, reporter: &dyn Reporter, topology: &Topology, args: &HostArgs) -> Result<(), Failure> {
         let is_majority = |count: usize| count > topology.nodes.len() / 2;
         let included = HostArgs { exclude: args.exclude.clone(), ..HostArgs::default() }.nodes(topology)?;
@@ -39,7 +58,7 @@ impl RevisionArgs {
         // The command itself reports the hosts that it needs and cannot use.
         let responses = each(&nodes, args.concurrency(), |node| {
             let (mut agent, deployment) = start_agent_read_only(topology, node, args.connect_options()).ok()?;
-            Some((*node, agent.call(&ReadRevision(deployment.deploy_dir))))
+            Some((*node, Deployed::read(topology, &mut agent, &deployment)))
         });
         let responses: Vec<_> = responses.into_iter().flatten().collect();
         if !responses.is_empty() && !is_majority(responses.len()) {
@@ -52,25 +71,35 @@ impl RevisionArgs {
     /// differs from it.
     ///
     /// # Errors
-    /// The file is outdated.
+    /// The file is outdated, or has another `deploy_dir` than the hosts.
     pub fn compare(
         self,
         reporter: &dyn Reporter,
         topology: &Topology,
-        responses: Vec<(&Node, Result<Option<Revision>, Failure>)>,
+        responses: Vec<(&Node, Deployed)>,
     ) -> Result<bool, Failure> {
-        let (mut hosts, mut stored) = (Vec::new(), Vec::new());
-        for (node, response) in responses {
-            if let Ok(Some(revision)) = response.inspect_err(|failure| reporter.warn(&failure.message_with_host())) {
-                hosts.push(node.host.as_str());
+        let mut nodes = Vec::new();
+        let mut stored = Vec::new();
+        for (node, Deployed { revision, refusal, .. }) in responses {
+            if let Some(refusal) = refusal {
+                return Err(refusal);
+            }
+            if let Ok(Some(revision)) = revision.inspect_err(|failure| reporter.warn(&failure.message_with_host())) {
+                nodes.push(node);
                 stored.push(revision);
             }
         }
+        if let Some(revision) = Revision::latest(&stored, None) {
+            KnownCluster::follow(topology, revision)?;
+        }
+
         let known = KnownCluster::load(topology);
         let Some(latest) = Revision::latest(&stored, known.latest.as_ref()) else { return Ok(false) };
-        let state = judge(topology, latest, &known)?;
+        let holders = nodes.iter().zip(&stored).filter(|(_, revision)| *revision == latest);
+        let holders: Vec<i64> = holders.map(|(node, _)| i64::from(node.id)).collect();
+        let state = judge(topology, latest, &known, &holders)?;
         if let (FileState::Outdated(reason), false) = (&state, self.force_topology) {
-            let host = hosts[stored.iter().position(|revision| revision == latest).unwrap_or(0)];
+            let host = &nodes[stored.iter().position(|revision| revision == latest).unwrap_or(0)].host;
             return Err(outdated(topology, latest, reason, host));
         }
         let remembered = KnownCluster::update(topology, |known| {
@@ -86,16 +115,24 @@ impl RevisionArgs {
     }
 }
 
-fn judge(topology: &Topology, latest: &Revision, known: &KnownCluster) -> Result<FileState, Failure> {
+/// `holders` are the IDs of the file's nodes whose hosts have the `latest` revision.
+fn judge(topology: &Topology, latest: &Revision, known: &KnownCluster, holders: &[i64]) -> Result<FileState, Failure> {
     let file = latest.share(topology.text.expose())?;
-    let (own, current, members) = (digest(&file.to_text()), latest.digest(), file.members());
+    let own = digest(&file.to_text());
+    let current = latest.digest();
     if own == current {
         return Ok(FileState::Current);
+    }
+    // A host that has the latest revision has not been replaced, even if it has another address now.
+    let deployed = latest.topology()?.members();
+    let mut members = file.members();
+    for member in deployed.iter().filter(|(id, _)| holders.contains(id)) {
+        members.retain(|(id, _)| *id != member.0);
+        members.insert(member.clone());
     }
     if let Some((id, host)) = members.intersection(&latest.former_members).next() {
         return Ok(FileState::Outdated(format!("it has node {id} on {host}, which has left the cluster")));
     }
-    let deployed = latest.topology()?.members();
     let (is_earlier, has_same_members) = (latest.history.contains(&own), members == deployed);
     // An operator may undo their own change of settings. Another's is more likely undone by an old copy of the file.
     let may_undo = (has_same_members && latest.author == operator()) || latest.cluster_id.is_none();
@@ -170,7 +207,7 @@ mod tests {
         ] {
             let mut known = KnownCluster::default();
             known.bases.extend(base.map(|(path, number)| (path.to_owned(), all[number - 1].digest())));
-            let state = judge(&Topology::read(Path::new("own"), &file(code)).unwrap(), &all[3], &known).unwrap();
+            let state = judge(&Topology::read(Path::new("own"), &file(code)).unwrap(), &all[3], &known, &[]).unwrap();
             assert!(format!("{state:?}").contains(expected), "{code} {base:?}: {state:?}");
         }
     }
@@ -180,8 +217,18 @@ mod tests {
         let latest = Revision { author: "other@laptop".into(), ..revisions().remove(3) };
         let mut known = KnownCluster::default();
         known.bases.insert("own".to_owned(), latest.digest());
-        let state = judge(&Topology::read(Path::new("own"), &file("abde1")).unwrap(), &latest, &known).unwrap();
+        let state = judge(&Topology::read(Path::new("own"), &file("abde1")).unwrap(), &latest, &known, &[]).unwrap();
         assert_eq!(state, FileState::Outdated("it is an earlier revision".to_owned()));
+    }
+
+    #[test]
+    fn a_host_may_get_a_former_address_back() {
+        let latest = revisions().remove(3);
+        let mut known = KnownCluster::default();
+        known.bases.insert("own".to_owned(), latest.digest());
+        let topology = Topology::read(Path::new("own"), &file("abce2")).unwrap();
+        assert_eq!(judge(&topology, &latest, &known, &[1, 2, 3, 4]).unwrap(), FileState::Edited);
+        assert_ne!(judge(&topology, &latest, &known, &[1, 2, 4]).unwrap(), FileState::Edited);
     }
 
     #[test]

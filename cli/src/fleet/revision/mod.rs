@@ -2,10 +2,13 @@
 //! compares its file with the latest one ([`check`]), and makes the file the next one when it deploys it ([`publish`]).
 
 mod check;
+mod deploy_dir;
+mod edits;
 mod publish;
 pub mod pull;
 
-pub use check::RevisionArgs;
+pub use check::{Deployed, RevisionArgs};
+pub use edits::Edits;
 pub use publish::Publisher;
 
 use super::plan::operator;
@@ -75,6 +78,16 @@ impl Revision {
         let hosts = |revision: &Revision| stored.iter().filter(|other| other.series == revision.series).count();
         let candidates = known.filter(|known| hosts(known) > 0).into_iter().chain(stored);
         candidates.max_by_key(|revision| (hosts(revision), revision.rank(), revision.cluster_id.is_some()))
+    }
+
+    /// Whether the text of a topology file differs from this revision.
+    pub fn differs_from(&self, file: &str) -> bool {
+        self.share(file).is_ok_and(|shared| shared.to_text() != self.text)
+    }
+
+    /// Whether both are revisions of one cluster.
+    pub fn has_series_of(&self, other: &Revision) -> bool {
+        self.series == other.series
     }
 
     /// Operators who reach different hosts can write the same number. The later one counts.

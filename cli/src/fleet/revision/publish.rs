@@ -1,7 +1,7 @@
 //! Writes revisions to the hosts of a run, under their locks.
 
-use super::Revision;
 use super::check::outdated;
+use super::{Edits, Revision};
 use crate::client::znodes::Owner;
 use crate::failure::Failure;
 use crate::fleet::agent::service::{Config, ReadRevision, WriteRevision};
@@ -71,7 +71,7 @@ impl Publisher {
             let first = Revision::of(self.topology.text.expose(), None)?;
             self.latest = Some(Revision { cluster_id: self.cluster_id(hosts), ..first });
         }
-        (self.topology, self.is_published) = (Topology::load(Some(&self.topology.path), None)?, false);
+        (self.topology, self.is_published) = (Topology::load(&self.topology.path)?, false);
         self.publish(reporter, hosts)
     }
 
@@ -84,6 +84,7 @@ impl Publisher {
         if self.dry_run {
             return Ok(());
         }
+        Edits::of(&self.topology).report_release(reporter, hosts);
         if self.latest.is_none() && self.is_deployed(hosts) {
             self.publish(reporter, hosts)?;
         }
@@ -91,7 +92,11 @@ impl Publisher {
         if let (Some(latest), Some(id)) = (&mut self.latest, id) {
             latest.cluster_id = Some(id);
         }
-        self.write(reporter, hosts)
+        self.write(reporter, hosts)?;
+        if starts_kqd {
+            self.topology.refresh_profile(reporter);
+        }
+        Ok(())
     }
 
     /// Whether every host has the configuration of the file. Release 0.3.0 deployed files without a revision.

@@ -1,13 +1,13 @@
 //! Writes the hosts' latest revision to a topology file on this machine.
 
+use super::deploy_dir::candidates;
 use super::{Revision, digest};
 use crate::failure::Failure;
-use crate::fleet::agent::daemons::Daemons;
-use crate::fleet::agent::service::{CONFIG, ReadRevision, ReadSecrets};
+use crate::fleet::agent::service::{ReadRevision, ReadSecrets};
 use crate::fleet::host::{Agent, ConnectOptions, connect, each};
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::topology::shared::Shared;
-use crate::fleet::topology::{DEPLOY_DIR, HostArgs, Topology, write_file};
+use crate::fleet::topology::{HostArgs, Topology, write_file};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -78,6 +78,7 @@ impl Pull<'_> {
             write_file(self.path, &after, self.with_secrets && !secrets.is_empty())?;
         }
         if let Ok(topology) = &topology {
+            KnownCluster::follow(topology, &revision)?;
             KnownCluster::update(topology, |known| {
                 if known.latest.as_ref().is_some_and(|seen| seen.series != revision.series) {
                     // Another operator has destroyed the cluster that this machine knew.
@@ -97,10 +98,7 @@ impl Pull<'_> {
         let mut dirs: BTreeSet<PathBuf> =
             self.deploy_dir.or(in_file.map(Path::new)).map(Path::to_owned).into_iter().collect();
         if dirs.is_empty() {
-            let daemons = Agent::start(&connect(host, options)?)?.call(&Daemons)?;
-            let configs = daemons.iter().filter_map(|daemon| daemon.command.split_once(" --config "));
-            dirs.extend(configs.filter_map(|(_, rest)| Some(PathBuf::from(rest.split_once(CONFIG)?.0))));
-            dirs.insert(DEPLOY_DIR.into());
+            dirs = candidates(&mut Agent::start(&connect(host, options)?)?)?;
         }
         let mut found = Vec::new();
         for dir in &dirs {
@@ -131,8 +129,12 @@ impl Pull<'_> {
             }
             let new: Vec<&String> = members.iter().filter(|host| !asked.contains_key(*host)).collect();
             if new.is_empty() {
-                let results = members.iter().filter_map(|host| asked.remove(host)).collect();
-                let (agents, failures) = crate::fleet::host::split_results(results);
+                let results: Vec<_> = members.iter().filter_map(|host| asked.remove(host)).collect();
+                let (mut agents, failures) = crate::fleet::host::split_results(results);
+                if agents.is_empty() {
+                    // The revision may list addresses that the hosts no longer have.
+                    agents.push(read(self.host, dir, self.hosts.connect_options())?.0);
+                }
                 return Ok((latest, agents, failures));
             }
             let responses = each(&new, self.hosts.concurrency(), |host| read(host, dir, self.hosts.connect_options()));
@@ -154,7 +156,12 @@ impl Pull<'_> {
         let hosts: BTreeSet<String> = latest.members().into_iter().map(|node| node.1).collect();
         let is_earlier = own.to_text().is_empty() || revision.history.contains(&digest(&own.to_text()));
         let has_same_name = own.get("cluster", "name") == latest.get("cluster", "name");
-        if is_earlier || (has_same_name && own.members().iter().any(|(_, host)| hosts.contains(host))) {
+        let shares_host = own.members().iter().any(|(_, host)| hosts.contains(host));
+        // After all hosts got new addresses, either the file or the revision may still have the old ones.
+        let lists_host = own.hosts().any(|(_, host)| host == self.host);
+        let was_deployed = Topology::read(self.path, &own.to_text())
+            .is_ok_and(|file| KnownCluster::load(&file).latest.is_some_and(|seen| seen.has_series_of(revision)));
+        if is_earlier || (has_same_name && (shares_host || lists_host || was_deployed)) {
             return Ok(());
         }
         let message = format!("{} does not describe the cluster on {}", self.path.display(), self.host);

@@ -24,7 +24,7 @@ fn responses(hosts: &[&str]) -> Responses {
             MetadataCopy { first_formation: 0, formation, term: 1, index: 1, written_ms: 0, voters }
         });
         let cluster_id = formation.map(|_| word[..1].to_owned());
-        let stored = StoredData { cluster_id, directory_ids: Vec::new(), metadata: Ok(copy) };
+        let stored = StoredData { cluster_id, has_partitions: false, directory_ids: Vec::new(), metadata: Ok(copy) };
         responses.insert(id, Ok(HostData { service, stored }));
     }
     responses

@@ -224,6 +224,11 @@ impl Topology {
             .hint("enter each hidden value, or copy them from the hosts with `kq cluster pull HOST --with-secrets`"))
     }
 
+    /// Whether the file has a placeholder instead of this setting's secret.
+    pub fn is_hidden(&self, setting: &str) -> bool {
+        self.hidden.iter().any(|entry| entry.key == setting)
+    }
+
     /// A warning if a node keeps its data where the system deletes old files.
     pub fn temporary_data_warning(&self) -> Option<String> {
         let data = self.nodes.iter().flat_map(|node| &node.data_dirs).map(|dir| (dir.as_path(), "data_dirs"));

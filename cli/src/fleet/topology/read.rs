@@ -509,3 +509,13 @@ pub(super) fn check_replication(
     warnings.extend(share_state.into_iter().filter_map(|name| exceeds_brokers(name, consequence)));
     Ok(warnings)
 }
+
+#[cfg(test)]
+impl Topology {
+    /// The keys that the parser accepts in the table in which `text` has an unknown one.
+    pub fn expected_keys(text: &str) -> Vec<String> {
+        let Err(error) = toml::from_str::<File>(text) else { return Vec::new() };
+        let (_, keys) = error.message().split_once("expected").expect("a list of keys");
+        keys.split('`').skip(1).step_by(2).map(str::to_owned).collect()
+    }
+}

@@ -72,7 +72,11 @@ impl Shared {
 
     /// A string in one of the file's tables.
     pub fn get(&self, table: &str, key: &str) -> Option<&str> {
-        self.table.get(table)?.get(key)?.as_str()
+        self.value(table, key)?.as_str()
+    }
+
+    pub fn value(&self, table: &str, key: &str) -> Option<&Value> {
+        self.table.get(table)?.get(key)
     }
 
     /// Changes the text of `file` to this topology, with the `secrets` that fit. Comments and unchanged lines stay.

@@ -34,6 +34,7 @@ pub struct StoredData {
     pub cluster_id: Option<String>,
     /// The IDs of the directories (KIP-858).
     pub directory_ids: Vec<String>,
+    pub has_partitions: bool,
     /// The copy of the metadata if there is one, or the reason why it cannot be read.
     pub metadata: Result<Option<MetadataCopy>, String>,
 }
@@ -79,9 +80,10 @@ impl AgentRequest for InspectData {
         let identities: Vec<MetaProperties> = dirs.iter().filter_map(|dir| identity(dir)).collect();
         let has_lost_metadata = dirs.iter().any(|dir| dir.join(kqd::internal::LOCATION_FILE).exists())
             && !dirs.iter().any(|dir| kqd::internal::has_metadata_log(dir));
+        let has_partitions = dirs.iter().any(|dir| has_partitions(dir));
         let cluster_id = match &summary {
             Ok(Some(summary)) => Some(summary.cluster_id.to_text()),
-            Ok(None) if !has_lost_metadata && !dirs.iter().any(|dir| has_partitions(dir)) => None,
+            Ok(None) if !has_lost_metadata && !has_partitions => None,
             _ => identities.first().map(|identity| identity.cluster_id.clone()),
         };
         let metadata = summary.map(|summary| {
@@ -95,7 +97,7 @@ impl AgentRequest for InspectData {
             })
         });
         let directory_ids = identities.iter().map(|identity| identity.directory_id.to_text()).collect();
-        Ok(StoredData { cluster_id, directory_ids, metadata })
+        Ok(StoredData { cluster_id, directory_ids, has_partitions, metadata })
     }
 }
 
