@@ -127,4 +127,31 @@ fn ipv6(stage: &mut Stage) {
     stage.run("cluster restart --rolling -N [fd77::2]").exits_with(0);
     assert_eq!(stage.run("consume -C prod first --from-beginning -e").exits_with(0).stdout, "one\n");
     stage.run("doctor -C prod").exits_with(0);
+
+    // All hosts get new addresses, and the certificates and the profile follow.
+    stage.close_ssh_connections();
+    for id in 1..=3 {
+        run("ip", &["-n", &netns(id), "addr", "add", &format!("fd77::a{id}/64"), "dev", "eth0", "nodad"])
+            .expect("an address");
+    }
+    stage.edit("cluster.toml", "fd77::", "fd77::a");
+    shell(stage, &runbook("Change the hosts' addresses")).exits_with(0);
+    stage.run("profile list").exits_with(0).prints("[fd77::a1]:9092");
+    assert_eq!(stage.run("consume -C prod first --from-beginning -e").exits_with(0).stdout, "one\n");
+
+    // The operator's machine is lost, with the only copy of the secrets.
+    shell(stage, "rm -r cluster.toml prod-secrets config").exits_with(0);
+    let commands =
+        runbook("Replace a lost operator's machine").replace("kq1:", "[fd77::a1]:").replace("kq1", "fd77::a1");
+    let commands = commands.replace("ssh ", "ssh -F ssh_config ").replace("sudo ", "").replace("reissue", "reissue -y");
+    shell(stage, &commands).exits_with(0);
+    assert_eq!(stage.run("consume first --from-beginning -e").exits_with(0).stdout, "one\n");
+}
+
+/// The code blocks of a section of the runbooks, as a script that stops at its first failure.
+fn runbook(heading: &str) -> String {
+    let mut sections = include_str!("../../../docs/runbooks.md").split("\n## ");
+    let section = sections.find(|section| section.starts_with(heading)).expect("the runbook");
+    let commands: String = section.split("```").filter_map(|block| block.strip_prefix("sh\n")).collect();
+    format!("set -e\n{commands}")
 }
