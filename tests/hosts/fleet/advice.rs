@@ -143,8 +143,10 @@ fn ipv6(stage: &mut Stage) {
     shell(stage, "rm -r cluster.toml prod-secrets config").exits_with(0);
     let commands =
         runbook("Replace a lost operator's machine").replace("kq1:", "[fd77::a1]:").replace("kq1", "fd77::a1");
-    let commands = commands.replace("ssh ", "ssh -F ssh_config ").replace("sudo ", "").replace("reissue", "reissue -y");
-    shell(stage, &commands).exits_with(0);
+    let commands = commands.replace("ssh ", "ssh -F ssh_config ").replace("sudo ", "");
+    // The story `secure_new_ca` covers the rest of the rotation.
+    let (recovery, _) = commands.split_once("kq cluster rotate-ca reissue").expect("the last step");
+    shell(stage, recovery).exits_with(0);
     assert_eq!(stage.run("consume first --from-beginning -e").exits_with(0).stdout, "one\n");
 }
 
