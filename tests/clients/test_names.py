@@ -64,7 +64,7 @@ def test_a_cluster_works_through_faults_of_dns(tmp_path, stack):
             filters.enter_context(filtered(FILTERED, seat.port))
             dns.names[f"node{number}.test"] = [FILTERED, OPEN]
         dns.first.is_down = True
-        controller = json.loads(kq("cluster", "health", "-o", "json"))["controller"]
+        controller = json.loads(kq("cluster", "health", "-o", "json"))["data"]["summary"][0]["controller"]
 
     # Changing the ISR needs a new controller, which the other node has never connected to in that role.
     dns.second.is_down = True
