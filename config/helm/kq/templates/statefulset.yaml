@@ -138,7 +138,7 @@ spec:
                 - |
                   probe() { curl -sS --fail-with-body --noproxy '*' --max-time 2 "$1"; }
                   passed=/var/lib/kafka/data/.pod-revision
-                  if grep -sqxF "$POD_REVISION" "$passed"; then
+                  if [ -s "$passed" ] && read -r revision <"$passed" && [ "$revision" = "$POD_REVISION" ]; then
                     probe 'http://127.0.0.1:9644/probe/post-restart?offline=ignore'
                   else
                     probe 'http://127.0.0.1:9644/probe/post-restart' || exit 1
