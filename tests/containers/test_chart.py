@@ -64,7 +64,7 @@ def test_a_secured_cluster_survives_a_rolling_update_new_addresses_and_an_empty_
     cluster.kill(0, 1, 2)
     cluster.start(0, 1)
     probe = cluster.pod["containers"][0]["startupProbe"]["exec"]["command"]
-    assert "logs-0" in cluster.pods[0].execute("env", "POD_REVISION=kq-third", *probe, code=1)
+    assert "logs-0" in cluster.pods[0].execute("sh", "-c", 'POD_REVISION=kq-third "$@"', "sh", *probe, code=1)
     cluster.start(2)
     cluster.kq("topic", "delete", "logs", "-y")
     cluster.kill(1)
