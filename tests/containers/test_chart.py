@@ -11,7 +11,7 @@ from confluent_kafka import Producer
 from image import REPOSITORY
 from workload import QUICK, certificates, consume, metadata
 
-from engine import GATEWAY, TIMEOUT_S
+from engine import GATEWAY, TIMEOUT_S, eventually
 
 SERVERS = ",".join(f"kq-{ordinal}.kq-nodes.shop.svc.cluster.local:9092" for ordinal in range(3))
 
@@ -63,6 +63,9 @@ def test_a_secured_cluster_survives_a_rolling_update_new_addresses_and_an_empty_
     cluster.kq("topic", "create", "logs", "--replica-assignment", "2:0,2:1", "--wait")
     cluster.kill(0, 1, 2)
     cluster.start(0, 1)
+    unavailable = ["topic", "describe", "logs", "--unavailable", "-o", "tsv"]
+    eventually("the topic is offline", lambda: cluster.kq(*unavailable).count("Leader: none") == 2)
+    eventually("an unchanged pod passes", lambda: cluster.passes(0, "startupProbe"))
     probe = cluster.pod["containers"][0]["startupProbe"]["exec"]["command"]
     assert "logs-0" in cluster.pods[0].execute("sh", "-c", 'POD_REVISION=kq-third "$@"', "sh", *probe, code=1)
     cluster.start(2)
