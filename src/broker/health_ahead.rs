@@ -1,6 +1,6 @@
 //! The warnings about outages to come: too few replicas, and certificates that expire.
 //!
-//! Only the active controller reports topics, so that each is counted once.
+//! Only one node reports a topic, so that each is counted once.
 
 use super::health::HealthView;
 use crate::health::{CertificateExpiry, Problem, RENEWAL_DAYS};
@@ -44,10 +44,13 @@ impl HealthView<'_> {
     }
 
     fn internal_topic_warnings(&self) -> Vec<Problem> {
-        if !self.status.is_controller {
+        // The settings' defaults depend on the cluster's size when a broker starts, and a dedicated controller has none.
+        let image = &self.state.image;
+        let latest = image.brokers().filter(|broker| broker.is_active()).max_by_key(|broker| (broker.epoch, broker.id));
+        if latest.is_none_or(|broker| broker.id != self.state.node) {
             return Vec::new();
         }
-        let image = &self.state.image;
+
         let topics = internal_topics(&self.state.internal.registry_topic);
         let warnings = topics.into_iter().filter_map(|(name, setting)| {
             let factor = image.replication().lowest_factor(image.topic(name)?.id)?;
