@@ -17,6 +17,9 @@ pub trait Reporter: Sync {
     /// Receives the cluster that the command addresses, such as `cluster prod`, for its questions and plans.
     fn set_cluster(&self, _: &str) {}
 
+    /// Receives the flag that selects that cluster, such as `-C prod`, if another one is the default.
+    fn set_cluster_flag(&self, _: &str) {}
+
     /// Receives the failures that [`Failure::of_hosts`] summarises, for a front end with structured output.
     fn record_host_failures(&self, _: &[Failure]) {}
 

@@ -41,6 +41,10 @@ fn commands_warn_if_the_directory_and_the_profile_differ() {
     assert_eq!(run(home, "cluster show"), "");
     let plan = format!("Plan for the cluster at {address}\n");
     assert_eq!(run(home, &format!("topic create aimed --dry-run -b {address}")), plan);
+
+    // A pasted hint must not act on staging.
+    let output = kq(home).args(["topic", "describe", "absent", "-C", "prod"]).output().expect("run kq");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("`kq -C prod topic "), "{output:?}");
 }
 
 #[test]

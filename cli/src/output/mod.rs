@@ -4,6 +4,7 @@
 //! JSON is wrapped in the envelope `{"kq":1,"command":"topic.list","data":…}`, with an `"error"` field if the command
 //! failed, so stdout is always valid JSON. If stdout is closed, the command exits quietly.
 
+mod advice;
 mod column;
 pub mod dump;
 mod fit;
@@ -92,6 +93,8 @@ pub struct Ui {
     host_failures: Mutex<Vec<Value>>,
     /// The cluster that the command addresses, such as `cluster prod`.
     cluster: OnceLock<String>,
+    /// The flag that selects that cluster, if another one is the default.
+    cluster_flag: OnceLock<String>,
 }
 
 /// Code of the pseudo-failure for a closed stdout, as in `kq … | head`.
@@ -114,14 +117,24 @@ fn written(result: io::Result<()>) -> Result<(), Failure> {
 /// Prints a line to stderr and ignores errors. In `kq … 2>&1 | tee log`, Ctrl-C ends the reader, but kq must still
 /// finish its step.
 fn print_message(line: &str) {
-    let _ = writeln!(io::stderr(), "{line}");
+    progress::suspend(|| {
+        let _ = writeln!(io::stderr(), "{line}");
+    });
 }
 
 impl Ui {
     /// Creates the UI for `command`, the dotted name used in the JSON envelope.
     pub fn new(command: &'static str, settings: Settings) -> Self {
         let out = BufWriter::with_capacity(64 << 10, io::stdout());
-        Ui { command, settings, out, documents: None, host_failures: Mutex::default(), cluster: OnceLock::new() }
+        Ui {
+            command,
+            settings,
+            out,
+            documents: None,
+            host_failures: Mutex::default(),
+            cluster: OnceLock::new(),
+            cluster_flag: OnceLock::new(),
+        }
     }
 
     pub fn format(&self) -> Format {
@@ -241,7 +254,7 @@ impl Ui {
     /// Prints a notice to stderr.
     pub fn note(&self, text: impl AsRef<str>) {
         if self.settings.verbosity >= Verbosity::Normal {
-            print_message(&printable(text.as_ref()));
+            print_message(&printable(&self.advice(text.as_ref())));
         }
     }
 
@@ -258,18 +271,22 @@ impl Ui {
     /// Prints a warning to stderr.
     pub fn warn(&self, text: impl AsRef<str>) {
         if self.settings.verbosity >= Verbosity::Normal {
-            print_message(&format!("{} {}", self.painted("33", "warning:"), printable(text.as_ref())));
+            print_message(&format!("{} {}", self.painted("33", "warning:"), printable(&self.advice(text.as_ref()))));
         }
     }
 
     /// Prints an error to stderr without ending the command.
     pub fn error(&self, failure: &Failure) {
-        print_message(&format!("{} {}", self.painted("1;31", "error:"), printable(&failure.message_with_host())));
+        print_message(&format!(
+            "{} {}",
+            self.painted("1;31", "error:"),
+            printable(&self.advice(&failure.message_with_host()))
+        ));
         for cause in &failure.causes {
-            print_message(&format!("  cause: {}", text::indented(cause)));
+            print_message(&format!("  cause: {}", text::indented(&self.advice(cause))));
         }
         if let Some(hint) = &failure.hint {
-            print_message(&format!("  {}  {}", self.painted("36", "hint:"), printable(hint)));
+            print_message(&format!("  {}  {}", self.painted("36", "hint:"), printable(&self.advice(hint))));
         }
     }
 
@@ -294,6 +311,11 @@ impl Ui {
             Some(cluster) if !text.to_lowercase().contains(&cluster.to_lowercase()) => format!("[{cluster}] {text}"),
             _ => text.to_owned(),
         }
+    }
+
+    /// Makes the commands that a message advises act on this command's cluster.
+    pub fn advice(&self, text: &str) -> String {
+        self.cluster_flag.get().map_or_else(|| text.to_owned(), |flag| advice::with_flag(text, flag))
     }
 
     /// Prints the heading of a plan that has no title of its own.
@@ -418,6 +440,10 @@ impl Reporter for Ui {
 
     fn set_cluster(&self, cluster: &str) {
         self.cluster.get_or_init(|| cluster.to_owned());
+    }
+
+    fn set_cluster_flag(&self, flag: &str) {
+        self.cluster_flag.get_or_init(|| flag.to_owned());
     }
 
     /// Keeps per-host failures for the JSON envelope, whose error may only be their summary.

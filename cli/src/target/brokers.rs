@@ -7,6 +7,7 @@ use crate::client::{SettingSources, Settings, host_port};
 use crate::failure::Failure;
 use crate::fleet::topology::Topology;
 use crate::report::Reporter;
+use crate::shell::quoted;
 use std::time::Duration;
 
 const BOOTSTRAP_SETTING: &str = "bootstrap.servers";
@@ -62,6 +63,7 @@ pub fn topology_settings(
     }
     let settings = resolve(reporter, &sources, timeout)?;
     reporter.set_cluster(&format!("cluster {} at {}", topology.name, first_address(&settings)));
+    report_flag(reporter, &settings);
     Ok(settings)
 }
 
@@ -85,7 +87,7 @@ pub fn other_nearby_cluster(sources: &SettingSources, settings: &Settings) -> Op
 
 /// The address that the environment or the current profile selects, if it is not of `topology`'s cluster.
 pub(super) fn other_default_address(topology: &Topology) -> Option<String> {
-    let settings = Settings::resolve(&SettingSources::default(), None, &Profiles::load().ok()?).ok()?;
+    let settings = default_settings()?;
     let origin = settings.all.get(BOOTSTRAP_SETTING).filter(|_| !is_same_cluster(topology, &settings))?;
     Some(format!("{} ({})", first_address(&settings), origin.from))
 }
@@ -96,6 +98,22 @@ pub(super) fn is_same_cluster(topology: &Topology, settings: &Settings) -> bool 
         || source_profile(settings, BOOTSTRAP_SETTING).is_some_and(|name| name == topology.profile_name())
 }
 
+/// The settings of a command without flags, if the environment or the current profile has an address.
+fn default_settings() -> Option<Settings> {
+    let settings = Settings::resolve(&SettingSources::default(), None, &Profiles::load().ok()?).ok()?;
+    settings.all.contains_key(BOOTSTRAP_SETTING).then_some(settings)
+}
+
+fn report_flag(reporter: &dyn Reporter, settings: &Settings) {
+    if default_settings().is_none_or(|default| default.seeds.iter().any(|seed| settings.seeds.contains(seed))) {
+        return;
+    }
+    reporter.set_cluster_flag(&match source_profile(settings, BOOTSTRAP_SETTING) {
+        Some(name) => format!("-C {}", quoted(name)),
+        None => format!("-b {}", quoted(&first_address(settings))),
+    });
+}
+
 fn resolve(reporter: &dyn Reporter, sources: &SettingSources, timeout: Option<Duration>) -> Result<Settings, Failure> {
     let settings = Settings::resolve(sources, timeout, &Profiles::load()?)?;
     settings.warnings.iter().for_each(|warning| reporter.warn(warning));
@@ -104,6 +122,7 @@ fn resolve(reporter: &dyn Reporter, sources: &SettingSources, timeout: Option<Du
 
 fn report_cluster(reporter: &dyn Reporter, sources: &SettingSources, settings: &Settings) {
     reporter.set_cluster(&cluster_label(settings));
+    report_flag(reporter, settings);
     let Some(nearby) = other_nearby_cluster(sources, settings) else { return };
 
     let source = source_profile(settings, BOOTSTRAP_SETTING).map(|name| format!(" (profile {name})"));

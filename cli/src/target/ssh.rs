@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::topology::{HostArgs, Target, Topology};
 use crate::report::Reporter;
+use crate::shell::quoted;
 use std::path::Path;
 
 /// Like [`topology_file`]. Also validates the ssh settings, so that a mistake is reported once and before any
@@ -78,14 +79,11 @@ fn load(reporter: &dyn Reporter, flag: Option<&Path>, cluster: Option<&str>) -> 
     };
     reporter.set_cluster(&label);
 
-    if flag.is_none()
-        && cluster.is_none()
-        && let Some(other) = other_default_address(&topology)
-    {
+    let Some(other) = other_default_address(&topology) else { return Ok(topology) };
+    reporter.set_cluster_flag(&format!("-C {}", quoted(&topology.profile_name())));
+    if flag.is_none() && cluster.is_none() {
         let path = topology.path.display();
-        reporter.warn(&format!(
-            "using {label} from {path}, but commands such as `kq topic` connect to {other} unless you add -C"
-        ));
+        reporter.warn(&format!("using {label} from {path}, but commands such as `kq topic` connect to {other}"));
     }
     Ok(topology)
 }

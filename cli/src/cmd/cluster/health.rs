@@ -145,7 +145,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 }
 
 fn show(ui: &mut Ui, health: &[Health]) -> Result<(), Failure> {
-    let reasons: Vec<Reason> = health.iter().flat_map(Health::reasons).map(Reason).collect();
+    let reasons: Vec<Reason> =
+        health.iter().flat_map(Health::reasons).map(|reason| Reason(ui.advice(&reason))).collect();
     let is_table = ui.is_for_people();
     let summary: Vec<Summary> = health.iter().map(|health| Summary { health: health.clone(), is_table }).collect();
     if is_table && reasons.is_empty() {
