@@ -80,11 +80,14 @@ fn same_name(stage: &mut Stage) {
         stage.run(&format!("topic create -C {profile} on-kq{id} --wait")).exits_with(0);
     }
 
-    // The profile follows an edit only once that is applied.
+    // The profile follows an edit only once a broker runs with it, whatever else the file has by then.
     stage.edit("2.toml", "[[nodes]]", "[global]\nschema_registry_port = 8081\n[[nodes]]");
+    stage.run("cluster apply -C prod-2 --no-restart").exits_with(0);
     stage.run("cluster start -C prod-2").exits_with(0).prints("Plan: [cluster prod (profile prod-2)] start");
     assert!(!stage.read("config/profiles.toml").contains("schema.registry.url"));
-    stage.run("cluster apply -C prod-2 --skip-probe").exits_with(0);
+    stage.edit("2.toml", "8081", "8082");
+    stage.run("cluster restart -C prod-2").exits_with(0);
+    stage.edit("2.toml", "8082", "8081");
     assert!(stage.read("config/profiles.toml").contains(&format!("http://{}:8081", address(2))));
 
     stage.run("cluster pull kq2 --topology 1.toml").exits_with(3).prints("does not describe the cluster on kq2");

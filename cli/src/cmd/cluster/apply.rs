@@ -75,6 +75,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     args.fleet.execute(ui, ctx, &plan)?;
     if !args.fleet.dry_run {
+        if topology.security.is_some() && !args.no_restart {
+            topology.require_profile()?;
+        }
         args.fleet.report_observers(ui, &topology);
     }
     Ok(())

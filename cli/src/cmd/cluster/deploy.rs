@@ -62,6 +62,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return Ok(());
     }
     if args.start {
+        topology.require_profile()?;
         start::print_next_steps(ui, &args.fleet, &topology, is_first);
         return Ok(());
     }

@@ -63,6 +63,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.fleet.dry_run {
         return Ok(());
     }
+    topology.require_profile()?;
     if down.is_empty() {
         print_next_steps(ui, &args.fleet, &topology, is_first);
         return Ok(());

@@ -13,6 +13,7 @@ pub use publish::Publisher;
 
 use super::plan::operator;
 use super::release::keys::hex;
+use super::topology::Topology;
 use super::topology::shared::Shared;
 use crate::failure::Failure;
 use crate::time::{format_time, now_ms};
@@ -83,6 +84,15 @@ impl Revision {
     /// Whether the text of a topology file differs from this revision.
     pub fn differs_from(&self, file: &str) -> bool {
         self.share(file).is_ok_and(|shared| shared.to_text() != self.text)
+    }
+
+    /// This revision with the path and the secrets of `file`.
+    ///
+    /// # Errors
+    /// This release cannot read the revision.
+    pub fn in_place_of(&self, file: &Topology) -> Result<Topology, Failure> {
+        let text = file.text.expose();
+        Topology::read(&file.path, &self.topology()?.merge_into(text, &self.share(text)?.secrets)?)
     }
 
     /// Whether both are revisions of one cluster.

@@ -4,7 +4,7 @@ use super::check::outdated;
 use super::{Edits, Revision};
 use crate::client::znodes::Owner;
 use crate::failure::Failure;
-use crate::fleet::agent::service::{Config, ReadRevision, WriteRevision};
+use crate::fleet::agent::service::{CONFIG_CHANGED, Config, ReadRevision, WriteRevision};
 use crate::fleet::agent::zookeeper::ReadOwner;
 use crate::fleet::config_change::diff;
 use crate::fleet::known_cluster::KnownCluster;
@@ -35,6 +35,10 @@ impl Publisher {
         for (host, revision) in stored.into_iter().flatten().flatten().filter(|_| !dry_run) {
             if latest.as_ref().is_none_or(|seen| seen.series == revision.series && seen.rank() < revision.rank()) {
                 if revision.share(topology.text.expose())?.to_text() != revision.text {
+                    if latest.is_none() {
+                        let message = format!("{host} responded too late to compare the topology; nothing was changed");
+                        return Err(Failure::refusal("OUTDATED_TOPOLOGY", message).hint("run the command again"));
+                    }
                     return Err(outdated(
                         topology,
                         &revision,
@@ -93,7 +97,7 @@ impl Publisher {
             latest.cluster_id = Some(id);
         }
         self.write(reporter, hosts)?;
-        if starts_kqd {
+        if starts_kqd && runs_deployed_config(hosts) {
             self.topology.refresh_profile(reporter);
         }
         Ok(())
@@ -137,4 +141,10 @@ impl Publisher {
         }
         Ok(())
     }
+}
+
+/// Whether any host runs its deployed configuration. After `apply --no-restart`, clients still need the old addresses.
+fn runs_deployed_config(hosts: &Hosts<'_>) -> bool {
+    let running = hosts.each(|host| Ok(host.state()?.running));
+    running.into_iter().flatten().flatten().any(|kqd| kqd.outdated.as_deref() != Some(CONFIG_CHANGED))
 }

@@ -34,6 +34,19 @@ impl Topology {
     /// # Errors
     /// If the profiles file cannot be read or written.
     pub fn save_profile(&self) -> Result<(), Failure> {
+        self.save_connection(&self.connection()?)
+    }
+
+    /// Creates the profile if it is missing.
+    ///
+    /// # Errors
+    /// If the profiles file cannot be read or written.
+    pub fn require_profile(&self) -> Result<(), Failure> {
+        let profiles = Profiles::load()?;
+        if profiles.profiles.contains_key(&self.name_among(&profiles)) { Ok(()) } else { self.save_profile() }
+    }
+
+    fn save_connection(&self, connection: &Connection) -> Result<(), Failure> {
         let mut profiles = Profiles::load()?;
         let name = self.name_among(&profiles);
         let profile = profiles.profiles.entry(name.clone()).or_default();
@@ -41,7 +54,7 @@ impl Topology {
         let known = KnownCluster::load(self);
         // `kq profile create` may have replaced the profile that the record describes.
         let saved = known.profile_values.filter(|_| before.topology.is_some());
-        let values = self.connection()?.merge_into(profile, saved);
+        let values = connection.merge_into(profile, saved);
         if *profile != before {
             profiles.save()?;
         }
@@ -53,13 +66,14 @@ impl Topology {
 
     /// Saves the profile after a run that has started kqd. The run has succeeded, so a failure is only a warning.
     pub fn refresh_profile(&self, reporter: &dyn Reporter) {
-        let latest = KnownCluster::load(self).latest;
-        let has_undeployed_edits = latest.is_some_and(|latest| latest.differs_from(self.text.expose()));
-        // The brokers do not use the file's addresses yet.
-        if has_undeployed_edits && Profiles::load().is_ok_and(|all| all.profiles.contains_key(&self.name_among(&all))) {
-            return;
-        }
-        if let Err(failure) = self.save_profile() {
+        // The file may have edits that the brokers lack.
+        let connection = match KnownCluster::load(self).latest {
+            Some(latest) if latest.differs_from(self.text.expose()) => {
+                latest.in_place_of(self).and_then(|deployed| deployed.connection())
+            }
+            _ => self.connection(),
+        };
+        if let Err(failure) = connection.and_then(|connection| self.save_connection(&connection)) {
             let why = failure.message;
             reporter.warn(&format!("the profile is not updated: {why}; correct that, and run `kq cluster start`"));
         }
