@@ -55,7 +55,9 @@ pub struct Health {
 impl Health {
     /// Returns the reasons why the cluster is unhealthy, if any: first the causes, then their effects on partitions.
     pub fn reasons(&self) -> Vec<String> {
-        let mut reasons = Vec::new();
+        let (unreachable, faults): (Vec<&Problem>, Vec<&Problem>) =
+            self.faults().partition(|problem| problem.kind == NO_RESPONSE);
+        let mut reasons: Vec<String> = unreachable.into_iter().map(Problem::to_string).collect();
         if self.awaits_zookeeper {
             reasons.push(quorum::NO_ZOOKEEPER_CONTROLLER.to_string());
         } else if self.controller.is_none() {
@@ -65,7 +67,7 @@ impl Health {
         reasons.extend(self.unregistered.iter().map(|id| format!("broker {id} has not registered yet")));
         let voters = self.down_voters.iter().filter(|id| !self.fenced.contains(id) && !self.unregistered.contains(id));
         reasons.extend(voters.map(|id| format!("quorum voter {id} is down")));
-        reasons.extend(self.faults().map(Problem::to_string));
+        reasons.extend(faults.into_iter().map(Problem::to_string));
 
         for (count, what) in [
             (self.leaderless, "without a leader"),

@@ -72,9 +72,13 @@ impl Link {
             session.start()
         });
         let login = login.transpose()?;
-        let connecting = stall::blocked(format!("no connection to {address} yet (hint: {})", no_route_hint(port)));
+        let resolving = stall::blocked(format!("no address for {host} yet (hint: check the name servers)"));
         let mut race = Race::start(host, port);
         let lookup_time = race.await_lookup();
+        drop(resolving);
+
+        let connecting = stall::blocked(format!("no connection to {address} yet (hint: {})", no_route_hint(port)));
+
         let deadline = deadline + lookup_time;
         let socket =
             race.wait(settings.connect_timeout, Some(deadline)).map_err(|error| connect_failure(host, port, error))?;

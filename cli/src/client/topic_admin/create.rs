@@ -1,7 +1,7 @@
 //! Creates topics.
 
 use super::controller::{TopicResult, change_topics, first_error, outcomes};
-use super::replication::{MIN_ISR, spare_replica_warning};
+use super::replication::{MIN_ISR, registered_brokers, spare_replica_warning};
 use super::select::sort_as_named;
 use crate::client::{Kafka, Outcomes, To};
 use crate::failure::Failure;
@@ -100,7 +100,7 @@ fn create_topics(
         let request = CreateTopicsRequest { topics: topics.collect(), timeout_ms: kafka.timeout_ms(), validate_only };
         let answer = kafka.call::<CreateTopics>(To::Controller, &request)?;
         let response = answer.read()?;
-        let brokers = kafka.cluster.brokers.len();
+        let mut brokers = None;
         let results = response.topics.iter().map(|topic| {
             let setting = topic.configs.iter().flatten().find(|config| config.name == MIN_ISR);
             let min_isr = setting.and_then(|config| config.value.as_deref()?.parse::<usize>().ok()).unwrap_or(1);
@@ -109,7 +109,9 @@ fn create_topics(
                 id: topic.topic_id,
                 partitions: topic.num_partitions,
                 replication_factor: topic.replication_factor,
-                warning: spare_replica_warning(&topic.name, factor, min_isr, brokers),
+                warning: spare_replica_warning(&topic.name, factor, min_isr, || {
+                    *brokers.get_or_insert_with(|| registered_brokers(kafka))
+                }),
             };
             TopicResult::new(&topic.name, topic.error_code, topic.error_message.as_deref(), created)
         });

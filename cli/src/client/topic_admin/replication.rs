@@ -17,14 +17,24 @@ pub const MIN_ISR: &str = "min.insync.replicas";
 const REGISTRY_MIN_ISR: usize = 2;
 
 /// Returns the warning for a topic that cannot spare one replica.
-pub fn spare_replica_warning(topic: &str, factor: usize, min_isr: usize, brokers: usize) -> Option<String> {
+pub fn spare_replica_warning(
+    topic: &str,
+    factor: usize,
+    min_isr: usize,
+    brokers: impl FnOnce() -> usize,
+) -> Option<String> {
     cannot_spare_replica(factor, min_isr).then(|| {
         format!(
             "topic {topic} cannot spare one replica: with {factor} replicas and {MIN_ISR}={min_isr}, writes with \
              acks=all fail while one broker is down, and rolling restarts are blocked; {}",
-            spare_replica_hint(topic, factor, min_isr, brokers)
+            spare_replica_hint(topic, factor, min_isr, brokers())
         )
     })
+}
+
+/// The number of brokers, including those that are down if the user may list them.
+pub fn registered_brokers(kafka: &mut Kafka) -> usize {
+    crate::client::brokers::rows(kafka).map_or(kafka.cluster.brokers.len(), |rows| rows.len())
 }
 
 /// Returns a topic's effective `min.insync.replicas`.
@@ -93,7 +103,7 @@ impl BrokerDefaults {
             return Err(Failure::new(ErrorCode::NotEnoughReplicas.name(), message)
                 .hint(format!("first run `kq topic alter {topic} --set {MIN_ISR}={fewest}`")));
         }
-        Ok(spare_replica_warning(topic, factor, min_isr, kafka.cluster.brokers.len()))
+        Ok(spare_replica_warning(topic, factor, min_isr, || registered_brokers(kafka)))
     }
 
     /// Raises the `min.insync.replicas` that internal topics got at their creation to the value that they would get

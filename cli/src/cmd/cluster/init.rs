@@ -104,7 +104,10 @@ const RACKS: [&str; 3] = ["a", "b", "c"];
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if args.secure_existing {
         create_secrets(ui, &begin_migration(&args.file)?)?;
-        ui.note(format!("{} has a [security] section; next: kq cluster apply", args.file.display()));
+        ui.note(format!(
+            "{} has a [security] section; next: kq cluster apply, unless it is secured already",
+            args.file.display()
+        ));
         return Ok(());
     }
     let count = match args.template {
@@ -171,16 +174,19 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
 }
 
 fn cluster_name<'a>(ui: &Ui, args: &'a Args) -> Result<&'a str, Failure> {
-    let all_hosts = [args.hosts.as_slice(), args.words.as_slice()].concat().join(",");
+    let words = args.hosts.iter().chain(&args.words).flat_map(|word| word.split(','));
+    let all_hosts = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(",");
     match args.words.as_slice() {
         [] => Ok(&args.name),
-        [name] => {
+        [name] if !args.hosts.iter().any(String::is_empty) => {
             if let [host] = args.hosts.as_slice() {
                 ui.warn(format!(
                     "{name} is the cluster's name, and {host} is its only host (hint: for two hosts, remove {} and pass \
                      --hosts {all_hosts})",
                     args.file.display()
                 ));
+            } else if !args.hosts.is_empty() {
+                ui.note(format!("{name} is the cluster's name, and not one of its hosts"));
             }
             Ok(name)
         }

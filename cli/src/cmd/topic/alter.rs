@@ -7,7 +7,9 @@ use crate::client::rebalance::THROTTLE_DEFAULT;
 use crate::client::rebalance::resize::{Factors, Resize};
 use crate::client::share::ordering_warnings;
 use crate::client::topic_admin::alter::alter;
-use crate::client::topic_admin::replication::{BrokerDefaults, MIN_ISR, min_isr, spare_replica_warning};
+use crate::client::topic_admin::replication::{
+    BrokerDefaults, MIN_ISR, min_isr, registered_brokers, spare_replica_warning,
+};
 use crate::cmd::Ctx;
 use crate::cmd::reassigning::follow;
 use crate::failure::Failure;
@@ -152,7 +154,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 fn min_isr_warning(kafka: &mut Kafka, name: &str) -> Option<String> {
     let min_isr = min_isr(kafka, name).ok()?;
     let factor = kafka.topic(name).ok()?.partitions.iter().map(|partition| partition.replicas.len()).min()?;
-    spare_replica_warning(name, factor, min_isr, kafka.cluster.brokers.len())
+    spare_replica_warning(name, factor, min_isr, || registered_brokers(kafka))
 }
 
 fn set_replication_factor(ui: &mut Ui, kafka: &mut Kafka, args: &Args, factor: usize) -> Result<(), Failure> {
@@ -193,7 +195,10 @@ fn describe(ui: &Ui, resize: &Resize, rate: u64) {
     let size = format_size(resize.plan.bytes());
     ui.note(format!("replicas to copy: {copies} ({size}); replicas to delete: {}", resize.removals()));
     if copies > 0 && rate > 0 {
-        ui.note(format!("copying is limited to {}/s for each broker; --throttle changes that", format_size(rate)));
+        ui.note(format!(
+            "--throttle limits copying to {}/s for each broker, unless another reassignment has set a rate",
+            format_size(rate)
+        ));
     }
     for warning in &resize.plan.warnings {
         ui.warn(warning);
