@@ -169,12 +169,16 @@ def test_offsets_log_dirs_and_deleting_records(both, same, topic, tmp_path):
 
 
 def test_api_versions_served_are_apaches(both, jvm):
-    """The same keys in the same versions: a client that works there works here."""
+    """The same keys up to the same versions: a client that works there works here."""
     def rows(b):
         out = jvm.run(TOOLS + "BrokerApiVersionsCommand", "--bootstrap-server", b.bootstrap).ok()
         return dict(re.findall(r"\t(\w+\(\d+\)): (\d+(?: to \d+)?)", out))
     ours, theirs = rows(both[0]), rows(both[1])
-    assert len(ours) >= 70 and ours == theirs
+    assert len(ours) >= 70 and ours.keys() == theirs.keys()
+    # kqd also serves older versions (KIP-896), which tests/golden checks.
+    for api in ours:
+        own, other = ([int(version) for version in side[api].split(" to ")] for side in (ours, theirs))
+        assert own[0] <= other[0] and own[-1] == other[-1], api
 
 
 def test_cluster_id(both, jvm):
