@@ -5,6 +5,22 @@ using namespace System.Management.Automation.Language
 Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
     param($wordToComplete, $commandAst, $cursorPosition)
 
+    # Offers topics, groups and profiles.
+    if (Get-Command kq -CommandType Application -ErrorAction Ignore) {
+        $length = $cursorPosition - $commandAst.Extent.StartOffset
+        $names = kq --complete $commandAst.Extent.Text.PadRight($length).Substring(0, $length) 2>$null
+        if ($LASTEXITCODE -eq 0) {
+            foreach ($name in $names) {
+                $text = $name
+                if ($name -notmatch '^[a-z_][a-z0-9._-]*$') {
+                    $text = "'" + [CodeGeneration]::EscapeSingleQuotedStringContent($name) + "'"
+                }
+                [CompletionResult]::new($text, $name, [CompletionResultType]::ParameterValue, $name)
+            }
+            return
+        }
+    }
+
     $commandElements = $commandAst.CommandElements
     $command = @(
         'kq'
@@ -77,7 +93,7 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('create', 'create', [CompletionResultType]::ParameterValue, 'Create topics')
             [CompletionResult]::new('list', 'list', [CompletionResultType]::ParameterValue, 'List topics')
             [CompletionResult]::new('describe', 'describe', [CompletionResultType]::ParameterValue, 'Show the partitions, settings and durability guarantee of topics')
-            [CompletionResult]::new('alter', 'alter', [CompletionResultType]::ParameterValue, 'Change the settings or partition count of topics')
+            [CompletionResult]::new('alter', 'alter', [CompletionResultType]::ParameterValue, 'Change the settings, partition count or replication factor of topics')
             [CompletionResult]::new('delete', 'delete', [CompletionResultType]::ParameterValue, 'Delete topics and all their records')
             [CompletionResult]::new('trim', 'trim', [CompletionResultType]::ParameterValue, 'Delete a topic''s oldest records')
             [CompletionResult]::new('erase', 'erase', [CompletionResultType]::ParameterValue, 'Permanently erase every copy of the records that were deleted from a topic')
@@ -172,6 +188,9 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('--subtract', '--subtract', [CompletionResultType]::ParameterName, 'Remove values from a list setting')
             [CompletionResult]::new('--partitions', '--partitions', [CompletionResultType]::ParameterName, 'Increase the partition count to this total')
             [CompletionResult]::new('--add-partitions', '--add-partitions', [CompletionResultType]::ParameterName, 'Add this many partitions')
+            [CompletionResult]::new('-r', '-r', [CompletionResultType]::ParameterName, 'Add or remove replicas until each partition has this many, and wait for that, up to --timeout if given. After an interruption, run the same command again')
+            [CompletionResult]::new('--replication-factor', '--replication-factor', [CompletionResultType]::ParameterName, 'Add or remove replicas until each partition has this many, and wait for that, up to --timeout if given. After an interruption, run the same command again')
+            [CompletionResult]::new('--throttle', '--throttle', [CompletionResultType]::ParameterName, 'Limit the copying of new replicas to this many bytes per second for each broker; 0 for no limit. It must exceed the rate at which the topics are written')
             [CompletionResult]::new('-b', '-b', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
             [CompletionResult]::new('--bootstrap-server', '--bootstrap-server', [CompletionResultType]::ParameterName, 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]')
             [CompletionResult]::new('-C', '-C ', [CompletionResultType]::ParameterName, 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]')
@@ -182,6 +201,8 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('-o', '-o', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
             [CompletionResult]::new('--output', '--output', [CompletionResultType]::ParameterName, 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)')
             [CompletionResult]::new('--color', '--color', [CompletionResultType]::ParameterName, 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never')
+            [CompletionResult]::new('-y', '-y', [CompletionResultType]::ParameterName, 'Do not ask for confirmation')
+            [CompletionResult]::new('--yes', '--yes', [CompletionResultType]::ParameterName, 'Do not ask for confirmation')
             [CompletionResult]::new('--dry-run', '--dry-run', [CompletionResultType]::ParameterName, 'Validate the change on the broker without applying it')
             [CompletionResult]::new('-v', '-v', [CompletionResultType]::ParameterName, 'Print progress details; repeat (-vv) to print every request')
             [CompletionResult]::new('-q', '-q', [CompletionResultType]::ParameterName, 'Print only errors')
@@ -1256,6 +1277,8 @@ Register-ArgumentCompleter -Native -CommandName 'kq' -ScriptBlock {
             [CompletionResult]::new('--color', '--color', [CompletionResultType]::ParameterName, 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never')
             [CompletionResult]::new('--rolling', '--rolling', [CompletionResultType]::ParameterName, 'Restart one host at a time, with a safety check before and after each')
             [CompletionResult]::new('--force', '--force', [CompletionResultType]::ParameterName, 'Kill processes that do not stop within --wait')
+            [CompletionResult]::new('-y', '-y', [CompletionResultType]::ParameterName, 'Do not ask for confirmation')
+            [CompletionResult]::new('--yes', '--yes', [CompletionResultType]::ParameterName, 'Do not ask for confirmation')
             [CompletionResult]::new('--dry-run', '--dry-run', [CompletionResultType]::ParameterName, 'Show the plan and its pending steps without changing anything')
             [CompletionResult]::new('--force-topology', '--force-topology', [CompletionResultType]::ParameterName, 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision''s changes')
             [CompletionResult]::new('-v', '-v', [CompletionResultType]::ParameterName, 'Print progress details; repeat (-vv) to print every request')

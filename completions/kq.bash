@@ -1,4 +1,16 @@
+# Offers topics, groups and profiles. kq quotes them, and they never pass through compgen, which would expand them.
+_kq_names() {
+    local names name
+    names=$(command kq --complete "${COMP_LINE:0:COMP_POINT}" "$2" 2>/dev/null </dev/null) || return 1
+    compopt +o default +o bashdefault 2>/dev/null
+    COMPREPLY=()
+    while IFS= read -r name; do
+        [[ -z $name ]] || COMPREPLY+=("$name")
+    done <<<"$names"
+}
+
 _kq() {
+    _kq_names "$@" && return
     local i cur prev opts cmd
     COMPREPLY=()
     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
@@ -3323,7 +3335,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__restart)
-            opts="-N -R -x -c -C -o -v -q -h --rolling --force --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --rolling --force --yes --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -9367,7 +9379,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__topic__subcmd__alter)
-            opts="-b -C -X -o -v -q -h --set --unset --append --subtract --partitions --add-partitions --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-r -y -b -C -X -o -v -q -h --set --unset --append --subtract --partitions --add-partitions --replication-factor --throttle --yes --dry-run --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -9394,6 +9406,18 @@ _kq() {
                     return 0
                     ;;
                 --add-partitions)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --replication-factor)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -r)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --throttle)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -74,7 +74,7 @@ complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcomm
 complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "create" -d 'Create topics'
 complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "list" -d 'List topics'
 complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "describe" -d 'Show the partitions, settings and durability guarantee of topics'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "alter" -d 'Change the settings or partition count of topics'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "alter" -d 'Change the settings, partition count or replication factor of topics'
 complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "delete" -d 'Delete topics and all their records'
 complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "trim" -d 'Delete a topic\'s oldest records'
 complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "erase" -d 'Permanently erase every copy of the records that were deleted from a topic'
@@ -162,6 +162,8 @@ complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -l subtract -d 'Remove values from a list setting' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -l partitions -d 'Increase the partition count to this total' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -l add-partitions -d 'Add this many partitions' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -s r -l replication-factor -d 'Add or remove replicas until each partition has this many, and wait for that, up to --timeout if given. After an interruption, run the same command again' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -l throttle -d 'Limit the copying of new replicas to this many bytes per second for each broker; 0 for no limit. It must exceed the rate at which the topics are written' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -176,6 +178,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -l dry-run -d 'Validate the change on the broker without applying it'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from alter" -s q -l quiet -d 'Print only errors'
@@ -1147,6 +1150,7 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l rolling -d 'Restart one host at a time, with a safety check before and after each'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l force -d 'Kill processes that do not stop within --wait'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -3520,3 +3524,12 @@ complete -c kq -n "__fish_kq_using_subcommand version" -l json -d 'Print JSON (t
 complete -c kq -n "__fish_kq_using_subcommand version" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand version" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand version" -s h -l help -d 'Print help'
+
+# Offers topics, groups and profiles. fish quotes them.
+function __fish_kq_find_names
+    set -g __fish_kq_names (command kq --complete (commandline -cp | string collect) 2>/dev/null </dev/null)
+end
+
+complete -c kq -n __fish_kq_find_names -f -a '$__fish_kq_names'
+complete -c kq -n __fish_kq_find_names -x -a '(string replace -r -- "^--[^=]*=" "" $__fish_kq_names)' \
+    -s C -s g -s t -l cluster -l group -l queue -l replace -l schemas-topic -l to -l topic
