@@ -6,11 +6,10 @@ import time
 
 import confluent_kafka
 import pytest
-from kafka import KafkaConsumer, KafkaProducer, TopicPartition
-from kafka.record.legacy_records import LegacyRecordBatchBuilder
-
 import raw
 from conftest import KIND
+from kafka import KafkaConsumer, KafkaProducer, TopicPartition
+from kafka.record.legacy_records import LegacyRecordBatchBuilder
 
 pytestmark = pytest.mark.skipif(KIND != "kqd", reason="Kafka 4 has removed Produce 0 to 2")
 
