@@ -273,10 +273,9 @@ fn partitions_move_and_a_broker_leaves() {
     let before = scratch(home).join("before.json").display().to_string();
     let (code, plan, stderr) =
         run_unchecked(home, &format!("topic move orders --brokers 1,2,3 --export {before} -o tsv"));
-    assert_eq!(
-        (code, stderr.as_str()),
-        (Some(0), "dry run: nothing was changed; add -y (or --execute) to run the plan\n")
-    );
+    let (heading, rest) = stderr.split_once('\n').unwrap();
+    assert!(heading.starts_with("Plan for cluster playground at 127.0.0.1:"), "{stderr}");
+    assert_eq!((code, rest), (Some(0), "dry run: nothing was changed; add -y (or --execute) to run the plan\n"));
     assert!(plan.contains("\tplanned\n") && !plan.contains("moved"), "{plan}");
     assert_eq!(replicas(home, "orders"), [(1, 3), (2, 3), (3, 3), (4, 3)]);
     let moved = run(home, "topic move orders --brokers 1,2,3 -y --wait --timeout 60s -o tsv");
@@ -334,7 +333,9 @@ fn the_cluster_recovers_after_all_brokers_are_killed() {
     let health: serde_json::Value = serde_json::from_str(&health).unwrap();
     assert_eq!(code, Some(10), "{stderr}");
     assert!(health["data"]["summary"][0]["controller"].is_null(), "{health}");
-    assert_eq!(health["data"]["reasons"][0]["reason"], "the metadata quorum has no leader", "{health}");
+    let mut reasons = health["data"]["reasons"].as_array().unwrap().iter().map(|row| row["reason"].as_str().unwrap());
+    let first_effect = reasons.find(|reason| !reason.contains("cannot be reached"));
+    assert_eq!(first_effect, Some("the metadata quorum has no leader"), "{health}");
     let (code, _, stderr) = run_unchecked(home, "quorum status");
     assert_eq!(code, Some(1));
     assert!(stderr.contains("error: the metadata quorum has no leader"), "{stderr}");

@@ -235,6 +235,7 @@ fn init_reports_a_cluster_that_cannot_lose_a_host() {
             ! wrote cluster.toml with hosts a; next: kq dist, then kq cluster start
             exit 0
             $ kq cluster init test --hosts a,b --from server.properties --file test.toml
+            ! test is the cluster's name, and not one of its hosts
             ! warning: server.properties: with these settings, topics get one replica and go offline with one host (hint: under [server], set "offsets.topic.replication.factor" to 2 before the first start)
             ! wrote test.toml with hosts a, b; next: kq cluster check
             exit 0
