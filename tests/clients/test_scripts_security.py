@@ -218,11 +218,13 @@ def test_a_formatted_user_is_created_once(server, tmp_path):
 
 def test_rights_to_a_topic_are_enough_to_describe_it(server, tmp_path):
     admin = ["--bootstrap-server", server.bootstrap, "--topic", "team"]
-    user = ["--bootstrap-server", server.scram, "--command-config", login_config(tmp_path, "first", "first-secret")]
+    subprocess.run(kq(server, "user", "create", "member", "--mechanism", "SCRAM-SHA-256", "--password-stdin"),
+                   input="member-secret\n", text=True, check=True)
+    user = ["--bootstrap-server", server.scram, "--command-config", login_config(tmp_path, "member", "member-secret")]
     assert drop_in("topics", *admin, "--create").returncode == 0
     # Kafka's tool also needs the right to read the topic's settings.
     for operation, code in [("Describe", 1), ("DescribeConfigs", 0)]:
-        assert drop_in("acls", *admin, "--add", "--allow-principal", "User:first", "--operation", operation).returncode == 0
+        assert drop_in("acls", *admin, "--add", "--allow-principal", "User:member", "--operation", operation).returncode == 0
         theirs, ours = (run("topics", *user, "--describe", "--topic", "team") for run in (kafka_tool, drop_in))
         assert (theirs.returncode, ours.returncode) == (code, code), ours.stderr
         done = subprocess.run([BIN / "kq", "topic", "describe", "team", *user], capture_output=True, text=True, check=False)
