@@ -159,7 +159,7 @@ def test_clients_and_guard_rails(browser, playground):
     playground.kq("topic", "create", "vault", "-p", "1", "-c", "retention.ms=1h", "--wait")
     writer = playground.produce("vault", [{"value": "a", "timestamp": int(time.time() - 3300) * 1000}], {"client.id": MARKUP})
     assert MARKUP in browser.open("clients").capture("clients").texts("#clients td.name")
-    # The window is 1,360 pixels wide.
+    browser.resize(1360, 800)
     overflow = browser.script("""
         document.querySelectorAll("#clients td:not(.num)").forEach(cell => cell.append("long.name_".repeat(6)));
         const box = document.querySelector("#clients .scroll");
