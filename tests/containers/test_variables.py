@@ -31,7 +31,7 @@ def test_without_variables_it_serves_on_9092_and_stops_cleanly(engine):
 
 def test_the_image_has_every_script(engine):
     source = (engine.image.root / "opt/kafka/bin").iterdir()
-    names = re.findall(r'"(kafka-[a-z-]+\.sh)",', (REPOSITORY / "cli/src/fleet/release/links.rs").read_text())
+    names = re.findall(r'"(kafka-[a-z-]+\.sh)",', (REPOSITORY / "cli/src/fleet/release/scripts.rs").read_text())
     assert sorted(path.name for path in source if path.suffix == ".sh") == sorted(set(names))
 
 
