@@ -88,7 +88,7 @@ pub fn advertise_hostname(entries: &mut Vec<Entry>, hostname: &str) {
     entries.push(Entry { line, key: ADVERTISED.to_owned(), value });
 }
 
-/// The controller listener, if the node must tell the bootstrap servers its address and does not know its host.
+/// The controller listener, if the node must send its address to the bootstrap servers and does not know its host.
 fn controller_without_host(values: &Values) -> Option<Listener> {
     let servers = bootstrap_servers(values.get(SERVERS)?).ok()?;
     let has_voters = values.get(VOTERS).is_some_and(|voters| !voters.is_empty());

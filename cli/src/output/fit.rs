@@ -31,7 +31,7 @@ pub fn fit(mut columns: Vec<Cells>, width: usize) -> Vec<Vec<Cells>> {
     tables.iter().map(|table| wrap_table(table, width)).collect()
 }
 
-/// Removes and returns the leading columns that tell the rows apart, for every table to repeat. If they take too much
+/// Removes and returns the leading columns that identify a row, for every table to repeat. If they take too much
 /// room, the result is a column of row numbers.
 fn take_key(columns: &mut Vec<Cells>, width: usize) -> Vec<Cells> {
     let height = columns[0].len();
