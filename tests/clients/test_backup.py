@@ -1,6 +1,8 @@
 """Restore points, damage in the bucket, and what must never delete its records."""
 import contextlib
+import pathlib
 import shutil
+import tempfile
 import threading
 import time
 
@@ -124,8 +126,18 @@ def test_an_open_transaction_is_named_as_the_obstacle(start, bucket):
     assert data(broker, "backup status")["topics"] == [{"topic": "orders", "backed_up": True, "missing_offsets": 0}]
 
 
-def test_a_repartition_topic_keeps_what_the_last_point_reads_again(start, bucket):
-    broker = start(store(bucket, **ON_DEMAND))
+@pytest.fixture
+def broker_with_space(bucket):
+    """A broker holds nothing back on a file system that is 85 % full, as this machine's disk may be."""
+    with (
+        tempfile.TemporaryDirectory(dir="/dev/shm") as directory,
+        contextlib.closing(Broker("kqd", pathlib.Path(directory), store(bucket, **ON_DEMAND))) as broker,
+    ):
+        yield broker.start()
+
+
+def test_a_repartition_topic_keeps_what_the_last_point_reads_again(broker_with_space, start, bucket):
+    broker = broker_with_space
     create(broker, "app-repartition", {})
     fill(broker, "app-repartition", 1)
     then = int(time.time() * 1000)

@@ -89,6 +89,7 @@ impl Stage {
         // Socket paths must be short. The test has a private /run.
         let sockets = Path::new("/run").join(home.file_name().expect("a name"));
         fs::create_dir(&sockets).expect("a directory for sockets");
+        fs::create_dir(home.join("tmp")).expect("a temporary directory");
         let stage = Stage { home: home.to_owned(), sockets, machines };
         stage.machines.iter().for_each(Machine::wait_for_sshd);
         stage
@@ -102,6 +103,8 @@ impl Stage {
             .env("HOME", &self.home)
             .env("KQ_SSH_CONFIG", self.home.join("ssh_config"))
             .env("XDG_RUNTIME_DIR", &self.sockets)
+            // A killed kq leaves the release that it has assembled.
+            .env("TMPDIR", self.home.join("tmp"))
             .env("KQ_CONFIG_HOME", self.home.join("config"))
             .env("KQ_HOME", self.home.join("kq"))
             .env("PATH", crate::private::path())
