@@ -299,6 +299,8 @@ pub(crate) enum Event {
     Ready,
     /// A shutdown or a slow disk needs another node to lead the quorum.
     TransferQuorumLeadership,
+    /// The share-partitions of a stopping broker have handed their locks over.
+    LocksStored,
     /// The leaders have prepared their handovers, so controlled shutdown can begin.
     ReadyToStop,
     /// Controlled shutdown has ended.

@@ -133,6 +133,7 @@ impl Broker {
                 self.replicas.check_handovers(self.state.now);
             }
             Event::TransferQuorumLeadership => self.metadata.transfer_quorum_leadership(cx!(self, out)),
+            Event::LocksStored => self.replicas.prepare_stop(cx!(self, out)),
             Event::ReadyToStop => {
                 let node = NodeView { replicas: &self.replicas, metadata: &self.metadata };
                 self.cluster.lifecycle.begin_shutdown(cx!(self, out), node);

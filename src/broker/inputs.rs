@@ -189,7 +189,11 @@ impl Broker {
                 self.lag_searches.on_found(cx, (replicas, &self.share_partitions), token, result);
             }
             Input::Ensemble(event) => metadata.on_zookeeper_event(cx, event),
-            Input::Stop => replicas.prepare_stop(cx),
+            Input::Stop => {
+                if self.share_partitions.prepare_stop(cx, replicas) {
+                    replicas.prepare_stop(cx);
+                }
+            }
             Input::Disconnected { conn } => self.on_disconnect(conn, out),
             Input::PeerLost { node, channel, loss } => self.on_peer_lost(node, channel, loss, out),
             Input::FetchProgress { node } => self.fetch.fetcher.on_progress(cx.now, node),

@@ -103,8 +103,10 @@ pub(super) struct CachedPartition {
     required_write: Option<WriteId>,
     /// Where the next fetch reads after it has taken the first ready records.
     sweep_from: Offset,
-    /// Set once this broker no longer leads the partition: the time until which it takes acknowledgements.
+    /// Set once this broker gives the partition up: the time until which it takes acknowledgements, and then the time
+    /// until which it waits for the write of the remaining locks.
     pub handover_at: Option<Millis>,
+    pub is_storing_locks: bool,
 }
 
 impl CachedPartition {
@@ -143,6 +145,7 @@ impl CachedPartition {
             required_write: None,
             sweep_from: 0,
             handover_at: None,
+            is_storing_locks: false,
         })
     }
 
@@ -184,6 +187,10 @@ impl CachedPartition {
     /// Whether nothing is lost by dropping the state.
     pub fn is_idle(&self) -> bool {
         self.writes.is_empty() && self.acknowledgements.is_empty() && self.partition().is_none_or(|p| p.is_idle())
+    }
+
+    pub fn is_writing(&self) -> bool {
+        !self.writes.is_empty()
     }
 
     /// The first write that begins after this call.

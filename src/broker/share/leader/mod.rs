@@ -29,6 +29,7 @@ use crate::types::{ConnId, LogId, Millis, Offset, Partition, Uuid};
 use cached::{CachedPartition, PendingAcknowledgement, delivery_settings};
 use drops::DropLedger;
 use fetch::Fetch;
+use handover::Stop;
 use request::LogFinder;
 use results::callback;
 pub(crate) use results::{CallResult, SharePartitionCall};
@@ -89,6 +90,7 @@ pub(crate) struct SharePartitionManager {
     budget_used: Budget,
     drops: DropLedger,
     expired_locks: u64,
+    stop: Stop,
 }
 
 impl SharePartitionManager {
@@ -307,7 +309,12 @@ impl SharePartitionManager {
             ShareError::new(ErrorCode::InvalidRecordState, message)
         };
         let id = self.by_key.get(&key_of(&session.group, partition)).copied();
-        let cached = id.and_then(|id| self.change(id)).ok_or_else(not_held)?;
+        let is_stopping = self.stop != Stop::NotRequested;
+        let cached = id.and_then(|id| self.change(id));
+        if cached.as_ref().map_or(is_stopping, |cached| cached.is_storing_locks) {
+            return Err(ErrorCode::NotLeaderOrFollower.into());
+        }
+        let cached = cached.ok_or_else(not_held)?;
         let settings = delivery_settings(&cx.state.share_group_settings(&session.group));
         let Acknowledged { write, counts } =
             cached.partition_mut().ok_or_else(not_held)?.acknowledge(cx.now, &session.member, batches, &settings)?;
@@ -453,7 +460,7 @@ impl SharePartitionManager {
             } else if let Some(request) = self.runnable.pop_first() {
                 self.advance(cx, replicas, request);
             } else {
-                return;
+                return self.advance_stop(cx);
             }
         }
     }
@@ -463,7 +470,10 @@ impl SharePartitionManager {
         let Some(cached) = self.cache.get_mut(&id) else { return };
         // A group's offsets can be altered while it is empty, so its state is not kept beyond its last session.
         let is_unused = cached.fetches.is_empty() && !self.sessions.has_group(&cached.key.group) && cached.is_idle();
-        let Some(leader) = cached.leader(replicas).filter(|_| !is_unused && !cached.awaits_truncation(cx.image)) else {
+        let is_stopped =
+            self.stop != Stop::NotRequested && cx.state.share_group_settings(&cached.key.group).orders_by_key;
+        let is_served = !is_unused && !is_stopped && !cached.awaits_truncation(cx.image);
+        let Some(leader) = cached.leader(replicas).filter(|_| is_served) else {
             // The node may stop before a handover ends.
             let drops = cached.take_drops();
             self.drops.add(cx, &cached.key, drops);

@@ -45,3 +45,23 @@ fn after_a_planned_change_of_leader_only_the_keys_that_are_still_in_use_wait() {
     assert_eq!(next(&mut world)[0], (0, 0, 1));
     assert!(world.now >= changed_at + 30_000);
 }
+
+#[test]
+fn a_key_that_is_in_use_waits_after_a_clean_stop_of_its_leader() {
+    let (mut world, group, roles) = three_nodes();
+    configure(&mut world, group.id, &[ORDERED]);
+    produce_batch(&mut world, roles.leader, Codec::None, "slow", 2);
+    let mut first = Consumer::new(&mut world, group, roles.leader, "one");
+    assert_eq!(first.fetch_all(&mut world), [(0, 0, 1)]);
+    produce_batch(&mut world, roles.leader, Codec::None, "free", 1);
+
+    world.stop(roles.leader);
+    let stopped_at = world.now;
+    let other = roles.share_coordinator;
+    let leader = world.retry(|world| Some(world.partition(other, "a").0).filter(|next| *next != roles.leader));
+    let mut second = Consumer::new(&mut world, group, leader, "two");
+    let mut next = |world: &mut World| world.retry(|world| Some(second.fetch(world, 500)).filter(|it| !it.is_empty()));
+    assert_eq!(next(&mut world), [(2, 2, 1)]);
+    assert_eq!(next(&mut world)[0], (0, 0, 1));
+    assert!(world.now >= stopped_at + 30_000);
+}
