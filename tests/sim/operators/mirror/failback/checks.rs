@@ -46,7 +46,36 @@ pub(super) fn schema_versions(log: &Content) -> Vec<Value> {
     values.filter(|value| value["schema"].is_string()).collect()
 }
 
+/// The users that have a right in a cluster, and the position of each group that has one.
+#[derive(Debug)]
+pub(super) struct Readers {
+    users: BTreeSet<u64>,
+    positions: BTreeSet<(&'static str, Offset)>,
+}
+
 impl Pair {
+    fn readers(&mut self, side: Side) -> Result<Readers, String> {
+        let users = self.users(side)?;
+        let mut positions = BTreeSet::new();
+        for group in GROUPS {
+            let position = self.position(side, group)?;
+            positions.extend((position >= 0).then_some((group, position)));
+        }
+        Ok(Readers { users, positions })
+    }
+
+    /// Checks that both clusters have the rights and positions that the active one had before a switch.
+    pub(super) fn check_readers(&mut self, before: &Readers) -> Result<(), String> {
+        for side in SIDES {
+            self.retry(|pair| match pair.readers(side)? {
+                // The primary may know a group that the standby had not copied before a failover.
+                after if after.users == before.users && after.positions.is_superset(&before.positions) => Ok(()),
+                after => Err(format!("the switch has changed {before:?} to {after:?} on the {side:?}")),
+            })?;
+        }
+        Ok(())
+    }
+
     /// A partition's log, if all nodes run and have the same. `None` if no node has it.
     fn find_log(&mut self, side: Side, topic: &str, index: i32) -> Result<Option<Content>, String> {
         let (cluster, mut logs) = (self.side(side), Vec::<Content>::new());
@@ -145,9 +174,17 @@ impl Model {
                 self.check_position(pair, side, group, &log)?;
             }
             // The passive cluster follows at its next sync.
-            pair.retry(|pair| self.check_rights(pair, side))?;
+            pair.retry(|pair| self.check_rights(&pair.users(side)?, side))?;
         }
         pair.check_consumers()
+    }
+
+    /// Reads the active cluster, from a broker that has the last changes to the rights.
+    pub fn readers(&self, pair: &mut Pair, active: Side) -> Result<Readers, String> {
+        pair.retry(|pair| {
+            let readers = pair.readers(active)?;
+            self.check_rights(&readers.users, active).map(|()| readers)
+        })
     }
 
     fn check_records(&self, place: Place, log: &Content, saved: &BTreeSet<u64>) -> Result<(), String> {
@@ -202,8 +239,7 @@ impl Model {
         }
     }
 
-    fn check_rights(&self, pair: &mut Pair, side: Side) -> Result<(), String> {
-        let users = pair.users(side)?;
+    fn check_rights(&self, users: &BTreeSet<u64>, side: Side) -> Result<(), String> {
         if let Some(user) = users.intersection(&self.revoked).next() {
             return Err(format!("the {side:?} has the revoked ACL of user {user}"));
         }

@@ -4,6 +4,7 @@
 mod checks;
 mod command;
 mod requests;
+mod settings;
 mod workload;
 
 use super::Pair;
@@ -15,6 +16,7 @@ use crate::workloads::client::Purpose;
 use crate::workloads::topic;
 use crate::world::Cluster;
 use kq::api::alter_mirror::MirrorAction;
+use settings::Settings;
 use workload::Model;
 
 const NODES: usize = 3;
@@ -58,18 +60,29 @@ fn rounds(pair: &mut Pair, model: &mut Model) -> Result<(), String> {
     model.work(pair, Side::Source)?;
     pair.create_mirror(&[("acls.enable", "true")])?;
     model.check(pair, Side::Source)?;
+    model.settings = Settings::read(pair)?;
+    model.settings.change_between_rounds(pair)?;
     let count = 2 + pair.rng.below(2_usize);
     // At least one round is a failover.
     let planned = pair.rng.below(2 * count);
     for round in 0..count {
         let (name, result) = if round == planned {
-            ("planned switch", switch(pair, model, Side::Target).and_then(|()| switch(pair, model, Side::Source)))
+            ("planned switch", rehearse(pair, model))
         } else {
             ("failover", fail_over_and_back(pair, model))
         };
-        result.map_err(|what| format!("round {round}, a {name}: {what}"))?;
+        result
+            .and_then(|()| model.settings.check(pair))
+            .and_then(|()| model.settings.change_between_rounds(pair))
+            .map_err(|what| format!("round {round}, a {name}: {what}"))?;
     }
     Ok(())
+}
+
+fn rehearse(pair: &mut Pair, model: &mut Model) -> Result<(), String> {
+    switch(pair, model, Side::Target)?;
+    model.settings.change_on_standby(pair)?;
+    switch(pair, model, Side::Source)
 }
 
 fn switch(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), String> {
@@ -78,8 +91,10 @@ fn switch(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), String> 
     if pair.rng.one_in(4) {
         model.abandon_transaction(pair, other(goal))?;
     }
+    let readers = model.readers(pair, other(goal))?;
     command::run(pair, model, goal)?;
     model.check(pair, goal)?;
+    pair.check_readers(&readers)?;
     if model.saved == saved {
         Ok(())
     } else {
@@ -112,6 +127,10 @@ fn fail_over_and_back(pair: &mut Pair, model: &mut Model) -> Result<(), String> 
     pair.cut_over(MirrorAction::Failover)?;
     if !pair.rng.one_in(8) {
         model.work(pair, Side::Target)?;
+    }
+    model.settings.change_on_standby(pair)?;
+    if pair.rng.one_in(3) {
+        Settings::shorten_on_standby(pair)?;
     }
     pair.link.is_cut = false;
     let goal = if pair.rng.one_in(4) { Side::Target } else { Side::Source };

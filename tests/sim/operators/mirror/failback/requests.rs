@@ -42,7 +42,7 @@ const ALLOW: i8 = 3;
 
 /// The broker that gets a request.
 #[derive(Clone, Copy, Debug)]
-enum To<'k> {
+pub(super) enum To<'k> {
     Any,
     Leader(Place),
     Group(&'k str),
@@ -58,7 +58,7 @@ pub(super) struct Transaction {
     pub records: Vec<(u64, Place)>,
 }
 
-fn ok(code: i16) -> Result<(), ErrorCode> {
+pub(super) fn ok(code: i16) -> Result<(), ErrorCode> {
     if code == 0 { Ok(()) } else { Err(ErrorCode::from_code(code)) }
 }
 
@@ -87,7 +87,7 @@ impl Pair {
         self.ask((side, Some(usize::try_from(node - 1).ok()?)), version, request)
     }
 
-    fn send<'m, M: Message<'m>, T>(
+    pub(super) fn send<'m, M: Message<'m>, T>(
         &mut self,
         to: (Side, To<'_>),
         version: i16,

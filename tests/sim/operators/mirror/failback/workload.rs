@@ -3,6 +3,7 @@
 
 use super::checks::{schema_versions, visible};
 use super::requests::{GROUPS, Transaction};
+use super::settings::Settings;
 use super::{COMPACTED, PARTITIONS, PLAIN, Pair, Place, SCHEMAS, Side};
 use crate::checks::invariants::outcomes;
 use kq::error::ErrorCode;
@@ -36,6 +37,7 @@ pub(super) struct Model {
     pub schemas: BTreeSet<u64>,
     pub granted: BTreeSet<u64>,
     pub revoked: BTreeSet<u64>,
+    pub settings: Settings,
     /// Number of records in the saved topics at the last check.
     pub saved: usize,
 }
