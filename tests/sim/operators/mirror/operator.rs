@@ -98,7 +98,7 @@ impl Pair {
         }
     }
 
-    fn try_alter(&mut self, action: MirrorAction, request: AlterMirrorRequest<'_>) -> Result<(), String> {
+    pub(super) fn try_alter(&mut self, action: MirrorAction, request: AlterMirrorRequest<'_>) -> Result<(), String> {
         let request = AlterMirrorRequest { name: NAME.into(), action: action as i8, ..request };
         let bytes = self.ask((Side::Target, None), 0, &request).ok_or(format!("{action:?} gets no response"))?;
         let response: AlterMirrorResponse<'_> = read(&bytes, 0);

@@ -127,6 +127,19 @@ fn negotiate(pair: &mut Pair) -> Result<Connection, String> {
 
 /// Repeats the command until `goal` accepts the writes, and the other cluster follows it.
 pub(super) fn run(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), String> {
+    run_until(pair, model, goal, Outcome::Moved).map(drop)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Moved,
+    /// The fence is lifted, and the goal's mirror may still be paused.
+    Aborted,
+}
+
+/// Crashes may let the writes move although an abort is `wanted`.
+pub(super) fn run_until(pair: &mut Pair, model: &mut Model, goal: Side, wanted: Outcome) -> Result<Outcome, String> {
+    let wants_abort = wanted == Outcome::Aborted;
     let options = Options {
         name: NAME.to_owned(),
         goal: if goal == Side::Source { failback::Side::Primary } else { failback::Side::Standby },
@@ -138,7 +151,7 @@ pub(super) fn run(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), 
         replaced: Vec::new(),
     };
     let (codec, mut deadline) = (pair.retry(negotiate)?, pair.target.now + COMMAND_MS_MAX);
-    let stores_plans = model.has_plans || !pair.rng.one_in(6);
+    let stores_plans = model.has_plans || wants_abort || !pair.rng.one_in(6);
     let mut clusters =
         Connections { pair, codec, calls_left: None, stores_plans, steps: std::mem::take(&mut model.plan_steps) };
     let (mut command, mut is_planned) = (Failback::new(options.clone()), false);
@@ -159,7 +172,12 @@ pub(super) fn run(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), 
             Ok(Step::Done) => {
                 (model.is_primary_failing, model.has_plans) = (false, clusters.stores_plans);
                 model.plan_steps = clusters.steps;
-                return Ok(());
+                return Ok(Outcome::Moved);
+            }
+            Err(Error::Refused(why)) if wants_abort && why.contains("accepts writes again") => {
+                model.has_plans = true;
+                model.plan_steps = clusters.steps;
+                return Ok(Outcome::Aborted);
             }
             Ok(Step::ReadyToSwitch) => {
                 // Only the first time, because a request to fence may be in flight later.
@@ -175,7 +193,7 @@ pub(super) fn run(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), 
                         model.write_once(clusters.pair, side);
                     }
                     if text.starts_with(&format!("stopping writes on the {}", options.goal.other().name()))
-                        && clusters.pair.rng.one_in(4)
+                        && (wants_abort || clusters.pair.rng.one_in(4))
                     {
                         clusters.alter(options.goal, MirrorAction::Pause);
                     }

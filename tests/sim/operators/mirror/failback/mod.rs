@@ -102,7 +102,20 @@ fn switch(pair: &mut Pair, model: &mut Model, goal: Side) -> Result<(), String> 
     }
 }
 
+/// Begins a switch and does not repeat it after an abort. The primary has the writes afterwards.
+fn abort_switch(pair: &mut Pair, model: &mut Model) -> Result<(), String> {
+    if command::run_until(pair, model, Side::Target, command::Outcome::Aborted)? == command::Outcome::Moved {
+        model.check(pair, Side::Target)?;
+        return switch(pair, model, Side::Source);
+    }
+    pair.retry(|pair| pair.try_alter(MirrorAction::Resume, Default::default()))?;
+    model.check(pair, Side::Source)
+}
+
 fn fail_over_and_back(pair: &mut Pair, model: &mut Model) -> Result<(), String> {
+    if pair.rng.one_in(5) {
+        abort_switch(pair, model)?;
+    }
     model.is_primary_failing = true;
     model.work(pair, Side::Source)?;
     let mut spanning = model.begin(pair, Side::Source)?;
