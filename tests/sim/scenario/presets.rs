@@ -141,6 +141,7 @@ pub const PRESETS: &[Preset] = &[
     script(preset("deleted-old-files", &[], &[NODE, &[ZooKeeper]], 10), mistakes::deleted_old_files),
     script(preset("unexplained-start", &[], &[NODE, &[ZooKeeper]], 10), mistakes::unexplained_start),
     script(preset("short-backup", &[Bucket], &[NODE], 30), mistakes::backup_of_short_leader),
+    script(preset("lowered-retention", &[OneBroker, Bucket], &[NODE], 4), mistakes::lowered_retention),
     script(preset("missing-segment", &[], &[NODE], 12), mistakes::missing_segment),
     script(preset("moved-replica", &[DedicatedControllers], &[NODE, &[ZooKeeper]], 8), mistakes::moved_replica),
     script(preset("moved-older-records", &[DedicatedControllers], &[NODE], 20), mistakes::moved_older_records),

@@ -3,9 +3,10 @@
 use super::files::{self, offset_of, partition_disk, segments};
 use super::{RECORDS, with_elections};
 use crate::scenario::Scenario;
-use crate::scenario::scripts::{NODES, run};
-use crate::world::Cluster;
-use crate::world::host::Host;
+use crate::scenario::scripts::{NODES, one_partition, run};
+use crate::world::bucket::GRACE_MS;
+use crate::world::host::{Host, StopKind};
+use crate::world::{Cluster, FOREVER_MS};
 use kq::log::checkpoint::LOG_STARTS;
 use kq::types::Offset;
 
@@ -75,6 +76,37 @@ pub fn backup_of_short_leader(scenario: Scenario) -> Result<(), String> {
             host.extra_settings = "";
             files::delete(host, |_| true);
         });
+    })
+}
+
+/// The only broker's retention is lowered, and it then stops for longer than the grace period. That time does not count.
+pub fn lowered_retention(scenario: Scenario) -> Result<(), String> {
+    run(one_partition(scenario), "", |cluster| {
+        let partition = cluster.partition();
+        cluster.write_to(0, RECORDS);
+        cluster.await_idle();
+        cluster.await_uploads();
+        let first = cluster.store().bucket.objects.keys().find(|key| key.ends_with(".segment")).cloned();
+        let is_kept = |cluster: &mut Cluster| first.as_ref().is_some_and(|key| cluster.store().bucket.is_in_use(key));
+
+        allow_start(cluster, Offset::MAX);
+        cluster.end(0, StopKind::Kill, FOREVER_MS);
+        cluster.hosts[0].extra_settings = "log.retention.bytes=0\n";
+        cluster.start(0);
+        cluster.expect("the backup does not follow the retention", |cluster| {
+            cluster.store().bucket.manifest(partition).is_some_and(|manifest| manifest.start >= RECORDS / 2)
+        });
+
+        cluster.end(0, StopKind::Kill, FOREVER_MS);
+        cluster.advance(cluster.now + 2 * GRACE_MS);
+        cluster.hosts[0].extra_settings = "";
+        cluster.start(0);
+        cluster.advance(cluster.now + GRACE_MS / 2);
+        if !is_kept(cluster) {
+            cluster.oracle.violated("a grace copy has aged while the cluster was stopped".to_owned());
+        }
+        cluster.advance(cluster.now + GRACE_MS / 2);
+        cluster.expect("a grace copy outlasts its period", |cluster| !is_kept(cluster));
     })
 }
 
