@@ -234,6 +234,9 @@ row! {
         is_switch_aborted: bool => SwitchAborted("switch.aborted"),
         /// This is the primary's mirror, which copies the standby.
         is_primary: bool => Primary("primary"),
+        /// A failback or a switch has created the mirror, so this cluster had the topics first. Unlike `is_primary`,
+        /// this does not depend on the cluster to which later commands connect.
+        is_reverse: bool => Reverse("reverse"),
         /// The source was restored from its bucket after this mirror had stopped.
         is_source_rebuilt: bool => SourceRebuilt("source.rebuilt"),
     }
@@ -277,6 +280,10 @@ row! {
         skipped_settings: Vec<String> => SkippedSettings("settings.skipped"),
         /// The settings that this cluster keeps, whatever the source has.
         own_settings: Vec<String> => OwnSettings("settings.own"),
+        /// The own settings that a reversal has added. They follow again once the source keeps as many records.
+        held_settings: BTreeSet<String> => HeldSetting("settings.held."),
+        /// The defaults that a reversal replaces with overrides. One that still has this value is removed at the cutover.
+        temporary_settings: Overrides => TemporarySetting("settings.temporary."),
         /// The topic existed before its mirror, and its settings have yet to be compared with the source's.
         is_adopted: bool => Adopted("adopted"),
         /// The logs are emptied, instead of being truncated at their `ends`.

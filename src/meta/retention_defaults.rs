@@ -79,6 +79,12 @@ impl Image {
         others.filter(|other| *other != own).map(|other| limits_of(&other.for_topic(overrides))).collect()
     }
 
+    /// The values that keep most of a topic with these overrides on any broker. It is empty if none registers defaults.
+    pub(super) fn longest_retention(&self, overrides: &Overrides) -> Configs {
+        let all = self.brokers().filter_map(|broker| self.registered_defaults(broker.id));
+        all.map(|defaults| defaults.for_topic(overrides)).reduce(keeping_most).unwrap_or_default()
+    }
+
     /// Each default for retention on which the brokers disagree, with the brokers that have each value.
     pub(crate) fn retention_disagreements(&self) -> BTreeMap<String, BTreeMap<String, Vec<NodeId>>> {
         let mut found: BTreeMap<String, BTreeMap<String, Vec<NodeId>>> = BTreeMap::new();

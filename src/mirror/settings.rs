@@ -4,14 +4,11 @@ use crate::api::describe_configs::DescribeConfigsResourceResult;
 use crate::config::{Source, excerpt, topic};
 use crate::group::OFFSETS_TOPIC;
 use crate::meta::METADATA_TOPIC;
-use crate::meta::controller::mirror_settings::is_local_setting;
+use crate::meta::controller::mirror_settings::{EFFECTIVE, is_local_setting};
 use crate::share::SHARE_STATE_TOPIC;
 use crate::txn::STATE_TOPIC;
 use std::collections::BTreeMap;
 
-/// These are copied even if they come from the source's broker defaults, which would otherwise be replaced by kq's.
-const EFFECTIVE: [&str; 5] =
-    ["cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms"];
 /// Before Kafka 4.0, this applies in place of each of [`TIMESTAMP_LIMITS`] that is absent or unlimited.
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 const TIMESTAMP_LIMITS: [&str; 2] = ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"];
@@ -26,6 +23,8 @@ pub struct CopiedSettings {
     pub skipped: Vec<String>,
     /// The values of all settings that could be copied, including defaults.
     pub(crate) effective: BTreeMap<String, String>,
+    /// The names in `copied` that are the source's defaults.
+    pub(crate) defaults: Vec<String>,
 }
 
 /// Selects from a source's description of a topic the settings that its copy gets.
@@ -39,8 +38,11 @@ pub fn copied_settings(described: &[DescribeConfigsResourceResult<'_>]) -> Copie
         let value = entry.value.as_deref().map(|value| current_spelling(name, value));
         let value = value.filter(|value| setting.is_some_and(|setting| setting.check(value).is_ok()));
         settings.effective.extend(value.map(|value| (name.to_owned(), value.to_owned())));
-        if entry.config_source != Source::DynamicTopic as i8 && !EFFECTIVE.contains(&name) {
-            continue;
+        if entry.config_source != Source::DynamicTopic as i8 {
+            if !EFFECTIVE.contains(&name) {
+                continue;
+            }
+            settings.defaults.extend(value.map(|_| name.to_owned()));
         }
         match value {
             Some(value) => drop(settings.copied.insert(name.to_owned(), value.to_owned())),
@@ -93,6 +95,7 @@ mod tests {
         ]);
         assert_eq!(TIMESTAMP_LIMITS.map(|name| settings.effective[name].as_str()), ["7", "8"]);
         assert_eq!(settings.copied["retention.ms"], "-1");
+        assert_eq!(settings.defaults, ["retention.ms"]);
         assert_eq!(settings.copied.keys().collect::<Vec<_>>(), ["max.message.bytes", "retention.ms"]);
         assert_eq!(
             settings.skipped,

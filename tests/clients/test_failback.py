@@ -39,6 +39,7 @@ pytestmark = pytest.mark.skipif(KIND != "kqd", reason="Kafka has no mirrors")
 
 MIRROR = "primary"
 POLICY_VIOLATION = 44
+DYNAMIC_TOPIC_CONFIG = 1
 FAST = SMALL | {"auto.create.topics.enable": "false", "log.cleaner.backoff.ms": 20,
                 "group.share.heartbeat.interval.ms": 300, "group.share.min.heartbeat.interval.ms": 300,
                 "group.share.assignment.interval.ms": 0}
@@ -94,6 +95,12 @@ def texts(cluster, topic, isolation="read_committed"):
 
 def topics(cluster):
     return {name for name in producer(cluster).list_topics(timeout=TIMEOUT_S).topics if not name.startswith("__")}
+
+
+def overrides(cluster, topic):
+    with raw.Conn(cluster) as connection:
+        found = raw.describe_configs(connection, 2, topic)[1]
+    return {name: config["value"] for name, config in found.items() if config["source"] == DYNAMIC_TOPIC_CONFIG}
 
 
 def output(cluster, *args, stdin=b""):
@@ -473,11 +480,15 @@ def test_settings_that_changed_after_the_failover_follow_unless_they_delete_more
         pass
     run(standby, "config", "set", "topic", "longer", "retention.ms=9000000")
     run(standby, "config", "set", "topic", "shorter", "retention.ms=1000000")
+    create_topic(standby, "new")
     assert "another cluster" in str(move(standby, "failback", "--standby", primary.bootstrap, code=1))
     move(standby, "failback")
     with raw.Conn(primary) as connection:
         found = [raw.describe_configs(connection, 2, topic)[1]["retention.ms"]["value"] for topic in ("longer", "shorter")]
     assert found == ["9000000", "5000000"]
+    assert overrides(primary, "shorter") == {"retention.ms": "5000000"}
+    assert overrides(primary, "new") == {}
+    until("the standby follows again", lambda: overrides(standby, "shorter")["retention.ms"] == "5000000")
 
 
 def test_an_abandoned_transaction_stops_a_switch_before_it_stops_writes(start):

@@ -38,7 +38,10 @@ impl Controller {
                 is_merged: false,
                 ..stored
             },
-            None => self.create_mirror(at, None, change).map(|_| Mirror { created_at: at, ..Mirror::default() })?,
+            None => {
+                self.create_mirror(at, None, change)?;
+                Mirror { created_at: at, is_reverse: self.records_reversals(), ..Mirror::default() }
+            }
         };
         let is_stopping =
             image.mirrored_topics(name).any(|(_, row)| matches!(row.state, State::Stopping | State::Sealing));
@@ -64,8 +67,8 @@ impl Controller {
         let topic = self.state.topic(name).filter(|_| !COORDINATOR_TOPICS.contains(&name)).ok_or_else(|| {
             Refusal::new(ErrorCode::UnknownTopicOrPartition, format!("There is no topic '{}' to fence.", excerpt(name)))
         })?;
-        let own_settings = match self.state.mirrored_row(name).filter(|row| row.id == topic.id) {
-            Some(row) if row.state == State::Stopped => row.own_settings,
+        let stopped = match self.state.mirrored_row(name).filter(|row| row.id == topic.id) {
+            Some(row) if row.state == State::Stopped => row,
             Some(row) if row.mirror == mirror => return Ok(row),
             Some(row) => {
                 return Err(refuse(format!(
@@ -73,18 +76,19 @@ impl Controller {
                     row.mirror
                 )));
             }
-            None => Vec::new(),
+            None => MirroredTopic::default(),
         };
         if !topic.partitions.iter().all(|partition| has_epoch_ranges_left(partition.leader_epoch)) {
             return Err(refuse(format!(
-                "Topic '{name}' has used up its leader epochs. Delete it here, to copy it afresh."
+                "Topic '{name}' has used up its leader epochs, so it cannot move again. Exclude it from the mirror."
             )));
         }
         Ok(MirroredTopic {
             mirror: mirror.to_owned(),
             id: topic.id,
             state: State::Fencing,
-            own_settings,
+            own_settings: stopped.own_settings,
+            held_settings: stopped.held_settings,
             is_adopted: true,
             ..MirroredTopic::default()
         })
@@ -112,7 +116,9 @@ impl Controller {
         for (topic, index, offset) in &change.skips {
             wanted.entry(position(topics, &change.name, topic)?).or_default().insert(*index, *offset);
         }
-        for (topic, setting) in &change.settings {
+        // A standby has recorded its own settings, and follows the primary in all others.
+        let is_standby = mirror.switch_epoch.is_some() && !mirror.is_primary && !mirror.is_reverse;
+        for (topic, setting) in change.settings.iter().filter(|_| !is_standby) {
             let at = position(topics, &change.name, topic)?;
             let own = &mut topics[at].1.own_settings;
             let is_new =
@@ -141,8 +147,10 @@ impl Controller {
                 row.replaced_at = (!row.is_copied_afresh && offsets != row.ends).then_some(at);
             }
             (row.state, row.ends) = (State::Truncating, offsets);
-            // A log that is kept has been behind since its last record, and may have missed tombstones.
-            row.attempt_at = if row.is_copied_afresh { at } else { 0 };
+            // A log that is kept has been behind since the source's cutover, if the plan has recorded that time.
+            if row.is_copied_afresh {
+                row.attempt_at = at;
+            }
         }
         if mirror.state != State::Fenced {
             return Ok(Vec::new());

@@ -1,16 +1,23 @@
 //! Which settings of a mirrored topic follow its source, and which are this cluster's own.
+//!
+//! A copy has its source's defaults as overrides, so a reversal brings them back to the primary. The topic's row
+//! records them as temporary, and they are removed when the primary accepts writes again.
 
 use super::mirror_sync::SourceTopic;
 use super::{ConfigChange, Controller, Reply};
 use crate::collections::CollectMap;
 use crate::config::describe_topic;
-use crate::config::guard_rails::{PROTECTION, is_protected, keeps_fewer};
+use crate::config::guard_rails::{PROTECTION, check_retention, is_protected, keeps_fewer};
 use crate::meta::MetadataRecord;
+use crate::meta::feature::HANDOVER_FEATURE;
 use crate::meta::image::{Image, Overrides, ResourceType};
-use crate::meta::mirror::{MirroredTopic, State};
+use crate::meta::mirror::{Mirror, MirroredTopic, State};
 use crate::types::Millis;
 use std::collections::BTreeSet;
 
+/// These are copied even if they come from the source's broker defaults, which would otherwise be replaced by kq's.
+pub(crate) const EFFECTIVE: [&str; 5] =
+    ["cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms"];
 /// Applications notice these, so the source's broker defaults become overrides where this cluster's differ.
 const NOTICED: [&str; 10] = [
     "compression.gzip.level",
@@ -60,7 +67,8 @@ impl Image {
         let row = self.tables().mirrored_topics.get(topic).filter(|row| self.topic_by_id(row.id).is_some());
         row.is_some_and(|row| {
             let is_own = row.own_settings.iter().any(|name| name == setting);
-            if is_set { !is_own && row.state != State::Stopped && !is_local_setting(setting) } else { is_own }
+            let is_chosen = is_own && !row.held_settings.contains(setting);
+            if is_set { !is_chosen && row.state != State::Stopped && !is_local_setting(setting) } else { is_own }
         })
     }
 }
@@ -92,6 +100,7 @@ impl Controller {
         for (name, value) in &change.values {
             if self.state.changes_setting_owner(&change.name, name, value.is_some()) {
                 row.copied_settings.retain(|copied| copied != name);
+                row.held_settings.remove(name);
                 row.own_settings.retain(|own| own != name);
                 row.own_settings.extend(value.is_some().then(|| name.clone()));
             }
@@ -100,12 +109,40 @@ impl Controller {
         row.records(&self.state, &change.name)
     }
 
+    /// Whether every node keeps the record of what a reversal does to settings.
+    pub(super) fn records_reversals(&self) -> bool {
+        self.state.all_brokers_support(HANDOVER_FEATURE)
+    }
+
     /// The overrides that make a topic here behave as its source does.
-    pub(super) fn followed_settings(&self, source: &SourceTopic) -> Overrides {
-        let mut followed = self.differences(source, &Overrides::new());
-        followed.retain(|name, _| NOTICED.contains(&name.as_str()));
-        followed.extend(source.settings.clone());
+    pub(super) fn followed_settings(&self, mirror: &str, source: &SourceTopic) -> Overrides {
+        let defaults = self.effective_settings(&Overrides::new());
+        let mut followed = source.settings.clone();
+        for name in NOTICED {
+            let Some((here, there)) = defaults.get(name).zip(source.effective_settings.get(name)) else { continue };
+            if items(here) != items(there) {
+                followed.insert(name.to_owned(), there.clone());
+            }
+        }
+        if self.is_reverse_mirror(mirror) {
+            // The standby's default limits must not delete what the primary's would keep.
+            for name in source.default_settings.iter().filter(|name| *name != "cleanup.policy") {
+                if shortens(name, &defaults, &followed) {
+                    followed.insert(name.clone(), defaults[name].clone());
+                }
+            }
+        }
         followed
+    }
+
+    /// The overrides among `followed` that a primary has only in place of its standby's defaults.
+    pub(super) fn standby_defaults(&self, mirror: &str, source: &SourceTopic, followed: &Overrides) -> Overrides {
+        if !self.is_reverse_mirror(mirror) {
+            return Overrides::new();
+        }
+        let mut defaults = followed.clone();
+        defaults.retain(|name, _| source.default_settings.contains(name) || !source.settings.contains_key(name));
+        defaults
     }
 
     /// Updates the row's lists of settings, and returns the overrides to set or delete.
@@ -115,29 +152,32 @@ impl Controller {
         source: &SourceTopic,
     ) -> Vec<(String, Option<String>)> {
         let stored = self.state.overrides(ResourceType::Topic, &source.name);
-        let mut followed = self.followed_settings(source);
-        if std::mem::take(&mut row.is_adopted) {
-            // A reversal deletes no record that this cluster's own settings would keep.
-            let here = describe_topic(&self.settings, stored);
-            let longer = here.iter().filter(|here| {
-                let values = here.value.as_deref().zip(source.effective_settings.get(here.name));
-                values.is_some_and(|(value, there)| retains_longer(here.name, value, there))
-            });
-            row.own_settings.extend(longer.map(|here| here.name.to_owned()));
-            row.own_settings.sort();
-            row.own_settings.dedup();
-            row.copied_settings = stored.keys().filter(|name| !is_local_setting(name)).cloned().collect();
-        }
+        let mut followed = self.followed_settings(&row.mirror, source);
+        row.skipped_settings.clone_from(&source.skipped_settings);
         if is_protected(stored) && row.own_settings.iter().any(|name| name == PROTECTION) {
             // A copy with its own protection follows only the changes that keep more records.
-            for here in describe_topic(&self.settings, stored) {
-                let values = here.value.as_deref().zip(source.effective_settings.get(here.name));
-                if values.is_some_and(|(value, there)| keeps_fewer(here.name, value, there)) {
-                    followed.remove(here.name);
-                    followed.extend(stored.get(here.name).map(|value| (here.name.to_owned(), value.clone())));
+            let here = self.effective_settings(stored);
+            for name in EFFECTIVE {
+                if shortens(name, &here, &followed) {
+                    followed.remove(name);
+                    followed.extend(stored.get(name).map(|value| (name.to_owned(), value.clone())));
+                    row.skipped_settings.push(name.to_owned());
                 }
             }
         }
+
+        if std::mem::take(&mut row.is_adopted) {
+            self.adopt_settings(row, stored, &followed);
+        }
+        for name in std::mem::take(&mut row.held_settings) {
+            if shortens(&name, &self.effective_settings(stored), &followed) {
+                row.held_settings.insert(name);
+            } else {
+                row.own_settings.retain(|own| *own != name);
+            }
+        }
+        row.temporary_settings.extend(self.standby_defaults(&row.mirror, source, &followed));
+
         followed.retain(|name, _| !row.own_settings.contains(name));
         let dropped =
             row.copied_settings.iter().filter(|name| !followed.contains_key(*name) && !row.own_settings.contains(name));
@@ -150,23 +190,79 @@ impl Controller {
         values
     }
 
-    /// The source's effective values that a topic with these overrides would not have here.
-    fn differences(&self, source: &SourceTopic, overrides: &Overrides) -> Overrides {
-        let differing = describe_topic(&self.settings, overrides).into_iter().filter_map(|here| {
-            let there = source.effective_settings.get(here.name)?;
-            (items(there) != items(here.value.as_deref()?)).then(|| (here.name.to_owned(), there.clone()))
-        });
-        differing.collect_map()
+    /// Records which settings a reversal holds because they keep more records, and which defaults it overrides.
+    fn adopt_settings(&self, row: &mut MirroredTopic, stored: &Overrides, followed: &Overrides) {
+        let here = self.effective_settings(stored);
+        let is_recorded = self.records_reversals();
+        let is_primary =
+            self.state.tables().mirrors.get(row.mirror.as_str()).is_some_and(|own| own.is_reverse || own.is_primary);
+        for name in EFFECTIVE.into_iter().chain(NOTICED) {
+            let Some((old, new)) = here.get(name).zip(followed.get(name)) else { continue };
+            if row.own_settings.iter().any(|own| own == name) {
+                continue;
+            }
+            // If a user has turned compaction on, the primary's old policy would delete the last values of keys.
+            let takes_policy = is_primary && name == "cleanup.policy" && items(old).contains("delete");
+            if keeps_fewer(name, old, new) && !takes_policy {
+                row.own_settings.push(name.to_owned());
+                row.held_settings.extend(is_recorded.then(|| name.to_owned()));
+            }
+            if is_recorded && is_primary && !stored.contains_key(name) {
+                // The source may spell a list differently.
+                let default = if items(old) == items(new) { new } else { old };
+                row.temporary_settings.insert(name.to_owned(), default.clone());
+            }
+        }
+        row.own_settings.sort();
+        row.copied_settings = stored.keys().filter(|name| !is_local_setting(name)).cloned().collect();
+    }
+
+    /// The records that remove the temporary overrides of a topic that accepts writes again. An override stays if a
+    /// user has changed it, or if a broker's default would keep fewer records.
+    pub(super) fn end_reversal(&self, mirror: &Mirror, topic: &str, row: &mut MirroredTopic) -> Vec<MetadataRecord> {
+        let mut kept = self.state.overrides(ResourceType::Topic, topic).clone();
+        let mut records = Vec::new();
+        for (name, value) in std::mem::take(&mut row.temporary_settings) {
+            let mut without = kept.clone();
+            let is_unchanged = without.remove(&name) == Some(value) && !row.own_settings.contains(&name);
+            if is_unchanged && self.keeps_as_many(topic, &without) {
+                kept = without;
+                records.push(MetadataRecord::config(ResourceType::Topic, topic, name, None));
+            }
+        }
+        if mirror.is_reverse {
+            // The standby follows all of the primary's settings, and the next reversal names the standby's own again.
+            row.own_settings.clear();
+            row.held_settings.clear();
+        }
+        records
+    }
+
+    /// Whether every broker keeps as many records of a topic once its overrides are `after`.
+    fn keeps_as_many(&self, topic: &str, after: &Overrides) -> bool {
+        if self.state.brokers().next().is_some() {
+            return self.state.check_topic_retention(topic, after).is_ok();
+        }
+        let before = self.state.overrides(ResourceType::Topic, topic);
+        check_retention(topic, &self.effective_settings(before), &self.effective_settings(after)).is_ok()
+    }
+
+    fn is_reverse_mirror(&self, mirror: &str) -> bool {
+        self.state.tables().mirrors.get(mirror).is_some_and(|mirror| mirror.is_reverse)
+    }
+
+    /// The values of a topic with these overrides. The brokers' retention counts, whatever the controller's file says.
+    fn effective_settings(&self, overrides: &Overrides) -> Overrides {
+        let described = describe_topic(&self.settings, overrides).into_iter();
+        let mut values: Overrides = described.filter_map(|one| Some((one.name.to_owned(), one.value?))).collect_map();
+        values.extend(self.state.longest_retention(overrides));
+        values
     }
 }
 
-fn retains_longer(setting: &str, here: &str, there: &str) -> bool {
-    let limit = |value: &str| value.trim().parse::<u64>().unwrap_or(u64::MAX);
-    match setting {
-        "retention.bytes" | "retention.ms" => limit(here) > limit(there),
-        "cleanup.policy" => !items(here).contains("delete") && items(there).contains("delete"),
-        _ => false,
-    }
+/// Whether a setting's value in `new` keeps fewer records than the one in `old`.
+fn shortens(name: &str, old: &Overrides, new: &Overrides) -> bool {
+    old.get(name).zip(new.get(name)).is_some_and(|(old, new)| keeps_fewer(name, old, new))
 }
 
 /// Spaces and the order of a list have no meaning.

@@ -17,6 +17,8 @@ pub(crate) struct SourceTopic {
     pub partitions: i32,
     pub replication_factor: i16,
     pub settings: Overrides,
+    /// The names in `settings` that are the source's defaults.
+    pub default_settings: Vec<String>,
     /// The values of all settings that could be copied, including defaults.
     pub effective_settings: Overrides,
     pub skipped_settings: Vec<String>,
@@ -34,9 +36,12 @@ impl Controller {
         let mut topics = image.mirrored_topics(name).map(|(topic, row)| (topic.name.clone(), row)).collect();
         change(&mut mirror, &mut topics);
         let mut records = [image.standby_records(name, &mirror), mirror.records(image, name)].concat();
-        for (topic, row) in &topics {
-            // The records that follow have another cluster's producers.
+        for (topic, row) in &mut topics {
             let before = image.mirror_state(topic);
+            if before.is_some() && row.state == State::Stopped {
+                records.extend(self.end_reversal(&mirror, topic, row));
+            }
+            // The records that follow have another cluster's producers.
             if before.is_some_and(|before| {
                 row.state == State::Stopped || (before, row.state) == (State::Truncating, State::Mirroring)
             }) {
@@ -82,7 +87,7 @@ impl Controller {
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         let brokers = i16::try_from(self.state.brokers().count().max(1)).unwrap_or(i16::MAX);
         let default = i16::try_from(self.settings.default_replication_factor).unwrap_or(i16::MAX);
-        let settings = self.followed_settings(&source);
+        let settings = self.followed_settings(mirror, &source);
         let topic = NewTopic {
             name: source.name.clone(),
             partitions: source.partitions,
@@ -97,6 +102,7 @@ impl Controller {
             id,
             source_id: source.id,
             attempt_at: at,
+            temporary_settings: self.standby_defaults(mirror, &source, &settings),
             copied_settings: settings.into_keys().collect(),
             skipped_settings: source.skipped_settings,
             ..MirroredTopic::default()
@@ -117,7 +123,6 @@ impl Controller {
             let more = MorePartitions { topic: source.name.clone(), total: source.partitions, assignments: None };
             self.decide_more_partitions(more, &mut Default::default(), &mut records)?;
         }
-        row.skipped_settings = source.skipped_settings;
         records.extend(row.records(&self.state, &source.name));
         Ok(records)
     }

@@ -277,6 +277,7 @@ impl TopicSync {
                     partitions: topic.partitions.len() as i32,
                     replication_factor: topic.partitions.first().map_or(1, |partition| partition.replicas.len() as i16),
                     settings: settings.copied,
+                    default_settings: settings.defaults,
                     effective_settings: settings.effective,
                     skipped_settings: settings.skipped,
                     name: topic.name,

@@ -1,7 +1,57 @@
 //! The settings that follow a source's broker defaults, and those that a standby keeps.
 
 use super::changes::{config, set_config};
-use super::pair::{Pair, SYNC_MS};
+use super::pair::{Pair, SYNC_MS, create_request, request};
+use kq::api::alter_mirror::{AlterMirrorRequest, MirrorAction, MirrorSkip};
+
+/// The target is a primary whose empty topic `t` now follows the source.
+fn reversed(of_standby: &str, of_primary: &str, on_standby: Option<&str>) -> Pair {
+    let mut pair = Pair::with_properties(&[1], of_standby, of_primary);
+    set_config(&mut pair.source, "t", "retention.ms", on_standby);
+    pair.target.create_on("t", &[1], &[]);
+    let fence =
+        AlterMirrorRequest { action: MirrorAction::Fence as i8, topics: vec!["t".into()], ..create_request(&[]) };
+    assert_eq!(pair.alter(&fence), Ok(()));
+    pair.await_state("t", "fenced");
+
+    let skips = vec![MirrorSkip { topic: "t".into(), partition: 0, offset: 0 }];
+    assert_eq!(pair.alter(&AlterMirrorRequest { skips, ..request(MirrorAction::Reverse) }), Ok(()));
+    pair.await_state("t", "mirroring");
+    pair
+}
+
+#[test]
+fn a_standbys_defaults_stay_on_the_primary_only_if_they_keep_more() {
+    for action in [MirrorAction::Promote, MirrorAction::Failover] {
+        let of_standby = "compression.type=gzip\nlog.retention.ms=1000000\n";
+        let mut pair = reversed(of_standby, "log.retention.bytes=5000000\n", None);
+        assert_eq!(config(&mut pair.target, "t", "retention.ms"), "604800000");
+        pair.cut_over(action);
+        let found =
+            ["compression.type", "retention.ms", "retention.bytes"].map(|name| config(&mut pair.target, "t", name));
+        assert_eq!(found, ["producer", "604800000", "-1"]);
+    }
+}
+
+#[test]
+fn a_reversal_holds_a_longer_retention_until_the_source_keeps_as_much() {
+    let mut pair = reversed("", "log.retention.ms=5000000\n", Some("1000000"));
+    for (at_source, expected) in [("2000000", "5000000"), ("9000000", "9000000")] {
+        set_config(&mut pair.source, "t", "retention.ms", Some(at_source));
+        pair.run(SYNC_MS);
+        assert_eq!(config(&mut pair.target, "t", "retention.ms"), expected);
+    }
+    assert!(pair.topic("t").unwrap().skipped_settings.is_empty());
+}
+
+#[test]
+fn the_retention_that_a_protected_copy_keeps_is_listed() {
+    let mut pair = Pair::mirroring(&[1], &["a"]);
+    set_config(&mut pair.target, "t", "deletion.protection.enable", Some("true"));
+    set_config(&mut pair.source, "t", "retention.ms", Some("123456789"));
+    pair.run(SYNC_MS);
+    assert_eq!(pair.topic("t").unwrap().skipped_settings, ["deletion.protection.enable", "retention.ms"]);
+}
 
 #[test]
 fn broker_defaults_follow_whichever_side_has_changed_them() {
