@@ -85,7 +85,7 @@ message! {
         contact_age_ms: i64 [0.., default -1],
         /// Why copying has stopped until the topic is resumed.
         failure: Option<Str<'a>> [0.., null 0..],
-        /// Why the partition makes no progress now. It is retried.
+        /// Why the partition makes no progress now. It is retried, unless the topic has stopped.
         delay: Option<Str<'a>> [0.., null 0..],
     }
 }

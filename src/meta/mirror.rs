@@ -254,7 +254,7 @@ impl Mirror {
 }
 
 row! {
-    /// The row of a stopped topic outlives the topic, so that its mirror does not copy it again.
+    /// The row outlives its topic, so that a promoted topic that is deleted does not come back from the source.
     struct MirroredTopic, enum MirroredTopicField {
         mirror: String => Mirror("mirror"),
         id: TopicId => Id("id"),
@@ -377,10 +377,10 @@ impl Image {
 
     /// The name of a mirror that copies this topic as soon as it finds it at its source.
     pub(crate) fn mirror_selecting(&self, topic: &str) -> Option<&str> {
-        let stopped_by = self.mirrored_row(topic).filter(|row| row.state >= State::Stopping).map(|row| row.mirror);
+        let promoted_by = self.mirrored_row(topic).filter(|row| row.is_promoted).map(|row| row.mirror);
         let selects = |(name, mirror): &(&str, Mirror)| {
             mirror.state != State::Stopped
-                && stopped_by.as_deref() != Some(*name)
+                && promoted_by.as_deref() != Some(*name)
                 && MirrorSettings::read(&mirror.settings).is_ok_and(|settings| settings.topics.matches(topic))
         };
         self.mirrors().find(selects).map(|(name, _)| name)
@@ -408,6 +408,11 @@ impl Image {
         let is_current = !row.id.is_zero() && self.topic(topic).is_some_and(|topic| topic.id == row.id);
         Some(row.state).filter(|state| is_current && *state != State::Stopped)
     }
+}
+
+/// Whether a source's topic is another than the one that was copied. A source without topic ids cannot show that.
+pub(crate) fn is_recreated(copied: TopicId, listed: TopicId) -> bool {
+    !copied.is_zero() && !listed.is_zero() && copied != listed
 }
 
 /// The message of the POLICY_VIOLATION that a change to a mirrored topic gets.

@@ -8,6 +8,7 @@ mod reports;
 mod stop;
 mod topics;
 mod trims;
+mod uncopied;
 
 use super::Cx;
 use super::source::Source;
@@ -69,6 +70,7 @@ impl Control {
         let mut problems: Vec<String> = self
             .topics
             .problems(plan)
+            .chain(self.deleted_topic_problems(plan))
             .chain(self.reports.group_problems(now))
             .chain(self.trims.problem.clone())
             .collect();

@@ -8,12 +8,13 @@ use super::{Cx, SourceEvent, SourceId, SourceSecurity};
 use crate::api::describe_mirrors::DescribedMirror;
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
 use crate::broker::{NodeState, ReplicaManager};
+use crate::collections::CollectMap;
 use crate::config::mirror::{MirrorSettings, source_security};
 use crate::meta::Overrides;
 use crate::meta::feature::SWITCH_FEATURE;
-use crate::meta::mirror::{Mirror, MirroredTopic, State};
+use crate::meta::mirror::{Mirror, MirroredTopic, State, is_recreated};
 use crate::metrics::{self, Sink};
-use crate::types::{Millis, NodeId};
+use crate::types::{Millis, NodeId, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A mirror as the committed metadata has it.
@@ -23,14 +24,24 @@ pub(super) struct Plan {
     pub mirror: Mirror,
     /// The topics that exist, by name.
     pub topics: BTreeMap<String, MirroredTopic>,
-    /// The topics that are not copied: those that were deleted here after they had stopped, and the standby's own.
+    /// The topics that are not copied: those that were deleted here after their promotion, and the standby's own.
     pub left_out: BTreeSet<String>,
+    /// The source's id of each topic that was deleted here after its promotion.
+    pub deleted_after_promotion: BTreeMap<String, TopicId>,
     /// The topics whose trims are routine.
     pub routine: BTreeSet<String>,
     pub is_in_cutover: bool,
 }
 
 impl Plan {
+    /// Whether the source's topic with this name and id gets no copy, even if the filters select it.
+    pub fn leaves_out(&self, name: &str, id: TopicId) -> bool {
+        match self.deleted_after_promotion.get(name) {
+            Some(promoted) => !is_recreated(*promoted, id),
+            None => self.left_out.contains(name),
+        }
+    }
+
     /// Whether a topic's records and offsets are fetched now.
     pub fn copies(&self, topic: &MirroredTopic) -> bool {
         self.mirror.state == State::Mirroring && topic.state.is_copied() && topic.failure.is_none()
@@ -80,8 +91,9 @@ impl Task {
         let (topics, deleted): (_, BTreeMap<_, _>) =
             rows.partition(|(_, row)| cx.image().topic_by_id(row.id).is_some());
         self.plan.topics = topics;
-        self.plan.left_out =
-            deleted.into_iter().filter(|(_, row)| row.state >= State::Stopping).map(|(name, _)| name).collect();
+        let promoted = deleted.into_iter().filter(|(_, row)| row.is_promoted);
+        self.plan.deleted_after_promotion = promoted.map(|(name, row)| (name, row.source_id)).collect_map();
+        self.plan.left_out = self.plan.deleted_after_promotion.keys().cloned().collect();
         if mirror.is_primary {
             let own = cx.image().tables().mirrored_acls.get_or_default(&self.plan.name).standby_topics.keys();
             self.plan.left_out.extend(own.filter(|name| !self.plan.topics.contains_key(*name)).cloned());
@@ -208,7 +220,9 @@ impl Task {
         let labels = [("mirror", self.plan.name.as_str())];
         self.copier
             .collect_metrics(state, replicas, &self.plan, &mut |metric, value| sink.sample(metric, &labels, value));
-        let problems = self.control.as_ref().map_or(0, |control| control.problems(state.now, &self.plan).len());
+        let problems = self.control.as_ref().map_or(0, |control| {
+            control.problems(state.now, &self.plan).len() + control.stopped_topic_problem_count(&self.plan)
+        });
         sink.sample(&metrics::MIRROR_PROBLEMS, &labels, (problems + usize::from(self.source.is_err())) as f64);
     }
 }

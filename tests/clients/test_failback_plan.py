@@ -140,6 +140,7 @@ def test_a_switch_is_refused_before_it_replaces_or_overlooks_a_topic(start):
     until("both topics are copied", lambda: len(topics(standby)) == 2)
     run(standby, "mirror", "failover", MIRROR, "-t", "live", "-y")
     write(primary, "live", "later")
+    assert "failed over" in str(run(standby, "mirror", "status", MIRROR, code=10))
     assert "live has stopped" in move(standby, "switch", code=1)["stderr"]
     run(standby, "mirror", "update", MIRROR, "--exclude-topics", "live")
 
@@ -152,6 +153,43 @@ def test_a_switch_is_refused_before_it_replaces_or_overlooks_a_topic(start):
     move(standby, "switch")
     move(standby, "failback")
     assert (texts(primary, "live"), texts(standby, "live")) == (["later"], [])
+
+
+def test_a_revocation_spares_only_the_standbys_denials_and_administrators(start):
+    settings = ACLS | {"super.users": "User:admin"}
+    primary, standby = start("primary", settings), start("standby", settings)
+
+    def access(cluster):
+        users = {row["user"] for row in run(cluster, "user", "list")["data"]}
+        return users, principals(cluster)
+
+    for cluster, mechanism in [(primary, "SCRAM-SHA-256"), (standby, "SCRAM-SHA-512")]:
+        for user in ("admin", "leaver"):
+            run(cluster, "user", "create", user, "--generate", "--mechanism", mechanism)
+        allow(cluster, "leaver")
+        allow(cluster, "early", "--deny")
+        allow(cluster, "late", "--deny")
+    mirrored(primary, standby, "orders", "--acls", "--users")
+    until("the user is listed", lambda: "user leaver" in str(status(standby, MIRROR)))
+
+    for user in ("leaver", "early"):
+        run(primary, "acl", "remove", user, "-y")
+    for user in ("admin", "leaver"):
+        run(primary, "user", "delete", user, "-y")
+    kept = ({"admin"}, {"User:early", "User:late"})
+    until("the revocation is copied", lambda: access(standby) == kept)
+
+    move(standby, "switch")
+    move(standby, "failback")
+    assert access(primary) == (set(), {"User:late"})
+    run(primary, "acl", "remove", "late", "-y")
+    until("the denial is listed", lambda: "User:late" in str(status(standby, MIRROR)))
+    assert access(standby) == kept
+
+    run(standby, "config", "set", "topic", "orders", "retention.ms=-1")
+    report = output(standby, "mirror", "status", MIRROR, "-o", "table")
+    for name in ("user admin", "DENY User:early", "retention.ms does not follow"):
+        assert name in report
 
 
 def test_a_failback_is_refused_before_it_prefers_a_stale_copy(start):

@@ -1,12 +1,13 @@
 //! Makes ACLs, SCRAM credentials, quotas and group settings follow a mirror's source, or merges them with it.
 
+use super::mirror_revocations::Revocations;
 use super::mirror_sync::{accepted, checked};
 use super::{ConfigChange, Controller};
 use crate::collections::CollectMap;
 use crate::config::mirror::MirrorSettings;
-use crate::config::security::Credentials;
 use crate::config::{excerpt, group_config};
-use crate::meta::mirror::entries::{Base, EntryKey, EntryKind, Listing, Versions};
+use crate::meta::feature::SWITCH_FEATURE;
+use crate::meta::mirror::entries::{Base, Entries, EntryKey, EntryKind, Listing, Versions};
 use crate::meta::mirror::{Mirror, MirroredAcls, State};
 use crate::meta::{MetadataRecord, Overrides, Refusal, ResourceType, SecurityChange};
 use crate::security::acl::Permission;
@@ -15,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Maximum number of entries that one decision changes, and their size.
 const UPDATES_MAX: usize = 2_000;
 const UPDATE_BYTES_MAX: usize = 512 << 10;
+/// Maximum number of differing entries of one kind that a status names.
+const DIFFERENCES_MAX: usize = 1_000;
 
 /// A change to an entry, to its base, or to both.
 struct Update {
@@ -37,7 +40,7 @@ impl Update {
 
 impl Controller {
     /// The records that take over a source's entries, and whether nothing is left for another decision. What this
-    /// cluster cannot accept is noted in the listing's warning.
+    /// cluster cannot accept is noted in the listing's warning, and what it keeps in the listing's differences.
     pub(crate) fn decide_mirrored_entries(
         &mut self,
         name: &str,
@@ -51,10 +54,14 @@ impl Controller {
         let Some(settings) = settings.filter(|settings| kind.is_copied(settings)) else {
             return Ok((Vec::new(), false));
         };
-        let mut updates = self.entry_updates(name, kind, is_merge, listing);
+        let here = self.state.entries_of_kind(kind);
+        let mut updates = self.entry_updates(name, kind, is_merge, &here, listing);
         updates.retain(|update| self.is_mirrored_entry(&settings, &update.key));
         if kind == EntryKind::Group {
             listing.warning = self.drop_invalid_groups(&mut updates).or(listing.warning.take());
+        }
+        if !is_merge {
+            listing.differences = differences(&settings, kind, &here, listing, &updates);
         }
         if updates.is_empty() {
             return Ok((Vec::new(), true));
@@ -63,11 +70,15 @@ impl Controller {
         updates.sort_by_cached_key(Update::widens_access);
         let mut row = self.state.tables().mirrored_acls.get_or_default(name).clone();
         let (mut security, mut configs, mut bytes, mut is_done) = (Vec::new(), Vec::new(), 0, true);
+        let mut last_user: Option<String> = None;
         for (count, Update { key, is_written, value, base }) in updates.into_iter().enumerate() {
-            if count == UPDATES_MAX || bytes > UPDATE_BYTES_MAX {
+            // Only one of a user's credentials may have the base that shows a revocation, so they change together.
+            let is_same_user = last_user.as_ref() == Some(&key.resource);
+            if (count >= UPDATES_MAX || bytes > UPDATE_BYTES_MAX) && !is_same_user {
                 is_done = false;
                 break;
             }
+            last_user = (kind == EntryKind::User).then(|| key.resource.clone());
             bytes += key.bytes() + value.as_deref().map_or(0, str::len);
             row.set_base(&key, base);
             if is_written && kind == EntryKind::Group {
@@ -85,9 +96,16 @@ impl Controller {
         Ok((checked(records), is_done))
     }
 
-    fn entry_updates(&self, name: &str, kind: EntryKind, is_merge: bool, listing: &Listing) -> Vec<Update> {
+    fn entry_updates(
+        &self,
+        name: &str,
+        kind: EntryKind,
+        is_merge: bool,
+        here: &Entries,
+        listing: &Listing,
+    ) -> Vec<Update> {
         let row = self.state.tables().mirrored_acls.get_or_default(name);
-        let (bases, here) = (row.bases(kind), self.state.entries_of_kind(kind));
+        let bases = row.bases(kind);
         let is_primary = self.state.tables().mirrors.get_or_default(name).is_primary;
         let is_left = |key: &EntryKey| is_primary && row.standby_entries.contains(key) && !here.contains_key(key);
         let keys: BTreeSet<&EntryKey> = bases.keys().chain(here.keys()).chain(listing.entries.keys()).collect();
@@ -99,6 +117,10 @@ impl Controller {
         let own = keys.iter().filter(|key| kind == EntryKind::User && versions_of(key).is_own());
         let own_users: BTreeSet<String> = own.map(|key| key.resource.clone()).collect();
         let local_users: BTreeSet<&str> = self.state.scram_users().collect();
+        let revocations = Revocations::find(&bases, listing);
+        let exemptions = self.revocation_exemptions(name, kind);
+        let records_own_entries = !is_primary && !is_merge && self.state.all_brokers_support(SWITCH_FEATURE);
+
         let mut updates = Vec::new();
         for key in keys.into_iter().filter(|key| !listing.unread.contains(&key.resource) && !is_left(key)) {
             let versions = versions_of(key);
@@ -109,10 +131,15 @@ impl Controller {
             let agrees = matches!(kind, EntryKind::Quota | EntryKind::Group)
                 && versions.base.is_none()
                 && versions.here == versions.source;
-            let takes_source = agrees || (!is_barred && !is_separate && versions.takes_source(kind, is_merge));
+            let is_revoked = revocations.contains(key);
+            let takes_source = agrees
+                || (is_revoked && !exemptions.contains(key))
+                || (!is_barred && !is_separate && versions.takes_source(kind, is_merge));
             let is_written = takes_source && versions.here != versions.source;
             let base = match is_separate {
                 true => versions.source.clone().map(|fingerprint| Base { fingerprint, is_copy: false }),
+                // Without a base, an exempt entry is the standby's own: a switch neither deletes it nor copies it back.
+                false if is_revoked && records_own_entries => None,
                 false => versions.next_base(takes_source),
             };
             if is_written || base.as_ref() != versions.base {
@@ -148,12 +175,7 @@ impl Controller {
             _ if !key.is_storable() => false,
             EntryKind::Quota => true,
             EntryKind::Group => settings.groups.matches(&key.resource),
-            EntryKind::User => {
-                let security = &self.settings.security;
-                let mut logins = security.inter_broker.sasl.iter().chain(&security.controller.sasl);
-                !logins
-                    .any(|login| matches!(login, Credentials::Password { username, .. } if *username == key.resource))
-            }
+            EntryKind::User => self.node_users().all(|user| user != key.resource),
         }
     }
 
@@ -161,17 +183,51 @@ impl Controller {
     /// A standby keeps its own.
     pub(super) fn adopt_local_entries(&self, name: &str, mirror: &Mirror) -> Vec<MetadataRecord> {
         let Ok(settings) = MirrorSettings::read(&mirror.settings) else { return Vec::new() };
-        let stored = self.state.tables().mirrored_acls.get_or_default(name).clone();
+        let stored = self.state.tables().mirrored_acls.get_or_default(name);
         let (acls, copied, seen) = Default::default();
-        let mut row = MirroredAcls { acls, copied, seen, ..stored };
+        let mut row = MirroredAcls { acls, copied, seen, ..stored.clone() };
         let own = if mirror.is_primary { BTreeSet::new() } else { self.state.standby_entries(name) };
         for kind in [EntryKind::Acl, EntryKind::User].into_iter().filter(|kind| kind.is_copied(&settings)) {
+            let exemptions = self.revocation_exemptions(name, kind);
             for (key, value) in self.state.entries_of_kind(kind) {
                 if self.is_mirrored_entry(&settings, &key) && !own.contains(&key) {
-                    row.set_base(&key, Some(Base { fingerprint: kind.fingerprint(&value), is_copy: true }));
+                    let is_exempt = !mirror.is_primary && stored.seen.contains_key(&key) && exemptions.contains(&key);
+                    row.set_base(&key, Some(Base { fingerprint: kind.fingerprint(&value), is_copy: !is_exempt }));
                 }
             }
         }
         self.state.tables().mirrored_acls.replace(name, &row)
     }
+}
+
+/// Describes the entries that still differ from the source's after `updates`. It shows no values, which need other rights.
+fn differences(
+    settings: &MirrorSettings,
+    kind: EntryKind,
+    here: &Entries,
+    listing: &Listing,
+    updates: &[Update],
+) -> Vec<String> {
+    let all = here.keys().chain(listing.entries.keys());
+    let mut keys: BTreeSet<&EntryKey> = all.filter(|key| here.get(*key) != listing.entries.get(*key)).collect();
+    keys.retain(|key| !listing.unread.contains(&key.resource));
+    keys.retain(|key| kind != EntryKind::Group || settings.groups.matches(&key.resource));
+    for update in updates.iter().filter(|update| update.is_written) {
+        keys.remove(&update.key);
+    }
+
+    let mut lines = Vec::new();
+    for &key in keys.iter().take(DIFFERENCES_MAX) {
+        let reason = match (here.get(key), listing.entries.get(key)) {
+            (None, _) => "only the source has it",
+            (_, None) => "only this cluster has it",
+            _ if kind == EntryKind::User => "its password was set in this cluster",
+            _ => "it has another value in this cluster",
+        };
+        lines.push(format!("{} does not follow the source: {reason}", key.label()));
+    }
+    if keys.len() > DIFFERENCES_MAX {
+        lines.push(format!("{} more {} do not follow the source", keys.len() - DIFFERENCES_MAX, kind.plural()));
+    }
+    lines
 }

@@ -5,7 +5,7 @@ use super::mirror::cancel_promotion;
 use super::{ConfigChange, Controller, MorePartitions, NewTopic, Reply};
 use crate::meta::image::{Overrides, ResourceType, TopicImage};
 use crate::meta::kind::Kind;
-use crate::meta::mirror::{Mirror, MirroredTopic, State};
+use crate::meta::mirror::{Mirror, MirroredTopic, State, is_recreated};
 use crate::meta::snapshot::full_partition_record;
 use crate::meta::{MetadataRecord, PartitionImage, Refusal};
 use crate::types::{Millis, Partition, TopicId, next_epoch_range};
@@ -71,9 +71,12 @@ impl Controller {
         if self.state.mirror(mirror).is_none_or(|mirror| mirror.state != State::Mirroring) {
             return Ok(Vec::new());
         }
+
+        let exists = |row: &MirroredTopic| self.state.topic_by_id(row.id).is_some();
         match self.state.mirrored_row(&source.name).filter(|row| row.mirror == mirror) {
-            Some(row) if row.state >= State::Stopping => Ok(Vec::new()),
-            Some(row) if self.state.topic_by_id(row.id).is_some() => self.follow_source(row, source).map(checked),
+            Some(row) if exists(&row) && row.state >= State::Stopping => Ok(Vec::new()),
+            Some(row) if exists(&row) => self.follow_source(row, source).map(checked),
+            Some(row) if row.is_promoted && !is_recreated(row.source_id, source.id) => Ok(Vec::new()),
             _ => self.create_copy(mirror, factor, wall_clock, source).map(checked),
         }
     }

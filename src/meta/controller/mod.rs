@@ -29,6 +29,7 @@ mod limits;
 mod mirror;
 mod mirror_entries;
 mod mirror_reversal;
+mod mirror_revocations;
 pub(crate) mod mirror_settings;
 pub(crate) mod mirror_switch;
 pub(crate) mod mirror_sync;

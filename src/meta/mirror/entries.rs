@@ -1,6 +1,7 @@
 //! ACLs, SCRAM credentials, quotas and group settings in one form, and the rules by which they follow a source.
 
 use super::MirroredAcls;
+use crate::config::excerpt;
 use crate::meta::codec::fields::Text;
 use crate::meta::record::ConfigRecord;
 use crate::meta::{Image, ResourceType, SecurityChange};
@@ -82,6 +83,21 @@ impl EntryKey {
         self.bytes() <= KEY_BYTES_MAX
     }
 
+    /// Names the entry for an operator.
+    pub fn label(&self) -> String {
+        match self.security_change(None) {
+            Some(SecurityChange::RemoveAcl(acl)) => format!("ACL {}", excerpt(&acl.to_string())),
+            Some(SecurityChange::Credential { user, .. }) => format!("user {} ({})", excerpt(&user), self.name),
+            Some(SecurityChange::Quota { entity, kind, .. }) => {
+                let components = entity.components().into_iter();
+                let names: Vec<String> =
+                    components.map(|(part, name)| format!("{part} {}", excerpt(name.unwrap_or("<default>")))).collect();
+                format!("quota {} of {}", kind.name(), names.join(" and "))
+            }
+            _ => format!("{} of group {}", excerpt(&self.name), excerpt(&self.resource)),
+        }
+    }
+
     /// The change that sets or deletes the entry. `None` for a group setting.
     pub fn security_change(&self, value: Option<&str>) -> Option<SecurityChange> {
         SecurityChange::decode(&ConfigRecord {
@@ -130,6 +146,8 @@ pub(crate) struct Listing {
     pub separate: BTreeSet<String>,
     /// Why something is left out.
     pub warning: Option<String>,
+    /// A sentence for each entry that stays different in this cluster.
+    pub differences: Vec<String>,
 }
 
 /// What the source last had for a key.
@@ -157,7 +175,7 @@ impl Versions<'_> {
         !self.is_base(self.here.as_deref()) || self.base.is_some_and(|base| !base.is_copy)
     }
 
-    /// Whether this cluster gets the source's version.
+    /// Whether this cluster gets the source's version. A revocation also reaches entries for which this is false.
     pub fn takes_source(&self, kind: EntryKind, is_merge: bool) -> bool {
         if is_merge {
             !self.is_base(self.source.as_deref()) && (self.source.is_none() || self.is_base(self.here.as_deref()))

@@ -19,8 +19,8 @@ impl Control {
         let (now, mirror) = (state.now, &plan.mirror);
         let setting = |(name, value): (&String, &String)| MirrorSetting { name: text(name), value: Some(text(value)) };
         let coordinators = self.reports.fresh_brokers(now).filter(|broker| broker.group_sync_age_ms >= 0);
-        let warnings =
-            self.promoter.grown.iter().filter(|(name, _)| !mirror.wants_merge && plan.topics.contains_key(*name));
+        let is_promoted = |name: &str| plan.topics.get(name).is_some_and(|topic| topic.is_promoted);
+        let warnings = self.promoter.grown.iter().filter(|(name, _)| !mirror.wants_merge && is_promoted(name));
         DescribedMirror {
             name: text(&plan.name),
             state: if mirror.is_merged { "reversed" } else { mirror.state.name() }.into(),
@@ -44,6 +44,7 @@ impl Control {
                 .chain(&self.topics.warnings)
                 .map(|warning| text(warning))
                 .chain(stored_warnings(plan).map(Into::into))
+                .chain(self.standby_topic_warnings(plan).into_iter().map(Into::into))
                 .collect(),
             topics: plan.topics.iter().map(|(name, topic)| self.describe_topic(state, plan, name, topic)).collect(),
         }
@@ -62,14 +63,21 @@ impl Control {
             State::Mirroring if plan.mirror.state != State::Mirroring => State::Paused.name(),
             state => state.name(),
         };
+
+        let mut partitions: Vec<_> =
+            indexes(&state.image, topic).map(|index| self.describe_partition(state, topic, index)).collect();
+        if let Some(problem) = self.stopped_topic_problem(plan, name, topic) {
+            for partition in &mut partitions {
+                partition.delay = Some(text(&problem));
+            }
+        }
+
         DescribedMirrorTopic {
             name: text(name),
             state: shown.into(),
             failure: topic.failure.as_deref().map(text),
             skipped_settings: topic.unfollowed_settings().into_iter().map(text).collect(),
-            partitions: indexes(&state.image, topic)
-                .map(|index| self.describe_partition(state, topic, index))
-                .collect(),
+            partitions,
         }
     }
 

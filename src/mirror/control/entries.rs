@@ -139,6 +139,7 @@ impl EntryRound {
         });
         self.is_complete &= result?;
         self.warnings.extend(listing.warning.map(|why| format!("some {} are not copied: {why}", kind.plural())));
+        self.warnings.extend(listing.differences);
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! Follows the source's topics, partitions, topic settings and entries, in rounds. A merge is a round without topics.
 
 use super::entries::EntryRound;
+use super::uncopied::EXCLUDE_HINT;
 use super::{decide, log};
 use crate::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use crate::client::{Cluster, Topic};
@@ -14,7 +15,7 @@ use crate::meta::mirror::{MirroredTopic, State};
 use crate::mirror::source::{Purpose, Reply, Source};
 use crate::mirror::task::Plan;
 use crate::mirror::{Cx, copied_settings, is_internal_topic};
-use crate::types::Millis;
+use crate::types::{Millis, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of topics whose settings one request reads. A round rereads that many known topics, in turn.
@@ -54,7 +55,9 @@ pub(super) struct TopicSync {
     missing_since: BTreeMap<String, Millis>,
     /// The rounds are those of a merge.
     is_merging: bool,
-    /// The quotas and group settings that the last round has left out.
+    /// The source's topics that the filters selected in the last round, with their ids.
+    pub selected: BTreeMap<String, TopicId>,
+    /// The entries that the last round has left out, or has left different from the source's.
     pub warnings: Vec<String>,
     problem: Option<String>,
     topic_problems: BTreeMap<String, String>,
@@ -208,8 +211,10 @@ impl TopicSync {
         };
         let is_followed = |topic: &Topic| match plan.topics.get(&topic.name) {
             Some(known) => (plan.copies(known) || is_adopted(topic)) && !failed.contains_key(&topic.name),
-            None => is_wanted(source, topic) && !plan.left_out.contains(&topic.name),
+            None => is_wanted(source, topic) && !plan.leaves_out(&topic.name, topic.id),
         };
+        let selected = cluster.topics.values().filter(|topic| is_wanted(source, topic));
+        self.selected = selected.map(|topic| (topic.name.clone(), topic.id)).collect_map();
         let followed: Vec<Topic> = cluster.topics.into_values().filter(is_followed).collect();
         let names: BTreeSet<&str> = followed.iter().map(|topic| topic.name.as_str()).collect();
         self.topic_problems.retain(|name, _| names.contains(name.as_str()));
@@ -286,7 +291,7 @@ impl TopicSync {
                     controller.decide_mirrored_topic(&plan.name, factor, wall_clock, described).unwrap_or_else(
                         |refusal| {
                             problem = Some(match refusal.code {
-                                ErrorCode::TopicAlreadyExists => EXISTS.to_owned(),
+                                ErrorCode::TopicAlreadyExists => format!("{EXISTS} ({EXCLUDE_HINT})"),
                                 _ => refusal.message,
                             });
                             Vec::new()
@@ -310,7 +315,7 @@ impl TopicSync {
     }
 }
 
-const EXISTS: &str = "this cluster has another topic of that name (hint: delete it, or exclude it from the mirror)";
+const EXISTS: &str = "this cluster has another topic of that name, so the source's is not copied";
 
 /// Whether the mirror is to take a topic of its source.
 pub(super) fn is_wanted(source: &Source, topic: &Topic) -> bool {

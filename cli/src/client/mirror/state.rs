@@ -70,7 +70,7 @@ pub struct Finding {
 pub enum Severity {
     /// Copying has stopped until the topic is resumed.
     Failed,
-    /// Something is not copied now. It is retried.
+    /// Something is not copied now. Copying continues once the cause is gone.
     Delayed,
     Warning,
 }
@@ -197,12 +197,28 @@ impl Mirror {
         let general = |severity, reason: String| Finding { severity, topic: None, partitions: Vec::new(), reason };
         let mut findings: Vec<Finding> =
             self.problems.iter().map(|problem| general(Severity::Delayed, problem.clone())).collect();
+        findings.extend(self.idle_reason().map(|reason| general(Severity::Delayed, reason)));
         let refusal = self.promotion_refusal.iter().filter(|_| !self.is_stopped());
         let refusal = refusal.map(|why| format!("the last promotion was refused: {why}"));
         findings.extend(refusal.chain(self.warnings.iter().cloned()).map(|text| general(Severity::Warning, text)));
         findings.extend(topics.iter().flat_map(|topic| topic.findings()));
+        for topic in topics.iter().filter(|topic| topic.state == "paused" && self.state != "paused") {
+            let reason = format!("the topic is paused (hint: `kq mirror resume {} -t {}`)", self.name, topic.name);
+            findings.push(Finding { topic: Some(topic.name.clone()), ..general(Severity::Delayed, reason) });
+        }
         findings.sort_by_key(|finding| finding.severity);
         findings
+    }
+
+    /// Why a mirror may copy nothing, although no request to its source has failed.
+    fn idle_reason(&self) -> Option<String> {
+        match self.state.as_str() {
+            "paused" => Some(format!("the mirror is paused (hint: `kq mirror resume {}`)", self.name)),
+            "mirroring" if self.topic_sync_age_ms.is_none() && self.problems.is_empty() => {
+                Some("the controller has not read the source's topics yet".to_owned())
+            }
+            _ => None,
+        }
     }
 
     /// The findings about all topics.
@@ -289,8 +305,10 @@ impl MirrorTopic {
 
     fn findings(&self) -> Vec<Finding> {
         let mut grouped: BTreeMap<(Severity, &str), Vec<i32>> = BTreeMap::new();
-        for partition in self.following() {
-            let failure = partition.failure.as_deref().map(|reason| (Severity::Failed, reason));
+        // A stopped topic's failures are past. It has a delay if the source's topic is still selected.
+        for partition in &self.partitions {
+            let failure = partition.failure.as_deref().filter(|_| !self.is_stopped());
+            let failure = failure.map(|reason| (Severity::Failed, reason));
             if let Some(key) = failure.or(partition.delay.as_deref().map(|reason| (Severity::Delayed, reason))) {
                 grouped.entry(key).or_default().push(partition.index);
             }
@@ -384,6 +402,23 @@ mod tests {
         let texts: Vec<String> = topic.findings().iter().map(Finding::text).collect();
         assert_eq!(texts, ["t-1: truncated", "t, 2 partitions: unreachable"]);
         topic.state = "stopped".into();
+        assert_eq!(topic.findings()[0].text(), "t, 3 partitions: unreachable");
+        topic.partitions.iter_mut().for_each(|partition| partition.delay = None);
         assert!(topic.findings().is_empty());
+    }
+
+    #[test]
+    fn a_pause_or_an_unread_source_is_a_problem() {
+        for (state, topic_state, topic_sync_age_ms, problems) in [
+            ("mirroring", "mirroring", 0, 0),
+            ("mirroring", "mirroring", -1, 1),
+            ("mirroring", "paused", 0, 1),
+            ("paused", "paused", 0, 1),
+            ("stopped", "stopped", -1, 0),
+        ] {
+            let topics = vec![DescribedMirrorTopic { state: topic_state.into(), ..Default::default() }];
+            let described = DescribedMirror { state: state.into(), topic_sync_age_ms, topics, ..Default::default() };
+            assert_eq!(Mirror::new(&described).problem_count(), problems, "{described:?}");
+        }
     }
 }

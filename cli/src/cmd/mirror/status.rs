@@ -186,6 +186,24 @@ fn watch(ui: &mut Ui, kafka: &mut Kafka, args: &Args, first: &Mirror) -> Result<
     }
 }
 
+/// A line for each topic setting that does not follow the source, with up to `names_max` of its topics.
+fn unfollowed_settings(topics: &[&MirrorTopic], names_max: usize) -> Vec<String> {
+    let mut by_setting: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for topic in topics.iter().filter(|topic| !topic.is_stopped()) {
+        for setting in &topic.skipped_settings {
+            by_setting.entry(setting.as_str()).or_default().push(topic.name.as_str());
+        }
+    }
+
+    let mut lines = Vec::new();
+    for (setting, mut names) in by_setting {
+        let count = names.len();
+        names.truncate(names_max);
+        lines.push(format!("warning: {setting} does not follow the source in {count} topic(s): {}", names.join(", ")));
+    }
+    lines
+}
+
 /// Prints the status. If there are more than `rows_max` topics, those with an unknown or the largest lag are shown.
 fn show(ui: &mut Ui, args: &Args, mirror: &Mirror, histories: &mut Histories, rows_max: usize) -> Result<(), Failure> {
     let (now, topics) = (Instant::now(), mirror.select(&args.topics)?);
@@ -223,6 +241,7 @@ fn show(ui: &mut Ui, args: &Args, mirror: &Mirror, histories: &mut Histories, ro
     lines.extend(left.map(|left| format!("time left: {}:{:02}:{:02}", left / 3600, left / 60 % 60, left % 60)));
     lines.extend(mirror.promotion_step.iter().map(|step| format!("promotion: {step}")));
     lines.extend(findings.iter().take(rows_max).map(|f| format!("{}: {}", f.severity.name(), f.text())));
+    lines.extend(unfollowed_settings(&topics, rows_max));
     lines.extend((hidden > 0).then(|| format!("{hidden} more rows are shown without --watch")));
     for (index, line) in lines.iter().enumerate() {
         ui.text(&format!("{}{}\n", if index == 0 { "\n" } else { "" }, printable(line)))?;

@@ -3,6 +3,7 @@
 use super::settings::{SourceArgs, source_client};
 use crate::args::CommonArgs;
 use crate::client::mirror::source::connect;
+use crate::client::mirror::state::Severity;
 use crate::client::mirror::verify::{Verified, verify};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
@@ -82,8 +83,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if later > 0 {
         ui.note(format!("{later} offsets of the source are not in the copy, and were not compared"));
     }
-    // These topics are not among the results.
-    mirror.problems.iter().for_each(|problem| ui.warn(problem));
+    // Equal records do not show that copying goes on, or that every topic has a copy.
+    for finding in mirror.findings(&topics).iter().filter(|finding| finding.severity != Severity::Warning) {
+        ui.warn(finding.text());
+    }
     let differences: Vec<String> = results
         .iter()
         .filter_map(|v| Some(format!("{}-{}: {}", v.partition.0, v.partition.1, v.difference.as_ref()?)))

@@ -129,7 +129,7 @@ fn changing_a_mirror_needs_the_clusters_alter_right() {
 }
 
 #[test]
-fn acls_follow_and_only_the_mirrors_own_are_deleted() {
+fn acls_follow_and_those_that_the_source_never_had_stay() {
     let mut pair = secured();
     allow(&mut pair.source, "mirror", Operation::Describe, ResourceKind::Cluster);
     allow(&mut pair.source, "alice", Operation::Read, ResourceKind::Topic);
@@ -144,10 +144,41 @@ fn acls_follow_and_only_the_mirrors_own_are_deleted() {
     delete_acls(&mut pair.source, "alice", ANY);
     delete_acls(&mut pair.source, "both", ANY);
     pair.run(SYNC_MS);
-    assert_eq!(acls(&mut pair.target), ["bob-", "both+", "local+"]);
+    assert_eq!(acls(&mut pair.target), ["bob-", "local+"]);
     delete_acls(&mut pair.source, "mirror", ResourceKind::Cluster.code());
     pair.await_problem("ACL");
-    assert_eq!(acls(&mut pair.target), ["bob-", "both+", "local+"], "an unreadable list is not an empty one");
+    assert_eq!(acls(&mut pair.target), ["bob-", "local+"], "an unreadable list is not an empty one");
+}
+
+#[test]
+fn a_revocation_only_lists_the_standbys_denials_administrators_and_brokers() {
+    const KEPT: [&str; 5] = ["admin+", "admin+", "banned-", "broker+", "node+"];
+    let mut pair = secured();
+    allow(&mut pair.source, "mirror", Operation::Describe, ResourceKind::Cluster);
+    allow(&mut pair.source, "copied", Operation::Alter, ResourceKind::Cluster);
+    for world in [&mut pair.source, &mut pair.target] {
+        allow(world, "admin", Operation::Alter, ResourceKind::Cluster);
+        allow(world, "broker", Operation::ClusterAction, ResourceKind::Cluster);
+        add_acl(world, Permission::Deny, "banned", Operation::Read, ResourceKind::Topic);
+        for user in ["admin", "copied", "node"] {
+            allow(world, user, Operation::Read, ResourceKind::Topic);
+        }
+    }
+    pair.create(&[("acls.enable", "true")]);
+    pair.run(SYNC_MS);
+
+    for user in ["admin", "banned", "broker", "copied", "node"] {
+        delete_acls(&mut pair.source, user, ANY);
+    }
+    pair.run(SYNC_MS);
+    assert_eq!(acls(&mut pair.target), KEPT);
+    let warnings = pair.status().warnings;
+    assert_eq!(warnings.iter().filter(|line| line.contains("only this cluster has it")).count(), KEPT.len());
+
+    pair.cut_over(MirrorAction::Failover);
+    pair.act(MirrorAction::Merge, &[]);
+    pair.until(|pair| (pair.status().state == "reversed").then_some(()));
+    assert_eq!(acls(&mut pair.target), KEPT);
 }
 
 #[test]

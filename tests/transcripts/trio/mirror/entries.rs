@@ -40,6 +40,10 @@ fn quotas_follow_unless_they_are_this_clusters_own() {
     set(&mut pair.source, &[("a", 2), ("b", 2), ("c", 2), ("d", 0)]);
     pair.run(SYNC_MS);
     assert_eq!(quotas(&mut pair.target), ["a=7", "b=5", "c=2"]);
+
+    let warnings = pair.status().warnings;
+    let listed: Vec<&str> = warnings.iter().filter_map(|line| Some(line.split_once(" does not follow")?.0)).collect();
+    assert_eq!(listed, ["quota producer_byte_rate of user a", "quota producer_byte_rate of user b"]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! What a mirror reports, and how it answers the operator's requests.
 
 use super::pair::{Network, Pair, SYNC_MS, create_request, request};
-use super::requests::write;
+use super::requests::{delete_topic, write};
 use crate::trio::IDS;
 use crate::trio::monitoring::scrape;
 use kq::api::alter_mirror::{AlterMirrorRequest, MirrorAction};
@@ -64,6 +64,46 @@ fn a_paused_topic_is_not_copied() {
         pair.act(MirrorAction::Resume, topics);
         assert_eq!(pair.await_copy("t").text(), "0:a 1:b");
     }
+}
+
+#[test]
+fn a_topic_that_was_failed_over_is_a_problem_until_it_is_excluded_or_copied_again() {
+    let mut pair = Pair::mirroring(&[1], &["a"]);
+    pair.act(MirrorAction::Failover, &["t"]);
+    pair.await_state("t", "stopped");
+    let problem = pair.until(|pair| pair.partition().delay);
+    assert!(problem.contains("failed over") && !problem.contains("delete"), "{problem}");
+    scrape(&mut pair.target, &[1]).check(&[("kqd_mirror_problems old", 1)]);
+
+    pair.update(&[("topics.exclude", "t")]);
+    pair.run(SYNC_MS);
+    assert_eq!(pair.partition().delay, None);
+
+    pair.update(&[("topics.exclude", "other")]);
+    pair.write(&["b"]);
+    delete_topic(&mut pair.target, "t");
+    assert_eq!(pair.await_copy("t").text(), "0:a 1:b");
+}
+
+#[test]
+fn a_promoted_topic_is_a_problem_once_the_source_has_records_that_it_lacks() {
+    let mut pair = Pair::mirroring(&[1], &["a"]);
+    pair.act(MirrorAction::Promote, &["t"]);
+    pair.await_state("t", "stopped");
+    assert_eq!(pair.partition().delay, None);
+
+    pair.write(&["b"]);
+    assert!(pair.until(|pair| pair.partition().delay).contains("later records"));
+
+    delete_topic(&mut pair.target, "t");
+    pair.await_problem("promoted and then deleted");
+
+    delete_topic(&mut pair.source, "t");
+    pair.source.create_on("t", &[1], &[]);
+    pair.write(&["x"]);
+    assert_eq!(pair.await_copy("t").text(), "0:x");
+    let mirror = pair.status();
+    assert!(mirror.problems.is_empty() && mirror.warnings.is_empty(), "{mirror:#?}");
 }
 
 #[test]

@@ -1,0 +1,92 @@
+//! Which of this cluster's own ACLs and users a mirror deletes when its source does.
+
+use super::Controller;
+use crate::config::security::Credentials;
+use crate::meta::SecurityChange;
+use crate::meta::mirror::entries::{Base, EntryKey, EntryKind, Listing};
+use crate::security::acl::{Acl, Operation, Permission, ResourceKind, WILDCARD_PRINCIPAL};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The ACLs or users that a source had and has deleted.
+pub(super) struct Revocations<'a> {
+    acls: BTreeSet<&'a EntryKey>,
+    /// A user is deleted as a whole, because the clusters may have given it different mechanisms.
+    users: BTreeSet<&'a str>,
+}
+
+impl<'a> Revocations<'a> {
+    pub fn find(bases: &'a BTreeMap<EntryKey, Base>, listing: &Listing) -> Revocations<'a> {
+        let deleted =
+            |kind: EntryKind| bases.keys().filter(move |key| key.kind == kind && !listing.entries.contains_key(*key));
+        let acls = deleted(EntryKind::Acl).collect();
+
+        let mut users: BTreeSet<&str> = deleted(EntryKind::User).map(|key| key.resource.as_str()).collect();
+        for key in listing.entries.keys() {
+            users.remove(key.resource.as_str());
+        }
+        Revocations { acls, users }
+    }
+
+    pub fn contains(&self, key: &EntryKey) -> bool {
+        self.acls.contains(key) || self.users.contains(key.resource.as_str())
+    }
+}
+
+/// The entries that a revocation leaves in place, unless the mirror has created them. Deleting one could grant access,
+/// or lock out this cluster's administrators or brokers.
+pub(super) struct Exemptions {
+    principals: BTreeSet<String>,
+    /// The entries that the source of another running mirror has.
+    of_other_mirrors: BTreeSet<EntryKey>,
+}
+
+impl Exemptions {
+    pub fn contains(&self, key: &EntryKey) -> bool {
+        if self.of_other_mirrors.contains(key) {
+            return true;
+        }
+
+        match key.security_change(None) {
+            Some(SecurityChange::RemoveAcl(acl)) => {
+                acl.permission == Permission::Deny || controls_cluster(&acl) || self.principals.contains(&acl.principal)
+            }
+            Some(SecurityChange::Credential { user, .. }) => self.principals.contains(&format!("User:{user}")),
+            _ => false,
+        }
+    }
+}
+
+impl Controller {
+    pub(super) fn revocation_exemptions(&self, mirror: &str, kind: EntryKind) -> Exemptions {
+        let copies = self.state.mirrored_acls(mirror);
+        let grants = self.state.acls().iter().filter(|acl| controls_cluster(acl) && !copies.contains(*acl));
+        let mut principals: BTreeSet<String> = grants.map(|acl| acl.principal.clone()).collect();
+        principals.remove(WILDCARD_PRINCIPAL);
+        principals.extend(self.node_users().map(|user| format!("User:{user}")));
+        if let Some(authorizer) = &self.settings.security.authorizer {
+            principals.extend(authorizer.super_users.iter().cloned());
+        }
+
+        let mut of_other_mirrors = BTreeSet::new();
+        for (name, _) in self.state.mirrors().filter(|(name, other)| *name != mirror && other.is_running()) {
+            of_other_mirrors.extend(self.state.tables().mirrored_acls.get_or_default(name).bases(kind).into_keys());
+        }
+        Exemptions { principals, of_other_mirrors }
+    }
+
+    /// The users as which this cluster's nodes log in to each other.
+    pub(super) fn node_users(&self) -> impl Iterator<Item = &str> {
+        let security = &self.settings.security;
+        security.inter_broker.sasl.iter().chain(&security.controller.sasl).filter_map(|login| match login {
+            Credentials::Password { username, .. } => Some(username.as_str()),
+            _ => None,
+        })
+    }
+}
+
+/// Whether an ACL makes its principal an administrator or a broker.
+fn controls_cluster(acl: &Acl) -> bool {
+    acl.permission == Permission::Allow
+        && acl.kind == ResourceKind::Cluster
+        && matches!(acl.operation, Operation::All | Operation::Alter | Operation::ClusterAction)
+}
