@@ -263,7 +263,8 @@ row! {
         state: State => State("state"),
         /// The number of times that the topic was resumed after a failure. Failures of earlier attempts are void.
         attempt: i32 => Attempt("attempt"),
-        /// The wall-clock time at which this attempt began.
+        /// The wall-clock time at which this attempt began, or at which a cutover ended it. No tombstone from before it
+        /// counts as missed.
         attempt_at: Millis => AttemptAt("attempt.at"),
         failure: Option<String> => Failure("failure"),
         failures: BTreeMap<Partition, String> => PartitionFailure("failure."),
@@ -288,9 +289,9 @@ row! {
         is_adopted: bool => Adopted("adopted"),
         /// The logs are emptied, instead of being truncated at their `ends`.
         is_copied_afresh: bool => CopiedAfresh("afresh"),
-                /// It was failed over while its mirror went on, so its source may have gone on too.
+        /// It was failed over while its mirror went on, so its source may have gone on too.
         is_stopped_alone: bool => StoppedAlone("stopped.alone"),
-/// The new logs have yet to catch up. The old ones stay set aside and in the bucket, and `ends` limits the groups.
+        /// The new logs have yet to catch up. The old ones stay set aside and in the bucket, and `ends` limits the groups.
         is_replacing: bool => Replacing("replacing"),
         /// The wall-clock time since which the logs have superseded their backups from before the reversal.
         replaced_at: Option<Millis> => ReplacedAt("replaced.at"),

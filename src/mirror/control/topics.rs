@@ -187,13 +187,22 @@ impl TopicSync {
     ) -> Vec<Topic> {
         let failed = self.find_failures(cx.now, plan, &cluster);
         let lacks_id = |topic: &MirroredTopic| topic.state == State::Truncating && topic.source_id.is_zero();
-        if plan.mirror.source_cluster.is_none() || !failed.is_empty() || plan.topics.values().any(lacks_id) {
+        // A topic that is listed again with the same ID was only hidden by the source's ACLs.
+        let is_back = |name: &str, topic: &MirroredTopic| {
+            let is_listed = |found: &Topic| !found.id.is_zero() && found.id == topic.source_id;
+            topic.failure.is_some() && topic.state < State::Stopping && cluster.topics.get(name).is_some_and(is_listed)
+        };
+        let has_news = plan.topics.iter().any(|(name, topic)| lacks_id(topic) || is_back(name, topic));
+        if plan.mirror.source_cluster.is_none() || !failed.is_empty() || has_news {
             decide(cx, |controller| {
                 controller.decide_mirror_rows(&plan.name, |mirror, topics| {
                     mirror.source_cluster = mirror.source_cluster.take().or(cluster.id.clone());
                     for (name, topic) in topics.iter_mut().filter(|(_, topic)| topic.state < State::Stopping) {
                         if let Some(found) = cluster.topics.get(name).filter(|_| lacks_id(topic)) {
                             topic.source_id = found.id;
+                        }
+                        if is_back(name, topic) {
+                            topic.failure = None;
                         }
                         let is_same = plan.topics.get(name).is_some_and(|planned| planned.id == topic.id);
                         topic.failure = topic.failure.take().or(failed.get(name).filter(|_| is_same).cloned());
@@ -247,9 +256,9 @@ impl TopicSync {
                 {
                     continue;
                 }
-                None => "was deleted at the source, or the mirror may no longer describe it",
+                None => "was deleted at the source, or the mirror lacks READ and DESCRIBE_CONFIGS on it",
             };
-            let hint = "fail it over to keep the copy, or delete the copy to start afresh";
+            let hint = "if it was deleted, fail it over to keep the copy, or delete this cluster's read-only copy";
             failed.insert(name.clone(), format!("the topic {what} (hint: {hint})"));
         }
         failed

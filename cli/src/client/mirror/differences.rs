@@ -225,7 +225,7 @@ fn implied(settings: &BTreeMap<String, String>, why: &str) -> Vec<String> {
 }
 
 /// `None` if there are no items.
-fn line<'a>(heading: &str, items: impl IntoIterator<Item = &'a String>) -> Option<String> {
+pub(super) fn line<'a>(heading: &str, items: impl IntoIterator<Item = &'a String>) -> Option<String> {
     let mut items = items.into_iter();
     let shown: Vec<&str> = items.by_ref().take(ITEMS_MAX).map(String::as_str).collect();
     let rest = match items.count() {
