@@ -95,6 +95,9 @@ impl Controller {
                 }));
             }
             SwitchStep::LiftFence if mirror.state == State::Fenced => {
+                // The other cluster still copies this one, so this is no failover: the mirror counts as reversed.
+                mirror.wants_merge = true;
+                mirror.is_merged = true;
                 mirror.switch_command = None;
                 whole(MirrorAction::Failover)?
             }

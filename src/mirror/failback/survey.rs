@@ -123,6 +123,17 @@ impl Site {
         self.source_cluster.is_some()
     }
 
+    /// Whether `other` has stopped only because an operator lifted its fence, and this cluster has copied records that
+    /// it accepted afterwards. This cluster's stop is then the later one.
+    fn has_copied_past_fence_of(&self, other: &Site) -> bool {
+        let is_lifted = other.phase == Phase::Stopped && !other.is_connected();
+        let is_past = |(name, fenced): (&String, &MirroredTopic)| {
+            let copy = self.topics.get(name);
+            copy.is_some_and(|copy| fenced.ends.iter().any(|(index, end)| copy.ends.get(index) > Some(end)))
+        };
+        is_lifted && self.phase == Phase::Stopped && self.is_connected() && other.topics.iter().any(is_past)
+    }
+
     /// What holds the mirror up, as the end of a sentence.
     pub fn delay(&self) -> String {
         let of_topics = || self.topics.values().find_map(|topic| topic.delay.as_ref());
@@ -195,6 +206,9 @@ impl Survey {
                     "mirror {name} on the {side} copies cluster {source}, which is not the {other}"
                 )));
             }
+        }
+        if standby.has_copied_past_fence_of(&primary) {
+            primary.phase = Phase::Reversed;
         }
         let selection =
             MirrorSettings::read(&standby.settings).map_err(|error| Error::Refused(error.to_string()))?.topics;

@@ -3,7 +3,7 @@
 use super::pair::{Pair, request};
 use super::requests::connect;
 use crate::trio::world::call;
-use kq::api::alter_mirror::MirrorAction;
+use kq::api::alter_mirror::{AlterMirrorRequest, MirrorAction};
 use kq::api::manage_switch::{ABORT, BEGIN, LIFT_FENCE, ManageSwitch, ManageSwitchRequest, PROMOTE};
 use kq::error::ErrorCode;
 
@@ -35,4 +35,18 @@ fn a_promotion_needs_the_current_epoch_no_abort_and_every_topic_fenced() {
     }
     pair.await_state(&topic, "stopped");
     assert_eq!(step(&mut pair, ABORT, 2, &[]), ErrorCode::RequestTimedOut);
+}
+
+#[test]
+fn a_lifted_fence_is_not_recorded_as_a_failover() {
+    let mut pair = Pair::mirroring(&[1], &["a"]);
+    pair.cut_over(MirrorAction::Promote);
+    let fence = AlterMirrorRequest { topics: vec!["t".into()], ..request(MirrorAction::Fence) };
+    assert_eq!(pair.alter(&fence), Ok(()));
+    pair.await_state("t", "fenced");
+
+    assert_eq!(step(&mut pair, BEGIN, 1, &[]), ErrorCode::None);
+    assert_eq!(step(&mut pair, LIFT_FENCE, 1, &[]), ErrorCode::None);
+    pair.await_state("t", "stopped");
+    assert_eq!(&*pair.status().state, "reversed");
 }
