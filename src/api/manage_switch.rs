@@ -9,6 +9,7 @@ use crate::meta::backup::RestoredTopic;
 use crate::types::Uuid;
 
 use crate::meta::controller::mirror_switch::{Beginning, SwitchStep};
+use crate::meta::mirror::State;
 use crate::meta::mirror::entries::EntryKey;
 use crate::meta::{Controller, Image, Refusal, Reply, check_topic_name};
 use crate::step::Effect;
@@ -20,6 +21,7 @@ pub const PROMOTE: i8 = 2;
 pub const ABORT: i8 = 3;
 pub const LIFT_FENCE: i8 = 4;
 pub const END: i8 = 5;
+pub const RECORD_CUTOVERS: i8 = 6;
 
 const TEXT_BYTES_MAX: usize = 4_000;
 const NAMES_MAX: usize = 100_000;
@@ -51,6 +53,12 @@ message! {
         topics: Vec<Str<'a>> [0..],
         /// To begin on the primary: the standby's own entries.
         entries: Vec<Str<'a>> [0..],
+        /// To record cutovers: the fenced topics that have all of the other cluster's records from before its cutover.
+        cutovers: Vec<SourceCutover<'a>> [0.., tag 0],
+    }
+    struct SourceCutover<'a> {
+        topic: Str<'a> [0..],
+        timestamp: i64 [0..],
     }
 }
 
@@ -73,6 +81,12 @@ message! {
         partial_topics: Vec<Str<'a>> [0..],
         /// The ids of the topics that the mirror has copied or, without a mirror, that this cluster was restored from.
         origins: Vec<Uuid> [0..],
+        /// The stopped topics, each with a time before which it has accepted no write.
+        cutovers: Vec<DescribedCutover<'a>> [0.., tag 0],
+    }
+    struct DescribedCutover<'a> {
+        topic: Str<'a> [0..],
+        timestamp: i64 [0..],
     }
 }
 
@@ -107,7 +121,7 @@ pub(super) fn handle(
 
 fn step_of(request: ManageSwitchRequest<'_>) -> Option<SwitchStep> {
     let is_valid = request.command.len() + request.rebuilt_source.as_deref().map_or(0, str::len) <= TEXT_BYTES_MAX
-        && request.topics.len() + request.entries.len() <= NAMES_MAX
+        && request.topics.len() + request.entries.len() + request.cutovers.len() <= NAMES_MAX
         && request.topics.iter().all(|topic| check_topic_name(topic).is_ok());
     let topics = is_valid.then(|| request.topics.into_iter().map(Str::into_owned).collect())?;
     Some(match request.action {
@@ -124,6 +138,10 @@ fn step_of(request: ManageSwitchRequest<'_>) -> Option<SwitchStep> {
         ABORT => SwitchStep::Abort,
         LIFT_FENCE => SwitchStep::LiftFence,
         END => SwitchStep::End,
+        RECORD_CUTOVERS => {
+            let cutovers = request.cutovers.into_iter().map(|cutover| (cutover.topic.into_owned(), cutover.timestamp));
+            SwitchStep::RecordCutovers(cutovers.collect())
+        }
         _ => return None,
     })
 }
@@ -151,6 +169,11 @@ fn describe(image: &Image, name: &str) -> Result<ManageSwitchResponse<'static>, 
         has_unlisted_entries: row.has_unlisted_entries,
         partial_topics: partial.map(|(topic, _)| topic.to_string().into()).collect(),
         origins: rows.iter().map(|(_, row)| row.source_id).collect(),
+        cutovers: image
+            .mirrored_topics(name)
+            .filter(|(_, row)| row.state == State::Stopped)
+            .map(|(topic, row)| DescribedCutover { topic: topic.name.clone().into(), timestamp: row.attempt_at })
+            .collect(),
         ..Default::default()
     })
 }

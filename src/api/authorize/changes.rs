@@ -175,7 +175,7 @@ changes! {
         action.map(|action| format!("mirror={} action={action:?}{topics}", Quoted(&request.name)))
     },
     ManageSwitch: request => {
-        let actions = ["Begin", "Promote", "Abort", "LiftFence", "End"];
+        let actions = ["Begin", "Promote", "Abort", "LiftFence", "End", "RecordCutovers"];
         let action = actions.get(usize::try_from(request.action).ok()?.checked_sub(manage_switch::BEGIN as usize)?)?;
         Some(format!("mirror={} action={action} epoch={}", Quoted(&request.name), request.epoch))
     },

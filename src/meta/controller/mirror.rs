@@ -56,7 +56,7 @@ impl Controller {
             MirrorAction::Failover => {
                 let is_alone = !is_whole && mirror.is_running() && image.all_brokers_support(SWITCH_FEATURE);
                 chosen.iter().for_each(|at| topics[*at].1.is_stopped_alone = is_alone);
-                fail_over(&mut mirror, &mut topics, &chosen, is_whole);
+                fail_over(&mut mirror, &mut topics, &chosen, is_whole, wall_clock);
             }
             MirrorAction::Delete => return delete(image, name, &topics),
         }
@@ -255,7 +255,7 @@ fn promote(mirror: &mut Mirror, topics: &mut Topics, chosen: &[usize], is_whole:
     Ok(())
 }
 
-fn fail_over(mirror: &mut Mirror, topics: &mut Topics, chosen: &[usize], is_whole: bool) {
+fn fail_over(mirror: &mut Mirror, topics: &mut Topics, chosen: &[usize], is_whole: bool, wall_clock: Millis) {
     let is_promoted = chosen.iter().any(|at| topics[*at].1.state == State::Promoting);
     if is_promoted || (is_whole && mirror.promotion.is_some()) {
         cancel_promotion(mirror, topics, "a failover has replaced it");
@@ -264,6 +264,9 @@ fn fail_over(mirror: &mut Mirror, topics: &mut Topics, chosen: &[usize], is_whol
         // A fenced topic has only its own records and producers, so there is nothing to seal.
         let row = &mut topics[*at].1;
         row.state = if row.state < State::Mirroring { State::Stopped } else { State::Stopping };
+        if row.state == State::Stopping {
+            row.attempt_at = wall_clock;
+        }
     }
     if is_whole {
         mirror.switch_command.take_if(|_| mirror.state != State::Stopped);

@@ -13,7 +13,7 @@ use crate::meta::mirror::entries::EntryKey;
 use crate::meta::mirror::{Mirror, MirrorAction, MirrorChange, State};
 use crate::meta::{Image, MetadataRecord};
 use crate::types::{Millis, TopicId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) enum SwitchStep {
     Begin(Beginning),
@@ -22,6 +22,8 @@ pub(crate) enum SwitchStep {
     Abort,
     LiftFence,
     End,
+    /// For fenced topics: the time from which the other cluster has records that they lack.
+    RecordCutovers(Vec<(String, Millis)>),
 }
 
 pub(crate) struct Beginning {
@@ -91,6 +93,16 @@ impl Controller {
                     (mirror.is_switch_aborted, mirror.switch_command) = (true, None);
                     if mirror.promotion.is_some() {
                         cancel_promotion(mirror, topics, "the switch was aborted");
+                    }
+                }));
+            }
+            SwitchStep::RecordCutovers(cutovers) => {
+                let cutovers: BTreeMap<String, Millis> = cutovers.into_iter().collect_map();
+                return Ok(self.decide_mirror_rows(name, |_, topics| {
+                    for (topic, row) in topics.iter_mut().filter(|(_, row)| row.state == State::Fenced) {
+                        if let Some(&at) = cutovers.get(topic.as_str()) {
+                            row.attempt_at = at.min(wall_clock);
+                        }
                     }
                 }));
             }

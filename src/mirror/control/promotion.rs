@@ -258,6 +258,7 @@ fn proceed(cx: &mut Cx<'_, '_>, plan: &Plan, ends: &Ends, is_last: bool) {
                 topic.ends = own.map(|((_, index), end)| (*index, *end)).collect_map();
                 if is_last {
                     (topic.state, topic.is_promoted) = (State::Stopping, true);
+                    topic.attempt_at = wall_clock;
                 }
             }
         })

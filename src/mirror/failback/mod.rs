@@ -374,8 +374,12 @@ impl Failback {
             return Ok(format!("merging the {side}'s last changes to rights and settings{}", active.delay()));
         }
         let mut request = AlterMirrorRequest::default();
+        let mut complete = BTreeSet::new();
         for topic in passive.topics_in(&["fenced"]) {
             let found = self.save_topic(clusters, active, passive, topic)?;
+            if found.iter().all(|found| found.is_at_cutover || found.offset == 0) {
+                complete.insert(topic);
+            }
             let own = active.topics.get(topic).into_iter().flat_map(|row| &row.own_settings);
             request
                 .settings
@@ -387,6 +391,7 @@ impl Failback {
                 offset: found.offset,
             }));
         }
+        self.record_cutovers(clusters, active, passive, &complete)?;
         if passive.is_fenced || !request.skips.is_empty() {
             self.alter(clusters, passive, MirrorAction::Reverse, request)?;
         }

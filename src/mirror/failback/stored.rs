@@ -3,11 +3,12 @@
 
 use super::survey::{Phase, Site, Survey};
 use super::{Clusters, Error, Failback, Plan, Side, check};
-use crate::api::manage_switch::{BEGIN, DESCRIBE, ManageSwitch, ManageSwitchRequest};
+use crate::api::manage_switch::{BEGIN, DESCRIBE, ManageSwitch, ManageSwitchRequest, RECORD_CUTOVERS, SourceCutover};
+use crate::collections::CollectMap;
 use crate::error::ErrorCode;
-use crate::types::TopicId;
+use crate::types::{Millis, TopicId};
 use crate::wire::Str;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) struct StoredPlan {
     epoch: i64,
@@ -21,6 +22,8 @@ pub(super) struct StoredPlan {
     /// The copies that may lack much of their source.
     pub partial_topics: BTreeSet<String>,
     pub origins: BTreeSet<TopicId>,
+    /// When the mirror stopped copying each topic.
+    cutovers: BTreeMap<String, Millis>,
 }
 
 impl StoredPlan {
@@ -49,6 +52,7 @@ impl StoredPlan {
             has_unlisted_entries: response.has_unlisted_entries,
             partial_topics: response.partial_topics.into_iter().map(Str::into_owned).collect(),
             origins: response.origins.into_iter().collect(),
+            cutovers: response.cutovers.into_iter().map(|one| (one.topic.into_owned(), one.timestamp)).collect_map(),
         }))
     }
 }
@@ -98,6 +102,33 @@ impl Failback {
         };
         (request.is_primary, request.is_goal) = (side == Side::Primary, side == self.options.goal);
         send(clusters, side, &request).map(|()| Some(side))
+    }
+
+    /// Records on `passive` that `topics` have been behind only since the cutover of `active`. Otherwise the age of a
+    /// topic's last record decides whether it may have missed tombstones.
+    pub(super) fn record_cutovers(
+        &self,
+        clusters: &mut impl Clusters,
+        active: &Site,
+        passive: &Site,
+        topics: &BTreeSet<&str>,
+    ) -> Result<(), Error> {
+        let stopped = active.plan.iter().flat_map(|plan| &plan.cutovers);
+        let cutovers: Vec<_> = stopped
+            .filter(|(topic, _)| topics.contains(topic.as_str()))
+            .map(|(topic, at)| SourceCutover { topic: topic.as_str().into(), timestamp: *at })
+            .collect();
+        let Some(epoch) = self.epoch.filter(|_| !cutovers.is_empty()) else { return Ok(()) };
+
+        let name = self.options.name.as_str().into();
+        let request = ManageSwitchRequest { name, action: RECORD_CUTOVERS, epoch, cutovers, ..Default::default() };
+        let answer = clusters.call::<ManageSwitch>(passive.side, None, &request)?;
+        let response = answer.read()?;
+        // Release 0.5.0 does not know the action.
+        if response.error_code == ErrorCode::InvalidRequest.code() {
+            return Ok(());
+        }
+        check(response.error_code, passive.side, "follow the plan", response.error_message.as_deref())
     }
 
     pub(super) fn take_step(
