@@ -117,9 +117,9 @@ def assert_follows(active, passive, topic):
         assert raw.produce(connection, topic, raw.batch([(b"key", b"refused")]))["error"] == POLICY_VIOLATION
 
 
-def kill_failback(standby, words):
+def kill_failback(standby, words, verb="failback"):
     """Runs a failback, and kills the command when it reports these words."""
-    command = [BIN / "kq", "mirror", "failback", MIRROR, "-y", "--timeout", "30s", "-b", standby.bootstrap]
+    command = [BIN / "kq", "mirror", verb, MIRROR, "-y", "--timeout", "30s", "-b", standby.bootstrap]
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
                           text=True, env={"HOME": "/nonexistent"}) as process:
         report = ""

@@ -11,7 +11,7 @@ use crate::meta::mirror::{MirroredTopic, Promotion, State};
 use crate::mirror::Cx;
 use crate::mirror::source::{Purpose, Source};
 use crate::mirror::task::Plan;
-use crate::types::{Millis, Offset};
+use crate::types::{Millis, Offset, Partition};
 use std::collections::BTreeMap;
 
 /// The interval at which a promotion reads the source's ends, and at which they are read after it.
@@ -134,6 +134,9 @@ impl Promoter {
             let copied = plan.topics.get(name).and_then(|topic| topic.ends.get(index)).copied().unwrap_or(0);
             *grown.entry(name).or_default() += (end - copied).max(0);
         }
+        if let Ok(ends) = &ends {
+            record_growth(cx, plan, ends);
+        }
         for (name, records) in grown.into_iter().filter(|(_, records)| *records > 0) {
             let warning = format!(
                 "{name} has {records} offsets at the source that were written after its promotion, and are not here"
@@ -146,6 +149,30 @@ impl Promoter {
         }
         self.reader = None;
     }
+}
+
+/// Stores the first end that a source's partition has beyond its promoted copy. The fact then outlives the source and
+/// this controller.
+fn record_growth(cx: &mut Cx<'_, '_>, plan: &Plan, ends: &Ends) {
+    let unrecorded = |name: &str, topic: &MirroredTopic| -> Vec<(Partition, Offset)> {
+        let grown = topic.ends.iter().filter_map(|(index, copied)| {
+            let end = ends.high_watermarks.get(&(name.to_owned(), *index))?;
+            let is_new = end > copied && topic.source_ends.get(index) <= Some(copied);
+            (is_new && topic.state == State::Stopped).then_some((*index, *end))
+        });
+        grown.collect()
+    };
+    if plan.topics.iter().all(|(name, topic)| unrecorded(name, topic).is_empty()) {
+        return;
+    }
+    decide(cx, |controller| {
+        controller.decide_mirror_rows(&plan.name, |mirror, topics| {
+            for (name, topic) in topics.iter_mut().filter(|_| !mirror.wants_merge) {
+                let grown = unrecorded(name, topic);
+                topic.source_ends.extend(grown);
+            }
+        })
+    });
 }
 
 fn promoting(plan: &Plan) -> impl Iterator<Item = (&String, &MirroredTopic)> {
@@ -201,8 +228,12 @@ fn check_copy(
         }
         let found =
             ends.cluster.topics.get(name).filter(|found| topic.source_id.is_zero() || found.id == topic.source_id);
-        let found =
-            found.ok_or_else(|| format!("{name} was deleted or recreated at the source (hint: fail it over)"))?;
+        let found = found.ok_or_else(|| {
+            format!(
+                "{name} was deleted or recreated at the source, or its ACLs hide it from the mirror \
+                 (hint: grant the mirror's user READ and DESCRIBE_CONFIGS on it, or fail it over)"
+            )
+        })?;
         if found.partitions.len() != indexes(image, topic).len() {
             return Err(format!(
                 "{name} has another number of partitions at the source (hint: try again once they are copied)"

@@ -3,7 +3,9 @@
 pub mod cutover;
 pub mod differences;
 pub mod failback;
+pub mod guarantees;
 pub mod plan;
+pub mod readers;
 pub mod source;
 pub mod state;
 pub mod time_left;

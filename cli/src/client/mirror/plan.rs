@@ -1,6 +1,7 @@
 //! Finds out what a new mirror would copy, by reading the source with the mirror's credentials.
 
 use super::differences::{self, Scope};
+use super::guarantees::weakened_by_plan;
 use super::source::at_source;
 use super::verify::{fetch, log_ranges, take_range};
 use super::{Selection, flag};
@@ -154,7 +155,8 @@ pub fn plan(
         skipped_settings: topics.iter().map(|topic| (topic.name.as_str(), topic.skipped_settings.as_slice())).collect(),
         is_planned: true,
     };
-    let differences = differences::list(kafka, Some(source), &scope);
+    let mut differences = differences::list(kafka, Some(source), &scope);
+    differences.extend(weakened_by_plan(kafka, source, &topics));
     let mut plan = Plan { topics, groups, acls, free_bytes: free_bytes(kafka), problems, differences };
     if let Some(free) = plan.free_bytes.filter(|free| *free < plan.disk_bytes()) {
         plan.problems.push(format!("the copy needs {} bytes, and the brokers have {free} free", plan.disk_bytes()));

@@ -6,8 +6,10 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::Kafka;
 use crate::client::configs::ValidateOnly;
 use crate::client::mirror::Change;
-use crate::client::mirror::cutover::{await_stopped, write_denials};
+use crate::client::mirror::cutover::{PROMOTION_REFUSED, await_stopped, left_at_source, write_denials};
 use crate::client::mirror::differences::{after_cutover, after_cutover_of};
+use crate::client::mirror::guarantees::weakened;
+use crate::client::mirror::readers::{self, Findings};
 use crate::client::mirror::source::connect_in_time;
 use crate::client::mirror::state::{Mirror, MirrorPartition, MirrorTopic};
 use crate::cmd::Ctx;
@@ -28,10 +30,13 @@ const FAILOVER_SOURCE_TIMEOUT: Duration = Duration::from_secs(2);
 #[command(
     after_help = "Stop the producers and consumers at the source first. The promotion waits for the last records \
          and group offsets. It is refused if the source is unreachable, still grows or has an open transaction. First, \
-         this machine reads the source to list what will differ afterwards.\n\nExamples:\n  kq mirror promote \
+         this machine reads the source to check the groups and to list what will differ.\n\nExamples:\n  kq mirror promote \
          old\n  kq mirror promote old -t orders -t payments -y"
 )]
 pub struct PromoteArgs {
+    /// Go on although a group would skip records, or the source has records that a stopped copy lacks
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     target: TargetArgs,
     #[command(flatten)]
@@ -69,6 +74,12 @@ struct TargetArgs {
     change: ChangeArgs,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cutover {
+    Promotion { is_forced: bool },
+    Failover,
+}
+
 struct Row {
     topic: String,
     state: String,
@@ -99,7 +110,15 @@ pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let before = kafka.mirror(&args.target.name)?;
-    stop(ui, &mut kafka, &before, MirrorAction::Promote, &args.target, &args.source, &args.common)
+    stop(
+        ui,
+        &mut kafka,
+        &before,
+        Cutover::Promotion { is_forced: args.force },
+        &args.target,
+        &args.source,
+        &args.common,
+    )
 }
 
 pub fn failover(ui: &mut Ui, ctx: &Ctx, args: &FailoverArgs) -> Result<(), Failure> {
@@ -123,7 +142,7 @@ pub fn failover(ui: &mut Ui, ctx: &Ctx, args: &FailoverArgs) -> Result<(), Failu
         }
         _ => ui.note("the lag of some partitions is not known"),
     }
-    stop(ui, &mut kafka, &before, MirrorAction::Failover, &args.target, &args.source, &args.common)
+    stop(ui, &mut kafka, &before, Cutover::Failover, &args.target, &args.source, &args.common)
 }
 
 /// Prints the result of [`after_cutover`].
@@ -134,6 +153,35 @@ pub(super) fn show_differences(ui: &Ui, differences: &[String]) {
     differences.iter().for_each(|line| ui.note(format!("  {line}")));
 }
 
+/// The topics that follow the source, and so move at a cutover.
+pub(super) fn copied_names<'a>(topics: impl Iterator<Item = &'a MirrorTopic>) -> Vec<String> {
+    let copied = topics.filter(|topic| matches!(topic.state.as_str(), "mirroring" | "paused" | "failed" | "promoting"));
+    copied.map(|topic| topic.name.clone()).collect()
+}
+
+/// Prints the warnings, and refuses with `code` if a group would skip records.
+pub(super) fn check_groups(ui: &Ui, findings: Findings, code: &str, is_forced: bool) -> Result<(), Failure> {
+    findings.warnings.iter().for_each(|warning| ui.warn(warning));
+    let hint = "let these groups catch up at the source or delete them there, or accept the loss with --force";
+    refuse_unless_forced(ui, findings.skips.map(|why| Failure::new(code, why).hint(hint)), is_forced)
+}
+
+/// Takes the result of [`left_at_source`].
+fn check_complete(ui: &Ui, left: Option<String>, is_forced: bool) -> Result<(), Failure> {
+    let hint = "stop the source's producers, and produce those records to this cluster if you need them; \
+        then repeat the command with --force";
+    refuse_unless_forced(ui, left.map(|why| Failure::new(PROMOTION_REFUSED, why).hint(hint)), is_forced)
+}
+
+fn refuse_unless_forced(ui: &Ui, refusal: Option<Failure>, is_forced: bool) -> Result<(), Failure> {
+    match refusal {
+        Some(refusal) if is_forced => ui.warn(&refusal.message),
+        Some(refusal) => return Err(refusal),
+        None => {}
+    }
+    Ok(())
+}
+
 /// Connects to the source if possible, because a cutover does not depend on this machine reaching it.
 fn reach_source(ui: &Ui, mirror: &Mirror, args: &SourceArgs, timeout: Duration) -> Result<Option<Kafka>, Failure> {
     let servers = args.from.as_deref().unwrap_or(mirror.source());
@@ -142,7 +190,9 @@ fn reach_source(ui: &Ui, mirror: &Mirror, args: &SourceArgs, timeout: Duration) 
         client => client.and_then(|client| connect_in_time(client, mirror)),
     };
     if let Err(failure) = &reached {
-        ui.warn(format!("cannot compare the clusters: {failure}. If the source is up, pass --from or --from-config"));
+        ui.warn(format!(
+            "cannot compare the clusters or their groups: {failure}. If the source is up, pass --from or --from-config"
+        ));
     }
     Ok(reached.ok())
 }
@@ -152,12 +202,13 @@ fn stop(
     ui: &mut Ui,
     kafka: &mut Kafka,
     before: &Mirror,
-    action: MirrorAction,
+    cutover: Cutover,
     target: &TargetArgs,
     source: &SourceArgs,
     common: &CommonArgs,
 ) -> Result<(), Failure> {
     let (name, topics) = (before.name.as_str(), before.select(&target.topics)?);
+    let action = if cutover == Cutover::Failover { MirrorAction::Failover } else { MirrorAction::Promote };
     let change = Change { topics: target.topics.clone(), ..Change::default() };
     kafka.alter_mirror(name, action, &change, ValidateOnly::Yes)?;
     let (timeout, effect) = if action == MirrorAction::Promote {
@@ -170,16 +221,28 @@ fn stop(
     if fenced > 0 {
         ui.warn("this lifts the fence; if the other cluster accepts writes too, the two diverge");
     }
+    let mut reached = None;
     let question = if before.state == "fenced" || (fenced > 0 && fenced == count) {
         format!("lift the fence of {count} topic(s) of mirror {name}, and allow writes?")
     } else {
-        let mut source = reach_source(ui, before, source, timeout)?;
-        let differences = if target.topics.is_empty() {
-            after_cutover(kafka, source.as_mut(), before)
+        reached = reach_source(ui, before, source, timeout)?;
+        let mut differences = if target.topics.is_empty() {
+            after_cutover(kafka, reached.as_mut(), before)
         } else {
-            after_cutover_of(kafka, source.as_mut(), before, &topics)
+            after_cutover_of(kafka, reached.as_mut(), before, &topics)
         };
+        let moving = copied_names(topics.iter().copied());
+        if let Some(source) = &mut reached {
+            differences.extend(weakened(kafka, source, &moving));
+        }
         show_differences(ui, &differences);
+        if let Cutover::Promotion { is_forced } = cutover {
+            check_complete(ui, left_at_source(reached.as_mut(), &*ui, before, &topics), is_forced)?;
+            if let Some(source) = &mut reached {
+                check_groups(ui, readers::check(kafka, source, before, &moving), PROMOTION_REFUSED, is_forced)?;
+            }
+        }
+        kafka.reset_deadline();
         format!("stop {count} topic(s) of mirror {name}, and {effect}?")
     };
     let denials = write_denials(kafka, before, &topics);
@@ -208,7 +271,13 @@ fn stop(
     show(ui, &mirror, &topics, |topic, partition| {
         partition.is_stale
             || (action == MirrorAction::Failover && !current.contains(&(topic.name.clone(), partition.index)))
-    })
+    })?;
+    match cutover {
+        Cutover::Promotion { is_forced: false } => {
+            check_complete(ui, left_at_source(reached.as_mut(), &*ui, &mirror, &topics), false)
+        }
+        _ => Ok(()),
+    }
 }
 
 fn show(

@@ -1,6 +1,6 @@
 //! `kq mirror failback` and `kq mirror switch`.
 
-use super::cutover::show_differences;
+use super::cutover::{check_groups, copied_names, show_differences};
 use super::settings::{SourceArgs, source_client};
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::Kafka;
@@ -8,6 +8,8 @@ use crate::client::host_port;
 use crate::client::mirror::NO_MIRRORS;
 use crate::client::mirror::differences::after_cutover;
 use crate::client::mirror::failback::{Pair, check_way_back};
+use crate::client::mirror::guarantees::weakened;
+use crate::client::mirror::readers;
 use crate::client::mirror::source::{at_source, connect, inline_security};
 use crate::client::mirror::state::Mirror;
 use crate::cmd::Ctx;
@@ -73,6 +75,9 @@ pub struct PairArgs {
     /// Truncate this topic even though its copy stopped early, and may lack many records
     #[arg(long, value_name = "TOPIC")]
     replace: Vec<String>,
+    /// Move the writes although a group would skip records
+    #[arg(long)]
+    force: bool,
     /// The topic of the schema registry
     #[arg(long, value_name = "TOPIC", default_value = SCHEMAS_TOPIC)]
     schemas_topic: String,
@@ -132,16 +137,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
     if let Some(side) = plan.truncated.filter(|_| plan.divergences.iter().any(|found| found.offset < found.end)) {
         warn_of_consumers(ui, if side == Side::Primary { &mut primary } else { &mut standby }, side);
     }
-    let warn_of_differences = |ui: &Ui, standby: &mut Kafka, primary: &mut Kafka| {
-        let (target, source) = if goal == Side::Primary { (primary, standby) } else { (standby, primary) };
-        target.reset_deadline();
-        if let Some(mirror) = target.mirror(name).ok().filter(|mirror| mirror.state == "mirroring") {
-            show_differences(ui, &after_cutover(target, Some(source), &mirror));
-        }
-    };
     warn_of_missing_records(ui, &plan, name);
+
+    // Once the writes have stopped, a refusal would leave both clusters read-only.
+    let is_fenced = mirrors.iter().chain([&mirror]).any(|mirror| mirror.name == *name && mirror.state == "fenced");
+    let mut preview = Preview { name, goal, shown: BTreeSet::new() };
+    let is_forced = args.force || only_catches_up;
+    preview.check(ui, &mut standby, &mut primary, is_forced || is_fenced)?;
     if args.change.dry_run {
-        warn_of_differences(ui, &mut standby, &mut primary);
         ui.note("dry run: nothing was changed");
         return Ok(());
     }
@@ -150,7 +153,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
             .confirm(ui, &format!("make these topics read-only on the {}, and truncate them there?", side.name()))?;
     }
     if Pair::new(&mut standby, &mut primary, ui, progress_timeout).run(&mut failback)? == Step::ReadyToSwitch {
-        warn_of_differences(ui, &mut standby, &mut primary);
+        preview.check(ui, &mut standby, &mut primary, is_forced)?;
         if only_catches_up {
             ui.note(
                 "the primary has caught up and keeps copying; repeat the command without --catch-up to move the writes",
@@ -163,6 +166,47 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
     }
     ui.note(format!("the {to} accepts writes, and the {from} copies it; run the clients against {address}"));
     Ok(())
+}
+
+/// The checks of a move. They run before anything changes, and again before the writes stop.
+struct Preview<'a> {
+    name: &'a str,
+    goal: Side,
+    /// The lines that have been printed.
+    shown: BTreeSet<String>,
+}
+
+impl Preview<'_> {
+    fn check(&mut self, ui: &Ui, standby: &mut Kafka, primary: &mut Kafka, is_forced: bool) -> Result<(), Failure> {
+        let (target, source) = if self.goal == Side::Primary { (primary, standby) } else { (standby, primary) };
+        let Some(mirror) = self.mirror_in(target, "mirroring")? else {
+            // After a failover, the groups can be compared only once the goal is truncated.
+            if let Some(stopped) = self.mirror_in(source, "stopped")? {
+                let topics: Vec<String> = stopped.topics.into_iter().map(|topic| topic.name).collect();
+                self.show(ui, weakened(target, source, &topics));
+            }
+            return Ok(());
+        };
+        let topics = copied_names(mirror.topics.iter());
+        let mut differences = after_cutover(target, Some(&mut *source), &mirror);
+        differences.extend(weakened(target, source, &topics));
+        self.show(ui, differences);
+
+        let mut findings = readers::check(target, source, &mirror, &topics);
+        findings.warnings.retain(|line| self.shown.insert(line.clone()));
+        findings.skips = findings.skips.filter(|line| !is_forced || self.shown.insert(line.clone()));
+        check_groups(ui, findings, "FAILBACK_REFUSED", is_forced)
+    }
+
+    fn mirror_in(&self, kafka: &mut Kafka, state: &str) -> Result<Option<Mirror>, Failure> {
+        kafka.reset_deadline();
+        Ok(kafka.mirrors()?.into_iter().find(|mirror| mirror.name == self.name && mirror.state == state))
+    }
+
+    fn show(&mut self, ui: &Ui, mut differences: Vec<String>) {
+        differences.retain(|line| self.shown.insert(line.clone()));
+        show_differences(ui, &differences);
+    }
 }
 
 /// `is_new`: the primary has no mirror yet that knows how to reach the standby.
@@ -226,7 +270,8 @@ fn command_line(args: &PairArgs, goal: Side, standby: &Kafka) -> String {
     let replaced = args.replace.iter().map(|topic| ("--replace", Some(topic.clone())));
     let flags =
         flags.into_iter().chain(replaced).filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
-    format!("kq mirror {verb} {}{}", quoted(&args.name), flags.collect::<String>())
+    let force = if args.force { " --force" } else { "" };
+    format!("kq mirror {verb} {}{}{force}", quoted(&args.name), flags.collect::<String>())
 }
 
 fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(), Failure> {

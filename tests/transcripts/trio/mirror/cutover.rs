@@ -7,6 +7,7 @@ use crate::trio::transactions::consumer::fetch;
 use crate::trio::transactions::producer::{Producer, find_coordinator};
 use crate::trio::world::{Hold, World};
 use kq::api::alter_mirror::MirrorAction;
+use kq::api::metadata::Metadata;
 use kq::error::ErrorCode;
 use kq::event::PeerChannel;
 use kq::txn::Protocol;
@@ -146,7 +147,21 @@ fn a_source_that_grows_after_the_promotion_is_reported() {
     assert!(pair.status().warnings.is_empty());
     pair.write(&["forgotten"]);
     pair.until(|pair| pair.status().warnings.pop());
+    pair.until(|pair| (pair.partition().source_end_offset == 2).then_some(()));
     assert_eq!(pair.copy().text(), "0:a");
+}
+
+#[test]
+fn a_topic_that_the_source_has_hidden_for_a_while_is_promoted() {
+    let mut pair = Pair::mirroring(&[1], &["a"]);
+    pair.rewrite::<Metadata>(|response| response.topics.clear());
+    pair.await_failure("t");
+    pair.write(&["b"]);
+
+    pair.end_rewrites();
+    pair.await_state("t", "mirroring");
+    pair.cut_over(MirrorAction::Promote);
+    assert_eq!(pair.copy().text(), "0:a 1:b");
 }
 
 #[test]
