@@ -18,7 +18,7 @@ pub(super) fn check_stopped_topics(
                 let (old, new) = (active.side.name(), passive.side.name());
                 return Err(Error::Refused(format!(
                     "{topic} has stopped on the {new}, and lacks records that it has on the {old} (hint: leave both as \
-                     they are with `kq mirror update {mirror} --exclude-topics` on the standby, or delete it on the {old})"
+                     they are with `kq mirror update {mirror} --exclude-topics` on the standby)"
                 )));
             }
         }
@@ -32,8 +32,8 @@ pub(super) fn check_names(survey: &Survey, mirror: &str) -> Result<(), Error> {
     match survey.standby_topics().iter().find(is_shared).filter(|_| survey.standby.phase == Phase::Copying) {
         None => Ok(()),
         Some(topic) => Err(Error::Refused(format!(
-            "the standby has a topic {topic} of its own, so it has no copy of the primary's (hint: delete it on the standby, \
-             or leave both as they are with `kq mirror update {mirror} --exclude-topics`)"
+            "the standby has a topic {topic} of its own, so it has no copy of the primary's \
+             (hint: leave both as they are with `kq mirror update {mirror} --exclude-topics`)"
         ))),
     }
 }

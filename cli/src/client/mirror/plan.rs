@@ -105,7 +105,7 @@ pub fn plan(
     let mut topics = Vec::new();
     for topic in &selected {
         if taken.contains(&topic.name) {
-            problems.push(format!("topic {} exists in this cluster; delete it or exclude it", topic.name));
+            problems.push(format!("topic {} exists in this cluster; exclude it with --exclude-topics", topic.name));
             continue;
         }
         let source_factor = topic.partitions.first().map_or(1, |partition| partition.replicas.len());
@@ -155,7 +155,7 @@ pub fn plan(
         skipped_settings: topics.iter().map(|topic| (topic.name.as_str(), topic.skipped_settings.as_slice())).collect(),
         is_planned: true,
     };
-    let mut differences = differences::list(kafka, Some(source), &scope);
+    let mut differences = differences::list(kafka, Some(&mut *source), &scope);
     differences.extend(weakened_by_plan(kafka, source, &topics));
     let mut plan = Plan { topics, groups, acls, free_bytes: free_bytes(kafka), problems, differences };
     if let Some(free) = plan.free_bytes.filter(|free| *free < plan.disk_bytes()) {

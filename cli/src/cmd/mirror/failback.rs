@@ -346,7 +346,7 @@ fn warn_of_missing_records(ui: &Ui, plan: &Plan, name: &str) {
     if !shorter.is_empty() {
         ui.warn(format!(
             "the {old} has deleted old records that the {new} still has. To get them back, use --catch-up, and then \
-             delete these topics on the {old}: {}",
+             delete these read-only copies on the {old}: {}",
             Vec::from_iter(shorter).join(", ")
         ));
     }
