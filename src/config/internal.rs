@@ -10,7 +10,7 @@ use super::security::TokenSettings;
 use super::setting::list;
 use super::streams::StreamsSettings;
 use super::{BrokerSettings, ShareGroupSettings, TopicSettings};
-use crate::placement::DiskLimit;
+use crate::placement::{DiskLimit, bytes_for_restores, reserve_bytes};
 use crate::types::Millis;
 use std::collections::BTreeMap;
 
@@ -69,7 +69,11 @@ pub(crate) struct HealingSettings {
 impl HealingSettings {
     /// The reserve of a file system of this size.
     pub fn reserve_of(&self, total_bytes: u64) -> u64 {
-        u64::try_from(self.reserve_bytes).unwrap_or((total_bytes / 50).clamp(4 << 20, 2 << 30))
+        reserve_bytes(self.reserve_bytes, total_bytes)
+    }
+
+    pub fn has_space_for_restores(&self, total_bytes: u64, usable_bytes: u64) -> bool {
+        bytes_for_restores(self.reserve_bytes, total_bytes, usable_bytes) > 0
     }
 
     /// Whether half of the reserve is used. Followers leave the rest to internal topics.

@@ -9,7 +9,8 @@ mod even;
 pub mod redundancy;
 mod space;
 
-pub use space::{DiskLimit, Space, Usage, capacities_differ};
+pub(crate) use space::reserve_bytes;
+pub use space::{DiskLimit, Space, Usage, bytes_for_restores, capacities_differ};
 
 use crate::types::NodeId;
 

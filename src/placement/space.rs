@@ -101,6 +101,16 @@ impl DiskLimit {
     }
 }
 
+/// The reserve of a file system, for this value of `log.dir.reserve.bytes`.
+pub(crate) fn reserve_bytes(setting: i64, total_bytes: u64) -> u64 {
+    u64::try_from(setting).unwrap_or((total_bytes / 50).clamp(4 << 20, 2 << 30))
+}
+
+/// The space that restores may fill. They leave twice the reserve, so that they stop before producers are refused.
+pub fn bytes_for_restores(reserve_setting: i64, total_bytes: u64, usable_bytes: u64) -> u64 {
+    usable_bytes.saturating_sub(2 * reserve_bytes(reserve_setting, total_bytes))
+}
+
 /// Whether the brokers' shares follow their capacities instead of being equal.
 pub fn capacities_differ(mut capacities: impl Iterator<Item = u64> + Clone) -> bool {
     let smallest = capacities.clone().min().unwrap_or(0);

@@ -238,6 +238,9 @@ impl<D: Disk> StorageManager<D> {
         let resume_bytes = reserve_bytes + reserve_bytes / 8;
         let is_full = free < if was_full { resume_bytes } else { reserve_bytes };
         let is_low = self.healing.is_reserve_low(space.total_bytes, free);
+        let allows_restores =
+            |space: DiskSpace| self.healing.has_space_for_restores(space.total_bytes, space.usable_bytes);
+        let stops_restores = state.health.space.is_some_and(allows_restores) && !allows_restores(space);
         (state.health.space, state.health.is_full) = (Some(space), is_full);
         (state.reserve.budget, state.reserve.is_low) = (Some(budget), is_low);
         state.reserve.sample_at = is_full.then_some(now + pause_ms);
@@ -252,7 +255,7 @@ impl<D: Disk> StorageManager<D> {
         } else if was_full && !is_full {
             self.report(Level::Info, format!("log directory {path} accepts producers again: {free} bytes are free"));
         }
-        if (is_full, is_low) != (was_full, was_low) {
+        if (is_full, is_low) != (was_full, was_low) || stops_restores {
             self.report_dir_health(dir);
         }
     }

@@ -63,9 +63,15 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether a log's directory has only its reserve left, so that no mirror or restore may write to it.
+    /// Whether a log's directory has only its reserve left, so that no mirror may write to it.
     pub(crate) fn is_at_reserve(&self, state: &NodeState, log: LogId) -> bool {
         self.hosted(log).and_then(|hosted| state.dir_health.get(&hosted.dir?)).is_some_and(|health| health.is_full)
+    }
+
+    /// Whether a restore must leave the remaining space of a log's directory to producers.
+    pub(crate) fn lacks_space_for_restore(&self, state: &NodeState, log: LogId) -> bool {
+        let space = self.hosted(log).and_then(|hosted| state.dir_health.get(&hosted.dir?)?.space);
+        space.is_some_and(|space| !state.internal.healing.has_space_for_restores(space.total_bytes, space.usable_bytes))
     }
 
     /// Applies a log's retention now.
