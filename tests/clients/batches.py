@@ -33,7 +33,7 @@ BATCHES = [
     # Not among the first three, because its members could miss heartbeats while the Kafka brokers start.
     Batch(["groups"]),
     # The S3 server of the last file warms up while the others run.
-    Batch(["backup", "restore", "tiered"]),
+    Batch(["backup", "restore", "restore_checks", "tiered"]),
     # These share a JVM and the key stores.
     Batch(["authentication", "kerberos", "tokens"]),
     Batch(["share", "share_waits", "transactions"]),

@@ -4,7 +4,6 @@ import shutil
 import time
 
 import backups
-import clients
 import pytest
 import raw
 from backups import (
@@ -229,22 +228,6 @@ def test_an_offset_beyond_the_backup_becomes_its_end(start, bucket):
     new = start(store(bucket))
     kq(new, "restore orders -y")
     assert committed(new, "billing") == {("orders", 0): 2}
-
-
-def test_a_restore_waits_at_the_reserve(start, bucket):
-    broker = start(store(bucket, log_dir_stall_timeout_ms="6000"))
-    create(broker, "orders", {})
-    produce(broker, "orders", (f"k:{n}" for n in range(300)))
-    await_backup(broker, orders=300)
-    kq(broker, f"config set cluster log.dir.reserve.bytes={1 << 60}")
-    until(lambda: b"is full" in clients.kq(broker, "cluster", "health").stderr, "the directory counts as full")
-    output = kq(broker, "restore orders --as again -y --timeout 2s", code=124)
-    assert "stays at offset 0 of 300" in output
-    until(lambda: "the restore continues once it has space" in broker.tail(200), "the broker logs the reason")
-    assert offset(broker, "again", LATEST) == 0
-    kq(broker, "config set cluster log.dir.reserve.bytes=0")
-    until(lambda: offset(broker, "again", LATEST) == 300, "the restore continues")
-    assert consume(broker, "again") == consume(broker, "orders")
 
 
 def test_bad_requests_say_what_to_do(broker, start, bucket):

@@ -2,7 +2,7 @@
 
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::Kafka;
-use crate::client::restore::{self, Backup, GroupOutcome, Options, Outcome, Topic, select};
+use crate::client::restore::{self, Backup, GroupOutcome, Options, Outcome, Topic, preflight, select};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui, section};
@@ -49,6 +49,9 @@ pub struct Args {
     /// Finish although some records are missing or damaged in the bucket
     #[arg(long, conflicts_with = "list")]
     accept_gaps: bool,
+    /// Restore although the disks lack the space, or a group has members and may skip the restored records
+    #[arg(long, conflicts_with_all = ["list", "abandon"])]
+    force: bool,
     /// Give up the unfinished restores. What they have restored stays
     #[arg(long, conflicts_with_all = ["until", "new_name", "copy", "from", "latest"])]
     abandon: bool,
@@ -149,15 +152,22 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.list {
         return list(ui, &mut kafka, &backups);
     }
-    let cluster = if args.all { Some(select::other_cluster(&backups)?) } else { None };
+    let preferred = restore::without_drills(&mut kafka, &backups);
+    let cluster = if args.all { Some(select::preferring(&preferred, &backups, select::other_cluster)?) } else { None };
     let mut topics = cluster.map(live_topics).unwrap_or_default();
     for wanted in &args.topics {
-        let topic = select::topic(&backups, wanted, options.new_name.is_some())?;
+        let topic =
+            select::preferring(&preferred, &backups, |among| select::topic(among, wanted, options.new_name.is_some()))?;
         if topics.iter().all(|other| other.id != topic.id) {
             topics.push(topic);
         }
     }
-    let plan = restore::restore_topics(&mut kafka, &topics, &options, true, &*ui)?;
+    for drill in backups.iter().filter(|backup| preferred.iter().all(|other| other.id != backup.id)) {
+        if topics.iter().any(|topic| drill.copied_from == Some(topic.backup_id)) {
+            ui.note(format!("skip backup {}, which is from a test restore; --from selects it", drill.id.to_text()));
+        }
+    }
+    let plan = restore::plan(&mut kafka, &topics, &options, args.change.dry_run, &*ui)?;
     restore::check_owners_stopped(&mut kafka, &plan, &*ui)?;
     for backup in
         backups.iter().filter(|backup| !backup.is_own && topics.iter().any(|topic| topic.backup_id == backup.id))
@@ -170,6 +180,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         }
     }
     describe_plan(ui, &plan, cluster, &options);
+    let warnings = check_plan(ui, &mut kafka, &plan, &options, args)?;
     if args.change.dry_run || (cluster.is_none() && plan.iter().all(|outcome| outcome.failure.is_some())) {
         return finish(ui, plan, Vec::new());
     }
@@ -183,7 +194,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut outcomes = restore::restore_topics(&mut kafka, &topics, &options, false, &*ui)?;
     restore::await_records(&mut kafka, &mut outcomes, &*ui)?;
-    let groups = restore::restore_offsets(&mut kafka, &outcomes, &*ui)?;
+    let groups = restore::restore_offsets(&mut kafka, &outcomes, &options, &warnings, &*ui)?;
     let gaps = restore::gaps(&mut kafka, &outcomes)?;
     gaps.iter().for_each(|gap| ui.warn(format!("not restored: {gap}")));
     // These come last, because the restored ACLs may deny this client the steps above.
@@ -202,6 +213,25 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.warn(format!("everything is restored, but an admin must run `kq restore --abandon`: {}", failure.message));
     }
     Ok(())
+}
+
+/// Prints the findings of the checks, and returns the warnings among them.
+fn check_plan(
+    ui: &Ui,
+    kafka: &mut Kafka,
+    plan: &[Outcome],
+    options: &Options,
+    args: &Args,
+) -> Result<Vec<String>, Failure> {
+    let preflight::Findings { refusals, warnings } = preflight::check(kafka, plan, options);
+    warnings.iter().for_each(|warning| ui.warn(warning));
+    if args.force {
+        refusals.iter().for_each(|refusal| ui.warn(&refusal.message));
+    } else {
+        let count = refusals.len();
+        Failure::of_many(refusals, count).map_err(|failure| failure.and_hint("--force restores anyway"))?;
+    }
+    Ok(warnings)
 }
 
 /// The command that continues a restore, whatever has been added to the bucket meanwhile.
@@ -224,6 +254,7 @@ fn abandon(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
     if commands.is_empty() {
         ui.note("no restore is unfinished");
     } else if !args.change.dry_run {
+        ui.note("the brokers go on copying the topics that were created; delete a topic to stop that");
         args.change.confirm(ui, "continue?")?;
         restore::track(kafka, &[], &commands)?;
     }
@@ -236,12 +267,18 @@ fn describe_source(ui: &Ui, backup: &Backup, options: &Options) {
         ui.warn(format!("backup {id} is from a drill or other copy of backup {}", source.to_text()));
     }
     backup.damage.iter().for_each(|reason| ui.warn(format!("backup {id}: {reason}")));
+    if let Some(at) = backup.point_at.filter(|at| options.until.is_none_or(|until| until > *at)) {
+        ui.warn(format!(
+            "the newest restore point is from {}; later records may not have been uploaded",
+            format_time(at)
+        ));
+    }
     match backup.point_at {
         _ if options.new_name.is_some() => {}
         Some(_) if options.until.is_some() => {
             ui.note("transactions and group offsets return to the last restore point before that time")
         }
-        Some(at) => ui.note(format!("the newest restore point is from {}", format_time(at))),
+        Some(_) => {}
         None => ui.warn(format!(
             "backup {id} has no restore point: a transaction may come back in part, and a group may skip input"
         )),
@@ -297,6 +334,7 @@ fn describe_plan(ui: &Ui, plan: &[Outcome], cluster: Option<&Backup>, options: &
         }
         if outcome.was_restored {
             ui.note(format!("continue the restore of topic {name}"));
+            outcome.warnings.iter().for_each(|warning| ui.warn(format!("topic {name}: {warning}")));
             continue;
         }
         let records = match options.until.into_iter().chain(outcome.newest_timestamp()).min() {

@@ -87,7 +87,7 @@ async fn read_partition(
     }
     let plan = PartitionPlan {
         offsets: manifest.start..end,
-        size_bytes: manifest.bytes(),
+        size_bytes: manifest.bytes().saturating_sub(bytes_from(&segments, end)),
         max_timestamp: manifest.max_timestamp(),
         gaps,
         is_rebuilt: manifest.cluster_id.is_empty(),
@@ -95,6 +95,16 @@ async fn read_partition(
         expired: (retained_from(topic, &segments, now).min(end) - manifest.start).max(0),
     };
     Ok((Some((manifest, mode)), plan))
+}
+
+/// The size of the records from `offset` on. The records of one segment count as equal in size.
+fn bytes_from(segments: &[RemoteSegment], offset: Offset) -> u64 {
+    let later = segments.iter().filter(|segment| segment.end > offset).map(|segment| {
+        let count = (segment.end - segment.base).max(1);
+        let later_count = count.min(segment.end - offset);
+        (u128::from(segment.bytes) * later_count as u128 / count as u128) as u64
+    });
+    later.sum()
 }
 
 pub(super) fn config<'a>(topic: &'a TopicBackup, name: &str) -> &'a str {

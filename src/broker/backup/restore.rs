@@ -2,7 +2,7 @@
 
 use super::metadata::{self, Backup};
 use super::plan::PartitionPlan;
-use super::points::stored;
+use super::points::{history, stored};
 use super::restore_topic::{self, Scope, TopicRestorer};
 use super::{BackupResult, Decided, Parts, RestoreResult, Task, refusal_of};
 use crate::broker::continuation::to_backups;
@@ -185,7 +185,8 @@ impl Restorer {
         }
         let (id, until) = (request.backup_id, request.until);
         let last = pinned_point(cx, id).unwrap_or(i64::MAX);
-        let read = move |store: Store| stored::newest(store, id, last, until);
+        let ids: Vec<TopicId> = request.topics.iter().map(|topic| topic.id).collect();
+        let read = move |store: Store| history::newest_valid(store, id, last, until, ids);
         cx.run_remote(Pool::Metadata, "read a restore point", read, resume(self.id, Outcome::PointRead));
         Phase::ReadingPoint(topics)
     }
@@ -263,6 +264,7 @@ fn pin_records(cx: &Cx<'_, '_>, request: &RestoreRequest, found: &stored::Found)
     let is_empty = cx.image.topics().all(|topic| topic.name.starts_with('_'));
     let point = found.point.as_ref().filter(|_| is_tracked && until.is_none());
     let pin = point.map(|point| set(BackupField::RestorePoint(Some((id, point.number)))));
-    let label = (request.copy && is_empty).then(|| set(BackupField::CopiedFrom(Some(id))));
+    let is_copy = request.copy || until.is_some() || request.topics.iter().any(|topic| topic.new_name.is_some());
+    let label = (is_copy && is_empty).then(|| set(BackupField::CopiedFrom(Some(id))));
     pin.into_iter().chain(label).collect()
 }

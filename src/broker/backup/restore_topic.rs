@@ -20,7 +20,7 @@ use crate::meta::controller::restore::{Restore, RestoreMethod};
 use crate::meta::{DryRun, Refusal, Reply, TOPIC_PARTITIONS_MAX};
 use crate::record::transactions::Cut;
 use crate::remote::{Manifest, PutMode, Store, StoreError, StoreErrorKind, StoreResult, adopt, join_all, manifest_key};
-use crate::types::{Millis, Partition, TopicId};
+use crate::types::{Millis, Offset, Partition, TopicId};
 
 /// How often a topic is tried whose manifests keep changing.
 const ATTEMPTS_MAX: usize = 5;
@@ -197,8 +197,23 @@ impl TopicRestorer {
         let name = topic.new_name.clone().unwrap_or_else(|| source.name.clone());
         let unknown = found.len() as Partition - source.partitions;
         source.partitions += unknown;
+        let (cluster_id, _) = parts.writer(cx);
+        let is_copy = request.copy || until.is_some() || name != source.name;
+        let has_other_owner = found.iter().flatten().any(|(manifest, _)| !manifest.is_owned_by(&cluster_id));
 
         if let Some((origin, replication_factor)) = find_restored(cx, &name, id, until) {
+            let newer = newer_offsets(&origin, &plan.partitions);
+            // The result of a test restore must not pass for that of a real one.
+            if newer > 0 && has_other_owner && !is_copy {
+                let message = format!(
+                    "Topic '{name}' is an earlier copy, which lacks {newer} newer offset(s). Add --copy to keep it."
+                );
+                return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
+            }
+            if newer > 0 {
+                plan.warnings
+                    .push(format!("it lacks {newer} newer offset(s), unless you delete it and restore it again"));
+            }
             (plan.was_restored, plan.is_in_place) = (true, origin.is_in_place);
             plan.replication_factor = replication_factor;
             if !request.validate_only {
@@ -216,15 +231,13 @@ impl TopicRestorer {
             .map(|point| cuts_at(point, backup, &source))
             .unwrap_or_default();
         plan.warnings = warnings(&source, &plan.partitions, &cuts);
+        plan.warnings.extend(point.warning.clone().filter(|_| uses_point));
         let earlier_point = point.point.as_ref().filter(|_| until.is_some());
         plan.warnings.extend(earlier_point.and_then(|point| deleted_since(point, &source, &plan.partitions)));
         plan.warnings
             .extend((unknown > 0).then(|| format!("{unknown} more partition(s) come back than its metadata names")));
 
-        let (cluster_id, _) = parts.writer(cx);
-        let is_copy = request.copy || until.is_some() || name != source.name;
-        let is_foreign =
-            !backup.is_own || found.iter().flatten().any(|(manifest, _)| !manifest.is_owned_by(&cluster_id));
+        let is_foreign = !backup.is_own || has_other_owner;
         // Only a copy can leave out what is lost.
         let is_intact = plan.partitions.iter().all(|part| part.gaps.is_empty());
         let is_in_place =
@@ -299,6 +312,15 @@ fn find_restored(cx: &Cx<'_, '_>, name: &str, source: TopicId, until: Option<Mil
     let origin = RestoredTopic::find(cx.image, topic.id)?;
     let replication_factor = topic.partitions.first()?.replication_factor() as i16;
     (origin.source == source && origin.until == until).then_some((origin, replication_factor))
+}
+
+/// The number of offsets that the source of a copy has uploaded since the copy was planned.
+fn newer_offsets(origin: &RestoredTopic, partitions: &[PartitionPlan]) -> Offset {
+    if origin.is_in_place {
+        return 0;
+    }
+    let copied_end = |index: usize| origin.offsets.get(index).map_or(0, |offsets| offsets.end);
+    partitions.iter().enumerate().map(|(index, part)| (part.offsets.end - copied_end(index)).max(0)).sum()
 }
 
 /// Refuses a topic that was itself being restored, and whose source has records that it lacks.

@@ -2,8 +2,12 @@
 //!
 //! Every step adds only what is missing, so an interrupted restore continues when it is run again.
 
+mod drills;
 mod offsets;
+pub mod preflight;
 pub mod select;
+mod space;
+mod uploads;
 
 use super::backup::Gap;
 use super::offsets::{LATEST, TopicPartition};
@@ -22,7 +26,9 @@ use kq::types::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+pub use drills::without_drills;
 pub use offsets::{GroupOutcome, restore_offsets};
+pub use uploads::plan;
 
 /// The number of topics in one request, and so the step of the progress display.
 const TOPICS_PER_REQUEST: usize = 200;
@@ -101,6 +107,11 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    /// Whether this run creates the topic.
+    fn is_new(&self) -> bool {
+        self.failure.is_none() && !self.was_restored
+    }
+
     /// The number of offsets, which is the number of records unless the topic is compacted or has transactions.
     pub fn offsets(&self) -> i64 {
         self.partitions.iter().map(|partition| partition.end_offset - partition.start_offset).sum()

@@ -1,6 +1,6 @@
 //! Commits the group offsets of a backup for the restored topics.
 
-use super::{Outcome, check};
+use super::{Options, Outcome, check};
 use crate::client::groups::{Committed, OffsetKind, Offsets};
 use crate::client::offsets::TopicPartition;
 use crate::client::{Kafka, To};
@@ -22,41 +22,80 @@ pub struct GroupOutcome {
     pub result: Result<usize, Failure>,
 }
 
-/// Sets the offsets that the groups lack. An offset beyond the restored records becomes their end, so that the group
-/// misses no new record. A renamed topic gets no offsets.
-///
-/// # Errors
-/// The backup cannot be read. Other failures are returned per group.
-pub fn restore_offsets(
-    kafka: &mut Kafka,
-    outcomes: &[Outcome],
-    reporter: &dyn Reporter,
-) -> Result<Vec<GroupOutcome>, Failure> {
+/// The group offsets that a backup has for some topics.
+#[derive(Default)]
+pub(super) struct StoredGroups {
+    /// By the group's id, and whether it is a share group.
+    pub groups: BTreeMap<(String, bool), Offsets>,
+    pub warnings: Vec<String>,
+}
+
+/// Reads the offsets. One beyond the restored records becomes their end, so that the group misses no new record. A
+/// renamed topic gets no offsets. Those of a restore point apply only once the topic has been created.
+pub(super) fn read(kafka: &mut Kafka, outcomes: &[&Outcome], options: &Options) -> Result<StoredGroups, Failure> {
     let mut by_backup: BTreeMap<Uuid, BTreeMap<Uuid, &Outcome>> = BTreeMap::new();
-    for outcome in outcomes.iter().filter(|outcome| outcome.failure.is_none() && outcome.name == outcome.topic.name) {
+    for outcome in outcomes.iter().copied().filter(|outcome| outcome.name == outcome.topic.name) {
         by_backup.entry(outcome.topic.backup_id).or_default().insert(outcome.topic.id, outcome);
     }
-    let mut groups: BTreeMap<(String, bool), Offsets> = BTreeMap::new();
-    let mut restored_offsets = BTreeMap::new();
+
+    let mut all = StoredGroups::default();
+    // The offsets between each group's position and the restored records, by group and topic.
+    let mut trimmed: BTreeMap<(String, String), i64> = BTreeMap::new();
+    let mut not_uploaded: BTreeMap<(String, String), i64> = BTreeMap::new();
     for (backup_id, topics) in by_backup {
-        restored_offsets.extend(topics.values().map(|outcome| (outcome.name.as_str(), &outcome.partitions)));
         kafka.reset_deadline();
         let request = FetchBackupOffsetsRequest { backup_id, topic_ids: topics.keys().copied().collect() };
         let answer = kafka.call::<FetchBackupOffsets>(To::Any, &request)?;
         let response = answer.read()?;
         check(response.error_code, "cannot read the group offsets", response.error_message.as_deref())?;
         for warning in &response.warnings {
-            reporter.warn(&format!("the offsets of some groups are not restored: {}", &**warning));
+            all.warnings.push(format!("the offsets of some groups are not restored: {}", &**warning));
         }
         for stored in &response.offsets {
             let Some(outcome) = topics.get(&stored.topic_id) else { continue };
             let Some(restored) = outcome.partitions.get(stored.partition_index as usize) else { continue };
+            let key = (stored.group_id.to_string(), outcome.name.clone());
+            if (0..restored.start_offset).contains(&stored.offset) {
+                *trimmed.entry(key).or_default() += restored.start_offset - stored.offset;
+            } else if stored.offset > restored.end_offset && options.until.is_none() {
+                let count = not_uploaded.entry(key).or_default();
+                *count = count.saturating_add(stored.offset - restored.end_offset);
+            }
+
             let offset = stored.offset.min(restored.end_offset);
             let committed = Committed { metadata: stored.metadata.to_string(), ..Committed::at(offset) };
-            let group = groups.entry((stored.group_id.to_string(), stored.is_share_group)).or_default();
+            let group = all.groups.entry((stored.group_id.to_string(), stored.is_share_group)).or_default();
             group.insert((outcome.name.clone(), stored.partition_index), committed);
         }
     }
+
+    for ((group, topic), count) in trimmed {
+        all.warnings
+            .push(format!("group {group} skips {count} offset(s) of topic {topic} that were trimmed or have expired"));
+    }
+    for ((group, topic), count) in not_uploaded {
+        all.warnings.push(format!("group {group} has read {count} offset(s) of topic {topic} that were not uploaded"));
+    }
+    Ok(all)
+}
+
+/// Sets the offsets that the groups lack. The warnings in `reported` are not repeated.
+///
+/// # Errors
+/// The backup cannot be read. Other failures are returned per group.
+pub fn restore_offsets(
+    kafka: &mut Kafka,
+    outcomes: &[Outcome],
+    options: &Options,
+    reported: &[String],
+    reporter: &dyn Reporter,
+) -> Result<Vec<GroupOutcome>, Failure> {
+    let restored: Vec<&Outcome> = outcomes.iter().filter(|outcome| outcome.failure.is_none()).collect();
+    let StoredGroups { groups, warnings } = read(kafka, &restored, options)?;
+    warnings.iter().filter(|warning| !reported.contains(warning)).for_each(|warning| reporter.warn(warning));
+
+    let restored_offsets: BTreeMap<_, _> =
+        restored.iter().map(|outcome| (outcome.name.as_str(), &outcome.partitions)).collect();
     let progress = reporter.progress("restoring group offsets", groups.len() as u64);
     let mut results = Vec::new();
     let end_of = |(topic, index): &TopicPartition| restored_offsets[topic.as_str()][*index as usize].end_offset;
@@ -71,7 +110,7 @@ pub fn restore_offsets(
             }
         }
         let count = offsets.len();
-        let result = set_missing(kafka, &group, is_share_group, offsets, end_of).map_err(|failure| {
+        let result = set_missing(kafka, &group, is_share_group, offsets, end_of, reporter).map_err(|failure| {
             failure.hint("if the group has members, stop them; then run this command again, or use `kq group seek`")
         });
         results.push(GroupOutcome { group, is_share_group, offsets: count, result });
@@ -86,12 +125,25 @@ fn set_missing(
     is_share_group: bool,
     mut offsets: Offsets,
     end_of: impl Fn(&TopicPartition) -> i64,
+    reporter: &dyn Reporter,
 ) -> Result<usize, Failure> {
     let kind = if is_share_group { OffsetKind::ShareStart } else { OffsetKind::Committed };
     let existing = match kafka.group_offsets(group, kind) {
         Err(failure) if failure.code == ErrorCode::GroupIdNotFound.name() => Offsets::new(),
         existing => existing?,
     };
+    // A consumer may have started after the check for members.
+    let distances = offsets.iter().filter_map(|(partition, stored)| {
+        Some(existing.get(partition)?.offset.min(end_of(partition)).saturating_sub(stored.offset).max(0))
+    });
+    let ahead = distances.fold(0, i64::saturating_add);
+    if ahead > 0 {
+        reporter.warn(&format!(
+            "group {group} keeps its own positions, which are {ahead} offset(s) ahead of the backup's; if it has not \
+             read those records, move it back with `kq group seek`"
+        ));
+    }
+
     offsets.retain(|partition, _| !existing.contains_key(partition));
     let mut retry = kafka.retry();
     while !offsets.is_empty() {

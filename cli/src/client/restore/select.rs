@@ -20,6 +20,21 @@ pub fn backups<'a>(all: &'a [Backup], from: Option<&str>) -> Result<Vec<&'a Back
     Ok(named)
 }
 
+/// Chooses among the `preferred` backups, or among `all` if those have no candidate.
+///
+/// # Errors
+/// Those of `choose`.
+pub fn preferring<'a, T>(
+    preferred: &[&'a Backup],
+    all: &[&'a Backup],
+    choose: impl Fn(&[&'a Backup]) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    match choose(preferred) {
+        Err(failure) if failure.code == "BACKUP_NOT_FOUND" => choose(all),
+        chosen => chosen,
+    }
+}
+
 /// The one backup of another cluster. Backups without topics count only if there is no other.
 ///
 /// # Errors
