@@ -103,6 +103,7 @@ impl ClaimRequest {
                     (manifest.start, manifest.end, manifest.diverged_at) = (self.local_start, self.local_start, 0);
                 } else if manifest.diverged_at == 0 {
                     manifest.diverged_at = self.now.max(1);
+                    manifest.grace.diverged_ms = 0;
                 }
                 is_lacking &= restarts;
                 manifest.leader_epoch = self.leader_epoch;

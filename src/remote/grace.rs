@@ -2,6 +2,9 @@
 //!
 //! The manifest records the retention. A leader that finds it shorter begins a grace copy: a page with the segments that
 //! the former retention would still have. They are no part of the log, and only a restore into another topic reads them.
+//!
+//! Each leader adds the time that it has run to the manifest, so the period stands still while the cluster is stopped.
+//! The same holds for a backup that the log does not continue.
 
 use super::cache::Cache;
 use super::claim::object_name;
@@ -20,6 +23,10 @@ use std::sync::Arc;
 /// These are stored among the topic's configs, which earlier releases replace without reading them.
 const RETENTION_KEY: &str = "kq.retention";
 const COPY_PREFIX: &str = "kq.grace.copy.";
+const WAITED_PREFIX: &str = "kq.grace.waited.";
+const DIVERGED_KEY: &str = "kq.grace.diverged";
+/// The time is recorded this often in one grace period. An election lengthens the period by at most one step.
+pub(crate) const GRACE_STEPS: Millis = 24;
 /// A mirrored topic begins at most this many copies in a grace period, unless its retention is lowered.
 const MIRROR_COPIES: Millis = 24;
 
@@ -29,11 +36,15 @@ pub(crate) struct GraceCopies {
     retention: Option<Retention>,
     /// Oldest first.
     copies: Vec<GraceCopy>,
+    /// The recorded part of a diverged backup's grace period.
+    pub(super) diverged_ms: Millis,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct GraceCopy {
     since: Millis,
+    /// The recorded part of the grace period. It begins below 0, by the leader's time that was unrecorded then.
+    waited_ms: Millis,
     former: Retention,
     page: Option<String>,
 }
@@ -45,22 +56,42 @@ pub(crate) struct GraceRules {
     /// A shorter retention that the leader has had since the last update.
     pub shortest: Option<Retention>,
     pub grace_ms: Millis,
+    /// How long the leader has run since it last recorded the time.
+    pub unrecorded_ms: Millis,
     /// The log start offset follows a mirror's source, where a lowered retention acts before the setting arrives here.
     pub follows_source: bool,
     /// A restore needs the copies, or a recovery has suspended deletions.
     pub is_held: bool,
 }
 
+impl GraceRules {
+    /// Whether a task with these rules adds the unrecorded time to the manifest.
+    pub fn records_time(self) -> bool {
+        self.unrecorded_ms > self.grace_ms / GRACE_STEPS
+    }
+
+    /// Whether a grace period is over, of which `waited_ms` are recorded.
+    pub(super) fn has_passed(self, waited_ms: Millis) -> bool {
+        waited_ms.saturating_add(self.unrecorded_ms).max(0) >= self.grace_ms
+    }
+}
+
 impl GraceCopies {
     pub(super) fn encode(&self) -> BTreeMap<String, String> {
         let limits = |retention: Retention| format!("{} {}", retention.ms, retention.bytes);
-        let copies = self.copies.iter().enumerate().map(|(index, GraceCopy { since, former, page })| {
+        let copies = self.copies.iter().enumerate().map(|(index, GraceCopy { since, former, page, .. })| {
             (
                 format!("{COPY_PREFIX}{index:06}"),
                 format!("{} {since} {}", limits(*former), page.as_deref().unwrap_or_default()),
             )
         });
-        copies.chain(self.retention.map(|retention| (RETENTION_KEY.to_owned(), limits(retention)))).collect_map()
+        let mut configs: BTreeMap<String, String> = copies.collect_map();
+        for (index, copy) in self.copies.iter().enumerate() {
+            configs.insert(format!("{WAITED_PREFIX}{index:06}"), copy.waited_ms.to_string());
+        }
+        configs.extend(self.retention.map(|retention| (RETENTION_KEY.to_owned(), limits(retention))));
+        configs.extend((self.diverged_ms > 0).then(|| (DIVERGED_KEY.to_owned(), self.diverged_ms.to_string())));
+        configs
     }
 
     /// Takes its entries out of the stored `configs`.
@@ -71,10 +102,18 @@ impl GraceCopies {
         let copies = configs.extract_if(.., |key, _| key.starts_with(COPY_PREFIX)).filter_map(|(_, text)| {
             let mut words = text.split(' ');
             let (former, since) = (limits(&mut words)?, words.next()?.parse().ok()?);
-            Some(GraceCopy { since, former, page: words.next().filter(|name| !name.is_empty()).map(str::to_owned) })
+            let page = words.next().filter(|name| !name.is_empty()).map(str::to_owned);
+            Some(GraceCopy { since, waited_ms: 0, former, page })
         });
-        let copies = copies.collect();
-        GraceCopies { copies, retention: configs.remove(RETENTION_KEY).and_then(|text| limits(&mut text.split(' '))) }
+        let mut copies: Vec<GraceCopy> = copies.collect();
+
+        let mut take_ms = |key: &str| configs.remove(key).and_then(|text| text.parse::<Millis>().ok()).unwrap_or(0);
+        for (index, copy) in copies.iter_mut().enumerate() {
+            copy.waited_ms = take_ms(&format!("{WAITED_PREFIX}{index:06}"));
+        }
+        let diverged_ms = take_ms(DIVERGED_KEY);
+        let retention = configs.remove(RETENTION_KEY).and_then(|text| limits(&mut text.split(' ')));
+        GraceCopies { retention, copies, diverged_ms }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -82,10 +121,10 @@ impl GraceCopies {
     }
 
     /// Whether an update would change anything, although no segment is dropped.
-    pub fn is_outdated(&self, rules: GraceRules, now: Millis) -> bool {
+    pub fn is_outdated(&self, rules: GraceRules) -> bool {
         self.retention != Some(rules.retention)
             || rules.shortest.is_some()
-            || self.copies.iter().any(|copy| copy.is_over(rules, now))
+            || self.copies.iter().any(|copy| rules.records_time() || copy.is_over(rules))
     }
 
     /// The names of the pages that list the segments.
@@ -95,8 +134,8 @@ impl GraceCopies {
 }
 
 impl GraceCopy {
-    fn is_over(&self, rules: GraceRules, now: Millis) -> bool {
-        !rules.is_held && now.saturating_sub(self.since).max(0) >= rules.grace_ms
+    fn is_over(&self, rules: GraceRules) -> bool {
+        !rules.is_held && rules.has_passed(self.waited_ms)
     }
 }
 
@@ -137,14 +176,11 @@ pub(super) async fn update(
         grace.retention.replace(rules.retention).filter(is_lowered).or(may_be_lowered.then_some(rules.retention))
     {
         // A retention that is lowered in steps must not cut the first copy short.
-        let former = grace
-            .copies
-            .last()
-            .filter(|last| !last.is_over(rules, now))
-            .map_or(former, |last| former.longest(last.former));
-        grace.copies.push(GraceCopy { since: now, former, page: None });
+        let former =
+            grace.copies.last().filter(|last| !last.is_over(rules)).map_or(former, |last| former.longest(last.former));
+        grace.copies.push(GraceCopy { since: now, waited_ms: -rules.unrecorded_ms, former, page: None });
     }
-    for GraceCopy { page, .. } in grace.copies.extract_if(.., |copy| copy.is_over(rules, now)).collect::<Vec<_>>() {
+    for GraceCopy { page, .. } in grace.copies.extract_if(.., |copy| copy.is_over(rules)).collect::<Vec<_>>() {
         let segments = segments_of(store, next, page.as_ref()).await?;
         dropped.keys.extend(segments.iter().map(|segment| &segment.name).chain(&page).map(|name| next.key_of(name)));
     }
@@ -170,7 +206,18 @@ pub(super) async fn update(
         next.aborted.clone_from(&stored.aborted);
     }
     next.grace = grace;
+    record_time(next, rules);
     Ok(added)
+}
+
+/// Adds the leader's unrecorded time to the running grace periods, if that is due.
+pub(super) fn record_time(manifest: &mut Manifest, rules: GraceRules) {
+    let passed_ms = if rules.records_time() { rules.unrecorded_ms } else { 0 };
+    let grace = &mut manifest.grace;
+    for copy in &mut grace.copies {
+        copy.waited_ms = copy.waited_ms.saturating_add(passed_ms);
+    }
+    grace.diverged_ms = if manifest.diverged_at > 0 { grace.diverged_ms.saturating_add(passed_ms) } else { 0 };
 }
 
 /// A manifest for reading, which begins with the segments of the grace copies. Records that expired before they were

@@ -166,7 +166,11 @@ impl LeaderTask {
         let replaces = self.replaces(&stored, local)?;
         if stored.diverged_at > 0 && !replaces {
             progress.warning = Some(self.divergence(&stored));
-            return Ok(claim);
+            let mut next = Manifest::clone(&stored);
+            if let Some(rules) = self.safeguards.grace {
+                grace::record_time(&mut next, rules);
+            }
+            return if next == *stored { Ok(claim) } else { claim.commit(store, next).await };
         }
         let local_retention =
             Retention { ms: self.remote.local_retention_ms, bytes: self.remote.local_retention_bytes };
@@ -261,7 +265,7 @@ impl LeaderTask {
             Mode::Tiered if stored.is_tiered => false,
             _ if stored.diverged_at > 0 => {
                 let Safeguards { erases, is_replacing, replaced_at, .. } = self.safeguards;
-                let is_due = self.now.saturating_sub(stored.diverged_at) >= self.settings.delete_grace_ms
+                let is_due = self.safeguards.grace.is_some_and(|rules| rules.has_passed(stored.grace.diverged_ms))
                     || replaced_at.is_some_and(|at| stored.diverged_at <= at.saturating_add(CLAIM_DELAY_MS_MAX));
                 self.may_upload && (erases || (is_due && !is_replacing))
             }

@@ -29,7 +29,7 @@ mod retention;
 mod rollback;
 mod segment;
 mod store;
-pub(crate) use grace::{GraceRules, with_grace_copies};
+pub(crate) use grace::{GRACE_STEPS, GraceRules, with_grace_copies};
 
 #[cfg(test)]
 mod tests;

@@ -3,11 +3,9 @@
 use crate::meta::backup::TopicBackup;
 use crate::meta::backup_state::GracePeriod;
 use crate::meta::{Image, MetadataRecord};
+use crate::remote::GRACE_STEPS;
 use crate::types::Millis;
 use std::collections::BTreeMap;
-
-/// The time is recorded this often in one grace period. A change of the controller lengthens it by at most one step.
-const STEPS: Millis = 24;
 
 /// The time that each row has waited on this controller, and that is not recorded yet.
 #[derive(Debug, Default)]
@@ -32,7 +30,7 @@ impl GracePeriods {
                     continue;
                 }
                 None if recorded >= grace_ms => records.push(period.end()),
-                _ if unrecorded > grace_ms / STEPS => {
+                _ if unrecorded > grace_ms / GRACE_STEPS => {
                     records.push(period.waited(recorded + std::mem::take(&mut unrecorded)))
                 }
                 _ => {}

@@ -1,12 +1,13 @@
 //! The bucket's copies of records that a partition no longer has: how long they stay, and their erasure.
 
-use super::RemoteLogManager;
+use super::leader::LeaderState;
+use super::{RemoteLogManager, interval_ms};
 use crate::broker::context::Cx;
 use crate::broker::replica_manager::HostedPartition;
 use crate::config::remote::RemoteSettings;
 use crate::meta::backup::RestoredTopic;
 use crate::meta::mirror::State;
-use crate::remote::{GraceRules, Mode};
+use crate::remote::{GRACE_STEPS, GraceRules, Mode};
 use crate::removal::Retention;
 use crate::types::{LogId, Millis};
 
@@ -14,13 +15,17 @@ pub(super) fn grace_rules(
     cx: &Cx<'_, '_>,
     hosted: &HostedPartition,
     settings: &RemoteSettings,
-    erases: bool,
+    state: &LeaderState,
 ) -> GraceRules {
-    let (id, keeps_none) = (hosted.name.topic_id, erases || Mode::of(&hosted.remote.settings) == Some(Mode::Purge));
+    let id = hosted.name.topic_id;
+    let keeps_none = state.erases || Mode::of(&hosted.remote.settings) == Some(Mode::Purge);
+    // A longer time without a task is an outage of the store, or a pause of the process.
+    let unrecorded_ms_max = settings.delete_grace_ms / GRACE_STEPS + 2 * interval_ms(settings);
     GraceRules {
         retention: Retention::of(&hosted.settings),
         shortest: hosted.remote.shortest_retention,
         grace_ms: if keeps_none { 0 } else { settings.delete_grace_ms },
+        unrecorded_ms: (cx.now - state.grace_recorded_at).min(unrecorded_ms_max),
         follows_source: matches!(cx.image.mirror_state(&hosted.name.topic), Some(State::Mirroring | State::Promoting)),
         is_held: RestoredTopic::is_copying_from(cx.image, id) || (!keeps_none && cx.image.keeps_objects(id)),
     }

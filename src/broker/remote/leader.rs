@@ -59,6 +59,8 @@ pub(super) struct LeaderState {
     pub erases: bool,
     /// When the term began, or the backup was last replaced.
     replaced_at: Millis,
+    /// When the term began, or a task last added the time to the grace periods.
+    pub grace_recorded_at: Millis,
 }
 
 impl LeaderState {
@@ -80,6 +82,7 @@ impl LeaderState {
             suspect: None,
             erases: false,
             replaced_at: cx.now,
+            grace_recorded_at: cx.now,
         }
     }
 
@@ -210,7 +213,7 @@ impl RemoteLogManager {
             && (hosted.remote.settings.is_backed_up || manifest.segments.is_empty())
             && cx.now < state.orphan_check_at.min(state.audit_at)
             && !state.erases
-            && (manifest.end == 0 || !manifest.grace.is_outdated(grace_rules(cx, hosted, settings, false), now))
+            && (manifest.end == 0 || !manifest.grace.is_outdated(grace_rules(cx, hosted, settings, state)))
             && state.loss.is_none()
             && manifest.topic == topic_info(cx, hosted);
         if is_idle_backup {
@@ -335,13 +338,18 @@ impl RemoteLogManager {
         }
         let stable = last_stable.min(leader.synced());
         let reversal = cx.image.mirrored_row_of(hosted.name.topic_id);
+        let grace = grace_rules(cx, hosted, settings, state);
+        if grace.records_time() {
+            // If the task fails, the grace periods only get longer.
+            state.grace_recorded_at = cx.now;
+        }
         let safeguards = Safeguards {
             longest_retention: Some(hosted.longest_retention(cx.state)),
             lost_from: hosted.lost_from().filter(|_| !state.erases),
             keeps_objects: cx.image.keeps_objects(hosted.name.topic_id),
             audits: (is_upload || remote.is_copy_disabled) && cx.now >= state.audit_at,
             suspect: state.suspect,
-            grace: Some(grace_rules(cx, hosted, settings, state.erases)),
+            grace: Some(grace),
             erases: state.erases,
             is_rewrite_due: state.erases
                 || cx.now - state.replaced_at >= settings.delete_grace_ms.max(settings.backup_max_age_ms),

@@ -120,7 +120,6 @@ fn an_unclean_leader_restarts_at_the_manifests_end_and_learns_the_open_transacti
 
 #[test]
 fn records_that_a_serving_leader_lacks_are_kept() {
-    const DAY_MS: Millis = 86_400_000;
     for (is_tiered, after_grace) in [("true", 0..8), ("false", 0..2)] {
         let bucket = Rc::default();
         let [mut first, mut emptied] = [9, 2].map(|records| {
@@ -137,7 +136,10 @@ fn records_that_a_serving_leader_lacks_are_kept() {
         );
         assert_holds(&bucket, 0..8);
         emptied.now += DAY_MS;
-        emptied.run();
+        emptied.run_after(DAY_MS / 2);
+        assert_holds(&bucket, 0..8);
+        emptied.take_over(false).unwrap();
+        emptied.run_after(DAY_MS / 2);
         assert_holds(&bucket, after_grace);
         assert_eq!(orphans(&bucket), 0);
     }

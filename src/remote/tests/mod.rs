@@ -24,6 +24,7 @@ const TOPIC: TopicId = Uuid([7; 16]);
 const FIRST_TIME: Millis = 1_000;
 /// The size of a batch from [`Replica::produce`].
 const BATCH_BYTES: u64 = 78;
+const DAY_MS: Millis = 86_400_000;
 
 /// A replica with the state that a broker would keep for it.
 struct Replica {
@@ -164,6 +165,20 @@ impl Replica {
 
     fn run(&mut self) -> Progress {
         self.try_run(&self.task()).unwrap()
+    }
+
+    /// Runs a task after the leader has run for `unrecorded_ms` of the grace period.
+    fn run_after(&mut self, unrecorded_ms: Millis) {
+        let mut task = self.task();
+        task.safeguards.grace = Some(GraceRules {
+            retention: crate::removal::Retention::of(&task.topic),
+            shortest: None,
+            grace_ms: DAY_MS,
+            unrecorded_ms,
+            follows_source: false,
+            is_held: false,
+        });
+        self.try_run(&task).unwrap();
     }
 }
 

@@ -239,3 +239,22 @@ fn small_fetches_download_each_block_once() {
         assert!(bucket.read_bytes.get() < 6100 * BATCH_BYTES, "{sizes:?}: {}", bucket.read_bytes.get());
     }
 }
+
+#[test]
+fn a_grace_copy_ages_only_while_a_leader_runs() {
+    let bucket = Rc::default();
+    let mut leader = Replica::new(&bucket, 4);
+    leader.produce(9);
+    leader.run_after(0);
+    leader.set(&[("retention.bytes", "1")]);
+    // The time before the lowering does not count.
+    leader.run_after(DAY_MS / 2);
+
+    for (running_ms, start) in [(0, 0), (DAY_MS / 2, 0), (DAY_MS / 2 - 1, 0), (1, 8)] {
+        leader.now += 2 * DAY_MS;
+        leader.take_over(false).unwrap();
+        leader.run_after(running_ms);
+        let restorable = block_on(with_grace_copies(&leader.store(), &manifest(&bucket))).unwrap();
+        assert_eq!((restorable.start, orphans(&bucket)), (start, 0));
+    }
+}
