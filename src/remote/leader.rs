@@ -78,6 +78,8 @@ pub(crate) struct Safeguards {
     pub keeps_objects: bool,
     /// The objects are listed, and lost ones are uploaded again.
     pub audits: bool,
+    /// It is the partition's turn to upload, so it can replace its backup even with `remote.log.copy.disable`.
+    pub has_upload_turn: bool,
     /// An audit also reads at this offset.
     pub suspect: Option<Offset>,
     /// A compacted log replaces its backup if it is smaller at all, so that deleted values leave the bucket.
@@ -160,6 +162,36 @@ impl LeaderTask {
         local: &mut dyn LocalLog,
         progress: &mut Progress,
     ) -> StoreResult<Claim> {
+        let stored = &claim.manifest;
+        let lacks_records = self.safeguards.lost_from.is_some() && stored.start < local.start();
+        let can_replace = self.safeguards.has_upload_turn && self.stable >= stored.end && !lacks_records;
+        // Until it can be replaced, the backup stays a backup, which consumers do not read.
+        let waits = self.would_serve_compacted_values(stored, local) && !can_replace;
+        if waits && lacks_records {
+            let message = "tiering waits, because the local log lacks the first records of its backup (hint: elect \
+                           another replica, or delete those records with `kq topic erase`)";
+            progress.warning = Some(StoreError::new(StoreErrorKind::Local, message));
+        }
+        let as_backup = waits.then(|| LeaderTask { mode: Mode::Backup, ..self.clone() });
+        as_backup.as_ref().unwrap_or(self).update(store, claim, local, progress).await
+    }
+
+    /// Whether tiering was turned on over a backup that may have values which compaction has removed from the log.
+    fn would_serve_compacted_values(&self, stored: &Manifest, local: &dyn LocalLog) -> bool {
+        self.mode == Mode::Tiered
+            && !stored.is_tiered
+            && stored.diverged_at == 0
+            && !stored.segments.is_empty()
+            && (stored.was_compacted || local.cleaned_to() > local.start())
+    }
+
+    async fn update(
+        &self,
+        store: &Store,
+        claim: Claim,
+        local: &mut dyn LocalLog,
+        progress: &mut Progress,
+    ) -> StoreResult<Claim> {
         let claim = if self.safeguards.audits { self.audit(store, claim, local, progress).await? } else { claim };
         let stored = Arc::clone(&claim.manifest);
         let remote = RemoteLog::new(Store::clone(store), Arc::clone(&stored), self.cache.clone());
@@ -187,6 +219,7 @@ impl LeaderTask {
             result => result?,
         };
         (next.is_tiered, next.topic) = (self.mode == Mode::Tiered, self.info.clone());
+        next.was_compacted = self.topic.compact || (stored.was_compacted && !replaces && !next.is_tiered);
         let ends = self.plan_uploads(local, next.end, replaces, progress)?;
         let mut added = self.upload(store, &remote, &mut next, local, &ends, progress).await?;
         if let Some(rules) = self.safeguards.grace {
@@ -281,7 +314,8 @@ impl LeaderTask {
                 let is_whole = self.safeguards.lost_from.is_none();
                 is_stale || (is_wasteful && is_whole && rewrite_limit.is_none_or(|limit| local.cleaned_to() <= limit))
             }
-            Mode::Tiered | Mode::Backup => false,
+            Mode::Tiered => self.would_serve_compacted_values(stored, local),
+            Mode::Backup => false,
         })
     }
 
@@ -343,7 +377,7 @@ impl LeaderTask {
         progress: &mut Progress,
     ) -> StoreResult<Vec<Offset>> {
         let mut ends: Vec<Offset> = Vec::new();
-        if !self.may_upload || self.mode == Mode::Purge {
+        if !(self.may_upload || replaces) || self.mode == Mode::Purge {
             return Ok(ends);
         }
         let spans = local.spans();

@@ -20,6 +20,8 @@ pub(crate) const MANIFEST_NAME: &str = "manifest";
 
 const MANIFEST_MAGIC: &[u8; 4] = b"KQRM";
 const PAGE_MAGIC: &[u8; 4] = b"KQRP";
+/// Stored among the topic's configs, which earlier releases replace without reading them.
+const COMPACTED_KEY: &str = "kq.compacted";
 
 pub fn topic_prefix(topic: TopicId) -> String {
     format!("{TOPICS_PREFIX}{topic}/")
@@ -107,6 +109,8 @@ pub struct Manifest {
     /// Transactions that a restore has aborted, although the segments' indexes may not list them.
     pub(crate) aborted: Vec<AbortedTxn>,
     pub(crate) grace: GraceCopies,
+    /// The segments may have values that compaction has removed from the log.
+    pub(crate) was_compacted: bool,
     /// Oldest first.
     pub pages: Vec<PageSummary>,
     /// The segments after those of the pages, oldest first. The newest segment is always here.
@@ -173,6 +177,7 @@ impl Manifest {
             w.i32(self.topic.partitions);
             w.i16(self.topic.replication_factor);
             let mut configs = self.grace.encode();
+            configs.extend(self.was_compacted.then(|| (COMPACTED_KEY.to_owned(), true.to_string())));
             configs.extend(self.topic.configs.clone());
             write_list(w, configs.iter(), |w, (name, value)| {
                 write_bytes(w, name.as_bytes());
@@ -225,6 +230,7 @@ impl Manifest {
                 epochs: read_list(r, |r| Ok((r.i32()?, r.i64()?)))?,
                 aborted: AbortedTxn::decode_all(read_bytes(r)?).collect(),
                 grace: GraceCopies::default(),
+                was_compacted: false,
                 pages: read_list(r, |r| {
                     Ok(PageSummary {
                         name: read_text(r)?,
@@ -241,6 +247,7 @@ impl Manifest {
             return Err(damaged(key, "it describes another partition"));
         }
         manifest.grace = GraceCopies::extract(&mut manifest.topic.configs);
+        manifest.was_compacted = manifest.topic.configs.remove(COMPACTED_KEY).is_some();
         manifest.validate(key)?;
         Ok(manifest)
     }

@@ -222,8 +222,9 @@ impl RemoteLogManager {
         let is_copy_disabled = is_tiered && hosted.remote.settings.is_copy_disabled;
         // DeleteRecords does not wait for other partitions' uploads.
         let is_urgent = state.wanted_start > manifest.start && tracked.failures == 0;
-        // Neither do retention and the measurement of the lag, however long the queue is.
-        if is_copy_disabled || is_urgent || tracked.is_queued || (is_tiered && is_complete && cx.now < state.audit_at) {
+        let skips_upload = is_copy_disabled || is_urgent || (is_tiered && is_complete && cx.now < state.audit_at);
+        // Neither do retention and the measurement of the lag. A backup may need replacing before it becomes tiered.
+        if tracked.is_queued || (skips_upload && (manifest.is_tiered || !is_tiered)) {
             return self.run_leader_task(cx, replicas, log, settings, false);
         }
         tracked.is_queued = true;
@@ -348,6 +349,7 @@ impl RemoteLogManager {
             lost_from: hosted.lost_from().filter(|_| !state.erases),
             keeps_objects: cx.image.keeps_objects(hosted.name.topic_id),
             audits: (is_upload || remote.is_copy_disabled) && cx.now >= state.audit_at,
+            has_upload_turn: is_upload,
             suspect: state.suspect,
             grace: Some(grace),
             erases: state.erases,
@@ -361,7 +363,8 @@ impl RemoteLogManager {
         if safeguards.keeps_objects {
             state.orphan_check_at = state.orphan_check_at.max(early_check(cx, settings).saturating_add(1));
         }
-        let may_replace = safeguards.audits || hosted.settings.compact || manifest.diverged_at > 0;
+        let becomes_tiered = remote.is_tiered && !manifest.is_tiered;
+        let may_replace = safeguards.audits || becomes_tiered || hosted.settings.compact || manifest.diverged_at > 0;
         let first = if may_replace { leader.start() } else { manifest.end };
         let task = LeaderTask {
             mode,

@@ -258,3 +258,32 @@ fn a_grace_copy_ages_only_while_a_leader_runs() {
         assert_eq!((restorable.start, orphans(&bucket)), (start, 0));
     }
 }
+
+#[test]
+fn turning_tiering_on_replaces_a_backup_only_if_its_log_was_compacted() {
+    // A replica that has copied a compacted log has no cleaner offset, and an earlier release's manifest no flag.
+    for (policy, cleaned_to, replaces) in [("delete", 0, false), ("compact", 0, true), ("delete", 4, true)] {
+        let bucket = Rc::default();
+        let mut leader = Replica::new(&bucket, 4);
+        leader.set(&[("remote.storage.enable", "false"), ("cleanup.policy", policy)]);
+        leader.produce(9);
+        leader.try_run(&LeaderTask { is_overdue: true, ..leader.task() }).unwrap();
+        let first = manifest(&bucket).segments.remove(0);
+        leader.log.set_cleaned_to(cleaned_to);
+        leader.set(&[("cleanup.policy", "delete")]);
+        leader.run();
+        leader.take_over(false).unwrap();
+
+        leader.set(&[("remote.storage.enable", "true")]);
+        let mut task = LeaderTask { may_upload: false, ..leader.task() };
+        assert_eq!(leader.try_run(&task).unwrap().local_trim.is_none(), replaces);
+        assert_ne!(manifest(&bucket).is_tiered, replaces);
+
+        task.safeguards.has_upload_turn = true;
+        leader.try_run(&task).unwrap();
+        assert!(manifest(&bucket).is_tiered);
+        assert_ne!(manifest(&bucket).segments.contains(&first), replaces);
+        assert_holds(&bucket, 0..9);
+        assert_eq!(orphans(&bucket), 0);
+    }
+}
