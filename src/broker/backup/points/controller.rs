@@ -1,5 +1,6 @@
 //! The controller's part in restore points.
 
+use super::history::{self, Epochs};
 use super::{Order, Phase, Report, stored, term_hash};
 use crate::broker::backup::metadata::MetadataUploader;
 use crate::broker::backup::{BackupResult, Decided, Parts, Task, heartbeat, is_due, refusal_of};
@@ -32,6 +33,8 @@ pub(in crate::broker::backup) struct PointController {
     attempted_at: Millis,
     /// The number of attempts that have failed in a row.
     failures: u32,
+    /// [`history::sum_of_epoch_ranges`] as of the last pause between attempts.
+    epoch_ranges: i64,
     /// The settings as of the last pause between attempts.
     max_age_ms: Millis,
     grace_ms: Millis,
@@ -54,7 +57,7 @@ enum Stage {
 }
 
 /// A point that has its number.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Attempt {
     backup: Uuid,
     number: i64,
@@ -62,6 +65,7 @@ struct Attempt {
     began_at: Millis,
     /// The same time by the wall clock.
     taken_at: Millis,
+    epochs: Epochs,
 }
 
 #[derive(Debug)]
@@ -280,9 +284,10 @@ impl PointController {
             }
             (Stage::Numbering(backup), Outcome::Decided(Ok(()))) => self.begin_round(cx, parts, metadata, backup),
             (Stage::FlushingMetadata(attempt), Outcome::Flushed(Ok(()))) => {
-                let Attempt { backup, number, nodes, taken_at, .. } = attempt.clone();
+                let Attempt { backup, number, nodes, taken_at, epochs, .. } = attempt.clone();
                 let kept = (self.grace_ms / self.interval_ms().max(1)).clamp(KEPT_MIN, KEPT_MAX) as usize;
-                let write = move |store: Store| stored::complete(store, backup, (number, taken_at), nodes, kept);
+                let write =
+                    move |store: Store| stored::complete(store, backup, (number, taken_at), nodes, epochs, kept);
                 cx.run_remote(Pool::Metadata, "complete a restore point", write, resume(Outcome::Completed));
                 Stage::Completing(attempt)
             }
@@ -340,6 +345,9 @@ impl PointController {
         };
         // The setting may have been lowered.
         self.due_at = self.due_at.min(cx.now.saturating_add(self.interval_ms()));
+        // A failback may have invalidated the last point.
+        let epoch_ranges = history::sum_of_epoch_ranges(cx.image);
+        self.known.is_wanted |= std::mem::replace(&mut self.epoch_ranges, epoch_ranges) != epoch_ranges;
         if std::mem::take(&mut self.known.is_wanted) {
             self.failures = 0;
         } else if cx.now < self.due_at {
@@ -380,7 +388,8 @@ impl PointController {
         }
         self.known.round = Some(Round { number, phase: Phase::Prepare, began_at: cx.now, brokers: nodes.clone() });
         self.known.has_new_phase = true;
-        let attempt = Attempt { backup, number, nodes, began_at: cx.now, taken_at: cx.state.wall_time() };
+        let epochs = history::epochs_of(cx.image);
+        let attempt = Attempt { backup, number, nodes, began_at: cx.now, taken_at: cx.state.wall_time(), epochs };
         self.check_round(cx, parts, metadata, attempt)
     }
 
@@ -432,7 +441,7 @@ mod tests {
 
     #[test]
     fn a_pause_ends_once_all_brokers_have_completed_the_phase() {
-        let attempt = Attempt { backup: Uuid::ZERO, number: 7, nodes: vec![1, 2], began_at: 0, taken_at: 0 };
+        let attempt = Attempt { number: 7, nodes: vec![1, 2], ..Attempt::default() };
         let round = Round { number: 7, phase: Phase::Hold, began_at: 0, brokers: vec![1, 2] };
         let known = Tracker { round: Some(round), ..Tracker::default() };
         let mut points = PointController { stage: Stage::Paused(100, Some(attempt)), known, ..Default::default() };

@@ -5,6 +5,7 @@
 //! read before the ends, so whatever a consumer wrote before it committed an offset is in the point too.
 
 pub(super) mod controller;
+pub(super) mod history;
 pub(super) mod participant;
 pub(super) mod stored;
 

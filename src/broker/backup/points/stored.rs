@@ -1,5 +1,7 @@
-//! The objects of restore points: `points/<number>.<broker>` for each part, and then `points/<number>.complete`.
+//! The objects of restore points: `points/<number>.<broker>` for each part, `points/<number>.epochs`, and then
+//! `points/<number>.complete`.
 
+use super::history::Epochs;
 use crate::broker::backup::backup_prefix;
 use crate::broker::backup::offsets::{GroupOffset, read_list_of_offsets, write_list_of_offsets};
 use crate::collections::CollectMap;
@@ -15,6 +17,8 @@ use std::ops::Range;
 const PART_MAGIC: &[u8; 4] = b"KQBP";
 const COMPLETE_MAGIC: &[u8; 4] = b"KQBC";
 const COMPLETE: &str = "complete";
+const EPOCHS_MAGIC: &[u8; 4] = b"KQBE";
+const EPOCHS: &str = "epochs";
 
 /// One broker's part of a point, or all parts together.
 #[derive(Debug, Default)]
@@ -41,6 +45,8 @@ pub(crate) struct Found {
     pub has_any: bool,
     /// Why later points cannot be used.
     pub damaged: Vec<String>,
+    /// For the restore's plan, if a failback has invalidated later points.
+    pub warning: Option<String>,
 }
 
 fn prefix(backup: Uuid) -> String {
@@ -89,12 +95,21 @@ pub(super) async fn complete(
     backup: Uuid,
     (number, taken_at): (i64, Millis),
     nodes: Vec<NodeId>,
+    epochs: Epochs,
     kept: usize,
 ) -> StoreResult<()> {
     let keys = store.list(&prefix(backup)).await?;
     if let Some(node) = nodes.iter().find(|node| !keys.contains(&key_of(backup, number, node))) {
         return Err(StoreError::new(StoreErrorKind::NotFound, format!("broker {node} uses another remote store")));
     }
+    let bytes = seal(EPOCHS_MAGIC, |w| {
+        write_list(w, epochs.iter(), |w, ((topic, partition), epoch)| {
+            w.put(&topic.0);
+            w.i32(*partition);
+            w.i32(*epoch);
+        });
+    });
+    store.put(&key_of(backup, number, EPOCHS), bytes, PutMode::Overwrite).await?;
     let bytes = seal(COMPLETE_MAGIC, |w| {
         w.i64(taken_at);
         write_list(w, nodes.iter(), |w, node| w.i32(*node));
@@ -129,6 +144,20 @@ pub(crate) async fn read(
         contents.cuts.extend(part.cuts);
     }
     Ok(Some(Point { number, taken_at, contents }))
+}
+
+/// `None` for a point that a release up to 0.5.0 took.
+pub(super) async fn read_epochs(store: &Store, backup: Uuid, number: i64) -> StoreResult<Option<Epochs>> {
+    let key = key_of(backup, number, EPOCHS);
+    match confirmed(async || decode_epochs(&key, &store.get(&key).await?.0)).await {
+        Err(error) if error.kind == StoreErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn decode_epochs(key: &str, bytes: &[u8]) -> StoreResult<Epochs> {
+    let epochs = unseal(key, EPOCHS_MAGIC, bytes, |r| read_list(r, |r| Ok(((read_uuid(r)?, r.i32()?), r.i32()?))))?;
+    Ok(epochs.into_iter().collect_map())
 }
 
 fn decode_part(key: &str, bytes: &[u8]) -> StoreResult<Contents> {
