@@ -211,8 +211,8 @@ impl PartitionCopy {
             // Only the log start offset is left to move.
             return Phase::Paused(cx.now.saturating_add(TRIM_WAIT_MS));
         }
-        if parts.replicas.is_at_reserve(cx.state, log) {
-            let message = "the log directory is full, apart from its reserve; the restore continues once it has space";
+        if parts.replicas.lacks_space_for_restore(cx.state, log) {
+            let message = "less than twice log.dir.reserve.bytes is free; the restore continues once it has space";
             return back_off(cx, &source.name, &Refusal::new(ErrorCode::KafkaStorageError, message));
         }
         if !parts.remote.is_store_known() {
