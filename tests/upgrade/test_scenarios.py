@@ -220,8 +220,8 @@ def test_grace_copies_are_restored_until_their_period_ends(unpack, tmp_path):
             assert cluster.client.read(f"recovered-{topic}", 0)["records"] == expected["removed"][topic] + log["records"]
         assert objects and all(path.exists() for path in objects)
 
-        # The grace period counts from the stored time.
-        cluster.kq("config set cluster remote.log.delete.grace.ms=1d")
+        # The release has recorded no running time, so the grace period counts from the upgrade.
+        cluster.kq("config set cluster remote.log.delete.grace.ms=1000")
         eventually("the grace copies are deleted", lambda: not any(path.exists() for path in objects))
         for topic, log in logs.items():
             assert cluster.client.read(topic, 0) == log
