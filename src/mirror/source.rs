@@ -3,6 +3,7 @@
 
 use super::{Cx, ResponseCheck, SourceEvent, SourceId, SourceRequest, SourceSecurity};
 use crate::api::Api;
+use crate::api::describe_clients::MIRROR_CLIENT_ID;
 use crate::api::metadata::{Metadata, MetadataRequest, MetadataRequestTopic};
 use crate::client::{Cluster, Connection, Handshake, Response};
 use crate::collections::CollectMap;
@@ -12,7 +13,6 @@ use crate::types::{Millis, NodeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const CLIENT_ID: &str = "kqd-mirror";
 /// The time allowed for connecting and logging in.
 const CONNECT_MS_MAX: Millis = 10_000;
 /// The time allowed for a response. A source may have to read from its bucket.
@@ -245,7 +245,7 @@ impl Source {
         };
         let (host, port) = address.cloned().ok_or_else(|| format!("the source's broker {node} is not available"))?;
         let (id, address) = (SourceId(cx.new_id()), format!("{}:{port}", excerpt(&host)));
-        let mut connection = Connection::new(CLIENT_ID, ("kqd", env!("CARGO_PKG_VERSION")));
+        let mut connection = Connection::new(MIRROR_CLIENT_ID, ("kqd", env!("CARGO_PKG_VERSION")));
         cx.request(SourceRequest::Connect { id, host, port, security: Arc::clone(&self.security) });
         cx.request(SourceRequest::Send { id, frame: connection.negotiate() });
         let until = cx.now + CONNECT_MS_MAX;

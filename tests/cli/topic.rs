@@ -334,7 +334,7 @@ fn offsets_by_time() {
          topic trim times --to 400 -y
          topic offsets times -o tsv
          topic trim times --to @2100-01-01 --dry-run
-         topic delete times -y",
+         ~ topic delete times -y",
         expect![[r#"
             $ kq topic offsets times --time max -o schema
             partition  integer: partition index
@@ -381,10 +381,6 @@ fn offsets_by_time() {
             PARTITION  START  RESULT
             0          1000   valid
             ! Plan for the cluster at BROKER
-            exit 0
-            $ kq topic delete times -y
-            TOPIC  RESULT
-            times  deleted
             exit 0
         "#]],
     );

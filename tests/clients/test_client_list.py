@@ -1,5 +1,6 @@
 """`kq client list`, the clients that other commands name, and `kq topic list --unused`."""
 import contextlib
+import re
 import struct
 import time
 
@@ -71,6 +72,31 @@ def test_applications_are_listed_by_traffic_and_named_before_a_deletion(own_brok
         for text in (kq("client", "list").stdout, kq("topic", "describe", "orders").stdout, deletion, prune.stderr):
             assert "\x1b" not in text and "\nweb" not in text
     until("the closed consumer is gone", lambda: "billing" not in clients(broker))
+
+
+def test_the_list_the_deletion_and_the_prune_agree(own_broker):
+    broker = own_broker(SMALL)
+    kq = Client(broker.dir, "-b", broker.bootstrap)
+    reasons = {"app-store-changelog": "Kafka Streams", "dlq.jobs": "dead-letter topic of the group workers",
+               "jobs": "the group workers has not processed", "written": "it was last used"}
+    kq("topic", "create", "idle", *reasons, "-p", 1, "--wait")
+    for topic in ("jobs", "written"):
+        # The record's own timestamp does not reveal the use.
+        send(producer(broker), topic, [{"value": "a", "timestamp": int(time.time() - 7200) * 1000}])
+    kq("group", "seek", "workers", "--share", "--topic", "jobs", "--to", "earliest", "-y")
+    kq("config", "set", "group", "workers", "errors.deadletterqueue.topic.name=dlq.jobs")
+    broker.stop()
+    broker.start()
+
+    assert set(unused(broker, "1h")) == {"idle"}
+    deletion = kq("topic", "delete", "idle", *reasons, "--dry-run").stderr
+    prune = kq("apply", "-y", "--prune", "topics", "--scope", ".*", "--allow-data-loss", text="[topics.new]\n").stderr
+    for topic, reason in reasons.items():
+        assert re.search(f"topic {topic} is in use: .*{reason}", deletion)
+        assert re.search(f"topic {topic} is not pruned: .*{reason}", prune)
+    assert "topic idle" not in deletion and "unknown whether topic idle was used" in prune
+    assert {row["topic"] for row in kq.data("topic", "list")} == {"new", *reasons}
+    until("only the dependents keep their topics", lambda: set(unused(broker, "1ms")) == {"new", "written"})
 
 
 def test_throttling_and_errors_are_shown(own_broker):

@@ -172,7 +172,8 @@ def test_clients_and_guard_rails(browser, playground):
     assert "may soon miss records" in browser.open("group", name="slow").text(".alert.warn")
     playground.kq("group", "delete", "slow", "-y")
 
-    browser.open("topic-settings", name="vault").submit("topic-configure")
+    assert "it was last used" in browser.open("topic-settings", name="vault").text("#usage")
+    browser.submit("topic-configure")
     until(lambda: browser.open("topic-settings", name="vault").texts("#protection"))
     assert not browser.capture("topic-protected").texts("form[action=topic-delete]")
     browser.open("topic-settings", name="vault", edit="retention.ms").submit("topic-configure", confirm="vault", value="1m")

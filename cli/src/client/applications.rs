@@ -4,7 +4,9 @@ use super::restore::check;
 use super::{Kafka, To};
 use crate::failure::Failure;
 use crate::time::format_age;
-use kq::api::describe_clients::{ClientConnection, DescribeClients, DescribeClientsRequest, RefusedClient};
+use kq::api::describe_clients::{
+    ClientConnection, DescribeClients, DescribeClientsRequest, MIRROR_CLIENT_ID, RefusedClient,
+};
 use kq::config::excerpt;
 use kq::error::ErrorCode;
 use kq::types::{NodeId, TopicId};
@@ -118,11 +120,13 @@ impl Application {
 }
 
 impl Clients {
-    /// For each topic that is in use, a phrase that names its first few clients.
+    /// For each topic that is in use, a phrase that names its first few clients. A mirror's reading does not count.
     pub fn mentions(&self) -> BTreeMap<&str, String> {
         let mut by_topic: BTreeMap<&str, Vec<&Application>> = BTreeMap::new();
         for application in &self.applications {
-            for topic in application.writes.union(&application.reads) {
+            let is_mirror = application.identity.client_id == MIRROR_CLIENT_ID;
+            let topics = application.writes.union(&application.reads);
+            for topic in topics.filter(|topic| !is_mirror || application.writes.contains(*topic)) {
                 by_topic.entry(topic).or_default().push(application);
             }
         }

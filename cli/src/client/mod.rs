@@ -56,7 +56,7 @@ pub mod throughput;
 pub mod tokens;
 pub mod topic_admin;
 pub mod transactions;
-pub mod unused;
+pub mod usage;
 pub mod users;
 pub mod voters;
 pub mod znodes;

@@ -26,6 +26,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use usage::NOTE_INTERVAL_MS;
 
+/// The client id with which a mirror reads its source. This is no interface for other crates.
+pub const MIRROR_CLIENT_ID: &str = "kqd-mirror";
+
 /// A connection counts as a topic's writer or reader for this long after its last request for it.
 const ACTIVE_MS: Millis = 300_000;
 /// The topics that are remembered for the writes or the reads of one connection, and for all connections.
@@ -67,6 +70,12 @@ impl Client {
     pub fn topics(&self, now: Millis, role: Role) -> impl Iterator<Item = TopicId> {
         let active = self.topics[role as usize].iter().filter(move |(_, at)| now - **at < ACTIVE_MS);
         active.map(|(id, _)| Uuid(id.to_be_bytes()))
+    }
+
+    /// A mirror reads every topic that it copies, whether or not an application needs it.
+    #[cold]
+    fn counts_as_use(&self, role: Role) -> bool {
+        role == Role::Writer || self.client_id.as_deref() != Some(MIRROR_CLIENT_ID)
     }
 
     pub fn topic_count(&self) -> usize {
@@ -135,7 +144,7 @@ impl Clients {
         if is_due {
             remember(client, &mut self.topic_count, now, role, id);
         }
-        is_due
+        is_due && client.counts_as_use(role)
     }
 
     #[inline]
@@ -221,6 +230,19 @@ fn kept(text: &str) -> Box<str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_mirror_is_listed_as_a_reader_but_its_reading_is_no_use() {
+        let mut clients = Clients::default();
+        let conn = ConnId(7);
+        let topic = Uuid([1; 16]);
+        clients.connected(0, conn, IpAddr::from([127, 0, 0, 1]));
+        clients.by_conn.get_mut(&conn).unwrap().client_id = Some(MIRROR_CLIENT_ID.into());
+
+        assert!(!clients.on_use(0, conn, Role::Reader, topic, 0));
+        assert_eq!(clients.by_conn[&conn].topics(0, Role::Reader).count(), 1);
+        assert!(clients.on_use(0, conn, Role::Writer, topic, 1));
+    }
 
     #[test]
     fn the_topics_of_a_connection_are_limited_and_expire() {

@@ -38,10 +38,13 @@ pub fn client(servers: &str, config: Option<&Path>, timeout: Option<Duration>) -
         command_config: config.map(Path::to_path_buf),
         ..SettingSources::default()
     };
-    Settings::resolve(&sources, timeout, &Profiles::default()).map(Kafka::new).map_err(|failure| {
+    let mut settings = Settings::resolve(&sources, timeout, &Profiles::default()).map_err(|failure| {
         let message = failure.message.replacen("--command-config", "--from-config", 1);
         Failure { message: message.replacen("flag -b", "--from", 1), ..failure }
-    })
+    })?;
+    // Otherwise a regular `kq mirror verify` would count as a use of every topic.
+    settings.set_default("client.id", kq::api::describe_clients::MIRROR_CLIENT_ID);
+    Ok(Kafka::new(settings))
 }
 
 /// Marks a failure as the source's.

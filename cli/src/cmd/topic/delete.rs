@@ -56,7 +56,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     kafka.refresh(&names)?;
-    warn_of_clients(ui, &mut kafka, &names);
+    warn_of_uses(ui, &mut kafka, &names);
     if args.change.dry_run {
         let row = |name: &String| Row {
             topic: name.clone(),
@@ -88,11 +88,15 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     Failure::of_many(failures, names.len())
 }
 
-fn warn_of_clients(ui: &Ui, kafka: &mut Kafka, names: &[String]) {
-    let Some(clients) = kafka.clients_of(names) else { return };
-    let mentions = clients.mentions();
-    for (name, mention) in names.iter().filter_map(|name| Some((name, mentions.get(name.as_str())?))) {
-        ui.warn(format!("topic {name} is still used by {mention}"));
+fn warn_of_uses(ui: &Ui, kafka: &mut Kafka, names: &[String]) {
+    let report = kafka.usage_before_deletion(names);
+    for (name, usage) in &report.topics {
+        if let Some(reasons) = usage.reasons() {
+            ui.warn(format!("topic {name} is in use: {reasons}"));
+        }
     }
-    crate::cmd::client::warn_if_incomplete(ui, &clients);
+    // With Apache Kafka, the check is never complete.
+    if let Some(failure) = report.failures.first().filter(|_| kafka.is_kqd()) {
+        ui.warn(format!("cannot check all uses of the topics: {}", failure.message));
+    }
 }

@@ -1,9 +1,10 @@
 //! `kq topic list`.
 
 use crate::args::CommonArgs;
+use crate::client::Kafka;
 use crate::client::moves::{Reassignments, under_replicated};
 use crate::client::topic_admin::select::full_match_regex;
-use crate::client::unused::Unused;
+use crate::client::usage::{Query, Usage};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Format, Ui};
@@ -55,7 +56,7 @@ const COLUMNS: &[Column<Row>] = &[
 ];
 
 // The verdict comes first, so that a script cannot take an unknown topic for an unused one without reading it.
-const UNUSED: &[Column<Unused>] = &[
+const UNUSED: &[Column<Usage>] = &[
     Column::new("usage", "string: unused, or unknown", |r| {
         json!(if r.why_unknown.is_some() { "unknown" } else { "unused" })
     }),
@@ -88,13 +89,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         (args.internal || !topic.internal) && regex.as_ref().is_none_or(|regex| regex.is_match(&topic.name))
     };
     if let Some(period) = args.unused {
-        let topics: Vec<Topic> = kafka.cluster.topics.values().filter(shown).cloned().collect();
-        let rows = kafka.unused_topics(&topics, period)?;
-        ui.rows(UNUSED, &rows)?;
-        if rows.is_empty() && ui.is_for_people() {
-            ui.note("no topic has been unused for that long");
-        }
-        return Ok(());
+        let names: Vec<String> = kafka.cluster.topics.values().filter(shown).map(|topic| topic.name.clone()).collect();
+        return list_unused(ui, &mut kafka, &names, period);
     }
     // Reassignments only affect the `under_replicated` column, which the default table omits.
     let moves = if ui.format() == Format::Table { Reassignments::new() } else { kafka.moves_if_under_replicated() };
@@ -105,6 +101,23 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let none =
             if regex.is_some() { "no topic matches" } else { "no topics; create one with `kq topic create NAME`" };
         ui.note(none);
+    }
+    Ok(())
+}
+
+fn list_unused(ui: &mut Ui, kafka: &mut Kafka, names: &[String], period: Duration) -> Result<(), Failure> {
+    let query = Query { period, timeout: Duration::MAX, will_resume: &|_| false };
+    let report = kafka.topic_usage(names, &query)?;
+    let mut rows = Vec::new();
+    for usage in report.topics.into_values().filter(|usage| usage.activity.is_none()) {
+        match usage.reasons() {
+            Some(reasons) => ui.note(format!("topic {} is not listed: {reasons}", usage.topic)),
+            None => rows.push(usage),
+        }
+    }
+    ui.rows(UNUSED, &rows)?;
+    if rows.is_empty() && ui.is_for_people() {
+        ui.note("no topic has been unused for that long");
     }
     Ok(())
 }

@@ -3,12 +3,12 @@
 use super::owners::WHOLE;
 use super::{Options, Plan};
 use crate::client::Kafka;
-use crate::client::groups::positions::{GroupOffsets, fetch_group_offsets};
 use crate::client::mirror::state::Mirror;
 use crate::client::offsets::TopicPartition;
 use crate::client::share::DEAD_LETTER_TOPIC;
 use crate::client::topic_admin::delete::{delete_failure, is_deletion_disabled};
 use crate::client::topic_admin::describe::sizes;
+use crate::client::usage::{Query, RECENT, UsageReport};
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Phase, Step};
@@ -48,29 +48,27 @@ pub fn topics(
     if undeclared.is_empty() {
         return Ok(());
     }
-    let (uses, connect_group) = uses(kafka, declared, mirrors, plan).map_err(|failure| Failure {
+    let names: Vec<String> = undeclared.keys().cloned().collect();
+    let report = complete_usage(kafka, &names, declared, plan).map_err(|failure| Failure {
         message: format!("cannot check that the topics to prune are unused: {failure}"),
         ..failure
     })?;
-    let clients = kafka.clients_of(&Vec::from_iter(undeclared.keys().cloned())).unwrap_or_default();
-    let mentions = clients.mentions();
+    let reserved = reserved_topics(declared, mirrors);
     undeclared.retain(|name, topic| {
-        let used = mentions.get(name.as_str()).map(|clients| format!("it is still used by {clients}"));
         let protected = is_protected(&topic.settings.overrides).then(|| format!("it has {PROTECTION}=true"));
         // Connect's workers join no group to read their topics, and those may have any name.
         let may_be_connects = is_compacted(topic) && !plan.owners.is_own(Kind::Topic, name, WHOLE);
-        let connect = connect_group.as_ref().filter(|_| may_be_connects);
+        let connect = report.connect_group.as_deref().filter(|_| may_be_connects).map(excerpt);
         let connect = connect
             .map(|group| format!("it is compacted, so the running Connect cluster {group} may keep its state there"));
-        let why = uses.get(name).map(String::as_str).or_else(|| owner_by_name(name, topic)).or(connect.as_deref());
-        let reasons: Vec<&str> = [protected.as_deref(), why, used.as_deref()].into_iter().flatten().collect();
+        let used = report.topics.get(name).and_then(|usage| usage.reasons());
+        let why = used.or_else(|| reserved.get(name).cloned()).or(connect);
+        let reasons: Vec<String> = protected.into_iter().chain(why).collect();
         if !reasons.is_empty() {
             plan.keep(&format!("topic {name}"), &reasons.join(", and "));
         }
         reasons.is_empty()
     });
-    plan.warnings
-        .extend(clients.failures.iter().map(|failure| format!("not all clients are known: {}", failure.message)));
     let earlier = snapshot::written(kafka, undeclared.keys())?;
     std::thread::sleep(if undeclared.is_empty() { Duration::ZERO } else { QUIET_TIME });
     let written = snapshot::written(kafka, undeclared.keys())?;
@@ -93,6 +91,9 @@ pub fn topics(
     let has_backup = kafka.backup_status()?.is_some();
     let backs_up_all = has_backup && !is_false(snapshot::broker_setting(kafka, "log.remote.backup.enable")?.as_deref());
     for (name, topic) in undeclared {
+        if let Some(why) = report.topics.get(&name).and_then(|usage| usage.why_unknown.as_ref()) {
+            plan.warnings.push(format!("it is unknown whether topic {name} was used in the last hour: {why}"));
+        }
         let is_tiered = !is_false(topic.settings.effective("remote.storage.enable").or(Some("false")));
         let own = topic.settings.effective("remote.backup.enable");
         let is_backed_up = has_backup && (is_tiered || own.map_or(backs_up_all, |own| !is_false(Some(own))));
@@ -118,94 +119,40 @@ fn is_compacted(topic: &Topic) -> bool {
     topic.settings.effective("cleanup.policy").is_none_or(|policy| policy.contains("compact"))
 }
 
-/// Other programs create these topics, and only the names show it.
-fn owner_by_name(name: &str, topic: &Topic) -> Option<&'static str> {
-    let has_ending = |endings: &[&str]| endings.iter().any(|ending| name.ends_with(ending));
-    let state = ["config", "configs", "offset", "offsets", "status", "statuses", ".internal", "heartbeats"];
-    if name.starts_with('_') {
-        Some("a leading underscore marks the topic of a system")
-    } else if has_ending(&["-changelog", "-repartition"])
-        || (has_ending(&["-topic"]) && name.to_lowercase().contains("-subscription-"))
-    {
-        Some("it is named like an internal topic of Kafka Streams")
-    } else if is_compacted(topic)
-        && (has_ending(&state)
-            || (name.contains("connect") && name.split(['-', '.', '_']).any(|word| state.contains(&word))))
-    {
-        Some("it looks like the state of Kafka Connect or MirrorMaker")
-    } else {
-        None
+/// Fails if a group or a mirror that needs one of the topics could have been missed.
+fn complete_usage(
+    kafka: &mut Kafka,
+    names: &[String],
+    declared: &Declared,
+    plan: &Plan,
+) -> Result<UsageReport, Failure> {
+    let is_declared =
+        |group: &str| declared.groups.contains_key(group) || plan.owners.other_owner(Kind::Group, group).is_some();
+    let query = Query { period: RECENT, timeout: Duration::MAX, will_resume: &is_declared };
+    let report = kafka.topic_usage(names, &query)?;
+    if let Some(failure) = report.failures.first() {
+        return Err(failure.clone());
     }
+    if let Some(group) = &report.rebalancing_group {
+        let message = format!("group {} is rebalancing", excerpt(group));
+        return Err(Failure::new("REBALANCE_IN_PROGRESS", message).hint("run the command again"));
+    }
+    Ok(report)
 }
 
-/// The topics that are in use, each with one of its uses.
-type Uses = BTreeMap<String, String>;
-
-/// Also returns the group of a running Connect cluster.
-fn uses(
-    kafka: &mut Kafka,
-    declared: &Declared,
-    mirrors: &[Mirror],
-    plan: &Plan,
-) -> Result<(Uses, Option<String>), Failure> {
-    let (mut uses, mut connect_group) = (BTreeMap::new(), None);
-    kafka.reset_deadline();
-    // Otherwise brokers leave groups out of their listings, without an error.
-    if kafka.is_allowed_on_cluster(kq::security::acl::Operation::Describe)? == Some(false) {
-        return Err(Failure::from_error_code(ErrorCode::ClusterAuthorizationFailed, "cannot list all groups", None));
-    }
-    if kafka.topic(kq::group::OFFSETS_TOPIC).is_ok_and(|topic| topic.partitions.iter().any(|it| it.leader.is_none())) {
-        return Err(
-            Failure::new("COORDINATOR_NOT_AVAILABLE", "a group coordinator is offline").hint("see `kq cluster health`")
-        );
-    }
-    let (idle, active): (Vec<_>, Vec<_>) =
-        kafka.list_groups(&[], &[])?.into_iter().partition(|listed| listed.state == "Empty");
-    let is_kept =
-        |group: &String| declared.groups.contains_key(group) || plan.owners.other_owner(Kind::Group, group).is_some();
-    let idle = idle.into_iter().filter(|listed| is_kept(&listed.group) || listed.kind.eq_ignore_ascii_case("share"));
-    let mut failures = Vec::new();
-    for GroupOffsets { described, partitions } in
-        fetch_group_offsets(kafka, &Vec::from_iter(idle.map(|it| it.group)), &mut failures)?
-    {
-        let needed = partitions.into_iter().filter(|row| row.lag().is_none_or(|lag| lag > 0));
-        let why = format!("the group {} has not processed all of its records", excerpt(&described.group));
-        uses.extend(needed.filter_map(|row| Some((row.partition?.0, why.clone()))));
-    }
-    failures.into_iter().find(|failure| failure.code != ErrorCode::GroupIdNotFound.name()).map_or(Ok(()), Err)?;
-    let active = active.into_iter();
-    for (name, group) in kafka.describe_any_groups(&active.map(|listed| listed.group).collect::<Vec<_>>())? {
-        let group = match group {
-            Err(failure) if failure.code == ErrorCode::GroupIdNotFound.name() => continue,
-            group => group?,
-        };
-        if group.protocol_type == "connect" {
-            connect_group = Some(excerpt(&name));
-        }
-        let mut topics: Vec<String> = group.topology.into_iter().flat_map(|topology| topology.input_topics).collect();
-        for member in group.members {
-            topics.extend(member.subscribed.into_iter().chain(member.assigned.into_keys()));
-        }
-        // A classic group hides its subscriptions during a rebalance.
-        if topics.is_empty() && group.protocol_type == "consumer" && group.state.ends_with("Rebalance") {
-            let message = format!("group {} is rebalancing", excerpt(&name));
-            return Err(Failure::new("REBALANCE_IN_PROGRESS", message).hint("run the command again"));
-        }
-        uses.extend(topics.into_iter().map(|topic| (topic, format!("the group {} reads it", excerpt(&name)))));
-    }
-    let groups = snapshot::groups(kafka, |_| true)?.unwrap_or_default();
-    let current = groups.iter().filter_map(|(group, it)| Some((group, it.overrides.get(DEAD_LETTER_TOPIC)?)));
-    let future =
+/// The topics that the files will put to use or that a fail-back may need, each with the reason.
+fn reserved_topics(declared: &Declared, mirrors: &[Mirror]) -> BTreeMap<String, String> {
+    let mut reserved = BTreeMap::new();
+    let dead_letter_topics =
         declared.groups.iter().filter_map(|(group, it)| Some((group, &it.0.as_ref()?.get(DEAD_LETTER_TOPIC)?.0)));
-    for (group, topic) in current.chain(future) {
-        uses.insert(topic.trim().to_owned(), format!("it is the dead-letter topic of the group {}", excerpt(group)));
+    for (group, topic) in dead_letter_topics {
+        reserved
+            .insert(topic.trim().to_owned(), format!("it is the dead-letter topic of the group {}", excerpt(group)));
     }
     for mirror in mirrors {
-        uses.extend(
-            mirror.topics.iter().map(|topic| (topic.name.clone(), format!("it belongs to the mirror {}", mirror.name))),
-        );
+        for topic in &mirror.topics {
+            reserved.insert(topic.name.clone(), format!("it belongs to the mirror {}", mirror.name));
+        }
     }
-    let registry_topic = snapshot::broker_setting(kafka, "schema.registry.topic")?;
-    uses.extend(registry_topic.map(|topic| (topic, "it holds the schema registry".to_owned())));
-    Ok((uses, connect_group))
+    reserved
 }

@@ -5,10 +5,11 @@ use crate::client::Kafka;
 use crate::client::configs::{Change, Documented, Entity, ValidateOnly};
 use crate::client::guard_rails::values;
 use crate::failure::Failure;
+use crate::time::format_age;
 use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq::config::guard_rails::{PROTECTION, is_protected};
-use minijinja::context;
+use minijinja::{Value, context};
 
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
@@ -17,10 +18,20 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let edited = all.iter().find(|setting| request.get("edit") == Some(setting.name.as_str())).map(settings::row);
     let (is_protected, can_protect) = (is_protected(&values(&all)), kafka.is_kqd());
     let (rows, pager) = settings::page(request, all)?;
+    let usage = if is_protected { None } else { usage_context(kafka, name)? };
     Ok(Reply::page(
         "topic_settings.html",
-        context! { name, rows, pager, edited, is_protected, can_protect, protection => PROTECTION },
+        context! { name, rows, pager, edited, is_protected, can_protect, usage, protection => PROTECTION },
     ))
+}
+
+/// The uses that the form for deleting the topic shows. `None` if the caller may not look them up.
+fn usage_context(kafka: &mut Kafka, name: &str) -> Result<Option<Value>, Failure> {
+    kafka.refresh(&[name])?;
+    let report = kafka.usage_before_deletion(&[name.to_owned()]);
+    Ok(report.topics.get(name).map(|usage| {
+        context! { reasons => usage.reasons(), age => usage.used_ms_ago.map(format_age), why_unknown => usage.why_unknown }
+    }))
 }
 
 pub fn change(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
