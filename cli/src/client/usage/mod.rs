@@ -1,6 +1,6 @@
 //! The one definition of a topic that is in use, for listings, deletions, pruning and the web console.
 //!
-//! A topic is in use if a client has written or read it within a period, or if something depends on it while it is idle.
+//! A topic is in use if a client has written or read it within a period, or if something depends on it.
 
 mod dependents;
 mod last_use;
@@ -114,7 +114,7 @@ impl Kafka {
         Ok(report)
     }
 
-    /// Like [`Kafka::topic_usage`], for a warning. A deletion needs no right to look up uses, so a denial is no failure.
+    /// Like [`Kafka::topic_usage`], for a warning. Denied lookups are ignored: a deletion needs no such rights.
     pub fn usage_before_deletion(&mut self, names: &[String]) -> UsageReport {
         let query = Query { period: RECENT, timeout: WARNING_TIMEOUT, will_resume: &|_| false };
         let mut report = self.topic_usage(names, &query).unwrap_or_default();

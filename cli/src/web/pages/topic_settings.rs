@@ -30,7 +30,8 @@ fn usage_context(kafka: &mut Kafka, name: &str) -> Result<Option<Value>, Failure
     kafka.refresh(&[name])?;
     let report = kafka.usage_before_deletion(&[name.to_owned()]);
     Ok(report.topics.get(name).map(|usage| {
-        context! { reasons => usage.reasons(), age => usage.used_ms_ago.map(format_age), why_unknown => usage.why_unknown }
+        let age = usage.used_ms_ago.map(format_age);
+        context! { reasons => usage.reasons(), age, why_unknown => usage.why_unknown }
     }))
 }
 
