@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 pub(crate) const POSITIONS_MAX: usize = 200;
 const REQUESTS_MAX: usize = 256;
 /// The searches that storage has at once. They share a thread with clients' lookups by time.
-const RUNNING_MAX: usize = 8;
+const RUNNING_MAX: usize = 32;
 /// A request is answered after this long with what has been found.
 const TIMEOUT_MS: Millis = 2_000;
 /// Aborted transactions are recognized this far beyond a position. Later ones count as records.

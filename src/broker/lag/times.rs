@@ -13,11 +13,18 @@ use std::sync::Arc;
 const AGE_MS_MAX: Millis = 300_000;
 /// A channel is reset when its request has waited this long.
 const RESPONSE_TIMEOUT_MS: Millis = 10_000;
+/// A scrape stops waiting for missing answers if no leader has responded for this long.
+const PROGRESS_TIMEOUT_MS: Millis = 1_000;
+/// Once this many answers are stored, a position at the end of its log adds no further one.
+const ANSWERS_MAX: usize = 100_000;
+/// The time of a position's last answer, if it has none.
+const NEVER: Millis = Millis::MIN;
 
-type Key = (TopicId, Partition, Arc<str>);
+/// A series needs all partitions of its topic, so they are adjacent in the queue.
+type Key = (Arc<str>, TopicId, Partition);
 
 fn key_of(position: &Position) -> Key {
-    (position.topic, position.partition, Arc::clone(&position.group))
+    (Arc::clone(&position.group), position.topic, position.partition)
 }
 
 #[derive(Debug, Default)]
@@ -28,6 +35,8 @@ pub(crate) struct LagTimes {
     in_flight: SmallMap<NodeId, (Millis, Vec<Key>)>,
     /// Each answer, with the time of its arrival.
     received: BTreeMap<Key, (LagTime, Millis)>,
+    /// The time of the last response, or of the start of the scrape.
+    progressed_at: Millis,
     is_scheduled: bool,
 }
 
@@ -36,12 +45,21 @@ impl LagTimes {
     pub fn begin_scrape(&mut self, now: Millis) {
         self.received.retain(|_, (_, at)| now.saturating_sub(*at) < AGE_MS_MAX);
         self.queued.clear();
+        self.progressed_at = now;
     }
 
     pub fn request(&mut self, leader: NodeId, position: Position) {
         let key = key_of(&position);
-        let answered_at = self.received.get(&key).map_or(Millis::MIN, |(_, at)| *at);
+        let answered_at = self.received.get(&key).map_or(NEVER, |(_, at)| *at);
         self.queued.get_or_insert_default(leader).insert((answered_at, key), position);
+    }
+
+    /// Stores the answer for a position at the end of its log, which a later scrape can fall back on.
+    pub fn record_no_lag(&mut self, now: Millis, position: &Position) {
+        let key = key_of(position);
+        if self.received.len() < ANSWERS_MAX || self.received.contains_key(&key) {
+            self.received.insert(key, (LagTime::NONE, now));
+        }
     }
 
     pub fn get(&self, position: &Position) -> Option<LagTime> {
@@ -50,6 +68,14 @@ impl LagTimes {
 
     pub fn is_waiting(&self) -> bool {
         !self.queued.is_empty() || !self.in_flight.is_empty()
+    }
+
+    /// Whether the leaders are responding, and a position without an earlier answer is still pending.
+    pub fn expects_first_answers(&self, now: Millis) -> bool {
+        let mut next = self.queued.values().filter_map(|queue| queue.keys().next());
+        let mut sent = self.in_flight.values().flat_map(|(_, keys)| keys);
+        now.saturating_sub(self.progressed_at) < PROGRESS_TIMEOUT_MS
+            && (next.any(|(answered_at, _)| *answered_at == NEVER) || sent.any(|key| !self.received.contains_key(key)))
     }
 
     /// Makes a step follow that sends the queued requests. A scrape has no effects of its own.
@@ -84,6 +110,7 @@ impl LagTimes {
     }
 
     pub fn on_response(&mut self, now: Millis, node: NodeId, results: Vec<LagResult>) {
+        self.progressed_at = now;
         let keys = self.in_flight.remove(&node).map(|(_, keys)| keys).unwrap_or_default();
         self.received
             .extend(keys.into_iter().zip(results).filter_map(|(key, result)| Some((key, (result.ok()?, now)))));
@@ -93,5 +120,41 @@ impl LagTimes {
     pub fn on_disconnect(&mut self, node: NodeId) {
         self.queued.remove(&node);
         self.in_flight.remove(&node);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn position(group: usize, partition: Partition) -> Position {
+        let group = format!("{group:04}").into();
+        Position { topic: TopicId::default(), partition, offset: 0, group, is_share_group: false }
+    }
+
+    #[test]
+    fn answers_complete_one_group_after_another() {
+        let mut times = LagTimes::default();
+        for group in 0..3_000 {
+            times.request(1, position(group, 0));
+            times.request(1, position(group, 1));
+        }
+        let (node, positions) = times.next_request(0, |_| true).unwrap();
+        times.on_response(900, node, vec![Ok(LagTime::NONE); positions.len()]);
+
+        assert!(times.get(&position(0, 0)).is_some() && times.get(&position(0, 1)).is_some());
+        assert!(times.expects_first_answers(PROGRESS_TIMEOUT_MS));
+        assert!(!times.expects_first_answers(900 + PROGRESS_TIMEOUT_MS));
+    }
+
+    #[test]
+    fn a_group_that_had_no_lag_has_an_earlier_answer() {
+        let mut times = LagTimes::default();
+        times.record_no_lag(0, &position(0, 0));
+        times.begin_scrape(15_000);
+        times.request(1, position(0, 0));
+
+        assert_eq!(times.get(&position(0, 0)), Some(LagTime::NONE));
+        assert!(!times.expects_first_answers(15_000));
     }
 }

@@ -33,6 +33,7 @@ impl LagTimeScan {
         let series = self.series.entry(key).or_insert(Some(LagTime::NONE));
         let leader = sources.state.image.partition(position.topic, position.partition).map_or(-1, |known| known.leader);
         if is_at_end {
+            sources.lag_times.record_no_lag(sources.state.now, &position);
             return;
         }
         if leader < 0 || self.requested.len() >= POSITIONS_MAX {

@@ -31,15 +31,18 @@ use share::ShareScan;
 const SLICE_WORK_MAX: usize = 500;
 /// Maximum number of series of one metric whose labels are names that clients choose.
 const SERIES_MAX: usize = 10_000;
-/// Maximum time that a scrape waits for the end offsets of partitions on other brokers, and for lag times.
+/// Maximum time that a scrape waits for the end offsets of partitions on other brokers, and for newer lag times.
 const END_OFFSETS_WAIT_MS: Millis = 250;
 /// Interval between checks for their arrival.
 const END_OFFSETS_POLL_MS: Millis = 5;
+/// Up to this age, a scrape also waits for lag times without which it would omit a series. Its request fails after 8 s.
+const FIRST_LAG_TIMES_WAIT_MS: Millis = 3_000;
 
 /// The progress of one scrape.
 #[derive(Debug, Default)]
 pub struct MetricsCursor {
     phase: Phase,
+    started_at: Millis,
     partitions: PartitionScan,
     groups: GroupScan,
     share: ShareScan,
@@ -111,6 +114,7 @@ impl MetricsCursor {
         while !slice.is_full() {
             self.phase = match self.phase {
                 Phase::Start => {
+                    self.started_at = now;
                     collect_totals(sources, slice);
                     sources.end_offsets.expire(now);
                     sources.lag_times.begin_scrape(now);
@@ -126,9 +130,7 @@ impl MetricsCursor {
                 Phase::Transactions if self.transactions.scan(sources, slice) => {
                     Phase::EndOffsets { until: now.saturating_add(END_OFFSETS_WAIT_MS) }
                 }
-                Phase::EndOffsets { until }
-                    if now < until && (sources.end_offsets.is_waiting() || sources.lag_times.is_waiting()) =>
-                {
+                Phase::EndOffsets { until } if self.awaits_leaders(sources, until) => {
                     return Some(now.saturating_add(END_OFFSETS_POLL_MS));
                 }
                 Phase::EndOffsets { .. } => Phase::Lag,
@@ -145,6 +147,14 @@ impl MetricsCursor {
             };
         }
         Some(now)
+    }
+
+    fn awaits_leaders(&self, sources: &Sources<'_>, until: Millis) -> bool {
+        let now = sources.state.now;
+        if now < until {
+            return sources.end_offsets.is_waiting() || sources.lag_times.is_waiting();
+        }
+        now.saturating_sub(self.started_at) < FIRST_LAG_TIMES_WAIT_MS && sources.lag_times.expects_first_answers(now)
     }
 }
 
