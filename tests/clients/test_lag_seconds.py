@@ -7,7 +7,7 @@ import urllib.request
 import backups
 import pytest
 from cluster import Cluster
-from confluent_kafka import AcknowledgeType
+from confluent_kafka import AcknowledgeType, Consumer, TopicPartition
 from conftest import KIND
 from mirroring import (
     SMALL,
@@ -95,6 +95,32 @@ def test_markers_and_aborted_records_are_no_lag(target, topic):
     assert until("both markers", lambda: lag(target, topic), lambda row: row["lag"] == 3)["lag_seconds"] == 0
     send(producer(target), topic, ages.records(1000))
     ages.check(lag(target, topic)["lag_seconds"], 1000)
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_partitions_without_a_commit(own_broker, protocol):
+    ages = Ages()
+    address = f"127.0.0.1:{free_port()}"
+    broker = own_broker(SMALL | {"http.listener": address, "group.initial.rebalance.delay.ms": 0})
+    run(broker, "topic", "create", "orders", "-p", 2, "--wait")
+    send(producer(broker), "orders", ages.records(5000))
+
+    def check(age):
+        ages.check(lag(broker, "billing")["lag_seconds"], age)
+        ages.check(until("the metric", lambda: scraped([address], "kqd_group_lag_seconds", "billing"),
+                         lambda found: found is not None and age <= found < age + 300), age)
+        assert scraped([address], "kqd_group_lag", "billing") == 1
+
+    settings = {"bootstrap.servers": broker.bootstrap, "group.id": "billing", "group.protocol": protocol,
+                "enable.auto.commit": False}
+    with contextlib.closing(Consumer(settings)) as consumer:
+        consumer.subscribe(["orders"])
+        until("the assignment", lambda: consumer.poll(0.1) or consumer.assignment())
+        check(5000)
+        consumer.commit(offsets=[TopicPartition("orders", 1, 0)], asynchronous=False)
+        check(0)
+    # The next consumer may start at the beginning.
+    check(5000)
 
 
 def test_metrics_of_consumer_and_share_groups_on_three_brokers(tmp_path):

@@ -3,8 +3,8 @@
 //! Lag is measured to the high watermark of a local in-sync replica. For other partitions the scan asks the leader for
 //! its log end offset, and adds that part of the lag once the responses have arrived.
 //!
-//! A partition without a committed offset counts from its log start offset, if the group has one for another partition
-//! of the topic. Leaders do not report that offset to each other, so a remote partition counts from 0.
+//! A group's topics are those with a committed offset or a subscriber. A partition without a committed offset counts
+//! from its log start offset. Leaders do not report that offset to each other, so a remote partition counts from 0.
 
 use super::lag_times::LagTimeScan;
 use super::{SERIES_MAX, Slice, Sources};
@@ -16,7 +16,7 @@ use crate::group::{GroupId, Shard};
 use crate::meta::{PartitionImage, TopicImage};
 use crate::metrics;
 use crate::types::{Millis, NodeId, Offset, Partition, TopicId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Groups with a longer id get no series of their own. An id may have 32,767 bytes.
 pub(super) const GROUP_ID_BYTES_MAX: usize = 255;
@@ -29,8 +29,10 @@ pub(super) struct GroupScan {
     started_at: Millis,
     /// The partition of the offsets topic and the group to visit next.
     next: (Partition, String),
-    /// If that group has been visited in part, the topic and partition to visit next.
-    next_offset: Option<(String, Partition)>,
+    /// If that group has been visited in part, the partition to visit next in the last of `topics`.
+    next_partition: Option<Partition>,
+    /// The current group's remaining topics.
+    topics: Vec<String>,
     states: BTreeMap<&'static str, u64>,
     groups_reported: usize,
     omitted: u64,
@@ -75,7 +77,8 @@ impl GroupScan {
 
     /// Returns whether the scan is complete.
     pub fn scan(&mut self, sources: &mut Sources<'_>, times: &mut LagTimeScan, slice: &mut Slice<'_>) -> bool {
-        let ((first, first_id), mut resumed) = (std::mem::take(&mut self.next), self.next_offset.take());
+        let (first, first_id) = std::mem::take(&mut self.next);
+        let mut resumed = self.next_partition.take();
         let groups = sources.groups;
         for (partition, shard) in groups.loaded_shards(first) {
             for (id, state, members) in shard.groups_from(if partition == first { first_id.as_str() } else { "" }) {
@@ -87,7 +90,7 @@ impl GroupScan {
                 if from.is_none() && !self.add_group(shard, id, state, members, slice) {
                     continue;
                 }
-                if !self.scan_offsets(sources, times, (shard, id), from.unwrap_or_default(), slice) {
+                if !self.scan_offsets(sources, times, (shard, id), members > 0, from.unwrap_or(0), slice) {
                     self.next = (partition, id.to_string());
                     return false;
                 }
@@ -123,6 +126,14 @@ impl GroupScan {
             slice.work += count / 8;
             slice.labeled(&metrics::STREAMS_GROUP_TASKS, &[("group", id), ("state", state)], count as f64);
         }
+
+        let mut topics: BTreeSet<&str> = BTreeSet::new();
+        topics.extend(shard.offsets_from(id, "").map(|(name, _)| name));
+        if members > 0 {
+            topics.extend(shard.subscribed_topics(id).into_iter().map(String::as_str));
+        }
+        slice.work += topics.len() / 8;
+        self.topics = topics.into_iter().map(str::to_owned).collect();
         true
     }
 
@@ -132,34 +143,39 @@ impl GroupScan {
         sources: &mut Sources<'_>,
         times: &mut LagTimeScan,
         (shard, group): (&Shard, &GroupId),
-        (first, first_partition): (String, Partition),
+        has_members: bool,
+        mut first_partition: Partition,
         slice: &mut Slice<'_>,
     ) -> bool {
         let state = sources.state;
-        for (name, offsets) in shard.offsets_from(group, &first) {
-            let has_offset = |topic: &&TopicImage| offsets.values().any(|stored| is_valid(stored, topic));
-            let Some(topic) = state.image.topic(name).filter(has_offset) else {
-                slice.work += 1;
+        while let Some(name) = self.topics.pop() {
+            let from = std::mem::take(&mut first_partition);
+            slice.work += 1;
+            let Some(topic) = state.image.topic(&name) else { continue };
+            let found = shard.offsets_from(group, &topic.name).next();
+            let offsets = found.filter(|(other, _)| *other == name.as_str()).map(|(_, offsets)| offsets);
+            let has_commit = offsets.is_some_and(|offsets| offsets.values().any(|stored| is_valid(stored, topic)));
+            if !has_commit && !has_members {
                 continue;
-            };
-            let from = if name == first { first_partition } else { 0 };
+            }
             let remaining = topic.partitions.iter().skip(usize::try_from(from).unwrap_or(0));
             for (partition, known) in (from..).zip(remaining) {
                 if slice.is_full() {
-                    self.next_offset = Some((name.to_owned(), partition));
+                    self.topics.push(name);
+                    self.next_partition = Some(partition);
                     return false;
                 }
-                slice.work += 1;
-                let stored = offsets.get(&partition).filter(|stored| is_valid(stored, topic));
+                slice.work += 2;
+                let stored =
+                    offsets.and_then(|offsets| offsets.get(&partition)).filter(|stored| is_valid(stored, topic));
                 let committed = stored.map(|stored| stored.offset);
                 let is_at_end = self.add_partition(sources, (group, topic), (partition, known), committed);
-                let (offset, group) = (committed.unwrap_or(-1), group.clone());
-                times.add(
-                    sources,
-                    Position { topic: topic.id, partition, offset, group, is_share_group: false },
-                    is_at_end,
-                );
-                slice.work += usize::from(!is_at_end);
+                // librdkafka starts at the end of the log, and commits only where it has read a record.
+                let is_idle = committed.is_none() && has_commit && has_members;
+                let offset = committed.unwrap_or(-1);
+                let position =
+                    Position { topic: topic.id, partition, offset, group: group.clone(), is_share_group: false };
+                times.add(sources, position, is_at_end || is_idle);
             }
         }
         true

@@ -364,6 +364,11 @@ impl ClassicGroup {
         }
     }
 
+    /// The topics that the members are known to subscribe to.
+    pub(crate) fn subscribed_topics(&self) -> impl Iterator<Item = &String> {
+        self.subscribed.iter().flatten()
+    }
+
     /// Checks that offsets may be deleted. An active group of another protocol type may be reading any topic.
     ///
     /// # Errors

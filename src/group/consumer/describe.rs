@@ -95,6 +95,12 @@ impl ConsumerGroup {
         self.state.names.contains_key(topic) || self.state.regexes.keys().any(matched)
     }
 
+    /// The topics that the members are known to subscribe to. A topic may occur more than once.
+    pub(crate) fn subscribed_topics(&self) -> impl Iterator<Item = &String> {
+        let resolved = self.state.regexes.keys().filter_map(|regex| self.state.resolved.get(regex));
+        self.state.names.keys().chain(resolved.flat_map(|regex| &regex.topics))
+    }
+
     pub fn group_state(&self) -> GroupState {
         let state = &self.state;
         if state.members.is_empty() {

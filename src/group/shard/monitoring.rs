@@ -51,6 +51,16 @@ impl Shard {
         })
     }
 
+    /// The topics for which a group's members are expected to commit offsets. A topic may occur more than once.
+    pub(crate) fn subscribed_topics(&self, group: &str) -> Vec<&String> {
+        match self.groups.get(group) {
+            Some(Group::Classic(group)) => group.subscribed_topics().collect(),
+            Some(Group::Consumer(group)) => group.subscribed_topics().collect(),
+            Some(Group::Streams(group)) => group.subscribed_topics().collect(),
+            Some(Group::Share(_)) | None => Vec::new(),
+        }
+    }
+
     /// A group's committed offsets, by topic, from the topic `first` on.
     pub(crate) fn offsets_from(
         &self,

@@ -55,6 +55,11 @@ impl StreamsGroup {
     pub fn is_subscribed_to(&self, topic: &str) -> bool {
         !self.is_empty() && self.readers.contains_key(topic)
     }
+
+    /// The topics that the topology reads.
+    pub(crate) fn subscribed_topics(&self) -> impl Iterator<Item = &String> {
+        self.readers.keys()
+    }
 }
 
 fn check_epoch(received: Epoch, known: Epoch) -> Result<(), Refusal> {

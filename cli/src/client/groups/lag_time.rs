@@ -63,8 +63,15 @@ type Behind<'a> = (&'a mut PartitionLag, bool);
 pub fn add_times(kafka: &mut Kafka, groups: &mut [GroupOffsets], timeout: Duration) -> Option<Failure> {
     let mut by_leader: BTreeMap<NodeId, Vec<Behind<'_>>> = BTreeMap::new();
     for GroupOffsets { described, partitions } in groups {
+        let committed = partitions.iter().filter(|line| line.committed.is_some());
+        let with_commit: BTreeSet<String> = committed.map(|line| key_of(line).0.clone()).collect();
         for line in partitions {
             let Some((topic, index)) = &line.partition else { continue };
+            // librdkafka starts at the end of the log, and commits only where it has read a record.
+            if line.committed.is_none() && with_commit.contains(topic) && !described.members.is_empty() {
+                line.time = Some(LagTime::NONE);
+                continue;
+            }
             match (kafka.cluster.leader(topic, *index), line.lag()) {
                 (Err(ErrorCode::UnknownTopicOrPartition), _) | (_, Some(0)) => line.time = Some(LagTime::NONE),
                 (Ok(leader), Some(_)) => by_leader.entry(leader.id).or_default().push((line, described.is_share())),
