@@ -3,7 +3,7 @@
 use super::{Api, Context};
 use crate::broker::{Access, Broker};
 use crate::message;
-use crate::meta::owners::OwnedKind;
+use crate::meta::owners::{OwnedKind, REGISTRY};
 use crate::security::acl::{Operation, ResourceKind};
 use crate::step::Effect;
 use crate::wire::Str;
@@ -63,6 +63,7 @@ pub(super) fn handle(
     let is_visible = |kind: OwnedKind, name: &str| match kind {
         OwnedKind::Topic => access.permits(Operation::DescribeConfigs, ResourceKind::Topic, name),
         OwnedKind::Group => access.permits(Operation::DescribeConfigs, ResourceKind::Group, name),
+        OwnedKind::Schema if name == REGISTRY => access.permits_cluster(Operation::DescribeConfigs),
         OwnedKind::Schema => access.permits(Operation::Describe, ResourceKind::Topic, topic_of_subject(name)),
         OwnedKind::User | OwnedKind::Acl => access.permits_cluster(Operation::Describe),
         OwnedKind::Quota => access.permits_cluster(Operation::DescribeConfigs),

@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 
 /// A broker that registers this keeps the table of owners.
 pub(crate) const OWNERS_FEATURE: &str = "kq.resource.owners";
+/// Stands for the schema registry's own settings where a subject's name is expected.
+pub const REGISTRY: &str = "(registry)";
 /// For each kind, so that the claims of tenants cannot keep out those to ACLs.
 const CLAIMS_MAX: usize = 100_000;
 const CLAIM_BYTES_MAX: usize = 2_000;

@@ -29,7 +29,6 @@ def grants(kq):
 
 
 def test_teams_share_a_principal_and_a_topic(kq):
-    kq.apply('[users.warehouse]\nacls = [{ topic = "manual", operations = ["read"] }]')
     kq.apply(team("billing", "billing", "both", more='config."retention.ms" = "9d"'))
     kq.apply(team("shop", "shop", "both"))
     assert grants(kq) == ["billing", "both", "shop"]
@@ -47,13 +46,64 @@ def test_teams_share_a_principal_and_a_topic(kq):
     assert kq.data("diff", text=longer) == []
 
 
+def test_entries_without_an_owner_at_the_first_apply_stay_until_claimed_or_pruned(kq):
+    ownerless = team("billing", "shop", "manual", more='config."retention.ms" = "9d"').split("\n", 1)[1]
+    kq.apply(ownerless)
+    billing = team("billing", "billing", more="config = {}")
+    kq.apply(billing)
+    messages = kq("apply", "-y", text=billing).stderr
+    assert all(entry in messages for entry in (":shop", ":manual", "retention.ms"))
+    kq("diff", text=billing, code=3)
+
+    # A later grant is drift.
+    kq.apply(ownerless.replace("acls = [", 'acls = [{ topic = "both", operations = ["read"] }, '))
+    kq.apply(billing)
+    assert grants(kq) == ["billing", "manual", "shop"]
+
+    kq.apply(team("shop", "shop"))
+    kq.apply(billing, "--prune", "acls,topics", "--scope", ".*", "--allow-data-loss")
+    assert grants(kq) == ["billing", "shop"]
+    assert "retention.ms" not in kq.export("--only", "topics")
+    kq("diff", text=billing)
+    kq("diff", text=team("shop", "shop"))
+
+    # An empty list has only one first apply as well.
+    kq.apply(team("billing"))
+    kq.apply(ownerless)
+    kq.apply(team("billing"))
+    assert grants(kq) == ["shop"]
+
+
+def test_an_omission_removes_no_protection_and_no_login(kq):
+    text = 'owner = "shop"\n[topics.ledger]\nconfig = {{ {} }}\n[users.shop]\n{}'
+    kq.apply(text.format('"deletion.protection.enable" = true', 'password_env = "SHOP_PASSWORD"'))
+    before = kq.export()
+    kq.apply(text.format("", ""), "--prune", "topics,users", "--scope", ".*", "--allow-data-loss")
+    assert kq.export() == before
+    changes = kq.apply(text.format('"deletion.protection.enable" = false', "mechanisms = []"))
+    assert {("update", "ledger"), ("delete", "shop")} <= set(changes)
+
+
+def test_schemas_and_their_settings_have_owners(kq):
+    subject = "[schemas.amount]\n"
+    kq.apply(subject + 'compatibility = "none"\n[registry]\ncompatibility = "full"', "--owner", "platform")
+    for schema in ("int", "long"):
+        kq.apply(f"{subject}schema = '\"{schema}\"'", "--owner", "billing")
+    for owner, text in [("billing", subject + "schema = '\"string\"'"),
+                        ("platform", subject + 'compatibility = "full"'),
+                        ("platform", '[registry]\ncompatibility = "none"')]:
+        assert f"managed by {owner}" in kq.refuse(text, "--owner", "shop")
+        kq.apply(text, "--owner", "shop", "--take-over", owner)
+
+
 def test_a_worker_keeps_its_delay_and_its_waiting_jobs(kq):
     text = '[topics.orders]\n[groups.unpaid]\nconfig."share.auto.offset.reset" = "earliest"'
     kq.apply(text)
     (kq.dir / "jobs").write_text("job\n")
     kq("produce", "orders", "--file", kq.dir / "jobs")
     kq("group", "seek", "unpaid", "--share", "--topic", "orders", "--to", "earliest", "-y")
-    kq("consume", "orders", "--queue", "unpaid", "--delay", "30m", "-n", 0)
+    kq("consume", "orders", "--queue", "unpaid", "--delay", "30m", "--from-beginning", "-n", 0)
+    assert kq.apply("[groups.unpaid]\nconfig = {}") == []
     assert kq.apply(text) == []
     assert "managed by worker-flags" in kq.refuse(text + '\nconfig."share.delivery.delay.ms" = 1')
     kq("config", "set", "group", "unpaid", "share.delivery.delay.ms=1h")

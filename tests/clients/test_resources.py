@@ -235,7 +235,7 @@ def test_pruning_spares_what_is_in_use(start, tmp_path):
         reader.subscribe(["busy"])
         until("the group reads", lambda: reader.poll(0.1) or reader.assignment())
         assert "--scope" in kq.refuse("[topics.orders]", *prune[:2], code=2)
-        assert "deletes records, or removes the protection, of unused;" in kq.refuse("[topics.orders]", *prune)
+        assert "deletes records of unused;" in kq.refuse("[topics.orders]", *prune)
         assert "declare no topic" in kq.refuse("[users.shop]", *prune, "--allow-data-loss")
         assert kq.apply("[topics.orders]", *prune, "--allow-data-loss") == [("delete", "unused")]
     kq("restore", "unused", "-y")

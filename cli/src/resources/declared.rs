@@ -70,6 +70,8 @@ pub struct Declared {
     pub tls_users: Located<String, ()>,
     /// Both forms of the principal of each Strimzi user. Strimzi leaves one without an ACL list no ACLs.
     pub strimzi_principals: Located<String, ()>,
+    /// The topics that Strimzi's resources declare.
+    pub strimzi_topics: BTreeSet<String>,
     pub warnings: Vec<String>,
 }
 

@@ -6,7 +6,7 @@ use crate::api::describe_owners::{DescribeOwners, topic_of_subject};
 use crate::broker::Access;
 use crate::config::excerpt;
 use crate::error::ErrorCode;
-use crate::meta::owners::OwnedKind;
+use crate::meta::owners::{OwnedKind, REGISTRY};
 use crate::security::acl::Operation::{Alter, AlterConfigs, Create, Write};
 use crate::security::acl::ResourceKind::{Group, Topic};
 
@@ -40,6 +40,9 @@ fn denial(access: &Access<'_>, OwnerChange { kind, name, .. }: &OwnerChange<'_>)
                 || access.allows(AlterConfigs, Topic, name),
             ErrorCode::TopicAuthorizationFailed,
         ),
+        Some(OwnedKind::Schema) if **name == *REGISTRY => {
+            (access.allows_cluster(AlterConfigs), ErrorCode::ClusterAuthorizationFailed)
+        }
         Some(OwnedKind::Schema) => {
             (access.allows(Write, Topic, topic_of_subject(name)), ErrorCode::TopicAuthorizationFailed)
         }

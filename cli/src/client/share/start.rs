@@ -1,5 +1,6 @@
 //! A share group's start position and isolation level, which are group configs and not client settings.
 
+use super::wait_settings::claim_settings;
 use crate::client::Kafka;
 use crate::client::configs::{Change, Documented, Entity, ValidateOnly};
 use crate::failure::Failure;
@@ -31,7 +32,11 @@ pub fn prepare_group(
             ));
         }
     }
-    if from_beginning { start_from_beginning(kafka, reporter, group) } else { Ok(()) }
+    if from_beginning {
+        start_from_beginning(kafka, reporter, group)?;
+        claim_settings(kafka, group, vec![(RESET, EARLIEST.to_owned())]);
+    }
+    Ok(())
 }
 
 /// Makes `group` start at the earliest record of each partition that it has not read yet.

@@ -53,7 +53,8 @@ impl WaitOptions {
         }
         if !self.given().is_empty() {
             self.store(kafka, reporter, group)?;
-            self.claim(kafka, group);
+            let relied_on = self.given().into_iter().filter(|(_, name, value)| *name == BACKOFF_MAX || !is_off(value));
+            claim_settings(kafka, group, relied_on.map(|(_, name, value)| (name, value)).collect());
         }
         check(kafka, reporter, group, |kafka| {
             let configs = Configs::read(kafka, ResourceKind::Group, group)?;
@@ -88,31 +89,6 @@ impl WaitOptions {
         ))
     }
 
-    /// Records that workers rely on these values, so that `kq apply` keeps them. That needs `ALTER_CONFIGS`.
-    fn claim(&self, kafka: &mut Kafka, group: &str) {
-        let claim = |item: &str| Claim {
-            kind: OwnedKind::Group,
-            name: group.to_owned(),
-            item: item.to_owned(),
-            owner: WORKER_FLAGS.to_owned(),
-        };
-        let result = kafka.with_timeout(LOOKUP_TIMEOUT, |kafka| {
-            let (recorded, true) = kafka.claims(&[OwnedKind::Group])? else { return Ok(()) };
-            let wanted = self
-                .given()
-                .into_iter()
-                .filter(|(.., value)| !is_off(value))
-                .map(|(_, name, value)| (claim(name), Some(value)));
-            kafka.alter_claims(
-                &Vec::from_iter(wanted.filter(|(claim, value)| recorded.get(claim) != value.as_ref())),
-                false,
-            )
-        });
-        if let Err(failure) = result {
-            tracing::debug!("cannot record the flags as the owner of the group's settings: {failure}");
-        }
-    }
-
     /// A value that the group already has is never replaced, because its other members rely on it.
     fn store(&self, kafka: &mut Kafka, reporter: &dyn Reporter, group: &str) -> Result<(), Failure> {
         let entity = Entity::Group(group.to_owned());
@@ -145,6 +121,25 @@ impl WaitOptions {
             reporter.note(&format!("Set {} for all members of group {group}", pairs.join(" ")));
         }
         Ok(())
+    }
+}
+
+/// Records that workers rely on these values, so that `kq apply` keeps them. That needs `ALTER_CONFIGS`.
+pub(super) fn claim_settings(kafka: &mut Kafka, group: &str, values: Vec<(&str, String)>) {
+    let claim = |item: &str| Claim {
+        kind: OwnedKind::Group,
+        name: group.to_owned(),
+        item: item.to_owned(),
+        owner: WORKER_FLAGS.to_owned(),
+    };
+    let mut wanted: Vec<_> = values.into_iter().map(|(name, value)| (claim(name), Some(value))).collect();
+    let result = kafka.with_timeout(LOOKUP_TIMEOUT, |kafka| {
+        let (recorded, true) = kafka.claims(&[OwnedKind::Group])? else { return Ok(()) };
+        wanted.retain(|(claim, value)| recorded.get(claim) != value.as_ref());
+        kafka.alter_claims(&wanted, false)
+    });
+    if let Err(failure) = result {
+        tracing::debug!("cannot record the flags as the owner of the group's settings: {failure}");
     }
 }
 

@@ -50,10 +50,7 @@ fn apply(ui: &mut Ui, args: &Args, planned: &mut Planned, outcomes: &mut Outcome
     let mut refusals = plan.refusals.clone();
     let lossy: Vec<&str> = plan.changes.iter().filter(|it| it.deletes_records).map(|it| it.name.as_str()).collect();
     if !lossy.is_empty() && !args.allow_data_loss {
-        let message = format!(
-            "the plan deletes records, or removes the protection, of {}",
-            kq::config::excerpt(&lossy.join(", "))
-        );
+        let message = format!("the plan deletes records of {}", kq::config::excerpt(&lossy.join(", ")));
         refusals.push(Failure::refusal("DATA_LOSS", message).hint("add --allow-data-loss if that is intended"));
     }
     let passwords = passwords::read(ui, declared, plan, options.password_dir.as_deref());

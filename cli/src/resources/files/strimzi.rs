@@ -165,6 +165,7 @@ fn topic(declared: &mut Declared, resource: &Node) -> Result<(), Failure> {
     // Strimzi reverts every override that the resource lacks.
     topic.config.get_or_insert_default();
     let name = name_of(resource, "topicName")?;
+    declared.strimzi_topics.insert(name.text()?.to_owned());
     values::declare_topic(declared, name.text()?, topic, &name.at)
 }
 

@@ -82,12 +82,14 @@ fn plan_acls(
         if list.map_or(declared.paused_users.contains(name), |(acls, _)| acls.contains_key(acl)) {
             continue;
         }
+        let removes_all = in_strimzi.is_some() || options.prunes(Kind::Acl, name);
         match (list, why_kept(&acl.principal)) {
             (None, _) if !options.prunes(Kind::Acl, name) && !is_dropped() => {
                 unmanaged.extend(in_strimzi.map(|at| (&acl.principal, at)));
             }
             (None, Some(why)) => drop(kept.insert(&acl.principal, why)),
             _ if plan.owners.spares(Kind::Acl, &acl.principal, &acl_item(acl)) => {}
+            _ if !removes_all && plan.keeps_unowned(Kind::Acl, &acl.principal, &acl_item(acl)) => {}
             _ => {
                 let phase =
                     if acl.permission == Permission::Deny { Phase::DenialRemovals } else { Phase::GrantRemovals };
@@ -131,6 +133,9 @@ pub fn plan_quotas(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
             |field: &Field| wanted.is_some() || is_pruned || plan.owners.is_own(Kind::Quota, &name, &field.name);
         let fields = fields.filter(is_managed).collect();
         let fields = plan.without_foreign(Kind::Quota, &name, at, fields);
+        let in_strimzi =
+            matches!(key, QuotaEntity::User(user) if declared.strimzi_principals.contains_key(&format!("User:{user}")));
+        let fields = plan.without_unowned(Kind::Quota, &name, is_pruned || in_strimzi, fields);
         let (phase, action) = match (before.is_empty(), after.is_empty()) {
             _ if fields.is_empty() => continue,
             (true, _) => (Phase::Quotas, Action::Create),

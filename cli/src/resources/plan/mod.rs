@@ -13,7 +13,7 @@ mod settings;
 mod topics;
 mod users;
 
-pub use owners::parse_owner;
+pub use owners::{is_bookkeeping, parse_owner};
 
 use super::change::{Action, Change, Field, Phase, Step};
 use super::declared::{Declared, Location};
@@ -59,6 +59,8 @@ pub struct Plan {
     /// The reasons why the plan must not run.
     pub refusals: Vec<Failure>,
     pub warnings: Vec<String>,
+    /// The number of entries that the files lack, and that stay until they are claimed or pruned.
+    pub unowned: usize,
     pub(super) schemas: schema_graph::Graph,
     /// The topics that are still on their way to the declared replication factor.
     pub(super) resizing: Vec<String>,

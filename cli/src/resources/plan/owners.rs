@@ -2,6 +2,9 @@
 //!
 //! A claim to a value holds while the cluster has that value. Owners that want the same value share it. The
 //! claim of a worker's flags holds for any value, because the workers rely on the setting.
+//!
+//! When an owner first declares a resource, the entries without an owner may be those of a team that has not applied
+//! its files yet. They are recorded among the owner's claims, and stay until they are claimed or pruned.
 
 use super::settings::is_equal;
 use super::{Options, Plan};
@@ -14,7 +17,7 @@ use crate::resources::declared::{Config, Declared, Location};
 use crate::resources::snapshot::client_entity;
 use kq::config::excerpt;
 use kq::meta::SCRAM_MECHANISMS;
-use kq::meta::owners::{Claim, check_owner};
+use kq::meta::owners::{Claim, REGISTRY, check_owner};
 use kq::security::acl::Acl;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +25,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const WHOLE: &str = "";
 pub const PARTITIONS: &str = "partitions";
 pub const REPLICATION_FACTOR: &str = "replication_factor";
+pub const COMPATIBILITY: &str = "compatibility";
+pub const NORMALIZE: &str = "normalize";
+/// Precedes the item of an entry that had no owner at the first apply. By itself, it records the first apply of an
+/// empty list, which has no other claim.
+const UNOWNED: &str = "unowned:";
 /// A claim has only this much of a long value.
 const VALUE_CHARS_MAX: usize = 200;
 /// The number of released resources that a plan names.
@@ -37,6 +45,8 @@ pub fn parse_owner(text: &str) -> Result<String, &'static str> {
 #[derive(Default)]
 pub struct Owners {
     is_recorded: bool,
+    /// The owner of the files, if the cluster can record it.
+    owner: Option<String>,
     /// What the files declare.
     wanted: Claims,
     own: Claims,
@@ -77,10 +87,12 @@ impl Owners {
         let is_needed = options.owner.is_some() || !options.take_over.is_empty();
         let wanted = if is_needed { wanted_claims(declared, owner) } else { Claims::new() };
         let own = others.extract_if(.., |claim, _| claim.owner == owner).collect();
+        others.retain(|claim, _| !claim.item.starts_with(UNOWNED));
         let is_wanted = |claim: &Claim| of_item(&wanted, claim.kind, &claim.name, &claim.item).next().is_some();
         let taken =
             others.extract_if(.., |claim, _| options.take_over.contains(&claim.owner) && is_wanted(claim)).collect();
-        Ok(Owners { is_recorded, wanted, own, taken, others, spared: BTreeMap::new() })
+        let owner = options.owner.clone().filter(|_| is_recorded);
+        Ok(Owners { is_recorded, owner, wanted, own, taken, others, spared: BTreeMap::new() })
     }
 
     /// Another owner of any part of a resource.
@@ -143,6 +155,37 @@ impl Plan {
         fields
     }
 
+    /// Whether an entry that the files lack stays, because it had no owner when they first declared its resource.
+    pub(super) fn keeps_unowned(&mut self, kind: Kind, name: &str, item: &str) -> bool {
+        let Some(owner) = self.owners.owner.clone() else { return false };
+        let record = Claim { kind, name: name.to_owned(), item: format!("{UNOWNED}{item}"), owner };
+        if self.owners.has_own(kind, name) && !self.owners.own.contains_key(&record) {
+            return false;
+        }
+        self.owners.wanted.insert(record, String::new());
+        self.unowned += 1;
+
+        let noun = kind.noun();
+        self.warnings.push(format!(
+            "{noun} {} keeps {}, which has no owner; declare it in an owner's files, or remove it with --prune {noun}s",
+            excerpt(name),
+            excerpt(item)
+        ));
+        true
+    }
+
+    /// Drops the removals of such entries, unless `--prune` or Strimzi's rules ask for all of them.
+    pub(super) fn without_unowned(
+        &mut self,
+        kind: Kind,
+        name: &str,
+        removes_all: bool,
+        mut fields: Vec<Field>,
+    ) -> Vec<Field> {
+        fields.retain(|field| removes_all || field.after.is_some() || !self.keeps_unowned(kind, name, &field.name));
+        fields
+    }
+
     pub(super) fn owner_conflict(&mut self, kind: Kind, name: &str, at: &Location, field: Field, owner: &str) {
         let why = format!("its {} is managed by {owner}", field.name);
         self.conflict(
@@ -185,8 +228,10 @@ pub fn finish(declared: &Declared, options: &Options, plan: &mut Plan) {
         let new = wanted
             .iter()
             .filter(|(claim, value)| claim.kind == kind && options.owner.is_some() && own.get(claim) != Some(value));
-        let new = new.map(|(claim, value)| (claim.clone(), Some(value.clone()))).collect();
-        let dropped = own.keys().filter(|claim| !wanted.contains_key(claim) && !is_paused(declared, claim));
+        let mut new: Vec<_> = new.map(|(claim, value)| (claim.clone(), Some(value.clone()))).collect();
+        // A run that is interrupted between two requests must not leave a claim without these records.
+        new.sort_by_key(|(claim, _)| claim.item.strip_prefix(UNOWNED).is_none_or(str::is_empty));
+        let dropped = own.keys().filter(|claim| !wanted.contains_key(claim) && !outlasts_omission(declared, claim));
         let released = dropped.chain(taken.keys());
         let released = released.filter(|claim| claim.kind == kind).map(|claim| (claim.clone(), None)).collect();
         plan.changes
@@ -194,10 +239,21 @@ pub fn finish(declared: &Declared, options: &Options, plan: &mut Plan) {
     }
 }
 
-fn is_paused(declared: &Declared, Claim { kind, name, .. }: &Claim) -> bool {
+/// Whether a change only updates the records of unowned entries or the claims to schema settings. Release 0.5.0 wrote
+/// neither, so they are no difference between the files and the cluster.
+pub fn is_bookkeeping(change: &Change) -> bool {
+    let Step::AlterClaims(claims) = &change.step else { return false };
+    claims
+        .iter()
+        .all(|(claim, _)| claim.item.starts_with(UNOWNED) || (claim.kind == Kind::Schema && claim.item != WHOLE))
+}
+
+/// Whether a claim stays although the files lack its item: the resource is paused, or a user's login is omitted.
+fn outlasts_omission(declared: &Declared, Claim { kind, name, .. }: &Claim) -> bool {
     match kind {
         Kind::Topic => declared.topics.get(name).is_some_and(|(topic, _)| topic.is_paused),
-        Kind::User | Kind::Acl => declared.paused_users.contains(name.strip_prefix("User:").unwrap_or(name)),
+        Kind::User => declared.users.get(name).is_some_and(|(user, _)| user.mechanisms.is_none()),
+        Kind::Acl => declared.paused_users.contains(name.strip_prefix("User:").unwrap_or(name)),
         Kind::Group | Kind::Quota | Kind::Schema => false,
     }
 }
@@ -248,11 +304,32 @@ fn wanted_claims(declared: &Declared, owner: &str) -> Claims {
     }
     for (principal, (acls, _)) in &declared.acls {
         acls.keys().for_each(|acl| add(Kind::Acl, principal, &acl_item(acl), ""));
+        if acls.is_empty() {
+            add(Kind::Acl, principal, UNOWNED, "");
+        }
     }
     for (entity, (limits, _)) in &declared.quotas {
         let name = client_entity(entity).to_string();
         limits.iter().for_each(|(item, limit)| add(Kind::Quota, &name, item, &limit.to_string()));
+        if limits.is_empty() {
+            add(Kind::Quota, &name, UNOWNED, "");
+        }
     }
-    declared.subjects.keys().flatten().for_each(|name| add(Kind::Schema, name, WHOLE, ""));
+    for (name, (subject, _)) in &declared.subjects {
+        // The claim to the whole subject covers its versions, which files with only its settings leave to others.
+        let has_settings = subject.compatibility.is_some() || subject.normalize.is_some();
+        if let Some(name) = name
+            && (!has_settings || !subject.versions.is_empty())
+        {
+            add(Kind::Schema, name, WHOLE, "");
+        }
+        let name = name.as_deref().unwrap_or(REGISTRY);
+        if let Some(level) = subject.compatibility {
+            add(Kind::Schema, name, COMPATIBILITY, level.name());
+        }
+        if let Some(normalize) = subject.normalize {
+            add(Kind::Schema, name, NORMALIZE, &normalize.to_string());
+        }
+    }
     claims
 }

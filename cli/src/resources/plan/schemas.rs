@@ -1,5 +1,6 @@
 //! Plans the changes to a schema registry. Only the registry decides whether it has a schema.
 
+use super::owners::{COMPATIBILITY, NORMALIZE, WHOLE};
 use super::schema_graph::Graph;
 use super::{Options, Plan};
 use crate::client::registry::{Registry, SubjectVersion, optional};
@@ -9,12 +10,10 @@ use crate::resources::change::{Action, Change, Field, Phase, Step};
 use crate::resources::declared::Declared;
 use crate::resources::export::schema_text;
 use kq::config::excerpt;
+use kq::meta::owners::REGISTRY;
 use kq_registry::api::Level;
 use kq_registry::{Origin, Parsed, Schema};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The name of the registry's own settings in a plan.
-const REGISTRY: &str = "(registry)";
 
 type Latest = BTreeMap<String, SubjectVersion>;
 
@@ -54,6 +53,13 @@ pub fn plan(
             range.clone().rfind(|index| graph.versions[*index].number.is_some()).map_or(range.start, |it| it + 1);
         let (last, current) = (&graph.versions[range.end - 1], latest.get(name).map(|it| it.version));
         if first < range.end {
+            if let Some(number) = current
+                && let Some(owner) = plan.owners.other_owner_of(Kind::Schema, name, WHOLE, None)
+            {
+                let field =
+                    Field::new("latest version", Some(number.to_string()), Some("that of the files".to_owned()));
+                plan.owner_conflict(Kind::Schema, name, &last.at, field, &owner);
+            }
             let new =
                 (first..range.end).map(|index| Ok((index, parse(&graph, index)?))).collect::<Result<_, Failure>>()?;
             plan.refusals.extend(check_new_versions(registry, declared, &graph, name, new)?);
@@ -107,13 +113,14 @@ fn plan_settings(registry: &Registry, declared: &Declared, plan: &mut Plan) -> R
         let actual = Some(registry.config(name.as_deref())?).filter(|config| !config.is_inherited);
         let fields = [
             Field::new(
-                "compatibility",
+                COMPATIBILITY,
                 actual.as_ref().map(|it| &*it.compatibility),
                 wanted.compatibility.map(Level::name),
             ),
-            Field::new("normalize", actual.as_ref().map(|it| it.normalize), wanted.normalize),
+            Field::new(NORMALIZE, actual.as_ref().map(|it| it.normalize), wanted.normalize),
         ];
         let fields: Vec<Field> = fields.into_iter().filter(|it| it.after.is_some() && it.after != it.before).collect();
+        let fields = plan.without_foreign(Kind::Schema, name.as_deref().unwrap_or(REGISTRY), Some(at), fields);
         if !fields.is_empty() {
             let step = Step::SetSchemaSettings {
                 subject: name.clone(),

@@ -10,7 +10,6 @@ use crate::resources::declared::{Config, Declared, Location};
 use crate::resources::snapshot::{self, Settings};
 use crate::units::find_setting;
 use kq::config::change::{Resource, check_change};
-use kq::config::guard_rails::PROTECTION;
 use kq::config::setting::list;
 use kq::config::{self, excerpt};
 use std::collections::BTreeSet;
@@ -78,7 +77,7 @@ pub fn losses(actual: &Settings, fields: &[Field]) -> Vec<String> {
     // A negative limit is none.
     let limit = |text: Option<&str>| text?.trim().parse::<i64>().ok().map(|n| if n < 0 { i64::MAX } else { n });
     let is_true = |text: Option<&str>| text.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
-    let loss = |Field { name, after: wanted, .. }: &Field| {
+    let loss = |Field { name, .. }: &Field| {
         let (before, after) = (actual.effective(name), after(name));
         let shrinks = limit(after).unwrap_or(0) < limit(before).unwrap_or(i64::MAX);
         let is_new = |policy: &str| will(policy) && !before.is_some_and(|before| has(before, policy));
@@ -90,9 +89,6 @@ pub fn losses(actual: &Settings, fields: &[Field]) -> Vec<String> {
             "cleanup.policy" if is_new("delete") => "records expire",
             "remote.storage.enable" if is_true(before) && !is_true(after) => {
                 return Some("without tiering, the records that are only in the remote store go".to_owned());
-            }
-            PROTECTION if is_true(before) && wanted.is_none() => {
-                return Some(format!("the files lack {PROTECTION}, so the topic loses its protection"));
             }
             _ => return None,
         };
@@ -107,6 +103,7 @@ pub fn plan_groups(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
     for (name, actual) in snapshot::settings(kafka, ResourceKind::Group, &names)? {
         let (Some(wanted), at) = &declared.groups[&name] else { continue };
         let fields = plan.without_foreign(Kind::Group, &name, Some(at), differences(wanted, &actual));
+        let fields = plan.without_unowned(Kind::Group, &name, options.prunes(Kind::Group, &name), fields);
         check(kafka.is_kqd(), Resource::Group, wanted, &fields, plan)?;
         if !fields.is_empty() {
             let ends_waits = fields.iter().any(|it| it.after.is_none() && WAIT_SETTINGS.contains(&it.name.as_str()));

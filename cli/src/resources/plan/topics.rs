@@ -10,7 +10,7 @@ use crate::resources::change::{Action, Change, Field, Phase, Step};
 use crate::resources::declared::{self, Config, Declared, Location};
 use crate::resources::snapshot::{self, Settings, Topic};
 use kq::config::change::Resource;
-use kq::config::guard_rails::Configs;
+use kq::config::guard_rails::{Configs, PROTECTION, is_protected};
 use kq::error::ErrorCode;
 use kq::placement::redundancy::cannot_spare_replica;
 
@@ -60,9 +60,16 @@ pub fn plan(
             guard_rails::check(&broker, None, plan, first_change);
             continue;
         };
-        let fields =
+        let mut fields =
             wanted.config.as_ref().map(|config| settings::differences(config, &actual.settings)).unwrap_or_default();
+        if is_protected(&actual.settings.overrides) {
+            // Only an explicit `false` ends the protection.
+            fields.retain(|field| field.name != PROTECTION || field.after.is_some());
+        }
         let fields = plan.without_foreign(Kind::Topic, name, Some(at), fields);
+        let removes_all = options.prunes(Kind::Topic, name) || declared.strimzi_topics.contains(name);
+        let unowned_before = plan.unowned;
+        let fields = plan.without_unowned(Kind::Topic, name, removes_all, fields);
         settings::check(is_kqd, Resource::Topic, wanted.config.as_ref().unwrap_or(&Config::new()), &fields, plan)?;
         if fields.iter().any(|field| field.name == RETENTION && field.after.is_none()) {
             let default = default_retention.get_or_insert_with(|| snapshot::default_retention_ms(kafka));
@@ -74,6 +81,8 @@ pub fn plan(
             guard_rails::check(&broker, Some(&actual), plan, first_change);
             continue;
         };
+        // The settings of a mirrored topic do not count as differences.
+        plan.unowned = unowned_before;
         let mut skipped = Plan::default();
         update(name, wanted, at, &actual, fields, brokers, &mut skipped);
         if !skipped.changes.is_empty() {

@@ -130,7 +130,7 @@ fn remove_credentials(
             let is_own = plan.owners.is_own(Kind::User, name, mechanism.name());
             let is_removed = match user {
                 None => tls_user.is_some() || options.prunes(Kind::User, name),
-                Some((User { mechanisms: None, password, .. }, _)) => is_own && password.is_none(),
+                Some((User { mechanisms: None, .. }, _)) => false,
                 Some((User { mechanisms: Some(wanted), .. }, _)) if wanted.contains(&mechanism) => false,
                 Some(_) if is_own || options.prunes(Kind::User, name) => true,
                 Some((_, at)) => {
