@@ -6,6 +6,7 @@ import pathlib
 import pty
 import subprocess
 import threading
+import time
 
 import pytest
 import secured
@@ -225,8 +226,11 @@ def test_pruning_spares_what_is_in_use(start, tmp_path):
     source("topic", "create", "copied")
     kq("mirror", "create", "m", "--from", source.broker.bootstrap, "--topics", "copied")
     kq.apply(SAMPLE.read_text())
-    kq("topic", "create", "unused", "busy", "live", "app-store-changelog", "zone")
-    send(producer(kq.broker), "unused", values("last"))
+    kq("topic", "create", "original", "busy", "live", "app-store-changelog", "zone")
+    # A restored topic has records, but no recent use.
+    send(producer(kq.broker), "original", [{"value": "last", "timestamp": int(time.time() - 7200) * 1000}])
+    kq("topic", "delete", "original", "-y")
+    kq("restore", "original", "--as", "unused", "-y")
     until("the mirror has the topic", lambda: "copied" in kq.export())
     assert kq.apply("[topics.copied]\npartitions = 9") == []
     assert "brings back each removed quota" in kq("diff", text="[users.shop]\nquotas = {}", code=3).stderr
@@ -240,6 +244,8 @@ def test_pruning_spares_what_is_in_use(start, tmp_path):
         assert kq.apply("[topics.orders]", *prune, "--allow-data-loss") == [("delete", "unused")]
     kq("restore", "unused", "-y")
     assert [row[4] for row in read(kq.broker, "unused", partitions=1)] == [b"last"]
+    kq("mirror", "verify", "m")
+    assert source.apply("[topics.new]", *prune, "--allow-data-loss") == [("create", "new"), ("delete", "copied")]
 
 
 @pytest.mark.parametrize(("answer", "recreates", "code"), [(b"y\n", False, 0), (b"n\n", False, 2), (b"y\n", True, 3)])
