@@ -261,7 +261,7 @@ fn a_demand_for_a_client_certificate_in_tls_13_pauses_delivery() {
 fn an_option_names_the_statuses_that_reject() {
     fill("picky", 1, 10);
     let receiver = Receiver::start(|request| if request.body == "2" { 404 } else { 200 });
-    let push = Push::start("picky", &receiver, "--reject-status 404,422");
+    let push = Push::start("picky", &receiver, "--reject-status 404,422 --max-in-flight 1");
     push.wait_for(
         "picky-0 at offset 2 rejected and dropped: the receiver answered 404 Not Found; the group has no dead-letter topic",
     );
@@ -426,7 +426,7 @@ fn a_record_that_alone_fails_waits_on_the_broker() {
     fill("patient", 1, 30);
     let fails = |request: &Request| request.body == "3" && request.headers["kq-delivery-count"] == "1";
     let receiver = Receiver::start(move |request| if fails(request) { 500 } else { 200 });
-    let push = Push::start("patient", &receiver, "--retry-backoff 200ms");
+    let push = Push::start("patient", &receiver, "--retry-backoff 200ms --max-in-flight 1");
     wait_until("all records have arrived", &mut || delivered(&receiver) == 30);
     let stderr = push.stop();
     assert!(stderr.ends_with("Delivered 30 records and rejected 0\n"), "{stderr}");

@@ -102,6 +102,28 @@ fn a_command_that_fails_for_every_record_uses_no_attempt() {
 }
 
 #[test]
+fn only_the_named_exit_codes_reject_a_record() {
+    fill("judged", 1, 1);
+    let line = "console-consumer -t judged --queue judged --from-beginning -n 2 --reject-exit-code 65,66 --exec";
+    let output = command(broker(), line).arg("exit $((63 + KQ_DELIVERY_COUNT))").output().expect("run kq");
+    let expected = "judged-0 at offset 0 rejected and dropped: the command failed (exit status: 65)";
+    assert!(String::from_utf8_lossy(&output.stderr).contains(expected), "{output:?}");
+}
+
+#[test]
+fn restarts_drop_no_record_for_a_missing_command_or_a_blocked_key() {
+    for (topic, config, script) in [("absent", "", "./no-such-command"), ("stuck", " share.ordering=key", "false")] {
+        run(broker(), &format!("topic create {topic} -p 1 --wait -q"));
+        run_with_stdin(broker(), &format!("console-producer -t {topic} --key k -q"), "a\nb\n");
+        run(broker(), &format!("config set group {topic} share.delivery.count.limit=2{config}"));
+        for _ in 0..3 {
+            exec(topic, 1, script);
+        }
+        assert_eq!(exec(topic, 1, "cat").stdout, b"a", "{topic}");
+    }
+}
+
+#[test]
 fn bad_records_that_return_from_their_backoff_do_not_hold_up_the_good_ones() {
     fill("returning", 1, 300);
     let line = "console-consumer -t returning --queue returning --from-beginning --retry-backoff 20ms --timeout-ms 2000 --exec";

@@ -20,7 +20,8 @@ use std::time::Duration;
     after_help = "2xx accepts a record. A status in --reject-status rejects it once the receiver has accepted a later \
          record, and so does a 500 or a timeout that repeats while other records succeed. A rejected record is dropped \
          unless the group has errors.deadletterqueue.topic.name. Other failures, such as 401, 404, 503 or a TLS error, \
-         pause delivery and use no delivery attempts. Delivery is at least once, in no particular order \
+         are retried without using delivery attempts; see also --max-hold. \
+         Delivery is at least once, in no particular order \
          unless the group has key order. Instances with the same group share the work.\n\n\
          The body is the record's value. The headers are Kq-Topic, Kq-Partition, Kq-Offset, Kq-Timestamp, \
          Kq-Delivery-Count, and, percent-encoded, Kq-Key and Kq-Headers.\n\n\
@@ -80,10 +81,10 @@ pub struct Args {
     /// Reject a record at the first such status. A receiver that returns it for every request then empties the queue
     #[arg(long)]
     reject_immediately: bool,
-    /// Release a record that has been failing for this long and blocks its partition while later records are
-    /// complete. This uses one of its delivery attempts
-    #[arg(long, value_name = "TIME", default_value = "2h", value_parser = positive_duration)]
-    max_hold: Duration,
+    /// Release a failing record that has blocked later records for this long, until its delivery attempts are used up.
+    /// The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    max_hold: Option<Duration>,
     #[command(flatten)]
     waits: WaitOptions,
     #[command(flatten)]

@@ -37,6 +37,8 @@ const RESERVED_HEADERS: [&str; 2] = ["content-length", "transfer-encoding"];
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
     Accepted,
+    /// An exit code with which the command declares the record invalid.
+    Invalid,
     /// A status that rejects records. A receiver that is set up wrongly may return it for every request.
     Refused,
     /// An error or a timeout, caused by either the request or the receiver.
@@ -59,7 +61,7 @@ impl Response {
     /// Whether the receiver is down or overloaded, which says nothing about the record.
     pub fn is_outage(&self) -> bool {
         match self.outcome {
-            Outcome::Accepted | Outcome::Refused => false,
+            Outcome::Accepted | Outcome::Invalid | Outcome::Refused => false,
             Outcome::Unreachable => true,
             Outcome::Failed | Outcome::Unavailable => {
                 self.retry_after.is_some() || matches!(self.status, Some(429 | 502..=504))

@@ -1,55 +1,43 @@
 //! The recent responses of the receiver, which show whether a failure is a record's own.
 
-/// The number of first attempts whose outcome shows that the receiver works, or that it does not.
-const EVIDENCE_REQUESTS: usize = 3;
+/// This many new records that fail in a row outweigh the earlier successes.
+const OUTAGE_FAILURES_MIN: u32 = 3;
 
-/// Requests are numbered by their first attempt, in their sequence number. Attempts are numbered separately.
+/// Attempts are numbered as they start. One that was already in flight when another failed says nothing about the
+/// receiver after that failure, so each query takes the number of attempts that had started by then.
 #[derive(Default)]
 pub struct History {
     /// One bit per first attempt, set for a failure. The lowest bit is the latest. Retries are left out, because
     /// failing records dominate them.
     failures: u64,
     first_attempts: u32,
-    /// The highest sequence numbers whose first attempt succeeded, ascending.
-    accepted: [u64; EVIDENCE_REQUESTS],
     /// The highest number of an attempt that succeeded.
-    accepted_attempt: u64,
-    /// The highest number of an attempt with which a request began to fail or to be refused.
-    failed_attempt: u64,
+    accepted: u64,
+    /// The highest number of a first attempt that succeeded.
+    accepted_first: u64,
 }
 
 impl History {
-    pub fn record_first_attempt(&mut self, sequence: u64, has_failed: bool) {
+    pub fn record_first_attempt(&mut self, attempt: u64, has_failed: bool) {
         self.failures = (self.failures << 1) | u64::from(has_failed);
         self.first_attempts = (self.first_attempts + 1).min(u64::BITS);
         if !has_failed {
-            self.accepted[0] = self.accepted[0].max(sequence);
-            self.accepted.sort_unstable();
+            self.accepted_first = self.accepted_first.max(attempt);
         }
     }
 
     pub fn record_success(&mut self, attempt: u64) {
-        self.accepted_attempt = self.accepted_attempt.max(attempt);
+        self.accepted = self.accepted.max(attempt);
     }
 
-    pub fn record_new_failure(&mut self, attempt: u64) {
-        self.failed_attempt = self.failed_attempt.max(attempt);
+    /// Whether an attempt after the first `attempts` has succeeded.
+    pub fn has_accepted_after(&self, attempts: u64) -> bool {
+        self.accepted > attempts
     }
 
-    /// Whether the receiver accepted requests that started after request `sequence`, and has not begun to fail since.
-    pub fn works_since(&self, sequence: u64) -> bool {
-        self.accepted[0] > sequence && (self.failures.trailing_ones() as usize) < EVIDENCE_REQUESTS
-    }
-
-    /// Whether the receiver accepted the first attempt of any request that started after request `sequence`.
-    pub fn has_accepted_since(&self, sequence: u64) -> bool {
-        self.accepted[EVIDENCE_REQUESTS - 1] > sequence
-    }
-
-    /// Whether the receiver has worked after a refusal that arrived when `attempts` attempts had started. A request
-    /// that was in flight by then may have overtaken the start of an outage, so it counts only if no later one failed.
-    pub fn works_after_refusal(&self, attempts: u64) -> bool {
-        self.accepted_attempt > attempts.min(self.failed_attempt)
+    /// Whether a new record has succeeded after the first `attempts`, and the receiver has not begun to fail since.
+    pub fn works_after(&self, attempts: u64) -> bool {
+        self.accepted_first > attempts && self.failures.trailing_ones() < OUTAGE_FAILURES_MIN
     }
 
     pub fn failure_rate(&self) -> f64 {

@@ -2,18 +2,17 @@
 //!
 //! One thread polls the share consumer and asks the [`Scheduler`] which requests to start. Each request runs on a
 //! thread of its own. A failed request is retried while its records stay locked, so an outage of the receiver uses no
-//! delivery attempts, and the backlog stays on the brokers. If the group has a back-off, a record that fails while
-//! others succeed is released to wait there. Under key order, a failing record is also released without a back-off,
-//! provided that the group has a dead-letter topic.
+//! delivery attempts, and the backlog stays on the brokers. The module [`rule`] decides when the retries end.
 
 mod command;
 mod concurrency;
 mod endpoint;
 mod history;
 mod message;
+mod rule;
 mod scheduler;
 
-pub use command::ShellCommand;
+pub use command::{ShellCommand, parse_reject_exit_code};
 pub use endpoint::{Endpoint, extra_headers, signing_key};
 pub use scheduler::Limits;
 
@@ -23,6 +22,7 @@ use crate::failure::Failure;
 use crate::report::Reporter;
 use endpoint::{Outcome, Response};
 use message::Message;
+use rule::{Group, Verdict};
 use scheduler::{Request, Scheduler};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
@@ -37,6 +37,9 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A retry after this many failures does not postpone the idle timeout, so that a worker with one ends during an outage.
 const ACTIVE_FAILURES_MAX: u32 = 4;
+
+const UNBLOCK_ADVICE: &str =
+    "fix that, or set the group config errors.deadletterqueue.topic.name to let later records pass";
 
 pub trait Receiver: Sync {
     /// Makes one attempt, and waits for its result.
@@ -150,6 +153,34 @@ fn decode(
     None
 }
 
+/// A share group with the topic that this member reads.
+struct Subscription<'a> {
+    group: &'a mut ShareGroup,
+    topic: &'a str,
+}
+
+impl Group for Subscription<'_> {
+    fn has_dead_letter_topic(&mut self) -> bool {
+        self.group.has_dead_letter_topic()
+    }
+
+    fn orders_by_key(&mut self) -> bool {
+        self.group.orders_by_key()
+    }
+
+    fn can_back_off(&mut self, delivery_count: i16) -> bool {
+        self.group.has_backoff() && self.group.is_last_delivery(delivery_count) == Some(false)
+    }
+
+    fn is_partition_blocked_by(&mut self, record: RecordId) -> bool {
+        self.group.is_blocked_by(self.topic, record)
+    }
+
+    fn has_blocked_keys(&mut self, record: RecordId) -> bool {
+        self.group.has_blocked_keys(self.topic, record)
+    }
+}
+
 struct Pusher<'a> {
     reporter: &'a dyn Reporter,
     consumer: &'a ShareConsumer,
@@ -168,7 +199,6 @@ impl Pusher<'_> {
     /// Returns whether the group has key order.
     fn check_order(&mut self) -> bool {
         let is_ordered = self.group.orders_by_key();
-        self.scheduler.set_waits(is_ordered, self.group.has_backoff());
         self.consumer.set_ordered(is_ordered);
         is_ordered
     }
@@ -195,6 +225,10 @@ impl Pusher<'_> {
             }
         }
         for (Message { id, delivery_count, .. }, _) in failed {
+            if self.group.orders_by_key() && self.group.may_drop_on_release(delivery_count) {
+                self.reporter.warn(&format!("{}{id} has failed and blocks its key; {UNBLOCK_ADVICE}", self.topic));
+                continue;
+            }
             self.consumer.acknowledge(&[id], AcknowledgeType::Release);
             let action = self.group.describe_release(delivery_count, "it has failed, and this worker ends");
             self.reporter.warn(&format!("{}{id} {action}", self.topic));
@@ -212,91 +246,96 @@ impl Pusher<'_> {
         self.scheduler.add(Message::new(record, decoded, is_batch));
     }
 
-    /// A failure that ends delivery uses an attempt. Its cause may be the record, which would stop every restart.
+    /// A failure that ends delivery uses an attempt, unless that could drop the record. Its cause may be the record,
+    /// which would stop every restart.
     fn take(&mut self, request: Request, response: Result<Response, Failure>, now: Instant) -> Result<(), Failure> {
         let Message { id, delivery_count, .. } = request.messages[0];
-        let Err(mut failure) = response.map(|response| self.finish(request, response, now)) else { return Ok(()) };
+        let Err(mut failure) = response.map(|response| self.finish(request, &response, now)) else { return Ok(()) };
+        if self.group.may_drop_on_release(delivery_count) {
+            return Err(failure);
+        }
         self.consumer.acknowledge(&[id], AcknowledgeType::Release);
         let advice = failure.hint.take().unwrap_or_default();
         Err(failure.hint(format!("{}{id} was {}", self.topic, self.group.describe_release(delivery_count, &advice))))
     }
 
     /// Acknowledges the records of a finished request, unless it is retried.
-    fn finish(&mut self, request: Request, mut response: Response, now: Instant) {
+    fn finish(&mut self, request: Request, response: &Response, now: Instant) {
         let ids: Vec<RecordId> = request.messages.iter().map(|message| message.id).collect();
         let Some(&Message { id: first, delivery_count, .. }) = request.messages.first() else { return };
         if response.outcome == Outcome::Accepted || request.failures() < ACTIVE_FAILURES_MAX {
             self.active_at = now;
         }
         let is_ordered = response.outcome != Outcome::Accepted && self.check_order();
-        // With few keys, too few records fail in an outage to outweigh the earlier successes.
-        if is_ordered && response.outcome == Outcome::Failed && response.is_outage() {
-            response.outcome = Outcome::Unavailable;
-        }
-        // Other keys run far ahead of a busy one, so their progress is no evidence against its record.
-        let mut is_blocking = |id: RecordId| !is_ordered && self.group.is_blocked_by(self.topic, id);
-        let result = self.scheduler.finish(request, &response, now, &mut is_blocking);
-        // Without a dead-letter topic, a receiver that fails every request would empty the queue.
-        if result.is_none()
-            && is_ordered
-            && self.group.has_dead_letter_topic()
-            && self.scheduler.cancel_ordered_retry(&response, self.group.has_backoff(), now)
-        {
-            self.consumer.acknowledge(&ids, AcknowledgeType::Release);
-            let action = self.group.describe_release(delivery_count, &response.description);
-            return self.reporter.warn(&format!("{}{first} {action}", self.topic));
-        }
-        // A record in its last attempt is kept, so that giving it up needs the same evidence as without a back-off.
-        let mut can_release = || self.group.has_backoff() && self.group.is_last_delivery(delivery_count) == Some(false);
-        if result.is_none() && response.outcome == Outcome::Failed && self.scheduler.cancel_own_retry(&mut can_release)
-        {
-            self.consumer.acknowledge(&ids, AcknowledgeType::Release);
-        }
-        let Some(kind) = result else { return self.report_retry(first, &response, is_ordered, now) };
-        self.consumer.acknowledge(&ids, kind);
+        let mut subscription = Subscription { group: self.group, topic: self.topic };
         let why = &response.description;
-        let action = match kind {
-            AcknowledgeType::Accept => {
+        let action = match self.scheduler.finish(request, response, now, &mut subscription) {
+            Verdict::Accept => {
+                self.consumer.acknowledge(&ids, AcknowledgeType::Accept);
                 self.totals.accepted += ids.len();
                 if std::mem::take(&mut self.is_paused) {
                     self.reporter.note("Delivery has resumed");
                 }
                 return;
             }
-            AcknowledgeType::Reject => {
-                self.totals.rejected += ids.len();
-                let is_refused = response.outcome == Outcome::Refused;
-                let evidence = if is_refused { "" } else { "it keeps failing while others succeed: " };
-                self.group.describe_rejection(&format!("{evidence}{why}"))
+            Verdict::Retry => {
+                let message = self.describe_retry(first, response, is_ordered);
+                return self.report_retry(&message, now);
             }
-            _ => {
-                let why = format!("it has failed for --max-hold and blocks its partition: {why}");
+            Verdict::BackOff => {
+                self.consumer.acknowledge(&ids, AcknowledgeType::Release);
+                let action = self.group.describe_release(delivery_count, why);
+                let message = format!("{}{first} {action}", self.topic);
+                return self.report_retry(&message, now);
+            }
+            Verdict::Unblock => {
+                self.consumer.acknowledge(&ids, AcknowledgeType::Release);
+                let why = format!("it has failed for --max-hold, and later records are blocked: {why}");
                 self.group.describe_release(delivery_count, &why)
+            }
+            Verdict::Reject => {
+                self.consumer.acknowledge(&ids, AcknowledgeType::Reject);
+                self.totals.rejected += ids.len();
+                let is_inferred = response.outcome == Outcome::Failed;
+                let evidence = if is_inferred { "it keeps failing although later records succeeded: " } else { "" };
+                self.group.describe_rejection(&format!("{evidence}{why}"))
             }
         };
         self.reporter.warn(&format!("{}{first} {action}", self.topic));
     }
 
-    fn report_retry(&mut self, record: RecordId, response: &Response, is_ordered: bool, now: Instant) {
-        let (topic, why, is_paused) = (self.topic, &response.description, self.scheduler.is_paused());
-        let paused = format!("delivery is paused at {topic}{record}, and no attempts are used: {why}");
-        let message = match (is_paused, response.outcome == Outcome::Refused) {
-            _ if is_ordered && !response.is_outage() && !self.group.has_dead_letter_topic() => format!(
-                "{topic}{record} blocks its key: {why}; fix that, or set the group config \
-                 errors.deadletterqueue.topic.name to let later records pass"
-            ),
-            _ if is_ordered && !response.is_outage() => {
-                format!("{topic}{record} blocks its key, and uses an attempt if it keeps failing: {why}")
+    fn describe_retry(&mut self, id: RecordId, response: &Response, is_ordered: bool) -> String {
+        let record = format!("{}{id}", self.topic);
+        let why = &response.description;
+        let mut subscription = Subscription { group: self.group, topic: self.topic };
+        let is_released = self.scheduler.releases_blockers(&mut subscription);
+        if is_ordered && !is_released && !response.is_outage() {
+            return format!("{record} blocks its key: {why}; {UNBLOCK_ADVICE}");
+        }
+
+        let is_paused = self.scheduler.is_paused();
+        let state = match response.outcome {
+            Outcome::Refused => format!("{record} is kept until the receiver accepts another record: {why}"),
+            Outcome::Unavailable | Outcome::Unreachable if is_paused => {
+                format!("delivery is paused at {record}, and no attempts are used: {why}")
             }
-            (true, true) => format!("{paused} to every record; if they are all invalid, use --reject-immediately"),
-            (true, false) => paused,
-            (false, true) => format!("{topic}{record} is kept until the receiver accepts another record: {why}"),
-            (false, false) => format!("{topic}{record} will be retried: {why}"),
+            _ => format!("{record} will be retried: {why}"),
         };
+        if !is_paused || response.is_outage() {
+            state
+        } else if is_released {
+            format!("{state}; but if it blocks later records for --max-hold, it uses up its attempts")
+        } else {
+            format!("{state}; if it blocks its partition, {UNBLOCK_ADVICE}")
+        }
+    }
+
+    fn report_retry(&mut self, message: &str, now: Instant) {
+        let is_paused = self.scheduler.is_paused();
         if (is_paused && !self.is_paused) || self.warned_at.is_none_or(|at| now >= at + WARNING_INTERVAL) {
             self.warned_at = Some(now);
             self.is_paused |= is_paused;
-            self.reporter.warn(&message);
+            self.reporter.warn(message);
         } else {
             tracing::debug!("{message}");
         }

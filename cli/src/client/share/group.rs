@@ -104,6 +104,23 @@ impl ShareGroup {
         self.configs().is_some_and(|configs| configs.get(DEAD_LETTER_TOPIC).is_some())
     }
 
+    /// Whether a release after this delivery could end the record without a dead letter.
+    pub(crate) fn may_drop_on_release(&mut self, delivery_count: i16) -> bool {
+        !self.has_dead_letter_topic() && self.is_last_delivery(delivery_count) != Some(false)
+    }
+
+    /// Whether records are known to wait for their key in the partition of `record`.
+    pub(crate) fn has_blocked_keys(&mut self, topic: &str, record: RecordId) -> bool {
+        let partition = (topic.to_owned(), record.acquisition.partition.1);
+        self.kafka.set_deadline(Instant::now() + LOOKUP_TIMEOUT);
+        if let Err(failure) = self.kafka.refresh(&[topic]) {
+            tracing::debug!("cannot look up the leaders of {topic}: {failure}");
+            return false;
+        }
+        let waits = waits::Waits::fetch(&mut self.kafka, &self.name, std::slice::from_ref(&partition));
+        waits.partitions.iter().any(|row| row.partition == partition && row.blocked_by_key > 0)
+    }
+
     /// After a rollback, a broker may list a stored setting that it ignores.
     fn broker_has_waits(&mut self) -> bool {
         self.kafka.set_deadline(Instant::now() + LOOKUP_TIMEOUT);
@@ -137,13 +154,13 @@ impl ShareGroup {
         format!("rejected{}: {why}{}", if has_dead_letters { "" } else { " and dropped" }, self.destination())
     }
 
-    /// Whether the partition has stopped for this record: it holds the start offset back, more records wait, and nine
-    /// tenths of those that the broker can deliver beyond it are complete. An outage does not look like that.
+    /// Whether the partition has stopped for this record: it holds the start offset back, more records wait, and half
+    /// of those that the broker can deliver beyond it are complete. An outage does not look like that.
     pub fn is_blocked_by(&mut self, topic: &str, record: RecordId) -> bool {
         let locks = self.configs().and_then(|configs| configs.get(RECORD_LOCKS)?.parse::<i64>().ok());
         let locks = locks.unwrap_or(RECORD_LOCKS_DEFAULT);
         match self.progress_beyond(topic, record) {
-            Ok(progress) => progress.is_some_and(|(offsets, complete)| offsets > locks && complete * 10 >= locks * 9),
+            Ok(progress) => progress.is_some_and(|(offsets, complete)| offsets > locks && complete * 2 >= locks),
             Err(failure) => {
                 tracing::debug!("cannot look up the progress of group {}: {failure}", self.name);
                 false

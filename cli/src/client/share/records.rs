@@ -22,6 +22,18 @@ pub struct RecordId {
     pub(super) offset: i64,
 }
 
+impl RecordId {
+    /// The partition and the offset, which are the same in every delivery.
+    pub fn position(self) -> (i32, i64) {
+        (self.acquisition.partition.1, self.offset)
+    }
+
+    #[cfg(test)]
+    pub fn at_offset(offset: i64) -> RecordId {
+        RecordId { offset, ..RecordId::default() }
+    }
+}
+
 /// Reads as a suffix of the topic name: `-3 at offset 42`.
 impl fmt::Display for RecordId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -150,7 +150,7 @@ impl Waits {
     }
 
     /// Asks the leaders of `partitions`, which must be in the cached metadata.
-    fn fetch(kafka: &mut Kafka, group: &str, partitions: &[TopicPartition]) -> Waits {
+    pub(super) fn fetch(kafka: &mut Kafka, group: &str, partitions: &[TopicPartition]) -> Waits {
         let leaders: BTreeSet<NodeId> = partitions.iter().filter_map(|key| kafka.partition(key)?.leader).collect();
         let mut waits = Waits::default();
         for leader in leaders {

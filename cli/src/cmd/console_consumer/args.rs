@@ -10,6 +10,7 @@ use crate::client::registry::{Decoder, Registry};
 use crate::client::share::WaitOptions;
 use crate::failure::Failure;
 use crate::pattern::Regex;
+use crate::push::parse_reject_exit_code;
 use crate::shell::quoted;
 use crate::time::{now_ms, parse_duration};
 use clap::{Args, ValueEnum};
@@ -98,16 +99,20 @@ pub struct ConsumerArgs {
     pub queue: Option<String>,
     /// With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION,
     /// KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0
-    /// accepts the record; after any other, kq retries it, and gives it up only if other records succeed
+    /// accepts the record; after any other, kq retries it, and gives it up if later records succeed or after --max-hold
     #[arg(long, value_name = "CMD", requires = "queue", conflicts_with_all = FORMAT_FLAGS)]
     pub exec: Option<String>,
+    /// Exit codes with which the --exec command rejects a record at once. The record is dropped unless the group has a
+    /// dead-letter topic
+    #[arg(long, value_name = "CODE,...", value_delimiter = ',', value_parser = parse_reject_exit_code, requires = "exec")]
+    pub reject_exit_code: Vec<i32>,
     /// Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration, requires = "exec")]
     pub max_backoff: Duration,
-    /// Release a record whose --exec command has been failing for this long while it blocks its partition or its key.
-    /// This uses one of its delivery attempts
-    #[arg(long, value_name = "TIME", default_value = "2h", value_parser = parse_duration, requires = "exec")]
-    pub max_hold: Duration,
+    /// Release a failing record that has blocked later records for this long, until its delivery attempts are used up.
+    /// The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "exec")]
+    pub max_hold: Option<Duration>,
     /// Wait for a topic that does not exist yet
     #[arg(long)]
     pub wait_topic: bool,

@@ -138,6 +138,7 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
         topic,
         output: &output,
         exec: args.exec.as_deref(),
+        reject_exit_codes: &args.reject_exit_code,
         backoff_max: args.max_backoff,
         hold_max: args.max_hold,
         max_messages: args.max_messages,

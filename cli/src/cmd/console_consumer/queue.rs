@@ -23,9 +23,10 @@ pub struct QueueOptions<'a> {
     pub output: &'a Output,
     /// A shell command to run for each record instead of printing it.
     pub exec: Option<&'a str>,
+    pub reject_exit_codes: &'a [i32],
     /// The longest pause after a failed command.
     pub backoff_max: Duration,
-    pub hold_max: Duration,
+    pub hold_max: Option<Duration>,
     pub max_messages: Option<u64>,
     pub idle_timeout: Option<Duration>,
     /// Whether a record that cannot be formatted is rejected instead of ending the command.
@@ -45,7 +46,8 @@ pub fn consume(
     stop: &AtomicBool,
     processed: &mut u64,
 ) -> Result<(), Failure> {
-    if let Some(command) = options.exec {
+    if let Some(script) = options.exec {
+        let command = ShellCommand { script, reject_exit_codes: options.reject_exit_codes };
         let limits = Limits {
             in_flight_max: 1,
             batch: None,
@@ -56,14 +58,7 @@ pub fn consume(
         };
         let ending = Ending { stop, attempts_max: options.max_messages, idle_timeout: options.idle_timeout };
         let mut totals = Totals::default();
-        let result = push::run(
-            ui,
-            (consumer, group, options.topic),
-            (&ShellCommand(command), decoder),
-            limits,
-            &ending,
-            &mut totals,
-        );
+        let result = push::run(ui, (consumer, group, options.topic), (&command, decoder), limits, &ending, &mut totals);
         *processed = totals.attempts;
         if let Some(warning) = totals.is_idle.then(|| group.waiting_warning(options.topic)).flatten() {
             ui.warn(warning);

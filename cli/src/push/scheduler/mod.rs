@@ -1,26 +1,14 @@
-//! Decides which records to acquire, send, retry and give up. It performs no I/O.
+//! Decides which records to acquire, and when to send and retry them. It performs no I/O.
 //!
-//! A record that is retried for ever blocks its partition, because the broker hands out only a limited range of
-//! offsets beyond it. But an outage of the receiver must not cost records, and any response can be the sign of one. So
-//! a record is given up only with evidence that the receiver accepts others:
-//!
-//! | Response | Evidence | Result |
-//! |---|---|---|
-//! | [`Outcome::Refused`] | A later request is accepted, and the record is then refused again | Rejected |
-//! | [`Outcome::Failed`] | Later requests are accepted, and it fails too often for chance to explain | Rejected |
-//! | Any but [`Outcome::Unreachable`] | After [`Limits::hold_max`], its partition has stopped for it | Released |
-//!
-//! The last kind of evidence comes from the broker, so it outlasts a restart.
-//!
-//! Under key order, a failing record holds back those that could be the evidence. So
-//! [`Scheduler::cancel_ordered_retry`] needs none for a refusal, or after [`Limits::hold_max`].
+//! Only a later record can show whether a failure is a record's own. So while nothing succeeds, the retries slow down
+//! and new records do not, unless the receiver is known to be down. The [`Rule`] decides when a record is given up.
 
 use super::concurrency::ConcurrencyLimit;
 use super::endpoint::{Outcome, Response};
-use super::history::History;
 use super::message::Message;
-use crate::client::share::{AcknowledgeType, RecordId};
-use std::collections::VecDeque;
+use super::rule::{Cause, Failures, Group, Rule, Verdict};
+use crate::client::share::RecordId;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 /// The pause after the first failure. It doubles with each further one.
@@ -29,22 +17,12 @@ const BACKOFF_INITIAL: Duration = Duration::from_millis(100);
 const BATCH_BYTES_MAX: usize = 1 << 20;
 /// No records are acquired while those in memory have this size.
 const HELD_BYTES_MAX: usize = 64 << 20;
-/// How many requests may wait for a retry before acquisition stops.
-const RETRIES_MAX: usize = 64;
-/// The same for a group with a back-off or key order. Its broker is kqd, on which holding a record uses no attempt.
-const WAITING_RETRIES_MAX: usize = 1_000;
-/// The number of requests in a row that find the receiver unavailable before acquisition stops.
-const UNAVAILABLE_REQUESTS_MAX: usize = 4;
-/// Beyond those limits, one new request follows this many failed rounds, in case only the held records fail.
-const ROUNDS_PER_PROBE: u32 = 8;
-/// The number of requests in a row that are refused before delivery slows down.
-const REFUSED_REQUESTS_MAX: usize = 32;
+/// While this many records wait for a retry, new records slow down as the retries do.
+const FAILED_RECORDS_MAX: usize = 2_000;
+/// After this many new requests have failed in a row, requests are [`BACKOFF_INITIAL`] apart.
+const FAILED_REQUESTS_MAX: usize = 32;
 /// A batch that fails this often is split, to find the record that causes it.
 const BATCH_FAILURES_MAX: u32 = 3;
-/// A record is rejected after at least this many failures of its own, and only if a run of that length is less
-/// likely than [`CHANCE_MAX`] at the failure rate of recent first attempts.
-const OWN_FAILURES_MIN: i32 = 10;
-const CHANCE_MAX: f64 = 1e-9;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
@@ -52,8 +30,8 @@ pub struct Limits {
     /// Maximum number of records per request, if records are sent in batches.
     pub batch: Option<usize>,
     pub backoff_max: Duration,
-    /// How long a record that blocks its partition may fail before it is released.
-    pub hold_max: Duration,
+    /// How long a record that blocks others may fail before it is released, if the user has set that.
+    pub hold_max: Option<Duration>,
     /// Whether a refused record is rejected without evidence.
     pub rejects_immediately: bool,
     /// Whether records are acquired while a request runs. A slow command leaves them to the other members.
@@ -62,56 +40,30 @@ pub struct Limits {
 
 pub struct Request {
     pub messages: Vec<Message>,
-    /// Orders requests by their first attempt.
-    sequence: u64,
-    /// The sequence number of the batch that this request was split from.
-    batch_sequence: Option<u64>,
     /// The start of the current attempt, or the earliest start of the next one.
     start_at: Instant,
-    failures: u32,
-    /// Failures while the receiver accepted other records.
-    own_failures: i32,
-    /// The start of the current run of failures, other than [`Outcome::Unreachable`].
-    failing_since: Option<Instant>,
-    /// The start of the current run of failures that show no outage.
-    suspect_since: Option<Instant>,
     /// The number of the current attempt, among those of all requests.
     attempt: u64,
-    /// The number of attempts that had started when the current run of refusals began.
-    refused_after: Option<u64>,
-    /// Whether a refusal of the current attempt rejects the record.
-    is_refusal_final: bool,
+    failures: Failures,
 }
 
 impl Request {
     fn new(messages: Vec<Message>, now: Instant) -> Request {
-        Request {
-            messages,
-            sequence: 0,
-            batch_sequence: None,
-            start_at: now,
-            failures: 0,
-            own_failures: 0,
-            failing_since: None,
-            suspect_since: None,
-            attempt: 0,
-            refused_after: None,
-            is_refusal_final: false,
-        }
+        Request { messages, start_at: now, attempt: 0, failures: Failures::default() }
     }
 
-    /// Whether its records have failed in an earlier delivery. Another failure then says little about the receiver.
-    fn has_failed_before(&self) -> bool {
-        self.messages.iter().all(|message| message.delivery_count > 1)
+    /// Whether it has a record that has never failed, even in an earlier delivery.
+    fn is_new(&self) -> bool {
+        self.failures.count == 0 && self.messages.iter().any(|message| message.delivery_count <= 1)
+    }
+
+    /// Whether its only record has failed. A failed batch may still have good records.
+    fn is_repeat(&self) -> bool {
+        self.failures.count > 0 && self.messages.len() == 1
     }
 
     pub fn failures(&self) -> u32 {
-        self.failures
-    }
-
-    /// The sequence number with which its records were first sent.
-    fn first_sequence(&self) -> u64 {
-        self.batch_sequence.unwrap_or(self.sequence)
+        self.failures.count
     }
 
     fn bytes(&self) -> usize {
@@ -119,22 +71,24 @@ impl Request {
     }
 }
 
-/// The failures since the last success.
+/// The failures since the last success that were not a record's own.
 #[derive(Default)]
 struct Outage {
-    /// The latest outcome that slowed delivery down.
-    cause: Option<Outcome>,
-    /// Requests whose first attempt failed.
+    latest: Option<Outcome>,
+    /// New requests that failed.
     requests: usize,
-    /// Rounds of concurrent requests that failed, and their number when a record was last acquired.
+    /// Rounds of concurrent requests that failed and lengthened the pause.
     rounds: u32,
-    probed_round: u32,
+    /// The end of the pause.
+    resumes_at: Option<Instant>,
+    /// Whether the pause also applies to new records.
+    is_total: bool,
 }
 
 pub struct Scheduler {
     limits: Limits,
     concurrency: ConcurrencyLimit,
-    history: History,
+    rule: Rule,
     /// Records that have not been sent yet.
     unsent: VecDeque<Message>,
     unsent_bytes: usize,
@@ -142,18 +96,12 @@ pub struct Scheduler {
     retries: Vec<Request>,
     /// Unsent records and retries take turns, so that neither starves the other.
     prefers_retry: bool,
-    sequence: u64,
-    attempts: u64,
     in_flight: usize,
     in_flight_bytes: usize,
-    /// No request starts before this time.
+    /// No request starts before this time, even after a success.
     paused_until: Instant,
-    /// When the latest round failed.
-    failed_at: Instant,
     outage: Outage,
     has_delivered: bool,
-    is_ordered: bool,
-    has_backoff: bool,
 }
 
 impl Scheduler {
@@ -161,26 +109,17 @@ impl Scheduler {
         Scheduler {
             limits,
             concurrency: ConcurrencyLimit::new(limits.in_flight_max, now),
-            history: History::default(),
+            rule: Rule::new(limits.hold_max),
             unsent: VecDeque::new(),
             unsent_bytes: 0,
             retries: Vec::new(),
             prefers_retry: false,
-            sequence: 0,
-            attempts: 0,
             in_flight: 0,
             in_flight_bytes: 0,
             paused_until: now,
-            failed_at: now,
             outage: Outage::default(),
             has_delivered: false,
-            is_ordered: false,
-            has_backoff: false,
         }
-    }
-
-    pub fn set_waits(&mut self, is_ordered: bool, has_backoff: bool) {
-        (self.is_ordered, self.has_backoff) = (is_ordered, has_backoff);
     }
 
     /// Whether a request is in flight.
@@ -192,81 +131,80 @@ impl Scheduler {
     pub fn take_retries(&mut self) -> Vec<(Message, bool)> {
         let retries = std::mem::take(&mut self.retries).into_iter();
         let records = retries.flat_map(|request| {
-            let is_overtaken = self.history.has_accepted_since(request.first_sequence());
+            let is_overtaken = self.rule.is_overtaken(&request.failures);
             request.messages.into_iter().map(move |message| (message, is_overtaken))
         });
         records.collect()
     }
 
-    fn retries_max(&self) -> usize {
-        if self.is_ordered || self.has_backoff { WAITING_RETRIES_MAX } else { RETRIES_MAX }
-    }
-
     /// Whether the receiver has taken a record, and has not failed since.
     pub fn is_receiver_working(&self) -> bool {
-        self.has_delivered && self.outage.cause.is_none()
+        self.has_delivered && self.outage.latest.is_none()
     }
 
-    /// Whether requests start only as probes, one per backoff.
+    /// Whether the retries take turns, one per backoff.
     pub fn is_paused(&self) -> bool {
         self.outage.rounds > 1
+    }
+
+    /// Whether a failing record that blocks others is eventually released.
+    pub fn releases_blockers(&self, group: &mut dyn Group) -> bool {
+        self.rule.hold(group).is_some()
     }
 
     /// The number of records to acquire: enough for one more round of requests. Other instances get the rest.
     pub fn wanted(&self) -> usize {
         let batch = self.limits.batch.unwrap_or(1);
         let retry_bytes: usize = self.retries.iter().map(Request::bytes).sum();
+        let is_unreachable = self.outage.latest == Some(Outcome::Unreachable);
         if self.unsent_bytes + self.in_flight_bytes + retry_bytes >= HELD_BYTES_MAX
-            || (!self.limits.acquires_ahead && (self.is_busy() || !self.unsent.is_empty()))
+            || (is_unreachable && (self.is_busy() || !self.retries.is_empty()))
         {
             return 0;
         }
-        if !self.is_receiver_working() {
-            return if self.needs_probe() { batch } else { 0 };
+
+        if !self.limits.acquires_ahead || !self.is_receiver_working() {
+            // A record is also acquired during a retry, because slow retries can follow each other without a gap.
+            let has_new_record = !self.unsent.is_empty() || (self.is_busy() && self.prefers_retry);
+            return if has_new_record { 0 } else { batch };
         }
+
         let round = self.concurrency.get() * batch;
         // Waiting until half of the round is sent makes for fewer, larger fetches.
-        if self.retries.len() >= self.retries_max() || self.unsent.len() * 2 > round {
-            0
-        } else {
-            round - self.unsent.len()
-        }
+        if self.unsent.len() * 2 > round { 0 } else { round - self.unsent.len() }
     }
 
     pub fn add(&mut self, message: Message) {
-        self.outage.probed_round = self.outage.rounds;
         self.unsent_bytes += message.bytes();
         self.unsent.push_back(message);
     }
 
     /// The time after `now` at which a pause or a backoff ends.
     pub fn next_start(&self, now: Instant) -> Option<Instant> {
-        self.retries.iter().map(|request| request.start_at).chain([self.paused_until]).filter(|at| *at > now).min()
+        let backoffs = self.retries.iter().map(|request| request.start_at);
+        backoffs.chain([self.paused_until]).chain(self.outage.resumes_at).filter(|at| *at > now).min()
     }
 
     /// Returns a request that may start now. Records whose lock was lost are dropped: they are delivered again.
     pub fn start(&mut self, now: Instant, is_held: &dyn Fn(RecordId) -> bool) -> Option<Request> {
-        while self.in_flight < self.concurrency.get() && self.paused_until <= now {
-            let oldest = self.retries.iter().enumerate().min_by_key(|(_, request)| request.start_at);
-            let due = oldest.filter(|(_, request)| request.start_at <= now).map(|(index, _)| index);
-            // During a pause, a new record is the better test of the receiver.
-            let mut request = match due.filter(|_| (self.prefers_retry && !self.is_paused()) || self.unsent.is_empty())
-            {
+        let is_pausing = self.outage.resumes_at.is_some_and(|at| now < at);
+        if now < self.paused_until || (is_pausing && self.outage.is_total) {
+            return None;
+        }
+        while self.in_flight < self.concurrency.get() {
+            let due = self.due_retry(is_pausing, now).filter(|_| self.prefers_retry || self.unsent.is_empty());
+            let mut request = match due {
                 Some(index) => self.retries.remove(index),
                 None => Request::new(self.take_batch()?, now),
             };
-            self.prefers_retry = !self.prefers_retry;
+            self.prefers_retry = due.is_none();
             request.messages.retain(|message| is_held(message.id));
             if request.messages.is_empty() {
                 continue;
             }
-            if request.failures == 0 {
-                self.sequence += 1;
-                request.sequence = self.sequence;
-            }
-            self.attempts += 1;
-            (request.attempt, request.start_at) = (self.attempts, now);
-            request.is_refusal_final = request.refused_after.is_some_and(|at| self.history.works_after_refusal(at));
+
+            request.attempt = self.rule.start(&mut request.failures);
+            request.start_at = now;
             self.in_flight += 1;
             self.in_flight_bytes += request.bytes();
             return Some(request);
@@ -274,156 +212,115 @@ impl Scheduler {
         None
     }
 
-    /// Returns how to acknowledge the request's records, or `None` if they will be sent again. `is_blocking` tells
-    /// whether a partition has stopped for a record.
+    /// Returns what becomes of the request's records, and schedules their retry if that is the verdict.
     pub fn finish(
         &mut self,
         mut request: Request,
         response: &Response,
         now: Instant,
-        is_blocking: &mut dyn FnMut(RecordId) -> bool,
-    ) -> Option<AcknowledgeType> {
+        group: &mut dyn Group,
+    ) -> Verdict {
         self.in_flight -= 1;
         self.in_flight_bytes -= request.bytes();
-        let (outcome, is_first, is_single) = (response.outcome, request.failures == 0, request.messages.len() == 1);
-        let is_refused = outcome == Outcome::Refused;
-        if is_first && !is_refused && (outcome == Outcome::Accepted || !request.has_failed_before()) {
-            self.history.record_first_attempt(request.sequence, outcome != Outcome::Accepted);
-        }
-        if outcome == Outcome::Accepted || (is_refused && self.limits.rejects_immediately) {
-            (self.outage, self.has_delivered) = (Outage::default(), true);
-        }
-        if outcome == Outcome::Accepted {
-            self.history.record_success(request.attempt);
+        let is_single = request.messages.len() == 1;
+        let is_refused = response.outcome == Outcome::Refused;
+        if response.outcome == Outcome::Accepted {
+            self.end_outage();
+            self.rule.succeeded(request.attempt, &request.failures);
             self.concurrency.succeeded(request.start_at, now);
-            return Some(AcknowledgeType::Accept);
+            return Verdict::Accept;
         }
-        if is_refused && is_single && (request.is_refusal_final || self.limits.rejects_immediately) {
-            return Some(AcknowledgeType::Reject);
+        if response.outcome == Outcome::Invalid || (is_refused && is_single && self.limits.rejects_immediately) {
+            self.end_outage();
+            return Verdict::Reject;
         }
-        if is_first || (is_refused && request.refused_after.is_none()) {
-            self.history.record_new_failure(request.attempt);
-        }
-        self.outage.requests += usize::from(is_first);
-        self.count_failure(&mut request, response, now);
-        let is_overdue = request.failing_since.is_some_and(|since| now >= since + self.limits.hold_max);
-        if !is_single {
-            if is_refused || is_overdue || (outcome == Outcome::Failed && request.failures >= BATCH_FAILURES_MAX) {
-                self.split(request, now);
-                return None;
+
+        let cause = self.count_failure(&mut request, response, now);
+        if is_single {
+            let message = &request.messages[0];
+            if cause == Cause::Record
+                && let Some(verdict) = self.rule.blame(message, &request.failures, group)
+            {
+                return verdict;
             }
-        } else if outcome == Outcome::Failed && self.is_hopeless(&request) {
-            return Some(AcknowledgeType::Reject);
-        } else if is_overdue {
-            if is_blocking(request.messages[0].id) {
-                return Some(AcknowledgeType::Release);
+            if self.rule.unblocks(message.id, &mut request.failures, group, now) {
+                return Verdict::Unblock;
             }
-            request.failing_since = Some(now);
+        } else if is_refused || (cause != Cause::Outage && request.failures() >= BATCH_FAILURES_MAX) {
+            self.split(request, now);
+            return Verdict::Retry;
         }
         self.retries.push(request);
-        None
+        Verdict::Retry
     }
 
-    /// Cancels the retry that [`Scheduler::finish`] has just scheduled, if its only record fails while the receiver
-    /// accepts others and `can_release` agrees. The caller then releases the record.
-    pub fn cancel_own_retry(&mut self, can_release: &mut dyn FnMut() -> bool) -> bool {
-        let is_own = self.retries.last().is_some_and(|request| {
-            request.messages.len() == 1
-                && request.own_failures > 0
-                && self.history.works_since(request.first_sequence())
-        });
-        is_own && can_release() && self.retries.pop().is_some()
+    fn end_outage(&mut self) {
+        self.outage = Outage::default();
+        self.has_delivered = true;
     }
 
-    /// Under key order, cancels the retry that [`Scheduler::finish`] has just scheduled, if its only record has failed
-    /// for long enough outside an outage. The caller then releases the record.
-    pub fn cancel_ordered_retry(&mut self, response: &Response, has_backoff: bool, now: Instant) -> bool {
-        let has_evidence =
-            self.retries.last().is_some_and(|request| self.history.works_since(request.first_sequence()));
-        let blames_record = response.outcome == Outcome::Refused || (response.status.is_some() && has_evidence);
-        let hold = match (blames_record, has_backoff) {
-            (true, true) => Duration::ZERO,
-            // The broker delivers the record again at once, so a brief fault would use all of its attempts.
-            (true, false) => self.limits.backoff_max.min(self.limits.hold_max),
-            (false, _) => self.limits.hold_max,
+    /// The index of the retry that has been due for longest. The first record of each partition may block the others,
+    /// so a pause does not apply to it.
+    fn due_retry(&self, is_pausing: bool, now: Instant) -> Option<usize> {
+        let first_offsets = is_pausing.then(|| self.first_offsets());
+        let can_start = |request: &Request| {
+            let (partition, offset) = request.messages[0].id.position();
+            !request.is_repeat() || first_offsets.as_ref().is_none_or(|first| first[&partition] == offset)
         };
-        let is_due = self.retries.last().is_some_and(|request| {
-            request.messages.len() == 1 && request.suspect_since.is_some_and(|since| now >= since + hold)
-        });
-        is_due && self.retries.pop().is_some()
+        let due = self.retries.iter().enumerate().filter(|(_, request)| request.start_at <= now && can_start(request));
+        due.min_by_key(|(_, request)| request.start_at).map(|(index, _)| index)
     }
 
-    /// Whether a new request should test the receiver. Few records are held meanwhile, because Kafka takes an attempt
-    /// from each of them if kq stops.
-    fn needs_probe(&self) -> bool {
-        let outage = &self.outage;
-        if self.in_flight > 0 || !self.unsent.is_empty() {
-            return false;
+    /// The lowest offset that waits for a retry, by partition.
+    fn first_offsets(&self) -> BTreeMap<i32, i64> {
+        let mut offsets = BTreeMap::new();
+        for (partition, offset) in self.retries.iter().map(|request| request.messages[0].id.position()) {
+            let first = offsets.entry(partition).or_insert(offset);
+            *first = offset.min(*first);
         }
-        if outage.cause == Some(Outcome::Unreachable) {
-            return self.retries.is_empty();
-        }
-        let is_unavailable = outage.cause == Some(Outcome::Unavailable) && outage.requests >= UNAVAILABLE_REQUESTS_MAX;
-        let is_full = is_unavailable || self.retries.len() >= self.retries_max();
-        !is_full || self.retries.is_empty() || outage.rounds - outage.probed_round >= ROUNDS_PER_PROBE
+        offsets
     }
 
-    /// Blames the record or the receiver for a failure, and sets the time of the next attempt.
-    fn count_failure(&mut self, request: &mut Request, response: &Response, now: Instant) {
-        let outcome = response.outcome;
-        request.failures = request.failures.saturating_add(1);
-        match outcome {
-            Outcome::Failed if self.history.works_since(request.first_sequence()) => {
-                request.own_failures = request.own_failures.saturating_add(1);
-            }
-            // The broker delivers such records before new ones, which a pause would keep from ever being tried.
-            Outcome::Failed
-                if request.has_failed_before()
-                    && !response.is_outage()
-                    && self.retries.len() + 1 < self.retries_max() => {}
-            Outcome::Failed => self.slow_down(request.start_at, outcome, now),
-            // Such a status is about one key, which must not stop the others.
-            Outcome::Unavailable
-                if self.is_ordered
-                    && !response.is_outage()
-                    && self.retries.len() < WAITING_RETRIES_MAX
-                    && (matches!(response.status, Some(404 | 410))
-                        || request.has_failed_before()
-                        || self.history.works_since(request.first_sequence())) => {}
-            // Other records go on at full speed, because one of them must succeed before this one is rejected.
-            Outcome::Refused => {
-                let is_stalled = request.failures > 1 && self.retries.len() + 1 >= self.retries_max();
-                if is_stalled || self.outage.requests >= REFUSED_REQUESTS_MAX {
-                    self.slow_down(request.start_at, outcome, now);
-                }
-            }
-            _ => {
-                request.own_failures = 0;
-                self.slow_down(request.start_at, outcome, now);
+    /// Records a failure, and sets the time of the next attempt.
+    fn count_failure(&mut self, request: &mut Request, response: &Response, now: Instant) -> Cause {
+        let is_new = request.is_new();
+        let is_repeat = request.is_repeat();
+        let cause = self.rule.failed(&mut request.failures, is_new.then_some(request.attempt), response, now);
+        // A record that returns from the broker is expected to fail again, which says little about the receiver.
+        let has_returned = !is_new && request.failures() == 1;
+        if cause == Cause::Outage || (cause == Cause::Unknown && !has_returned) {
+            let failed_records: usize = self.retries.iter().map(|retry| retry.messages.len()).sum();
+            self.outage.is_total = cause == Cause::Outage || failed_records >= FAILED_RECORDS_MAX;
+            self.outage.requests += usize::from(is_new);
+            self.slow_down(request, response.outcome, now);
+            if is_repeat || self.outage.is_total {
+                self.lengthen_pause(request, now);
             }
         }
+
         self.paused_until = self.paused_until.max(now + response.retry_after.unwrap_or_default());
-        request.refused_after = (outcome == Outcome::Refused).then_some(request.refused_after.unwrap_or(self.attempts));
-        request.failing_since = (outcome != Outcome::Unreachable).then_some(request.failing_since.unwrap_or(now));
-        request.suspect_since = (!response.is_outage()).then_some(request.suspect_since.unwrap_or(now));
-        request.start_at = now + self.backoff(request.failures, request.sequence);
+        request.start_at = now + self.backoff(request.failures(), request.attempt);
+        cause
     }
 
-    fn is_hopeless(&self, request: &Request) -> bool {
-        request.own_failures >= OWN_FAILURES_MIN
-            && self.history.works_since(request.first_sequence())
-            && self.history.failure_rate().powi(request.own_failures) < CHANCE_MAX
+    /// Lowers the concurrency, and the rate after many failures. A few refusals are no sign of overload.
+    fn slow_down(&mut self, request: &Request, outcome: Outcome, now: Instant) {
+        if self.outage.requests >= FAILED_REQUESTS_MAX {
+            self.paused_until = self.paused_until.max(now + self.backoff(1, 0));
+        } else if outcome == Outcome::Refused && self.outage.latest.is_none() {
+            return;
+        }
+        self.concurrency.failed(request.start_at, now);
+        self.outage.latest = Some(outcome);
     }
 
-    /// Lowers the concurrency. From the second failed round on, also pauses all requests.
-    fn slow_down(&mut self, started_at: Instant, cause: Outcome, now: Instant) {
-        self.concurrency.failed(started_at, now);
-        self.outage.cause = Some(cause);
-        if started_at >= self.failed_at {
-            if self.outage.rounds > 0 {
-                self.paused_until = self.paused_until.max(now + self.backoff(self.outage.rounds, self.sequence));
-            }
-            (self.outage.rounds, self.failed_at) = (self.outage.rounds.saturating_add(1), now);
+    /// Pauses from the second failed round on. A request that started before the last pause ended begins no round.
+    fn lengthen_pause(&mut self, request: &Request, now: Instant) {
+        if self.outage.resumes_at.is_none_or(|at| request.start_at >= at) {
+            let rounds = self.outage.rounds;
+            let pause = if rounds == 0 { Duration::ZERO } else { self.backoff(rounds, request.attempt) };
+            self.outage.resumes_at = Some(now + pause);
+            self.outage.rounds = rounds.saturating_add(1);
         }
     }
 
@@ -436,8 +333,8 @@ impl Scheduler {
 
     /// Sends the records of a batch one at a time, as new requests.
     fn split(&mut self, request: Request, now: Instant) {
-        let batch_sequence = Some(request.sequence);
-        let single = |message| Request { batch_sequence, ..Request::new(vec![message], now) };
+        let failures = request.failures.after_split();
+        let single = |message| Request { failures, ..Request::new(vec![message], now) };
         self.retries.extend(request.messages.into_iter().map(single));
     }
 

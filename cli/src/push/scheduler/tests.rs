@@ -1,124 +1,251 @@
 //! The scheduler between a simulated partition and a simulated receiver.
 
-use super::AcknowledgeType::{Accept, Reject, Release};
 use super::Outcome::{Accepted, Failed, Refused, Unavailable, Unreachable};
 use super::*;
 use crate::rng::Rng;
 
+const RECORDS: usize = 250;
 const HOUR_S: u64 = 3600;
 /// The number of offsets that can be acquired, from the first unacknowledged one.
-const RECORD_LOCKS: usize = 100;
+const RECORD_LOCKS: usize = 150;
+const DELIVERY_LIMIT: i16 = 5;
 const LIMITS: Limits = Limits {
     in_flight_max: 8,
     batch: None,
     backoff_max: Duration::from_secs(30),
-    hold_max: Duration::from_secs(HOUR_S / 2),
+    hold_max: None,
     rejects_immediately: false,
     acquires_ahead: true,
 };
 
-#[derive(Default)]
-struct Run {
-    /// The acknowledgement of each record.
-    results: Vec<Option<AcknowledgeType>>,
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum State {
+    Available,
+    Acquired,
+    Done,
+    GivenUp,
+}
+
+struct Partition {
+    has_dead_letters: bool,
+    /// Under key order, the number of keys, which take turns.
+    keys: Option<usize>,
+    states: [State; RECORDS],
+    deliveries: [i16; RECORDS],
     requests: usize,
-    held_max: usize,
 }
 
-impl Run {
-    fn not_accepted(&self) -> Vec<(usize, Option<AcknowledgeType>)> {
-        self.results.iter().copied().enumerate().filter(|(_, result)| *result != Some(Accept)).collect()
+impl Group for Partition {
+    fn has_dead_letter_topic(&mut self) -> bool {
+        self.has_dead_letters
     }
 
-    fn is_blocked_by(&self, index: usize) -> bool {
-        let complete = self.results[index..].iter().flatten().count();
-        self.results.iter().position(Option::is_none) == Some(index)
-            && index + RECORD_LOCKS < self.results.len()
-            && complete * 10 >= RECORD_LOCKS * 9
+    fn orders_by_key(&mut self) -> bool {
+        self.keys.is_some()
+    }
+
+    fn can_back_off(&mut self, _: i16) -> bool {
+        false
+    }
+
+    fn is_partition_blocked_by(&mut self, record: RecordId) -> bool {
+        let offset = offset_of(record);
+        let complete = (offset..RECORDS).filter(|later| self.is_complete(*later)).count();
+        self.start_offset() == offset && offset + RECORD_LOCKS < RECORDS && complete * 2 >= RECORD_LOCKS
+    }
+
+    fn has_blocked_keys(&mut self, _: RecordId) -> bool {
+        (0..RECORDS).any(|offset| self.waits_for_key(offset))
     }
 }
 
-/// Delivers records 0 to 249 for three simulated hours. `receiver` is given the second and the request's records.
-fn run(limits: Limits, receiver: &mut dyn FnMut(u64, &[u8]) -> Outcome) -> Run {
-    let start = Instant::now();
-    let mut scheduler = Scheduler::new(limits, start);
-    let (mut run, mut next) = (Run { results: vec![None; 250], ..Run::default() }, 0_usize);
-    for second in 0..3 * HOUR_S {
-        let Some(first_open) = run.results.iter().position(Option::is_none) else { break };
-        let end = (next + scheduler.wanted()).min(first_open + RECORD_LOCKS).min(run.results.len());
-        (next..end).for_each(|index| scheduler.add(Message { body: vec![index as u8], ..Message::default() }));
-        next = end;
-        run.held_max = run.held_max.max(run.results[..next].iter().filter(|result| result.is_none()).count());
-        let now = start + Duration::from_secs(second);
-        let requests: Vec<Request> = std::iter::from_fn(|| scheduler.start(now, &|_| true)).collect();
-        assert!(requests.len() <= limits.in_flight_max);
-        for request in requests {
-            let records: Vec<u8> = request.messages.iter().map(|message| message.body[0]).collect();
-            let outcome = receiver(second, &records);
-            let response = Response { outcome, status: None, retry_after: None, description: String::new() };
-            let at = now + Duration::from_millis(1);
-            let result = scheduler.finish(request, &response, at, &mut |_| run.is_blocked_by(records[0].into()));
-            records.iter().for_each(|index| run.results[usize::from(*index)] = result);
-            run.requests += 1;
+impl Partition {
+    fn new(has_dead_letters: bool) -> Partition {
+        let states = [State::Available; RECORDS];
+        Partition { has_dead_letters, keys: None, states, deliveries: [0; RECORDS], requests: 0 }
+    }
+
+    fn is_complete(&self, offset: usize) -> bool {
+        matches!(self.states[offset], State::Done | State::GivenUp)
+    }
+
+    fn start_offset(&self) -> usize {
+        (0..RECORDS).take_while(|offset| self.is_complete(*offset)).count()
+    }
+
+    fn waits_for_key(&self, offset: usize) -> bool {
+        self.keys.and_then(|keys| offset.checked_sub(keys)).is_some_and(|previous| !self.is_complete(previous))
+    }
+
+    /// The numbers of records that were accepted and that were given up.
+    fn totals(&self) -> [usize; 2] {
+        [State::Done, State::GivenUp].map(|wanted| self.states.iter().filter(|state| **state == wanted).count())
+    }
+
+    fn acquire(&mut self) -> Option<Message> {
+        let end = RECORDS.min(self.start_offset() + RECORD_LOCKS);
+        let offset = (0..end).find(|at| self.states[*at] == State::Available && !self.waits_for_key(*at))?;
+        self.states[offset] = State::Acquired;
+        self.deliveries[offset] += 1;
+        let id = RecordId::at_offset(offset as i64);
+        Some(Message { id, delivery_count: self.deliveries[offset], ..Message::default() })
+    }
+
+    /// Runs a worker with one round of requests per second. `receiver` is given the second and the request's offsets.
+    fn run(mut self, limits: Limits, seconds: u64, receiver: &mut dyn FnMut(u64, &[usize]) -> Outcome) -> Partition {
+        let start = Instant::now();
+        let mut scheduler = Scheduler::new(limits, start);
+        for second in 0..seconds {
+            let now = start + Duration::from_secs(second);
+            let requests: Vec<Request> = std::iter::from_fn(|| scheduler.start(now, &|_| true)).collect();
+            assert!(requests.len() <= limits.in_flight_max);
+            let wanted = scheduler.wanted();
+            std::iter::from_fn(|| self.acquire()).take(wanted).for_each(|message| scheduler.add(message));
+
+            for request in requests {
+                let offsets: Vec<usize> = request.messages.iter().map(|message| offset_of(message.id)).collect();
+                let answer = response(receiver(second, &offsets));
+                let verdict = scheduler.finish(request, &answer, now + Duration::from_millis(1), &mut self);
+                self.requests += 1;
+                for offset in offsets {
+                    self.states[offset] = match verdict {
+                        Verdict::Accept => State::Done,
+                        Verdict::Retry => State::Acquired,
+                        Verdict::Unblock if self.deliveries[offset] < DELIVERY_LIMIT => State::Available,
+                        _ => State::GivenUp,
+                    };
+                }
+            }
         }
+        self
     }
-    run
+}
+
+fn offset_of(record: RecordId) -> usize {
+    record.position().1 as usize
+}
+
+fn response(outcome: Outcome) -> Response {
+    Response { outcome, status: None, retry_after: None, description: String::new() }
+}
+
+/// A receiver that answers `outcome` to each request with one of the `bad` offsets.
+fn failing(bad: std::ops::Range<usize>, outcome: Outcome) -> impl FnMut(u64, &[usize]) -> Outcome {
+    move |_, offsets| if offsets.iter().any(|offset| bad.contains(offset)) { outcome } else { Accepted }
 }
 
 #[test]
-fn an_outage_of_an_hour_costs_no_record_and_few_requests() {
-    for (outcome, held_max) in [(Unreachable, 12), (Unavailable, 30), (Failed, 80), (Refused, 80)] {
-        for outage in [0..HOUR_S, 8..HOUR_S] {
-            let run = run(LIMITS, &mut |second, _| if outage.contains(&second) { outcome } else { Accepted });
-            assert_eq!(run.not_accepted(), [], "{outcome:?} {outage:?}");
-            assert!(run.requests < 500 && run.held_max <= held_max, "{outcome:?} {} {}", run.requests, run.held_max);
-        }
-    }
-}
-
-#[test]
-fn an_outage_costs_no_record_of_a_batch() {
+fn an_outage_of_an_hour_costs_no_attempt_and_few_requests() {
     for outcome in [Unreachable, Unavailable, Failed, Refused] {
-        let limits = Limits { batch: Some(10), ..LIMITS };
-        let run = run(limits, &mut |second, _| if (2..HOUR_S).contains(&second) { outcome } else { Accepted });
-        assert_eq!(run.not_accepted(), [], "{outcome:?}");
+        for (batch, start) in [(None, 0), (None, 8), (Some(10), 3)] {
+            let run = Partition::new(true).run(Limits { batch, ..LIMITS }, HOUR_S + 400, &mut |second, _| {
+                if (start..HOUR_S).contains(&second) { outcome } else { Accepted }
+            });
+            assert_eq!(run.totals(), [RECORDS, 0], "{outcome:?} {batch:?} {start}");
+            assert_eq!(run.deliveries, [1; RECORDS]);
+            assert!(run.requests < 800, "{outcome:?} {}", run.requests);
+        }
+    }
+}
+
+#[test]
+fn a_record_that_was_in_flight_when_an_outage_began_is_kept() {
+    for outcome in [Failed, Refused] {
+        let mut now = Instant::now();
+        let mut group = Partition::new(true);
+        let mut scheduler = Scheduler::new(LIMITS, now);
+        let mut slow = None;
+        for offset in 0..20 {
+            scheduler.add(group.acquire().unwrap());
+            let request = scheduler.start(now, &|_| true).unwrap();
+            if offset == 10 {
+                slow = Some(request);
+            } else {
+                scheduler.finish(request, &response(Accepted), now, &mut group);
+            }
+        }
+        for _ in 0..100 {
+            assert_eq!(scheduler.finish(slow.unwrap(), &response(outcome), now, &mut group), Verdict::Retry);
+            now += LIMITS.backoff_max;
+            slow = scheduler.start(now, &|_| true);
+        }
     }
 }
 
 #[test]
 fn frequent_random_failures_cost_no_record() {
     let mut rng = Rng::new(1);
-    let run = run(LIMITS, &mut |_, _| if rng.one_in(4) { Accepted } else { Failed });
-    assert!(run.results.contains(&Some(Accept)) && !run.results.contains(&Some(Reject)));
+    let run = Partition::new(false).run(LIMITS, HOUR_S, &mut |_, _| if rng.one_in(4) { Accepted } else { Failed });
+    let [accepted, given_up] = run.totals();
+    assert!(accepted > 0 && given_up == 0, "{accepted} {given_up}");
 }
 
 #[test]
 fn a_record_that_always_fails_is_given_up_alone() {
     for batch in [None, Some(10), Some(200)] {
-        for (outcome, result) in [(Failed, Reject), (Refused, Reject), (Unavailable, Release)] {
-            let limits = Limits { batch, ..LIMITS };
-            let run = run(limits, &mut |_, records| if records.contains(&5) { outcome } else { Accepted });
-            assert_eq!(run.not_accepted(), [(5, Some(result))], "{batch:?} {outcome:?}");
+        for (outcome, has_dead_letters) in [(Failed, false), (Failed, true), (Refused, false), (Unavailable, true)] {
+            let run =
+                Partition::new(has_dead_letters).run(Limits { batch, ..LIMITS }, 900, &mut failing(5..6, outcome));
+            assert_eq!(run.totals(), [RECORDS - 1, 1], "{batch:?} {outcome:?}");
         }
     }
 }
 
 #[test]
-fn a_series_of_bad_records_does_not_stop_the_queue() {
-    for (outcome, bad, result) in [(Refused, 70, Reject), (Failed, 10, Reject), (Unavailable, 6, Release)] {
-        let run = run(LIMITS, &mut |_, records| if usize::from(records[0]) < bad { outcome } else { Accepted });
-        assert_eq!(run.not_accepted(), (0..bad).map(|index| (index, Some(result))).collect::<Vec<_>>(), "{outcome:?}");
+fn good_records_pass_a_hundred_bad_ones() {
+    for limits in [LIMITS, Limits { in_flight_max: 1, acquires_ahead: false, ..LIMITS }] {
+        for outcome in [Failed, Refused, Unavailable] {
+            let run = Partition::new(false).run(limits, 300, &mut failing(10..110, outcome));
+            assert_eq!(run.states[110..130], [State::Done; 20], "{limits:?} {outcome:?}");
+        }
     }
 }
 
 #[test]
-fn the_last_record_is_kept_because_its_failures_look_like_an_outage() {
-    for (outcome, rejects_immediately, result) in
-        [(Failed, false, None), (Refused, false, None), (Refused, true, Some(Reject))]
+fn after_a_restart_records_that_block_their_partition_get_dead_letters_or_stay() {
+    for outcome in [Failed, Refused, Unavailable] {
+        for (has_dead_letters, state) in [(true, State::GivenUp), (false, State::Acquired)] {
+            let mut partition = Partition::new(has_dead_letters);
+            partition.states[40..RECORD_LOCKS].fill(State::Done);
+            let run = partition.run(LIMITS, 200, &mut failing(0..40, outcome));
+            assert_eq!(run.states[0], state, "{outcome:?}");
+        }
+    }
+}
+
+#[test]
+fn blocked_keys_get_dead_letters_at_a_bounded_rate() {
+    for (outcome, expected) in [(Failed, 3..=5), (Refused, 3..=5), (Unreachable, 0..=0)] {
+        let partition = Partition { keys: Some(50), ..Partition::new(true) };
+        let [_, given_up] = partition.run(LIMITS, 600, &mut |_, _| outcome).totals();
+        assert!(expected.contains(&given_up), "{outcome:?} {given_up}");
+    }
+}
+
+#[test]
+fn a_record_that_blocks_its_key_is_not_dropped_although_other_keys_succeed() {
+    let partition = Partition { keys: Some(3), ..Partition::new(false) };
+    let limits = Limits { hold_max: Some(Duration::from_secs(1)), ..LIMITS };
+    assert_eq!(partition.run(limits, HOUR_S, &mut failing(0..1, Failed)).totals(), [100, 0]);
+}
+
+#[test]
+fn a_drop_needs_a_recent_success() {
+    let limits = Limits { in_flight_max: 1, ..LIMITS };
+    for (has_dead_letters, state) in [(true, State::GivenUp), (false, State::Acquired)] {
+        let run = Partition::new(has_dead_letters).run(limits, 900, &mut failing(246..247, Failed));
+        assert_eq!(run.states[246], state);
+    }
+}
+
+#[test]
+fn the_last_record_is_kept_unless_the_receiver_declares_it_invalid() {
+    for (outcome, rejects_immediately, given_up) in
+        [(Failed, false, 0), (Refused, false, 0), (Refused, true, 1), (Outcome::Invalid, false, 1)]
     {
         let limits = Limits { rejects_immediately, ..LIMITS };
-        let run = run(limits, &mut |_, records| if records == [249] { outcome } else { Accepted });
-        assert_eq!(run.not_accepted(), [(249, result)], "{outcome:?}");
+        let run = Partition::new(true).run(limits, 900, &mut failing(RECORDS - 1..RECORDS, outcome));
+        assert_eq!(run.totals(), [RECORDS - 1, given_up], "{outcome:?}");
     }
 }
 
@@ -130,7 +257,7 @@ fn retry_after_pauses_all_requests_and_lost_locks_end_retries() {
     let request = scheduler.start(now, &|_| true).unwrap();
     let response =
         Response { outcome: Unavailable, status: None, retry_after: Some(pause), description: String::new() };
-    assert_eq!(scheduler.finish(request, &response, now, &mut |_| false), None);
+    assert_eq!(scheduler.finish(request, &response, now, &mut Partition::new(false)), Verdict::Retry);
     assert!(scheduler.start(now + pause / 2, &|_| true).is_none());
     assert!(scheduler.start(now + pause, &|_| false).is_none());
     assert!(scheduler.unsent.is_empty() && scheduler.retries.is_empty());
