@@ -9,6 +9,7 @@ use crate::broker::{Callback, Cx, Pool};
 use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::meta::backup_state::{BackupField, keep_longer, set};
+use crate::meta::feature::HANDOVER_FEATURE;
 use crate::meta::{Controller, Image, MetadataRecord, NO_LEADER, Refusal, ResourceType};
 use crate::remote::{Store, StoreResult};
 use crate::types::{Millis, NodeId, Uuid};
@@ -65,7 +66,8 @@ struct Attempt {
     began_at: Millis,
     /// The same time by the wall clock.
     taken_at: Millis,
-    epochs: Epochs,
+    /// `None` while a broker runs a release that stores none.
+    epochs: Option<Epochs>,
 }
 
 #[derive(Debug)]
@@ -388,7 +390,7 @@ impl PointController {
         }
         self.known.round = Some(Round { number, phase: Phase::Prepare, began_at: cx.now, brokers: nodes.clone() });
         self.known.has_new_phase = true;
-        let epochs = history::epochs_of(cx.image);
+        let epochs = cx.image.all_brokers_support(HANDOVER_FEATURE).then(|| history::epochs_of(cx.image));
         let attempt = Attempt { backup, number, nodes, began_at: cx.now, taken_at: cx.state.wall_time(), epochs };
         self.check_round(cx, parts, metadata, attempt)
     }
