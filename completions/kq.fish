@@ -375,9 +375,10 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s n -l max-mess
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l timeout-ms -d 'Exit if no record arrives for this many milliseconds' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s g -l group -d 'Join this consumer group, sharing partitions with its members and resuming from its committed offsets' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l queue -d 'Join this share group: each record goes to one member, and is accepted once it is printed' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; after any other, kq retries it, and gives it up only if other records succeed' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; after any other, kq retries it, and gives it up if later records succeed or after --max-hold' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l reject-exit-code -d 'Exit codes with which the --exec command rejects a record at once. The record is dropped unless the group has a dead-letter topic' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-backoff -d 'Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-hold -d 'Release a record whose --exec command has been failing for this long while it blocks its partition or its key. This uses one of its delivery attempts' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l isolation-level -d 'Isolation level; with read_committed, a partition ends at its oldest open transaction' -r -f -a "read_uncommitted\t'All records'
 read_committed\t'Exclude records of open or aborted transactions'"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l grep -d 'Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field, such as \'v.total>100\'; if repeated, all must match' -r
@@ -432,7 +433,7 @@ complete -c kq -n "__fish_kq_using_subcommand push" -l max-in-flight -d 'Maximum
 complete -c kq -n "__fish_kq_using_subcommand push" -l request-timeout -d 'Retry a request that has no response after this long' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l max-backoff -d 'Longest pause between retries, unless Retry-After asks for more' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l reject-status -d 'Statuses that reject a record, unless the response has Retry-After' -r
-complete -c kq -n "__fish_kq_using_subcommand push" -l max-hold -d 'Release a record that has been failing for this long and blocks its partition while later records are complete. This uses one of its delivery attempts' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l retry-backoff -d 'Set the group\'s share.retry.backoff.ms: a failed record waits this long on the broker, and twice as long each further time, while other records flow. If the broker lacks the setting, kq pauses as without this flag' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l retry-backoff-max -d 'Set the group\'s share.retry.backoff.max.ms, at which that wait stops doubling' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l delay -d 'Set the group\'s share.delivery.delay.ms: each record is delivered this long after it was written' -r
@@ -1936,6 +1937,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l force -d 'Go on although a group would skip records, or the source has records that a stopped copy lacks'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -1985,6 +1987,7 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l catch-up -d 'Stop once the primary has caught up, before any write is refused'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l rebuilt -d 'The primary is a new cluster, restored from the old one\'s bucket'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l force -d 'Move the writes although a group would skip records'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from failback" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -2011,6 +2014,7 @@ complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l rebuilt -d 'The primary is a new cluster, restored from the old one\'s bucket'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l force -d 'Move the writes although a group would skip records'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from switch" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -3156,6 +3160,7 @@ complete -c kq -n "__fish_kq_using_subcommand restore" -l all -d 'Restore anothe
 complete -c kq -n "__fish_kq_using_subcommand restore" -l copy -d 'Copy the records, and leave the objects to the cluster that wrote them'
 complete -c kq -n "__fish_kq_using_subcommand restore" -l latest -d 'Keep the transactions that were committed after the restore point. They may be incomplete, and are processed again'
 complete -c kq -n "__fish_kq_using_subcommand restore" -l accept-gaps -d 'Finish although some records are missing or damaged in the bucket'
+complete -c kq -n "__fish_kq_using_subcommand restore" -l force -d 'Restore although the disks lack the space, or a group has members and may skip the restored records'
 complete -c kq -n "__fish_kq_using_subcommand restore" -l abandon -d 'Give up the unfinished restores. What they have restored stays'
 complete -c kq -n "__fish_kq_using_subcommand restore" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand restore" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
