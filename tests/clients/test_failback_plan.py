@@ -172,8 +172,8 @@ def test_a_revocation_spares_only_the_standbys_denials_and_administrators(start)
     mirrored(primary, standby, "orders", "--acls", "--users")
     until("the user is listed", lambda: "user leaver" in str(status(standby, MIRROR)))
 
-    for user in ("leaver", "early"):
-        run(primary, "acl", "remove", user, "-y")
+    run(primary, "acl", "remove", "early", "--deny", "-y")
+    run(primary, "acl", "remove", "leaver", "-y")
     for user in ("admin", "leaver"):
         run(primary, "user", "delete", user, "-y")
     kept = ({"admin"}, {"User:early", "User:late"})
@@ -182,7 +182,7 @@ def test_a_revocation_spares_only_the_standbys_denials_and_administrators(start)
     move(standby, "switch")
     move(standby, "failback")
     assert access(primary) == (set(), {"User:late"})
-    run(primary, "acl", "remove", "late", "-y")
+    run(primary, "acl", "remove", "late", "--deny", "-y")
     until("the denial is listed", lambda: "User:late" in str(status(standby, MIRROR)))
     assert access(standby) == kept
 
