@@ -2,6 +2,7 @@
 
 import time
 
+import backups
 import pytest
 import test_failback
 from conftest import KIND
@@ -27,6 +28,7 @@ from test_failback import (
     texts,
     write,
 )
+from test_failback_plan import ACLS
 
 pytestmark = pytest.mark.skipif(KIND != "kqd", reason="Kafka has no mirrors")
 
@@ -38,9 +40,10 @@ def two_days_ago():
     return int(time.time() * 1000) - TWO_DAYS_MS
 
 
-def test_a_cutover_checks_groups_guarantees_and_the_sources_end(start):
+def test_a_cutover_checks_groups_guarantees_and_the_sources_end(start, tmp_path):
     weaker = {"offsets.retention.minutes": 60, "log.retention.check.interval.ms": 50}
-    primary = start("primary")
+    (tmp_path / "bucket").mkdir()
+    primary = start("primary", ACLS | backups.store(tmp_path / "bucket"))
     standby = start("standby", weaker | {"unclean.leader.election.enable": "true"})
     create_topic(primary, "orders")
     writer = transactional(primary, "till")
@@ -49,10 +52,13 @@ def test_a_cutover_checks_groups_guarantees_and_the_sources_end(start):
     until("the marker is written", lambda: ranges(primary, "orders")[0]["end"] == 4)
     for group, offset in [("billing", 1), ("finished", 3), ("dropped", 3)]:
         commit(primary, group, "orders", offset)
-    run(primary, "group", "seek", "workers", "--share", "--to", 2, "-t", "orders", "-y")
+    position = ["--to", 2, "--topic", "orders"]
+    run(primary, "group", "seek", "workers", "--share", *position, "-y")
     source = ["--from", primary.bootstrap]
     preview = str(run(standby, "mirror", "create", MIRROR, *source, "--dry-run"))
     assert "unclean.leader.election.enable changes from false to true" in preview
+    assert "bucket for backups changes from true to false" in preview
+    assert "allow.everyone.if.no.acl.found changes from true to false" in preview
 
     create_mirror(primary, standby)
     until("the groups follow", lambda: committed(standby, "dropped", "orders")[0] == 3)
