@@ -15,6 +15,7 @@ from backups import (
     until,
 )
 from conftest import KIND
+from mirroring import run
 
 pytestmark = pytest.mark.skipif(KIND != "kqd", reason="Kafka has no backups")
 bucket, start = backups.bucket, backups.start
@@ -49,14 +50,13 @@ def test_a_restore_uses_no_point_that_a_failback_has_truncated(start, bucket):
     records = consume(primary, "orders")
     primary.kill()
     restored = start(store(bucket))
-    assert "has truncated" not in kq(
-        restored, "restore orders --copy --dry-run -o json"
-    )
+    restore = ("restore", "orders", "--copy")
+    assert "has truncated" not in run(restored, *restore, "--dry-run")["stderr"]
 
     # The cluster is lost after it has uploaded the new records, but before their point is complete.
     for path in points() - before:
         path.unlink()
-    assert "has truncated" in kq(restored, "restore orders --copy -y -o json")
+    assert "has truncated" in run(restored, *restore, "-y")["stderr"]
     assert consume(restored, "orders") == records
     assert committed(restored, "billing") == {("orders", 0): 5}
 
