@@ -120,3 +120,18 @@ def test_a_fence_that_the_operator_has_lifted_allows_a_later_failback(start):
     write(standby, "orders", "new")
     move(standby, "failback")
     assert texts(primary, "orders") == ["old", "new"]
+
+
+def test_a_partition_without_a_commit_counts_as_unread(start):
+    primary = start("primary")
+    standby = start("standby", {"log.retention.check.interval.ms": 50})
+    run(primary, "topic", "create", "orders", "-p", 2, "--wait")
+    writer = producer(primary)
+    writer.produce("orders", b"unread", partition=1)
+    assert writer.flush(30) == 0
+    commit(primary, "half", "orders", 0)
+    create_mirror(primary, standby)
+    await_copy(primary, standby, "orders", 2)
+    run(standby, "config", "set", "topic", "orders", "retention.ms=1")
+    until("the copy expires", lambda: ranges(standby, "orders")[1]["start"] == 1)
+    assert "half (offsets 0 to 0 of orders-1)" in str(move(standby, "promote", code=1))

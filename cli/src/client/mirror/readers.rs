@@ -107,16 +107,18 @@ fn compare(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[St
     }
 
     let mut unchecked: BTreeSet<String> = original.unreadable.iter().map(|group| excerpt(group)).collect();
-    let read: BTreeSet<&TopicPartition> = original.offsets.values().flat_map(|offsets| offsets.keys()).collect();
-    let lacking = lacking_offsets(target, source, &read.into_iter().cloned().collect::<Vec<_>>())?;
+    let read: BTreeSet<&str> = original.offsets.values().flat_map(topics_of).collect();
+    let partitions = partitions_of(source, &read).map_err(at_source)?;
+    let lacking = lacking_offsets(target, source, &partitions.values().flatten().cloned().collect::<Vec<_>>())?;
     let mut skips = Vec::new();
     for (group, offsets) in &original.offsets {
-        for (partition, committed) in offsets {
+        // The group may have all of a partition without a commit ahead of it.
+        for partition in topics_of(offsets).into_iter().flat_map(|topic| &partitions[topic]) {
             let Some(lacking) = lacking.get(partition) else {
                 unchecked.insert(excerpt(group));
                 continue;
             };
-            let position = committed.offset.max(copied.offset(group, partition).unwrap_or(0));
+            let position = original.offset(group, partition).max(copied.offset(group, partition)).unwrap_or(0);
             let skipped = position.max(lacking.start)..lacking.end;
             if !skipped.is_empty() && may_have_records(source, partition, &skipped) {
                 let (topic, index) = partition;
@@ -140,6 +142,25 @@ fn compare(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[St
         skips: line("these groups would skip records that only the source still has", &skips),
         warnings: warnings.into_iter().flatten().collect(),
     })
+}
+
+fn topics_of(offsets: &Offsets) -> BTreeSet<&str> {
+    offsets.keys().map(|(topic, _)| topic.as_str()).collect()
+}
+
+/// A topic that cannot be described has partition 0, so that it counts as unchecked.
+fn partitions_of<'a>(
+    kafka: &mut Kafka,
+    topics: &BTreeSet<&'a str>,
+) -> Result<BTreeMap<&'a str, Vec<TopicPartition>>, Failure> {
+    kafka.reset_deadline();
+    kafka.refresh(&topics.iter().copied().collect::<Vec<_>>())?;
+    let mut partitions = BTreeMap::new();
+    for &topic in topics {
+        let keys = (0..).map(|index| (topic.to_owned(), index));
+        partitions.insert(topic, keys.take_while(|key| key.1 == 0 || kafka.partition(key).is_some()).collect());
+    }
+    Ok(partitions)
 }
 
 /// The offsets that the source has below the target's log start, for each partition that both clusters answer for.
