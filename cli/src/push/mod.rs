@@ -237,7 +237,10 @@ impl Pusher<'_> {
 
     fn add(&mut self, record: &ShareRecord<'_>, decoded: &Decoded, is_batch: bool) {
         self.active_at = Instant::now();
-        if self.group.is_last_delivery(record.delivery_count) == Some(true) && !self.group.has_backoff() {
+        if self.group.is_last_delivery(record.delivery_count) == Some(true)
+            && !self.group.has_backoff()
+            && !self.group.is_kqd()
+        {
             self.reporter.warn(&format!(
                 "{}{} is in its last delivery attempt; Apache Kafka drops such a record if kq stops too early",
                 self.topic, record.id
@@ -250,6 +253,16 @@ impl Pusher<'_> {
     /// which would stop every restart.
     fn take(&mut self, request: Request, response: Result<Response, Failure>, now: Instant) -> Result<(), Failure> {
         let Message { id, delivery_count, .. } = request.messages[0];
+        let response = match response {
+            // With Apache Kafka, the end of this worker would use the attempt.
+            Err(failure) if self.group.may_drop_on_release(delivery_count) && !self.group.is_kqd() => Ok(Response {
+                outcome: Outcome::Unreachable,
+                status: None,
+                retry_after: None,
+                description: failure.to_string(),
+            }),
+            response => response,
+        };
         let Err(mut failure) = response.map(|response| self.finish(request, &response, now)) else { return Ok(()) };
         if self.group.may_drop_on_release(delivery_count) {
             return Err(failure);

@@ -109,6 +109,11 @@ impl ShareGroup {
         !self.has_dead_letter_topic() && self.is_last_delivery(delivery_count) != Some(false)
     }
 
+    pub(crate) fn is_kqd(&mut self) -> bool {
+        self.kafka.set_deadline(Instant::now() + LOOKUP_TIMEOUT);
+        self.kafka.is_kqd()
+    }
+
     /// Whether records are known to wait for their key in the partition of `record`.
     pub(crate) fn has_blocked_keys(&mut self, topic: &str, record: RecordId) -> bool {
         let partition = (topic.to_owned(), record.acquisition.partition.1);

@@ -192,7 +192,10 @@ impl Scheduler {
             return None;
         }
         while self.in_flight < self.concurrency.get() {
-            let due = self.due_retry(is_pausing, now).filter(|_| self.prefers_retry || self.unsent.is_empty());
+            // The records of a split batch go first, so that later records are left to confirm their failures.
+            let split = self.retries.iter().position(|request| request.failures() == 0);
+            let takes_retry = self.prefers_retry || self.unsent.is_empty();
+            let due = split.or_else(|| self.due_retry(is_pausing, now).filter(|_| takes_retry));
             let mut request = match due {
                 Some(index) => self.retries.remove(index),
                 None => Request::new(self.take_batch()?, now),
