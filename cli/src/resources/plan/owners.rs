@@ -167,7 +167,8 @@ impl Plan {
 
         let noun = kind.noun();
         self.warnings.push(format!(
-            "{noun} {} keeps {}, which has no owner; declare it in an owner's files, or remove it with --prune {noun}s",
+            "{noun} {} keeps {}, which has no owner; declare it in an owner's files, or remove it with \
+             --prune {noun}s and a --scope that matches only this name",
             excerpt(name),
             excerpt(item)
         ));
