@@ -119,8 +119,7 @@ def test_partitions_without_a_commit(own_broker, protocol):
         check(5000)
         consumer.commit(offsets=[TopicPartition("orders", 1, 0)], asynchronous=False)
         check(0)
-    # The next consumer may start at the beginning.
-    check(5000)
+    check(0)
 
 
 def test_metrics_of_consumer_and_share_groups_on_three_brokers(tmp_path):

@@ -171,7 +171,7 @@ impl GroupScan {
                 let committed = stored.map(|stored| stored.offset);
                 let is_at_end = self.add_partition(sources, (group, topic), (partition, known), committed);
                 // librdkafka starts at the end of the log, and commits only where it has read a record.
-                let is_idle = committed.is_none() && has_commit && has_members;
+                let is_idle = committed.is_none() && has_commit;
                 let offset = committed.unwrap_or(-1);
                 let position =
                     Position { topic: topic.id, partition, offset, group: group.clone(), is_share_group: false };

@@ -68,7 +68,7 @@ pub fn add_times(kafka: &mut Kafka, groups: &mut [GroupOffsets], timeout: Durati
         for line in partitions {
             let Some((topic, index)) = &line.partition else { continue };
             // librdkafka starts at the end of the log, and commits only where it has read a record.
-            if line.committed.is_none() && with_commit.contains(topic) && !described.members.is_empty() {
+            if line.committed.is_none() && with_commit.contains(topic) {
                 line.time = Some(LagTime::NONE);
                 continue;
             }
