@@ -90,7 +90,7 @@ impl<D: Disk> StorageManager<D> {
         self.dirs[dir].is_writing_starts &= result.advanced_starts.is_empty();
         self.dirs[dir].log_checkpoints.awaits_recovery_points &= !result.has_recorded_recovery_points;
         let is_bypassed = result.wal.as_ref().is_some_and(|report| report.is_bypassed);
-        self.dirs[dir].gathering.note_round(now, result.jobs, is_bypassed);
+        self.dirs[dir].gathering.note_round(now, result.jobs, result.elapsed_us, is_bypassed);
         self.watch_round(now, &mut result);
         if result.is_watch_only && !self.dirs[dir].online {
             return;

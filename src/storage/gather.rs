@@ -8,6 +8,8 @@ use crate::types::{LogId, Millis};
 /// Syncs wait at most this long for more appends, and at most `QUIET_MS` for the next one.
 const WAIT_MS_MAX: Millis = 40;
 const QUIET_MS: Millis = 10;
+/// They also wait no longer than this many rounds take, which keeps the latency on a quick disk low.
+const WAIT_ROUNDS_MAX: u64 = 4;
 /// A round of this size gains too little from more.
 const ROUND_BYTES_MAX: u64 = 4 << 20;
 
@@ -24,6 +26,8 @@ pub(super) struct Gathering {
     /// The bytes of the running round, and those appended since.
     released: u64,
     appended: u64,
+    /// The moving average of the time that a gathered round takes.
+    round_us: u64,
     began_at: Millis,
     appended_at: Millis,
 }
@@ -38,13 +42,15 @@ impl Gathering {
     }
 
     /// `is_bypassed`: the next rounds bypass the write-ahead log.
-    pub fn note_round(&mut self, now: Millis, jobs: u64, is_bypassed: bool) {
+    pub fn note_round(&mut self, now: Millis, jobs: u64, elapsed_us: u64, is_bypassed: bool) {
         self.jobs -= jobs;
         if !self.is_on {
             (self.window, self.released, self.appended) = (None, 0, 0);
+            self.round_us = WAIT_MS_MAX as u64 * 1_000 / WAIT_ROUNDS_MAX;
         } else if self.released > 0 {
             let in_flight = std::mem::take(&mut self.released) + self.appended;
             self.window = Some(in_flight.max(self.window.map_or(0, nearly)));
+            self.round_us = (self.round_us * 15 + elapsed_us) / 16;
             // Only now can the producers send more. Other rounds, such as the metadata log's, must not prolong the wait.
             (self.began_at, self.appended_at) = (now, now);
         }
@@ -67,7 +73,8 @@ impl Gathering {
             return None;
         }
         let is_full = !self.is_on || self.appended >= self.window.map_or(ROUND_BYTES_MAX, nearly).min(ROUND_BYTES_MAX);
-        Some(if is_full { self.began_at } else { (self.began_at + WAIT_MS_MAX).min(self.appended_at + QUIET_MS) })
+        let wait_ms = WAIT_MS_MAX.min((self.round_us * WAIT_ROUNDS_MAX).div_ceil(1_000) as Millis);
+        Some(if is_full { self.began_at } else { (self.began_at + wait_ms).min(self.appended_at + QUIET_MS) })
     }
 
     pub fn take_due(&mut self, now: Millis) -> Vec<(LogId, u32)> {
@@ -94,12 +101,12 @@ mod tests {
     fn after_a_round() -> Gathering {
         let mut gathering = Gathering::default();
         assert!(!gathering.hold(0, LOG, 0));
-        gathering.note_round(0, 0, true);
+        gathering.note_round(0, 0, 20_000, true);
         gathering.note_append(0, 5_000);
         assert!(gathering.hold(0, LOG, 0));
         assert_eq!(gathering.take_due(QUIET_MS), [(LOG, 0)]);
         gathering.note_job();
-        gathering.note_round(100, 1, true);
+        gathering.note_round(100, 1, 20_000, true);
         assert!(gathering.hold(100, LOG, 0));
         gathering
     }
@@ -122,6 +129,19 @@ mod tests {
     }
 
     #[test]
+    fn quick_rounds_shorten_the_wait() {
+        let mut gathering = after_a_round();
+        for _ in 0..100 {
+            gathering.note_append(100, 5_000);
+            assert_eq!(gathering.take_due(100), [(LOG, 0)]);
+            gathering.note_job();
+            gathering.note_round(100, 1, 400, true);
+            assert!(gathering.hold(100, LOG, 0));
+        }
+        assert_eq!(gathering.deadline(), Some(102));
+    }
+
+    #[test]
     fn syncs_wait_for_a_running_round_but_not_after_the_bypass() {
         let mut gathering = after_a_round();
         gathering.note_append(100, 5_000);
@@ -129,7 +149,7 @@ mod tests {
         gathering.note_job();
         assert!(gathering.hold(100, LOG, 0));
         assert_eq!(gathering.deadline(), None);
-        gathering.note_round(101, 1, false);
+        gathering.note_round(101, 1, 20_000, false);
         assert_eq!(gathering.take_due(101), [(LOG, 0)]);
     }
 
@@ -137,7 +157,7 @@ mod tests {
     fn other_rounds_do_not_prolong_the_wait() {
         let mut gathering = after_a_round();
         gathering.note_job();
-        gathering.note_round(105, 1, true);
+        gathering.note_round(105, 1, 20_000, true);
         gathering.note_job();
         assert_eq!(gathering.deadline(), Some(100 + QUIET_MS));
     }

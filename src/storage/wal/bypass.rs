@@ -1,18 +1,19 @@
 //! Decides whether rounds bypass the write-ahead log, and sync their segments instead.
 //!
-//! The write-ahead log saves writes, but stores each byte twice. Which costs more depends on the disk and on the load.
-//! So while bulk appends keep the flusher busy, it tries the other way now and then, and keeps the faster one.
+//! The write-ahead log saves writes, but stores each byte twice. So large appends bypass it once copying them takes a
+//! real part of the flusher's time. They return to it if their syncs take longer than the copies did.
 
 use super::Limits;
 
 /// A throttled volume grants its writes in slices of up to 100 ms, and a period must span several.
 const PERIOD_US: u64 = 250_000;
-/// The periods before the first trial, and the bounds for those between two trials.
-const FIRST_WAIT: u32 = 2;
-const WAIT_MIN: u32 = 16;
-const WAIT_MAX: u32 = 512;
-/// The write-ahead log has the lower latency, so a bypass must be faster by this much.
-const GAIN_PERCENT: u64 = 10;
+/// A bypass begins when copying takes this part of the time, and ends when it would take less than the second.
+const BEGIN_PERCENT: u64 = 15;
+const END_PERCENT: u64 = 4;
+/// The time that a bypass may lose against the write-ahead log. One slow round must not end it.
+const LOSS_US_MAX: u64 = 500_000;
+/// After such a loss, the write-ahead log is used for this long. The disk or the load may be another one by then.
+const PAUSE_US: u64 = 30_000_000;
 
 /// The appends of one or more rounds.
 #[derive(Clone, Copy, Debug, Default)]
@@ -21,47 +22,48 @@ pub(in crate::storage) struct Load {
     pub bytes: u64,
 }
 
-#[derive(Clone, Copy, Debug)]
-enum Stage {
-    /// The busy periods that are left until the next trial.
-    Waiting(u32),
-    /// A trial's first period pays for what the other way has left unsynced. Both hold that way's bytes per second.
-    Settling(u64),
-    Measuring(u64),
+#[derive(Clone, Copy, Debug, Default)]
+struct Period {
+    length_us: u64,
+    load: Load,
+    /// The time of all rounds, and the part of it that smaller rounds would not have taken.
+    busy_us: u64,
+    transfer_us: u64,
 }
 
-#[derive(Debug)]
+impl Period {
+    /// What one of this period's times would have been for the bytes of `other`.
+    fn scaled(&self, us: u64, other: &Period) -> u64 {
+        us.saturating_mul(other.load.bytes) / self.load.bytes.max(1)
+    }
+
+    /// The cost of a period with the write-ahead log, including the later writes of the segments.
+    fn copying_us(&self) -> u64 {
+        (2 * self.busy_us).min(self.length_us)
+    }
+}
+
+#[derive(Debug, Default)]
 pub(in crate::storage) struct Bypass {
-    is_on: bool,
+    /// During a bypass, the last period with the write-ahead log.
+    baseline: Option<Period>,
+    loss_us: u64,
+    paused_until_us: u64,
     is_bulk: bool,
-    stage: Stage,
-    /// The periods after a trial that changes nothing.
-    wait: u32,
+    /// The latency of a sync, whatever its size.
+    fastest_round_us: Option<u64>,
     period_start_us: u64,
-    busy_us: u64,
-    load: Load,
+    period: Period,
 }
 
 impl Bypass {
-    pub fn new() -> Self {
-        Bypass {
-            is_on: false,
-            is_bulk: false,
-            stage: Stage::Waiting(FIRST_WAIT),
-            wait: WAIT_MIN,
-            period_start_us: 0,
-            busy_us: 0,
-            load: Load::default(),
-        }
-    }
-
     /// Whether a round with this load syncs its segments. One with many tiny appends never does.
     pub fn applies_to(&self, load: Load, limits: Limits) -> bool {
-        self.is_on && load.appends > 0 && load.bytes >= load.appends * limits.bulk_append_bytes() / 2
+        self.is_on() && load.appends > 0 && load.bytes >= load.appends * limits.bulk_append_bytes() / 2
     }
 
     pub fn is_on(&self) -> bool {
-        self.is_on
+        self.baseline.is_some()
     }
 
     /// Whether appends arrive faster than the paced background jobs can sync them.
@@ -70,58 +72,50 @@ impl Bypass {
     }
 
     pub fn note_round(&mut self, started_us: u64, ended_us: u64, load: Load, limits: Limits) {
-        self.load = Load { appends: self.load.appends + load.appends, bytes: self.load.bytes + load.bytes };
-        self.busy_us += ended_us - started_us;
-        let length_us = ended_us - self.period_start_us;
-        if length_us < PERIOD_US {
+        if load.appends > 0 {
+            self.add_round(ended_us - started_us, load, limits);
+        }
+        self.period.length_us = ended_us - self.period_start_us;
+        if self.period.length_us < PERIOD_US {
             return;
         }
-        let (Load { appends, bytes }, busy_us) = (std::mem::take(&mut self.load), std::mem::take(&mut self.busy_us));
-        let rate = bytes * 1_000_000 / length_us;
-        (self.period_start_us, self.is_bulk) = (ended_us, rate > limits.bulk_rate());
-        // The flusher is idle while the rounds of a bypass gather their appends.
-        let is_busy = self.is_on || busy_us >= length_us / 3;
-        let is_limit = self.is_bulk && is_busy && bytes >= appends * limits.bulk_append_bytes();
-        self.stage = if is_limit { self.after_busy_period(rate) } else { self.after_light_period() };
-    }
 
-    fn after_busy_period(&mut self, rate: u64) -> Stage {
-        match self.stage {
-            Stage::Waiting(periods @ 2..) => Stage::Waiting(periods - 1),
-            Stage::Waiting(_) => {
-                self.is_on = !self.is_on;
-                Stage::Settling(rate)
-            }
-            Stage::Settling(before) => Stage::Measuring(before),
-            Stage::Measuring(before) => {
-                let (bypassing, copying) = if self.is_on { (rate, before) } else { (before, rate) };
-                let pays = bypassing * 100 > copying * (100 + GAIN_PERCENT);
-                if pays == self.is_on {
-                    self.wait = WAIT_MIN;
-                    return Stage::Waiting(WAIT_MIN);
-                }
-                self.is_on = pays;
-                self.back_off()
-            }
+        let period = std::mem::take(&mut self.period);
+        self.period_start_us = ended_us;
+        self.is_bulk = period.load.bytes * 1_000_000 / period.length_us > limits.bulk_rate();
+        let is_large = limits.total_bytes > 0 && period.load.bytes >= period.load.appends * limits.bulk_append_bytes();
+        match self.baseline {
+            Some(baseline) => self.check_bypass(&baseline, &period),
+            None if ended_us < self.paused_until_us => {}
+            None => self.baseline = (period.transfer_us * 100 >= period.length_us * BEGIN_PERCENT).then_some(period),
+        }
+        if !is_large {
+            self.baseline = None;
         }
     }
 
-    fn after_light_period(&mut self) -> Stage {
-        match (std::mem::take(&mut self.is_on), self.stage) {
-            (false, Stage::Waiting(periods)) => {
-                // An earlier load's trials say little about the next load.
-                self.wait = (self.wait - 1).max(WAIT_MIN);
-                Stage::Waiting(periods.saturating_sub(1).max(FIRST_WAIT))
-            }
-            (true, Stage::Settling(_) | Stage::Measuring(_)) => self.back_off(),
-            _ => Stage::Waiting(FIRST_WAIT),
+    fn add_round(&mut self, us: u64, load: Load, limits: Limits) {
+        // A bypass can find its segments synced already, which takes no time.
+        if !self.is_on() {
+            self.fastest_round_us = Some(self.fastest_round_us.map_or(us, |fastest| fastest.min(us)));
         }
+        // A simulated sync takes the same time for any size.
+        let latency_us = self.fastest_round_us.filter(|_| !limits.scales_bulk).unwrap_or(0);
+        self.period.load.appends += load.appends;
+        self.period.load.bytes += load.bytes;
+        self.period.busy_us += us;
+        self.period.transfer_us += us.saturating_sub(latency_us);
     }
 
-    fn back_off(&mut self) -> Stage {
-        let periods = self.wait;
-        self.wait = (periods * 2).min(WAIT_MAX);
-        Stage::Waiting(periods)
+    fn check_bypass(&mut self, baseline: &Period, period: &Period) {
+        self.loss_us = (self.loss_us + period.busy_us).saturating_sub(baseline.scaled(baseline.copying_us(), period));
+        if self.loss_us > LOSS_US_MAX {
+            self.paused_until_us = self.period_start_us + PAUSE_US;
+            self.loss_us = 0;
+            self.baseline = None;
+        } else if baseline.scaled(baseline.transfer_us, period) < period.length_us * END_PERCENT / 100 {
+            self.baseline = None;
+        }
     }
 }
 
@@ -132,45 +126,60 @@ mod tests {
     const LIMITS: Limits = Limits { total_bytes: 128 << 20, scales_bulk: false };
     const ROUND: Load = Load { appends: 3, bytes: 240_000 };
 
+    /// The state for a disk whose smallest sync takes this long.
+    fn with_latency(us: u64) -> Bypass {
+        let mut bypass = Bypass::default();
+        bypass.note_round(0, us, Load { appends: 1, bytes: 100 }, LIMITS);
+        bypass
+    }
+
+    fn now_of(bypass: &Bypass) -> u64 {
+        bypass.period_start_us + bypass.period.length_us
+    }
+
     /// Runs rounds back to back for a minute, and returns the percentage of that time that they bypassed the log.
     fn run(bypass: &mut Bypass, load: Load, copying_us: u64, bypassing_us: u64) -> u64 {
-        let (mut now, mut bypassed_us) = (bypass.period_start_us + bypass.busy_us, 0);
-        let end = now + 60_000_000;
-        while now < end {
+        let end = now_of(bypass) + 60_000_000;
+        let mut bypassed_us = 0;
+        while now_of(bypass) < end {
+            let now = now_of(bypass);
             let applies = bypass.applies_to(load, LIMITS);
             let us = if applies { bypassing_us } else { copying_us };
             bypass.note_round(now, now + us, load, LIMITS);
-            (now, bypassed_us) = (now + us, bypassed_us + us * u64::from(applies));
+            bypassed_us += us * u64::from(applies);
         }
         bypassed_us / 600_000
     }
 
     #[test]
-    fn the_faster_way_is_kept_and_a_tie_goes_to_the_log() {
-        assert!(run(&mut Bypass::new(), ROUND, 4_000, 2_500) >= 94);
-        assert!(run(&mut Bypass::new(), ROUND, 1_000, 3_000) <= 4);
-        assert!(run(&mut Bypass::new(), ROUND, 4_000, 3_900) <= 4);
+    fn costly_copies_are_bypassed_at_any_rate_unless_that_is_slower() {
+        assert!(run(&mut with_latency(300), ROUND, 4_000, 2_500) >= 99);
+        assert!(run(&mut with_latency(300), ROUND, 4_000, 3_900) >= 99);
+        assert!(run(&mut with_latency(300), ROUND, 40_000, 25_000) >= 99);
+        assert!(run(&mut with_latency(300), ROUND, 1_000, 3_000) <= 4);
     }
 
     #[test]
-    fn a_disk_that_changes_is_noticed() {
-        let mut bypass = Bypass::new();
+    fn a_disk_that_changes_is_noticed_but_one_slow_round_is_not() {
+        let mut bypass = with_latency(300);
         run(&mut bypass, ROUND, 4_000, 2_500);
-        run(&mut bypass, ROUND, 1_000, 3_000);
-        assert!(run(&mut bypass, ROUND, 1_000, 3_000) <= 4);
+        let now = now_of(&bypass);
+        bypass.note_round(now, now + 400_000, ROUND, LIMITS);
+        assert!(run(&mut bypass, ROUND, 4_000, 2_500) >= 99);
+        assert!(run(&mut bypass, ROUND, 4_000, 12_000) <= 4);
     }
 
     #[test]
-    fn slow_or_tiny_appends_are_never_tried() {
-        assert_eq!(run(&mut Bypass::new(), ROUND, 20_000, 10_000), 0);
-        assert_eq!(run(&mut Bypass::new(), Load { appends: 80, bytes: 1_300_000 }, 20_000, 10_000), 0);
+    fn neither_a_disks_latency_nor_small_appends_cause_a_bypass() {
+        assert_eq!(run(&mut with_latency(19_000), ROUND, 20_000, 10_000), 0);
+        assert_eq!(run(&mut with_latency(300), Load { appends: 80, bytes: 1_300_000 }, 20_000, 10_000), 0);
     }
 
     #[test]
     fn a_small_or_absent_log_lowers_no_threshold() {
         for (total_bytes, load) in [(0, ROUND), (1 << 20, Load { appends: 1, bytes: 3_000 })] {
-            let mut bypass = Bypass::new();
-            for now in (0..10_000_000).step_by(1_000) {
+            let mut bypass = with_latency(300);
+            for now in (1_000..10_000_000).step_by(1_000) {
                 bypass.note_round(now, now + 1_000, load, Limits { total_bytes, ..LIMITS });
                 assert!(!bypass.is_on());
             }
@@ -179,10 +188,14 @@ mod tests {
 
     #[test]
     fn a_bypass_ends_with_its_load() {
-        let mut bypass = Bypass::new();
+        let mut bypass = with_latency(300);
         run(&mut bypass, ROUND, 4_000, 2_500);
         assert!(bypass.applies_to(ROUND, LIMITS));
         assert!(!bypass.applies_to(Load { appends: 1_000, bytes: 240_000 }, LIMITS));
-        assert_eq!(run(&mut bypass, ROUND, 20_000, 20_000), 0);
+        for _ in 0..2 {
+            let now = now_of(&bypass) + PERIOD_US;
+            bypass.note_round(now, now + 2_500, ROUND, LIMITS);
+        }
+        assert!(!bypass.is_on());
     }
 }

@@ -85,7 +85,7 @@ impl<F> Default for WriteAheadLog<F> {
             next_number: 0,
             logs: BTreeMap::new(),
             overflows: 0,
-            bypass: Bypass::new(),
+            bypass: Bypass::default(),
             bypassed: 0,
             is_growing: false,
             lacks_space: false,
