@@ -50,7 +50,7 @@ pub struct Bench<'a> {
     pub stop: Arc<AtomicBool>,
     /// See [`RunArgs`].
     pub seconds: f64,
-    /// Duration of each run of the `steady` and `full` rows.
+    /// Duration of each run of the `steady`, `full` and `tools` rows.
     pub steady_seconds: f64,
     warm_seconds: f64,
     /// See [`RunArgs`].

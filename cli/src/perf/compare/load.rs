@@ -31,6 +31,10 @@ pub trait LoadTarget {
     fn connect_args(&self) -> [OsString; 2] {
         ["-b".into(), self.bootstrap().into()]
     }
+    /// The flags with which Kafka's tools connect.
+    fn tool_args(&self) -> Vec<OsString> {
+        vec!["--bootstrap-server".into(), self.bootstrap().into()]
+    }
     /// Total CPU time of all brokers so far, in seconds.
     fn cpu_seconds(&self) -> f64;
     /// The part of that CPU time spent in JIT compiler threads.

@@ -29,12 +29,16 @@ pub enum Measure {
     CpuPerCommit,
     /// Broker CPU time per gigabyte (1073741824 bytes), in seconds.
     CpuPerGb,
+    /// [`Measure::CpuPerGb`] of consuming, in a row that also produces.
+    ConsumeCpuPerGb,
     /// Percentage of the JVM's CPU time spent on JIT compilation. A high value means that the JVM is not warmed up.
     Compiling,
     /// Resident memory one second after startup.
     IdleMemory,
     /// Peak resident memory.
     PeakMemory,
+    /// The sum of [`Measure::PeakMemory`] over all brokers.
+    TotalPeakMemory,
     /// Time from process start to ready, with no data.
     StartEmpty,
     /// Startup time with data in many partitions, after a clean shutdown.
@@ -156,7 +160,7 @@ pub enum Measure {
 use Measure::*;
 
 /// All metrics, in output order.
-pub const MEASURES: [Measure; 74] = [
+pub const MEASURES: [Measure; 76] = [
     RequestsPerSec,
     RecordsPerSec,
     CommitsPerSec,
@@ -170,9 +174,11 @@ pub const MEASURES: [Measure; 74] = [
     CpuPerRequest,
     CpuPerCommit,
     CpuPerGb,
+    ConsumeCpuPerGb,
     Compiling,
     IdleMemory,
     PeakMemory,
+    TotalPeakMemory,
     StartEmpty,
     StartFull,
     StartKilled,
@@ -250,9 +256,11 @@ impl Measure {
             CpuPerRequest => "cpu_us_per_request",
             CpuPerCommit => "cpu_us_per_commit",
             CpuPerGb => "cpu_s_per_gb",
+            ConsumeCpuPerGb => "consume_cpu_s_per_gb",
             Compiling => "compiling_percent",
             IdleMemory => "memory_idle_mib",
             PeakMemory => "memory_peak_mib",
+            TotalPeakMemory => "memory_peak_total_mib",
             StartEmpty => "start_empty_ms",
             StartFull => "start_full_ms",
             StartKilled => "start_killed_ms",
@@ -330,9 +338,11 @@ impl Measure {
             CpuPerRequest => ("CPU per request", "µs"),
             CpuPerCommit => ("CPU per commit", "µs"),
             CpuPerGb => ("CPU per GB", "s"),
+            ConsumeCpuPerGb => ("CPU per GB consumed", "s"),
             Compiling => ("CPU spent compiling", "%"),
             IdleMemory => ("memory idle", "MiB"),
             PeakMemory => ("memory peak", "MiB"),
+            TotalPeakMemory => ("memory peak of all brokers", "MiB"),
             StartEmpty => ("start empty", "ms"),
             StartFull => ("start with data", "ms"),
             StartKilled => ("start after kill -9", "ms"),

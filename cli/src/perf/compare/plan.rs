@@ -202,6 +202,16 @@ impl Workload {
     }
 }
 
+/// The cluster that Kafka's performance tools run against.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ToolSetup {
+    Plaintext,
+    /// Plaintext, and kqd assumes the given number of cores.
+    Cores(u32),
+    /// The tools connect over SASL_SSL.
+    Tls,
+}
+
 /// The workload of a three-broker row.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum ClusterWorkload {
@@ -211,6 +221,8 @@ pub enum ClusterWorkload {
     Serial(Produce),
     /// Like [`Workload::Steady`].
     Steady(u32),
+    /// Kafka's `ProducerPerformance` and then `ConsumerPerformance`, with default settings.
+    Tools(ToolSetup),
     /// The syncs in series that librdkafka's operations wait for.
     Syncs,
     /// A producer's partition leader is killed in one run and shut down cleanly in another.

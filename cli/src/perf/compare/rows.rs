@@ -142,7 +142,7 @@ pub const ROWS: &[Row] = &[
         "full-tool-3",
         "default settings, Kafka's ProducerPerformance, 1 KB records, 3 partitions",
         Workload::Volume(VolumeLoad::ProducerTool, 3),
-        &[(ShareOfVolume, Minimum(75.0))],
+        &[(ShareOfVolume, Minimum(75.0)), (DiskBytesPerByte, Within(1.3))],
     ),
     full_row(
         "full-tool-30",

@@ -129,20 +129,35 @@ fn start(
 ) -> Result<SecureBroker, Failure> {
     let ports = allocate_ports(2)?;
     let setup = BrokerSetup::in_cluster(bench, kind, Durability::PageCache, label, (&ports[..1], 0))?;
-    let (name, port) = (protocol.name(), ports[1].port);
+    let port = ports[1].port;
+    let (settings, client_config) = listener_settings(bench, kind, label, protocol, port)?;
+    setup.add_listener(protocol, port, &format!("{more}{settings}"))?;
+    let broker = setup.start(bench, PROBE, 0)?;
+    Ok(SecureBroker { broker, client_config, _setup: setup })
+}
+
+/// Writes the files for a SASL listener. Returns its lines for `server.properties`, and its `client.properties`.
+pub(super) fn listener_settings(
+    bench: &Bench<'_>,
+    kind: Kind,
+    label: &str,
+    protocol: SecurityProtocol,
+    port: u16,
+) -> Result<(String, PathBuf), Failure> {
+    let name = protocol.name();
     let write = |file: &str, text: &str| -> Result<PathBuf, Failure> {
         let path = bench.work.join(format!("{kind}-{label}-{file}"));
         write_private(&path, text.as_bytes()).map_err(cannot_write(&path))?;
         Ok(path)
     };
     let mut server = format!(
-        "{more}sasl.enabled.mechanisms=PLAIN\nlistener.name.{}.plain.sasl.jaas.config=\
+        "sasl.enabled.mechanisms=PLAIN\nlistener.name.{}.plain.sasl.jaas.config=\
          org.apache.kafka.common.security.plain.PlainLoginModule required user_{USER}=\"{USER}\";\n",
         name.to_ascii_lowercase()
     );
     let mut load = format!(
-        "bootstrap.servers=127.0.0.1:{port}\nsecurity.protocol={name}\nsasl.mechanism=PLAIN\nsasl.username={USER}\n\
-         sasl.password={USER}\n"
+        "bootstrap.servers=127.0.0.1:{port}\nsecurity.protocol={name}\nsasl.mechanism=PLAIN\nsasl.jaas.config=\
+         org.apache.kafka.common.security.plain.PlainLoginModule required username=\"{USER}\" password=\"{USER}\";\n"
     );
     if protocol.has_tls() {
         let identity = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()])
@@ -153,10 +168,7 @@ fn start(
         server += &format!("{CIPHER}ssl.keystore.type=PEM\nssl.keystore.location={}\n", keystore.display());
         load += &format!("{CIPHER}ssl.truststore.type=PEM\nssl.truststore.location={}\n", truststore.display());
     }
-    let client_config = write("client.properties", &load)?;
-    setup.add_listener(protocol, port, &server)?;
-    let broker = setup.start(bench, PROBE, 0)?;
-    Ok(SecureBroker { broker, client_config, _setup: setup })
+    Ok((server, write("client.properties", &load)?))
 }
 
 /// Creates `count` ACLs, of which two let the load write. Half of the others are prefixed, and one in a hundred names

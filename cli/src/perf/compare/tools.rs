@@ -1,8 +1,7 @@
 //! Runs Kafka's unmodified performance tools, and times complete commands.
 
-use super::broker::Broker;
 use super::child::{ChildOutput, last_lines, run};
-use super::load::{GB, measure_cpu};
+use super::load::{GB, LoadTarget, measure_cpu};
 use super::measure::Measure::*;
 use super::target::Sample;
 use crate::failure::Failure;
@@ -13,9 +12,9 @@ use std::time::Duration;
 /// Timeout for one run. It allows for the producer's two-minute delivery timeout.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(240);
 
-fn tool(bench: &Bench<'_>, class: &str, words: &[&str]) -> Result<ChildOutput, Failure> {
+fn tool(bench: &Bench<'_>, broker: &dyn LoadTarget, class: &str, words: &[&str]) -> Result<ChildOutput, Failure> {
     let mut command = bench.jars()?.tool(class);
-    command.args(words);
+    command.args(broker.tool_args()).args(words);
     run(&mut command, TOOL_TIMEOUT, &bench.stop)
 }
 
@@ -46,15 +45,15 @@ fn producer_line(stdout: &str) -> Option<[f64; 6]> {
 /// Fails if it prints no result.
 pub fn producer_tool(
     bench: &Bench<'_>,
-    broker: &Broker,
+    broker: &dyn LoadTarget,
     topic: &str,
     (records, bytes): (u32, u32),
 ) -> Result<Sample, Failure> {
     let class = "org.apache.kafka.tools.ProducerPerformance";
-    let (address, count, size) = (broker.address.to_string(), records.to_string(), bytes.to_string());
-    let words = ["--bootstrap-server", &address, "--topic", topic, "--num-records", &count, "--record-size", &size];
-    let words = [&words[..], &["--throughput", "-1"]].concat();
-    let (ended, cpu) = measure_cpu(broker, || tool(bench, class, &words))?;
+    let count = records.to_string();
+    let size = bytes.to_string();
+    let words = ["--topic", topic, "--num-records", &count, "--record-size", &size, "--throughput", "-1"];
+    let (ended, cpu) = measure_cpu(broker, || tool(bench, broker, class, &words))?;
     let line = producer_line(&ended.stdout).ok_or_else(|| bad_tool("ProducerPerformance", &ended))?;
     let [sent, per_sec, mb, p50, p99, p999] = line;
     let written = (sent * f64::from(bytes)).max(1.0);
@@ -75,11 +74,11 @@ pub fn producer_tool(
 ///
 /// # Errors
 /// Fails if it prints no result.
-pub fn consumer_tool(bench: &Bench<'_>, broker: &Broker, topic: &str, records: u32) -> Result<Sample, Failure> {
+pub fn consumer_tool(bench: &Bench<'_>, broker: &dyn LoadTarget, topic: &str, records: u32) -> Result<Sample, Failure> {
     let class = "org.apache.kafka.tools.ConsumerPerformance";
-    let (address, count) = (broker.address.to_string(), records.to_string());
-    let words = ["--bootstrap-server", &address, "--topic", topic, "--num-records", &count, "--hide-header"];
-    let (ended, cpu) = measure_cpu(broker, || tool(bench, class, &words))?;
+    let count = records.to_string();
+    let words = ["--topic", topic, "--num-records", &count, "--hide-header"];
+    let (ended, cpu) = measure_cpu(broker, || tool(bench, broker, class, &words))?;
     // start, end, MB, MB/s, records, records/s, rebalance ms, fetch ms, fetch MB/s, fetch records/s
     let line = ended.stdout.lines().rfind(|line| line.split(", ").count() == 10);
     let fields: Vec<f64> = line.unwrap_or_default().split(", ").filter_map(|field| field.parse().ok()).collect();

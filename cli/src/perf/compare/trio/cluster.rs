@@ -13,6 +13,7 @@ use crate::perf::compare::readiness::{ReadinessCheck, client};
 use crate::perf::compare::shared::{KAFKA_SETTINGS, await_idle};
 use kq::client::Partition;
 use kq::types::NodeId;
+use std::ffi::OsString;
 use std::time::{Duration, Instant};
 
 pub const BROKERS: u16 = 3;
@@ -30,6 +31,8 @@ pub struct LocalCluster {
     setups: Vec<BrokerSetup>,
     /// Time from the start of the first process until all brokers were ready.
     pub started: Duration,
+    /// See [`LoadTarget::tool_args`].
+    pub(super) tool_args: Vec<OsString>,
 }
 
 impl LoadTarget for LocalCluster {
@@ -40,6 +43,10 @@ impl LoadTarget for LocalCluster {
     fn bootstrap(&self) -> String {
         let addresses: Vec<String> = self.setups.iter().map(|site| site.address.to_string()).collect();
         addresses.join(",")
+    }
+
+    fn tool_args(&self) -> Vec<OsString> {
+        self.tool_args.clone()
     }
 
     fn cpu_seconds(&self) -> f64 {
@@ -74,19 +81,22 @@ impl LocalCluster {
         durability: Durability,
         cores: Option<u32>,
     ) -> Result<LocalCluster, Failure> {
-        LocalCluster::start_with(bench, kind, durability, |setup| setup.cores = cores)
+        LocalCluster::start_with(bench, kind, durability, |setup| {
+            setup.cores = cores;
+            Ok(())
+        })
     }
 
     pub(super) fn start_with(
         bench: &Bench<'_>,
         kind: Kind,
         durability: Durability,
-        adjust: impl Fn(&mut BrokerSetup),
+        adjust: impl Fn(&mut BrokerSetup) -> Result<(), Failure>,
     ) -> Result<LocalCluster, Failure> {
         let all_ports = allocate_ports(BROKERS)?;
         let site = |at| BrokerSetup::in_cluster(bench, kind, durability, "fleet", (&all_ports, at));
         let mut sites = (0..all_ports.len()).map(site).collect::<Result<Vec<BrokerSetup>, Failure>>()?;
-        sites.iter_mut().for_each(adjust);
+        sites.iter_mut().try_for_each(adjust)?;
         if kind == Kind::Kafka {
             sites.iter().try_for_each(|setup| setup.add_settings(KAFKA_SETTINGS))?;
         }
@@ -96,7 +106,8 @@ impl LocalCluster {
             site.await_ready(bench, broker, &READINESS_CHECK)?;
         }
         let started = began.elapsed();
-        Ok(LocalCluster { kind, setups: sites, brokers: brokers.into_iter().map(Some).collect(), started })
+        let tool_args = brokers[0].tool_args();
+        Ok(LocalCluster { kind, setups: sites, brokers: brokers.into_iter().map(Some).collect(), started, tool_args })
     }
 
     /// The running brokers.

@@ -5,6 +5,7 @@ mod cluster;
 mod coordinator_failover;
 mod kcat;
 mod many_partitions;
+mod perf_tools;
 pub mod rows;
 mod syncs;
 
@@ -14,7 +15,7 @@ use super::broker::{Broker, BrokerSetup, Kind};
 use super::child::pause;
 use super::load::{Length, produce};
 use super::measure::Measure::*;
-use super::plan::{ClusterWorkload, Durability, Produce};
+use super::plan::{ClusterWorkload, Durability, Produce, ToolSetup};
 use super::readiness::{make_topic, with_new_topic};
 use super::serial;
 use super::steady;
@@ -39,9 +40,16 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// A Kafka cluster that has run a produce workload.
 pub struct WarmCluster {
     cluster: LocalCluster,
-    /// The latest workload (`None` for the steady load) and its result.
-    plan: Option<Produce>,
+    /// The latest workload and its result.
+    load: WarmLoad,
     sample: Sample,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum WarmLoad {
+    Produce(Produce),
+    Steady,
+    Tools { has_tls: bool },
 }
 
 /// Runs the row once. `jvms` holds the Kafka cluster that is reused between produce runs. Remarks on the run
@@ -62,6 +70,7 @@ pub fn sample(
         ClusterWorkload::Produce(..)
             | ClusterWorkload::Serial(_)
             | ClusterWorkload::Steady(_)
+            | ClusterWorkload::Tools(_)
             | ClusterWorkload::LeaderFailover
     ) {
         *jvms = None;
@@ -77,27 +86,31 @@ pub fn sample(
         // Kafka always runs with its default durability.
         ClusterWorkload::Produce(plan, _) | ClusterWorkload::Serial(plan) => {
             let (cluster, previous) = match jvms.take() {
-                Some(warm) => (warm.cluster, (warm.plan == Some(plan)).then_some(warm.sample)),
+                Some(warm) => (warm.cluster, (warm.load == WarmLoad::Produce(plan)).then_some(warm.sample)),
                 None => (cached()?, None),
             };
             let sample = measure_produce(bench, &cluster, &plan, previous.as_ref())?;
-            *jvms = Some(WarmCluster { cluster, plan: Some(plan), sample: sample.clone() });
+            *jvms = Some(WarmCluster { cluster, load: WarmLoad::Produce(plan), sample: sample.clone() });
             Ok(sample)
         }
         ClusterWorkload::Steady(partitions) => {
             let (cluster, is_warm) = match jvms.take_if(|_| kind == Kind::Kafka) {
-                Some(warm) => (warm.cluster, warm.plan.is_none()),
+                Some(warm) => (warm.cluster, warm.load == WarmLoad::Steady),
                 None => (LocalCluster::start(bench, kind, Durability::Defaults, None)?, false),
             };
             let sample = steady::sample(bench, &cluster, partitions, is_warm)?;
             if kind == Kind::Kafka {
-                *jvms = Some(WarmCluster { cluster, plan: None, sample: sample.clone() });
+                *jvms = Some(WarmCluster { cluster, load: WarmLoad::Steady, sample: sample.clone() });
             }
             Ok(sample)
         }
+        ClusterWorkload::Tools(setup) => measure_tools(bench, kind, setup, jvms),
         ClusterWorkload::Syncs => {
             syncs::require_strace(bench)?;
-            let delay = |setup: &mut BrokerSetup| setup.wrapper = syncs::wrapper();
+            let delay = |setup: &mut BrokerSetup| {
+                setup.wrapper = syncs::wrapper();
+                Ok(())
+            };
             syncs::measure(bench, &LocalCluster::start_with(bench, kind, Durability::Defaults, delay)?)
         }
         ClusterWorkload::LeaderFailover => {
@@ -114,6 +127,25 @@ pub fn sample(
         }
         ClusterWorkload::Idle(partitions) => many_partitions::idle(bench, &cached()?, partitions),
     }
+}
+
+fn measure_tools(
+    bench: &Bench<'_>,
+    kind: Kind,
+    setup: ToolSetup,
+    jvms: &mut Option<WarmCluster>,
+) -> Result<Sample, Failure> {
+    let load = WarmLoad::Tools { has_tls: setup == ToolSetup::Tls };
+    drop(jvms.take_if(|warm| warm.load != load));
+    let cluster = match jvms.take_if(|_| kind == Kind::Kafka) {
+        Some(warm) => warm.cluster,
+        None => perf_tools::start(bench, kind, setup)?,
+    };
+    let sample = perf_tools::measure(bench, &cluster, bench.steady_seconds)?;
+    if kind == Kind::Kafka {
+        *jvms = Some(WarmCluster { cluster, load, sample: sample.clone() });
+    }
+    Ok(sample)
 }
 
 fn measure_produce(

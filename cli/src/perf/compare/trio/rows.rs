@@ -1,14 +1,22 @@
 //! The rows of the three-broker comparison: replication factor 3, `min.insync.replicas` 2, acks=all.
 
-use crate::perf::compare::measure::Measure::*;
-use crate::perf::compare::plan::{ClusterWorkload, Durability, Produce, Workload};
+use crate::perf::compare::measure::Measure::{self, *};
+use crate::perf::compare::plan::{ClusterWorkload, Durability, Produce, ToolSetup, Workload};
 use crate::perf::compare::rows::{
     LARGE, MANY, PACED, Row, SERIAL_PARTITIONS, SIXTEEN, THREAD_OVERHEAD_TARGET, TINY, row, serial_row, steady_row,
 };
-use crate::perf::compare::target::Goal::{AtLeast, AtMost, AtMostPlus, Minimum, Within};
+use crate::perf::compare::target::Goal::{self, AtLeast, AtMost, AtMostPlus, Minimum, Within};
 
 /// Partition count of the `kill` row.
 const VERY_MANY: u32 = 3_000;
+const TOOL_TARGETS: &[(Measure, Goal)] = &[
+    (MbPerSec, AtLeast(1.4)),
+    (CpuPerGb, AtMost(0.25)),
+    (ConsumeCpuPerGb, AtMost(0.36)),
+    (TotalPeakMemory, Within(182.0)),
+    (FailedRecords, Within(0.0)),
+    (DiskBytesPerByte, Within(1.3)),
+];
 
 /// All rows, in execution order.
 pub const ROWS: &[Row] = &[
@@ -127,4 +135,22 @@ pub const ROWS: &[Row] = &[
             &[(IdleMemory, Within(24.0)), (IdleCpu, Within(0.5))],
         )
     },
+    row(
+        "tools",
+        "3 replicas: default settings, Kafka's performance tools, 1 KB records, 30 partitions",
+        Workload::Cluster(ClusterWorkload::Tools(ToolSetup::Plaintext)),
+        TOOL_TARGETS,
+    ),
+    row(
+        "tools-cores-8",
+        "3 replicas: default settings, Kafka's performance tools, 1 KB records, 30 partitions, KQD_CORES=8",
+        Workload::Cluster(ClusterWorkload::Tools(ToolSetup::Cores(8))),
+        TOOL_TARGETS,
+    ),
+    row(
+        "tools-tls",
+        "3 replicas: default settings, Kafka's performance tools, 1 KB records, 30 partitions, SASL_SSL",
+        Workload::Cluster(ClusterWorkload::Tools(ToolSetup::Tls)),
+        TOOL_TARGETS,
+    ),
 ];

@@ -1,0 +1,71 @@
+//! The `tools` rows: Kafka's performance tools against three brokers with their default settings.
+
+use super::{BROKERS, LocalCluster};
+use crate::failure::Failure;
+use crate::perf::compare::bench::Bench;
+use crate::perf::compare::broker::{Broker, Kind};
+use crate::perf::compare::broker_config::allocate_ports;
+use crate::perf::compare::device::count_writes;
+use crate::perf::compare::measure::Measure::*;
+use crate::perf::compare::plan::{Durability, ToolSetup};
+use crate::perf::compare::readiness::with_new_topic;
+use crate::perf::compare::secure::listener_settings;
+use crate::perf::compare::target::Sample;
+use crate::perf::compare::throughput::prepare_page_cache;
+use crate::perf::compare::tools::{consumer_tool, producer_tool};
+use crate::perf::compare::warm_up::warm_up;
+use kq::config::SecurityProtocol;
+
+const PARTITIONS: u32 = 30;
+const RECORD_BYTES: u32 = 1024;
+/// The size of a run for each of its `--seconds`, which makes 600 MB by default. The rate is not limited.
+const RECORDS_PER_SECOND: f64 = 30.0 * 1024.0;
+
+/// Starts a cluster and warms it up with both tools.
+pub(super) fn start(bench: &Bench<'_>, kind: Kind, setup: ToolSetup) -> Result<LocalCluster, Failure> {
+    bench.jars()?;
+    let cluster = match setup {
+        ToolSetup::Plaintext => LocalCluster::start(bench, kind, Durability::Defaults, None)?,
+        ToolSetup::Cores(cores) => LocalCluster::start(bench, kind, Durability::Defaults, Some(cores))?,
+        ToolSetup::Tls => start_tls(bench, kind)?,
+    };
+    warm_up(bench, &cluster, |seconds| measure(bench, &cluster, seconds))?;
+    Ok(cluster)
+}
+
+fn start_tls(bench: &Bench<'_>, kind: Kind) -> Result<LocalCluster, Failure> {
+    // The cluster takes the first free ports for its other listeners.
+    let ports = allocate_ports(2 * BROKERS)?.split_off(usize::from(BROKERS));
+    let protocol = SecurityProtocol::SaslSsl;
+    let (settings, client_config) = listener_settings(bench, kind, "tools", protocol, ports[0].port)?;
+    let mut cluster = LocalCluster::start_with(bench, kind, Durability::Defaults, |setup| {
+        setup.add_listener(protocol, ports[setup.id as usize - 1].port, &settings)
+    })?;
+    cluster.tool_args = vec![
+        "--bootstrap-server".into(),
+        format!("127.0.0.1:{}", ports[0].port).into(),
+        "--command-config".into(),
+        client_config.into(),
+    ];
+    Ok(cluster)
+}
+
+/// Fills a new topic and then consumes it.
+pub(super) fn measure(bench: &Bench<'_>, cluster: &LocalCluster, seconds: f64) -> Result<Sample, Failure> {
+    let records = (seconds * RECORDS_PER_SECOND).ceil() as u32;
+    let stored_bytes = f64::from(records) * f64::from(RECORD_BYTES) * f64::from(BROKERS);
+    with_new_topic(bench, cluster, PARTITIONS, |topic| {
+        cluster.await_in_sync(bench, topic)?;
+        prepare_page_cache(bench, stored_bytes as u64)?;
+        cluster.up().for_each(Broker::reset_peak_memory);
+        let (mut sample, writes) =
+            count_writes(bench, || producer_tool(bench, cluster, topic, (records, RECORD_BYTES)))?;
+        sample.extend(writes.map(|writes| (DiskBytesPerByte, writes.bytes / stored_bytes)));
+
+        let consumed = consumer_tool(bench, cluster, topic, records)?;
+        sample.insert(ConsumeCpuPerGb, consumed[&CpuPerGb]);
+        sample.entry(FailedRecords).and_modify(|failed| *failed = failed.max(consumed[&FailedRecords]));
+        sample.insert(TotalPeakMemory, cluster.up().map(|broker| broker.memory_mib().1).sum());
+        Ok(sample)
+    })
+}
