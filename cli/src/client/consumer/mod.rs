@@ -6,6 +6,7 @@ pub mod fetcher;
 pub mod field_test;
 pub mod filter;
 pub mod group_consumer;
+mod json;
 pub mod limits;
 pub mod member;
 pub mod offset_commits;

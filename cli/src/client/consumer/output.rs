@@ -1,10 +1,11 @@
 //! Record output formats: Kafka's text format, JSON, hex, raw bytes, a template, or metadata only.
 
 use super::fetcher::Fetched;
+use super::json::{self, Layout};
 use super::offset_commits::{self, CommitFormat};
 use crate::client::console::decoder::Decoder;
 use crate::client::console::template::{Field, Piece};
-use crate::client::console::{Properties, Template, base64};
+use crate::client::console::{Properties, Template};
 use crate::client::registry::{Decoded, Part};
 use crate::failure::Failure;
 use kq::record::{Record, TimestampType};
@@ -69,8 +70,8 @@ impl Output {
         match self {
             Output::Text(text) => return text.write(shown, out),
             Output::OffsetCommits(format) => return offset_commits::write(*format, record.key, record.value, out),
-            Output::Json => json(shown, decoded, out, ("", "", "")),
-            Output::Pretty => json(shown, decoded, out, ("\n  ", "\n", " ")),
+            Output::Json => json::write(shown, decoded, Layout::Compact, out),
+            Output::Pretty => json::write(shown, decoded, Layout::Pretty, out),
             Output::Hex => hex(shown, out),
             Output::Raw => out.extend_from_slice(record.value.unwrap_or_default()),
             Output::Template(template) => template.pieces.iter().for_each(|piece| write_piece(piece, shown, out)),
@@ -338,68 +339,6 @@ fn write_piece(piece: &Piece, shown: &OutputRecord<'_>, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes one JSON object. `gaps` is the whitespace before a field, before the closing brace, and after a colon.
-fn json(shown: &OutputRecord<'_>, decoded: &Decoded, out: &mut Vec<u8>, gaps: (&str, &str, &str)) {
-    let (before, end, after) = gaps;
-    let record = shown.record;
-    let name = |out: &mut Vec<u8>, name: &str, first: bool| {
-        put(out, format_args!("{}{before}\"{name}\":{after}", if first { "{" } else { "," }));
-    };
-    name(out, "topic", true);
-    json_text(shown.topic, out);
-    name(out, "partition", false);
-    put(out, format_args!("{}", shown.partition));
-    name(out, "offset", false);
-    put(out, format_args!("{}", record.offset));
-    name(out, "timestamp", false);
-    put(out, format_args!("{}", record.timestamp));
-    name(out, "timestamp_type", false);
-    json_text(shown.timestamp_type.name(), out);
-    name(out, "leader_epoch", false);
-    put(out, format_args!("{}", shown.leader_epoch));
-    name(out, "headers", false);
-    out.push(b'[');
-    for (index, (key, value)) in record.headers.clone().enumerate() {
-        put(out, format_args!("{}{{\"key\":{after}", if index > 0 { "," } else { "" }));
-        json_bytes(Some(key), out);
-        put(out, format_args!(",\"value\":{after}"));
-        json_bytes(value, out);
-        out.push(b'}');
-    }
-    out.push(b']');
-    for (field, bytes, json) in [("key", record.key, &decoded.key), ("value", record.value, &decoded.value)] {
-        name(out, field, false);
-        match json {
-            Some(json) => out.extend_from_slice(json),
-            None => json_bytes(bytes, out),
-        }
-    }
-    for (field, message) in ["key_message", "value_message"].into_iter().zip(&decoded.messages) {
-        if let Some(message) = message {
-            name(out, field, false);
-            json_text(message, out);
-        }
-    }
-    put(out, format_args!("{end}}}\n"));
-}
-
-/// Writes UTF-8 as a string, other bytes as `{"base64":"…"}`, and `None` as null.
-fn json_bytes(bytes: Option<&[u8]>, out: &mut Vec<u8>) {
-    match bytes.map(std::str::from_utf8) {
-        None => out.extend_from_slice(b"null"),
-        Some(Ok(text)) => json_text(text, out),
-        Some(Err(_)) => {
-            out.extend_from_slice(b"{\"base64\":\"");
-            base64::encode(bytes.unwrap_or_default(), out);
-            out.extend_from_slice(b"\"}");
-        }
-    }
-}
-
-fn json_text(text: &str, out: &mut Vec<u8>) {
-    let _ = serde_json::to_writer(out, text);
-}
-
 /// Writes line number `line` of a hex dump: the position, up to 16 bytes in hexadecimal, and the same bytes as ASCII.
 pub fn hex_line(line: usize, chunk: &[u8], out: &mut Vec<u8>) {
     put(out, format_args!("{:08x} ", line * 16));
@@ -503,6 +442,26 @@ mod tests {
         assert!(pretty.starts_with("{\n  \"topic\": \"t\",\n  \"partition\": 2,"), "{pretty}");
         let first: serde_json::Value = serde_json::Deserializer::from_str(&pretty).into_iter().next().unwrap().unwrap();
         assert_eq!(first, values[0]);
+    }
+
+    #[test]
+    fn json_layouts_are_exact() {
+        let pretty = r#"{
+  "topic": "t",
+  "partition": 2,
+  "offset": 7,
+  "timestamp": 1000,
+  "timestamp_type": "CreateTime",
+  "leader_epoch": 3,
+  "headers": [{"key": "h","value": "v"},{"key": "n","value": null}],
+  "key": "k\"1",
+  "value": "value"
+}
+"#;
+        assert_eq!(&show(&Output::Pretty)[..pretty.len()], pretty);
+
+        let compact = pretty.replace([' ', '\n'], "");
+        assert_eq!(show(&Output::Json).lines().next(), Some(compact.as_str()));
     }
 
     #[test]
