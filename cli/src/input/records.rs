@@ -7,6 +7,7 @@ use crate::failure::Failure;
 use csv_core::ReadFieldResult;
 use kq::config::text::{Utf16, strip_bom};
 use kq_connect::input::refuse_cut_lines;
+use memchr::memchr2;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fs::File;
 use std::io::{ErrorKind, Read};
@@ -138,11 +139,11 @@ impl Source {
         let found = match &mut self.delimiter {
             _ if matches!(self.encoding, Encoding::Unknown) => return None,
             Delimiter::TextLine => {
-                let at = held[self.searched..].iter().position(|byte| matches!(byte, b'\n' | b'\r'));
+                let at = memchr2(b'\n', b'\r', &held[self.searched..]);
                 at.map(|at| self.searched + at).map(|at| (at, if held[at..].starts_with(b"\r\n") { 2 } else { 1 }))
             }
             Delimiter::JavaLine => {
-                let at = held[self.searched..].iter().position(|byte| matches!(byte, b'\n' | b'\r'));
+                let at = memchr2(b'\n', b'\r', &held[self.searched..]);
                 let at = at.map(|at| self.searched + at);
                 self.after_cr |= at.is_some_and(|at| held[at] == b'\r');
                 at.map(|at| (at, 1))

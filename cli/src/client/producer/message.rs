@@ -6,6 +6,7 @@ use crate::time::parse_date;
 use kq::config::excerpt;
 use kq::config::java_regex::{self, Regex};
 use kq::record::builder::HeaderRef;
+use memchr::memchr;
 use std::borrow::Cow;
 
 /// Maximum number of headers per record.
@@ -281,11 +282,11 @@ pub fn timestamp(text: &[u8]) -> Result<i64, String> {
 pub fn find(text: &[u8], what: &[u8]) -> Option<usize> {
     match what {
         [] => Some(0),
-        [byte] => text.iter().position(|b| b == byte),
+        [byte] => memchr(*byte, text),
         [first, ..] => {
             let mut from = 0;
             loop {
-                from += text.get(from..)?.iter().position(|b| b == first)?;
+                from += memchr(*first, text.get(from..)?)?;
                 if text[from..].starts_with(what) {
                     return Some(from);
                 }

@@ -245,8 +245,9 @@ impl Job<'_> {
     fn take(&mut self, ui: &mut Ui, kafka: &mut Kafka, sender: &mut Sender, bytes: &[u8]) -> Result<(), Failure> {
         self.number += 1;
         // A blank line is skipped, unless it is a null or fits the schemas.
-        let is_blank = matches!(self.reader, Reader::Lines(_)) && bytes.trim_ascii().is_empty();
-        if is_blank
+        if !self.encoders.is_empty()
+            && matches!(self.reader, Reader::Lines(_))
+            && bytes.trim_ascii().is_empty()
             && !self.args.tombstone
             && self.args.null_value.as_deref().is_none_or(|null| unescape(null)[..] != *bytes)
             && self.encoders.iter().any(|it| it.part == Part::Value && it.encode(bytes).is_err())
@@ -282,7 +283,9 @@ impl Job<'_> {
         }
         self.encode(&mut message)?;
         let mut headers = if message.headers.is_empty() { Vec::new() } else { message.header_refs() };
-        headers.extend(self.args.headers.iter().map(|header| (header.key.as_bytes(), Some(header.value.as_bytes()))));
+        for header in &args.headers {
+            headers.push((header.key.as_bytes(), Some(header.value.as_bytes())));
+        }
         let partition = self.args.partition.or(message.partition);
         let timestamp = self.args.timestamp.or(message.timestamp);
         let (key, value) = (message.key.as_deref(), message.value.as_deref());
@@ -290,7 +293,9 @@ impl Job<'_> {
             self.pace(ui, kafka, sender)?;
             let timestamp = timestamp.unwrap_or_else(now_ms);
             sender.push(kafka, ui, partition, timestamp, key, value, &headers)?;
-            print_acknowledgements(ui, self.args, sender)?;
+            if args.ack_format.is_some() {
+                print_acknowledgements(ui, args, sender)?;
+            }
             self.taken += 1;
             if self.args.sync {
                 flush(ui, kafka, self.args, sender)?;
