@@ -1298,7 +1298,7 @@ _kq() {
             fi
             case "${prev}" in
                 --row)
-                    COMPREPLY=($(compgen -W "steady-1 steady-100 steady-1000 full-tool-3 full-tool-30 full-16k-1 full-16k-30 full-16k-300 tiny tiny-synced 16k-1 16k-16 16k-16-lz4 16k-16-zstd 16k-16-synced 1m-4 1m-4-synced fetch-64k fetch-1m serial-tiny serial-16k serial-1m serial-fetch-64k serial-fetch-1m cold-read open-loop tls-16k tls-zstd tls-fetch tls-fetch-16k acls producer-tool producer-tool-1000 partitions-5000 partitions-50000 compaction memory start kill kill-wal topic-list mirror-backlog mirror-lag mirror-idle group-join group-commits group-load consumer-tool txn share share-waiting share-keys 1m-2 syncs leader coordinator create idle day day-backfill day-bulk day-compaction day-scrub day-retention day-reassignment day-restart day-kill day-catch-up" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "steady-1 steady-100 steady-1000 full-tool-3 full-tool-30 full-16k-1 full-16k-30 full-16k-300 tiny tiny-synced 16k-1 16k-16 16k-16-lz4 16k-16-zstd 16k-16-synced 1m-4 1m-4-synced fetch-64k fetch-1m serial-tiny serial-16k serial-1m serial-fetch-64k serial-fetch-1m cold-read open-loop tls-16k tls-zstd tls-fetch tls-fetch-16k acls producer-tool producer-tool-1000 partitions-5000 partitions-50000 compaction memory start kill kill-wal topic-list mirror-backlog mirror-lag mirror-idle group-join group-commits group-load consumer-tool txn share share-waiting share-keys 1m-2 syncs leader coordinator create idle tools tools-cores-8 tools-tls day day-backfill day-bulk day-compaction day-scrub day-retention day-reassignment day-restart day-kill day-catch-up" -- "${cur}"))
                     return 0
                     ;;
                 --brokers)

@@ -3365,6 +3365,9 @@ leader\t''
 coordinator\t''
 create\t''
 idle\t''
+tools\t''
+tools-cores-8\t''
+tools-tls\t''
 day\t''
 day-backfill\t''
 day-bulk\t''
@@ -3379,7 +3382,7 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l only -d 'Measure only this broker' -r -f -a "kqd\t'kq\'s broker'
 kafka\t'Apache Kafka'"
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l rounds -d 'Number of runs per row and broker' -r
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l seconds -d 'Duration of each run in seconds. Above about 4, disk throughput affects the results [default: 3, or 20 for the steady and full rows of a comparison]' -r
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l seconds -d 'Duration of each run in seconds. Above about 4, disk throughput affects the results [default: 3, or 20 for the steady, full and tools rows of a comparison]' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-seconds -d 'Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles; for kqd it is capped at 1 second' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-max-seconds -d 'Stop repeating Kafka\'s warm-up load after this many seconds' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-bytes -d 'Maximum bytes to write and delete before each run, to pre-fault the memory used by the page cache' -r
@@ -3413,7 +3416,7 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l record-size -d 'Size of each record value in bytes' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l records-per-batch -d 'Records per request' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l rounds -d 'Number of runs per point' -r
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l seconds -d 'Duration of each run in seconds. Above about 4, disk throughput affects the results [default: 3, or 20 for the steady and full rows of a comparison]' -r
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l seconds -d 'Duration of each run in seconds. Above about 4, disk throughput affects the results [default: 3, or 20 for the steady, full and tools rows of a comparison]' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-seconds -d 'Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles; for kqd it is capped at 1 second' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-max-seconds -d 'Stop repeating Kafka\'s warm-up load after this many seconds' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-bytes -d 'Maximum bytes to write and delete before each run, to pre-fault the memory used by the page cache' -r

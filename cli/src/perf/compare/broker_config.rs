@@ -72,6 +72,7 @@ pub fn properties(kind: Kind, all_ports: &[NodePorts], at: usize, data: &Path, d
         Kind::Kqd => lines.extend([
             format!("controller.quorum.voters={}", voters.join(",")),
             format!("listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{other_port}"),
+            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT".into(),
             "http.listener=127.0.0.1:0".into(),
         ]),
         Kind::Kafka => lines.extend([
