@@ -4,6 +4,7 @@
 //! of the file system's journal. So syncs wait until the producers have sent all that they keep in flight.
 
 use crate::types::{LogId, Millis};
+use std::collections::BTreeSet;
 
 /// Syncs wait at most this long for more appends, and at most `QUIET_MS` for the next one.
 const WAIT_MS_MAX: Millis = 40;
@@ -12,6 +13,8 @@ const QUIET_MS: Millis = 10;
 const WAIT_ROUNDS_MAX: u64 = 4;
 /// A round of this size gains too little from more.
 const ROUND_BYTES_MAX: u64 = 4 << 20;
+/// The same for each of its logs. The producers can then send the next round while this one is synced.
+const LOG_BYTES_MAX: u64 = 512 << 10;
 
 /// The syncs of one directory that wait for a larger round.
 #[derive(Debug, Default)]
@@ -19,6 +22,7 @@ pub(super) struct Gathering {
     is_on: bool,
     /// Logs with their generations.
     syncs: Vec<(LogId, u32)>,
+    logs: BTreeSet<LogId>,
     /// The flush jobs that have not ended.
     jobs: u64,
     /// The bytes that the producers recently had in flight.
@@ -64,6 +68,7 @@ impl Gathering {
                 (self.began_at, self.appended_at) = (now, now);
             }
             self.syncs.push((log, generation));
+            self.logs.insert(log);
         }
         self.is_on
     }
@@ -72,7 +77,8 @@ impl Gathering {
         if self.syncs.is_empty() || (self.is_on && self.released > 0 && self.jobs > 0) {
             return None;
         }
-        let is_full = !self.is_on || self.appended >= self.window.map_or(ROUND_BYTES_MAX, nearly).min(ROUND_BYTES_MAX);
+        let bytes_max = ROUND_BYTES_MAX.min(self.logs.len() as u64 * LOG_BYTES_MAX);
+        let is_full = !self.is_on || self.appended >= self.window.map_or(bytes_max, nearly).min(bytes_max);
         let wait_ms = WAIT_MS_MAX.min((self.round_us * WAIT_ROUNDS_MAX).div_ceil(1_000) as Millis);
         Some(if is_full { self.began_at } else { (self.began_at + wait_ms).min(self.appended_at + QUIET_MS) })
     }
@@ -82,6 +88,7 @@ impl Gathering {
             return Vec::new();
         }
         self.released = std::mem::take(&mut self.appended);
+        self.logs.clear();
         std::mem::take(&mut self.syncs)
     }
 }
@@ -126,6 +133,17 @@ mod tests {
         assert_eq!(gathering.deadline(), Some(100 + QUIET_MS));
         (100..200).for_each(|now| gathering.note_append(now, 1));
         assert_eq!(gathering.deadline(), Some(100 + WAIT_MS_MAX));
+    }
+
+    #[test]
+    fn a_round_with_much_for_each_log_does_not_wait() {
+        let mut gathering = Gathering::default();
+        gathering.note_round(0, 0, 0, true);
+        gathering.note_append(0, LOG_BYTES_MAX);
+        assert!(gathering.hold(0, LOG, 0));
+        assert_eq!(gathering.deadline(), Some(0));
+        assert!(gathering.hold(0, LogId(2), 0));
+        assert_eq!(gathering.deadline(), Some(QUIET_MS));
     }
 
     #[test]

@@ -25,7 +25,7 @@ const TICK_MS: Millis = 20;
 const COMPACTED: usize = 0;
 const KEYS: usize = 2;
 const SCRIPT_LOGS: usize = 3;
-/// With syncs this slow, a few rounds of large appends make the flusher try to bypass the write-ahead log.
+/// With syncs this slow, a few rounds of large appends make the flusher bypass the write-ahead log.
 const BULK_SYNC_US: u64 = 130_000;
 
 static SETTINGS: LazyLock<BrokerSettings> = LazyLock::new(BrokerSettings::default);

@@ -6,7 +6,7 @@
 //!
 //! Whatever the write-ahead log cannot take syncs its own files: a large append, a log with new files or epochs, and
 //! everything while it is full. So does the metadata log, which offline commands can therefore read without a replay.
-//! Under a bulk load, whole rounds [bypass] it if that is faster.
+//! Under a bulk load, whole rounds [bypass] it unless that is slower.
 
 mod background;
 mod bypass;
