@@ -50,7 +50,9 @@ pub struct Failures {
     own: i32,
     /// The number of attempts that had started at the first failure.
     first_after: Option<u64>,
-    /// The same for the latest failure, with its outcome.
+    /// The number of the latest attempt.
+    attempt: u64,
+    /// The outcome of the latest failure, and the attempt after which a success calls for its confirmation.
     latest: Option<(u64, Outcome)>,
     /// The outcome of the previous attempt, if another request succeeded between that and the current one.
     to_confirm: Option<Outcome>,
@@ -96,6 +98,7 @@ impl Rule {
         let overtaken = failures.latest.filter(|(attempts, _)| self.history.has_accepted_after(*attempts));
         failures.to_confirm = overtaken.map(|(_, outcome)| outcome);
         self.attempts += 1;
+        failures.attempt = self.attempts;
         self.attempts
     }
 
@@ -138,7 +141,9 @@ impl Rule {
             Outcome::Failed => failures.own.saturating_add(i32::from(cause == Cause::Record)),
             _ => 0,
         };
-        failures.latest = Some((self.attempts, outcome));
+        // Requests that run beside a retry were sent after the first failure, so their success counts.
+        let after = if failures.count == 1 { self.attempts } else { failures.attempt };
+        failures.latest = Some((after, outcome));
         failures.since = (cause != Cause::Outage).then_some(failures.since.unwrap_or(now));
         cause
     }
