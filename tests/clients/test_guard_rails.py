@@ -157,7 +157,8 @@ def test_diff_shows_each_violation_and_apply_changes_nothing(cluster, tmp_path):
                           (PROTECTION, vault + 'config."retention.ms" = "1h"\n')]:
         assert setting in kq("diff", text=good + text, code=3).stderr
         assert setting in kq.refuse(good + text, "--allow-data-loss")
-    assert "--allow-data-loss" in kq.refuse("[topics.vault]\nconfig = {}\n")
+    assert "no changes" in kq("apply", "-y", text="[topics.vault]\nconfig = {}\n").stderr
+    assert f"{PROTECTION}: true -> false" in kq("apply", "-y", text=vault.replace("= true", "= false")).stdout
 
 
 def test_restores_and_mirrors_ignore_the_limits(start, bucket):  # noqa: F811
