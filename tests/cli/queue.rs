@@ -132,12 +132,14 @@ fn bad_records_that_return_from_their_backoff_do_not_hold_up_the_good_ones() {
 }
 
 #[test]
-fn workers_that_run_once_give_a_failing_record_up_and_the_group_counts_it() {
+fn short_workers_drop_a_failing_record_only_after_a_later_success() {
     fill("doomed", 1, 2);
     run(broker(), "config set group doomed share.delivery.count.limit=2 share.auto.offset.reset=earliest");
     let outputs = [(); 3].map(|()| exec("doomed", 1, "echo $KQ_OFFSET; [ $KQ_OFFSET = 1 ]"));
-    assert_eq!(outputs.each_ref().map(|output| output.stdout.as_slice()), [b"0\n", b"0\n", b"1\n"]);
-    assert!(String::from_utf8_lossy(&outputs[1].stderr).contains("dropped after delivery 2"), "{outputs:?}");
+    assert_eq!(outputs.each_ref().map(|output| output.stdout.as_slice()), [b"0\n"; 3]);
+    assert!(String::from_utf8_lossy(&outputs[2].stderr).contains("keeps its last attempt"), "{outputs:?}");
+    let longer = exec("doomed", 7, "[ $KQ_OFFSET = 1 ]");
+    assert!(String::from_utf8_lossy(&longer.stderr).contains("dropped after delivery 2"), "{longer:?}");
     let described = command(broker(), "group describe doomed").output().expect("run kq");
     assert!(String::from_utf8_lossy(&described.stderr).contains(": 1 at the delivery limit;"), "{described:?}");
 }

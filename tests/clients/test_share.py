@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import time
 
+import clients
 import pytest
 import raw
 from cluster import Cluster
@@ -129,6 +130,16 @@ def test_kafka_share_groups_administers_a_group(cluster, jvm, topic):
     assert lags(cluster, topic) == []
     tool("--delete", "--group", topic)
     assert [topic] not in tool("--list")
+
+
+def test_a_missing_command_does_not_use_the_last_attempt(cluster, jvm, topic, tmp_path):
+    producer = prepare(cluster, jvm, topic, 1, [topic], ["share.delivery.count.limit=2"])
+    producer.produce(topic, "job")
+    assert producer.flush(TIMEOUT_S) == 0
+    calls = tmp_path / "calls"
+    handler = f"echo >>{calls}; [ $(wc -l <{calls}) -gt 2 ] || exit 127; cat; kill $PPID"
+    worker = ["consume", topic, "--queue", topic, "--timeout-ms", "20000", "--exec", handler]
+    assert any(clients.kq(cluster, *worker).stdout == b"job" for _ in range(3))
 
 
 def test_both_clients_drain_a_topic_while_a_broker_is_killed(cluster, jvm, topic, tmp_path):

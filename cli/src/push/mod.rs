@@ -205,7 +205,7 @@ impl Pusher<'_> {
 
     /// Ends the retries of a worker that runs for a short time. A failed record uses an attempt if a later one has
     /// succeeded, or if the limit on attempts has left no chance to find that out. Otherwise each such worker would
-    /// begin with it, and none would give it up.
+    /// begin with it, and none would give it up. Only a later success lets that drop the record.
     fn return_failed(&mut self, backoff_max: Duration, stop: &AtomicBool) {
         let mut failed = self.scheduler.take_retries();
         let kept = failed.extract_if(.., |(_, is_overtaken)| self.totals.is_idle && !*is_overtaken).count();
@@ -224,9 +224,14 @@ impl Pusher<'_> {
                 std::thread::sleep(POLL_TIMEOUT.min(until.saturating_duration_since(Instant::now())));
             }
         }
-        for (Message { id, delivery_count, .. }, _) in failed {
+        for (Message { id, delivery_count, .. }, is_overtaken) in failed {
             if self.group.orders_by_key() && self.group.may_drop_on_release(delivery_count) {
                 self.reporter.warn(&format!("{}{id} has failed and blocks its key; {UNBLOCK_ADVICE}", self.topic));
+                continue;
+            }
+            if !is_overtaken && self.group.may_drop_on_release(delivery_count) && self.group.is_kqd() {
+                self.reporter
+                    .warn(&format!("{}{id} has failed and keeps its last attempt; {UNBLOCK_ADVICE}", self.topic));
                 continue;
             }
             self.consumer.acknowledge(&[id], AcknowledgeType::Release);
