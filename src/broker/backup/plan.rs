@@ -145,7 +145,11 @@ pub(super) fn warnings(topic: &TopicBackup, partitions: &[PartitionPlan], cuts: 
             partitions.iter().map(|part| part.recovered).sum(),
             "offset(s) that a lowered retention has removed come back",
         ),
-        (rebuilt, "lost manifest(s) are rebuilt from the segments"),
+        (
+            rebuilt,
+            "lost manifest(s) are rebuilt from the segments; if a failback followed the restore point, groups may \
+             skip records there, so check their offsets",
+        ),
         (
             later,
             "offset(s) are newer than the restore point; transactions among them are aborted, unless you add --latest",
