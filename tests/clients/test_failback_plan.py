@@ -192,6 +192,25 @@ def test_a_revocation_spares_only_the_standbys_denials_and_administrators(start)
         assert name in report
 
 
+def test_a_failback_spares_the_standbys_denial_that_the_primary_has_deleted(start):
+    primary, standby = start("primary", ACLS), start("standby", ACLS)
+    for cluster in (primary, standby):
+        allow(cluster, "leaver")
+        allow(cluster, "banned", "--deny")
+    allow(primary, "copied", "--deny")
+    mirrored(primary, standby, "orders", "--acls")
+    until("the rights are copied", lambda: "User:copied" in principals(standby))
+    with failover(primary, standby):
+        run(primary, "acl", "remove", "leaver", "-y")
+        for user in ("banned", "copied"):
+            run(primary, "acl", "remove", user, "--deny", "-y")
+
+    move(standby, "failback")
+    assert principals(primary) == set()
+    until("the denial is listed", lambda: "User:banned" in str(status(standby, MIRROR)))
+    assert principals(standby) == {"User:banned"}
+
+
 def test_a_failback_is_refused_before_it_prefers_a_stale_copy(start):
     primary, standby, other = start("primary"), start("standby"), start("other")
     for cluster in (primary, other):

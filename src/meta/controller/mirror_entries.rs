@@ -26,6 +26,8 @@ struct Update {
     is_written: bool,
     value: Option<String>,
     base: Option<Base>,
+    /// A merge spares the entry, so it must not return to the primary.
+    becomes_own: bool,
 }
 
 impl Update {
@@ -71,7 +73,7 @@ impl Controller {
         let mut row = self.state.tables().mirrored_acls.get_or_default(name).clone();
         let (mut security, mut configs, mut bytes, mut is_done) = (Vec::new(), Vec::new(), 0, true);
         let mut last_user: Option<String> = None;
-        for (count, Update { key, is_written, value, base }) in updates.into_iter().enumerate() {
+        for (count, Update { key, is_written, value, base, becomes_own }) in updates.into_iter().enumerate() {
             // Only one of a user's credentials may have the base that shows a revocation, so they change together.
             let is_same_user = last_user.as_ref() == Some(&key.resource);
             if (count >= UPDATES_MAX || bytes > UPDATE_BYTES_MAX) && !is_same_user {
@@ -81,6 +83,9 @@ impl Controller {
             last_user = (kind == EntryKind::User).then(|| key.resource.clone());
             bytes += key.bytes() + value.as_deref().map_or(0, str::len);
             row.set_base(&key, base);
+            if becomes_own {
+                row.standby_entries.insert(key.clone());
+            }
             if is_written && kind == EntryKind::Group {
                 let values = vec![(key.name, value)];
                 configs.push(ConfigChange { resource: ResourceType::Group, name: key.resource, values });
@@ -119,7 +124,7 @@ impl Controller {
         let local_users: BTreeSet<&str> = self.state.scram_users().collect();
         let revocations = Revocations::find(&bases, listing);
         let exemptions = self.revocation_exemptions(name, kind);
-        let records_own_entries = !is_primary && !is_merge && self.state.all_brokers_support(SWITCH_FEATURE);
+        let records_own_entries = !is_primary && self.state.all_brokers_support(SWITCH_FEATURE);
 
         let mut updates = Vec::new();
         for key in keys.into_iter().filter(|key| !listing.unread.contains(&key.resource) && !is_left(key)) {
@@ -132,9 +137,12 @@ impl Controller {
                 && versions.base.is_none()
                 && versions.here == versions.source;
             let is_revoked = revocations.contains(key);
+            let is_spared = is_revoked && exemptions.contains(key) && versions.base.is_none_or(|base| !base.is_copy);
+            let becomes_own =
+                is_merge && records_own_entries && is_spared && versions.here.is_some() && key.is_storable();
             let takes_source = agrees
                 || (is_revoked && !exemptions.contains(key))
-                || (!is_barred && !is_separate && versions.takes_source(kind, is_merge));
+                || (!is_barred && !is_separate && !becomes_own && versions.takes_source(kind, is_merge));
             let is_written = takes_source && versions.here != versions.source;
             let base = match is_separate {
                 true => versions.source.clone().map(|fingerprint| Base { fingerprint, is_copy: false }),
@@ -143,7 +151,8 @@ impl Controller {
                 false => versions.next_base(takes_source),
             };
             if is_written || base.as_ref() != versions.base {
-                updates.push(Update { key: key.clone(), is_written, value: listing.entries.get(key).cloned(), base });
+                let value = listing.entries.get(key).cloned();
+                updates.push(Update { key: key.clone(), is_written, value, base, becomes_own });
             }
         }
         updates
