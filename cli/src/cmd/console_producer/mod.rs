@@ -102,7 +102,17 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
         return Err(Failure::usage(format!("--partition {partition}: topic {} has no such partition", args.topic)));
     }
     let interrupted = stop_flag()?;
-    let mut job = Job { args, reader, encoders, linger, taken: 0, number: 0, started: Instant::now(), interrupted };
+    let mut job = Job {
+        args,
+        reader,
+        encoders,
+        linger,
+        taken: 0,
+        number: 0,
+        started: Instant::now(),
+        read_at_ms: now_ms(),
+        interrupted,
+    };
     let taken = job.run(ui, &mut kafka, &mut source, &mut sender);
     if is_transactional {
         return end_transaction(ui, &mut kafka, args, sender, taken, &job.interrupted);
@@ -204,6 +214,8 @@ struct Job<'a> {
     taken: u64,
     number: u64,
     started: Instant,
+    /// When the buffered input was read.
+    read_at_ms: i64,
     interrupted: Arc<AtomicBool>,
 }
 
@@ -238,6 +250,7 @@ impl Job<'_> {
                 }
             }
             source.fill()?;
+            self.read_at_ms = now_ms();
         }
         Ok(())
     }
@@ -291,7 +304,7 @@ impl Job<'_> {
         let (key, value) = (message.key.as_deref(), message.value.as_deref());
         for _ in 0..self.args.repeat {
             self.pace(ui, kafka, sender)?;
-            let timestamp = timestamp.unwrap_or_else(now_ms);
+            let timestamp = timestamp.unwrap_or_else(|| self.default_timestamp());
             sender.push(kafka, ui, partition, timestamp, key, value, &headers)?;
             if args.ack_format.is_some() {
                 print_acknowledgements(ui, args, sender)?;
@@ -306,6 +319,13 @@ impl Job<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Records that were read together share a time, unless an option spreads them out. Reading the clock for each one
+    /// is a large part of a short record's cost.
+    fn default_timestamp(&self) -> i64 {
+        let is_spread = self.args.rate.is_some() || self.args.sync || self.args.repeat > 1;
+        if is_spread { now_ms() } else { self.read_at_ms }
     }
 
     /// Replaces each part that has a schema with its encoding. A null stays null.
