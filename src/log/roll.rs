@@ -48,18 +48,6 @@ impl<D: Disk> Log<D> {
         segment.size > 0 && is_old
     }
 
-    /// Takes the active segment out of the next [`Log::take_dirty`], if that also has a closed segment of at least
-    /// `bytes_min` with unsynced records. The caller must sync it in the same round.
-    pub(crate) fn take_active_after_roll(&mut self, bytes_min: u64) -> Option<D::File> {
-        let [closed, active] = self.segments.last_chunk()?;
-        if !self.active_dirty || self.recovery_point() >= active.base || u64::from(closed.size) < bytes_min {
-            return None;
-        }
-        self.tail_position = Some(active.size);
-        self.active_dirty = false;
-        Some(self.active.clone())
-    }
-
     /// Reads the active segment's first timestamp when the log is opened. If that fails, its age counts from now.
     pub(super) fn load_first_timestamp(&mut self) {
         let segment = self.active_segment();

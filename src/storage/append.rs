@@ -9,11 +9,6 @@ use crate::log::{AppendBatch, Disk, DiskError, DiskErrorKind, Log};
 use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis, Offset};
 
-/// A closed segment of this size may take long to sync.
-const LARGE_SEGMENT_BYTES: u64 = 64 << 20;
-/// The same for the small logs of a simulation.
-const SCALED_LARGE_SEGMENT_BYTES: u64 = 512;
-
 /// The appends and syncs of one pass of the event loop. Record bytes may be borrowed from the requests of that pass.
 #[derive(Default)]
 pub struct Pass<'a> {
@@ -185,12 +180,9 @@ impl<D: Disk> StorageManager<D> {
     }
 
     fn sync_files(&mut self, log: LogId, generation: u32) {
-        let large_bytes = if self.wal_limits.scales_bulk { SCALED_LARGE_SEGMENT_BYTES } else { LARGE_SEGMENT_BYTES };
         let Ok((dir, open)) = self.open_log(log, generation) else { return };
         let bytes = open.untaken_bytes();
-        let new_segment = open.take_active_after_roll(large_bytes);
         let ((dirty, staging), tail) = (open.take_dirty_deferred(), open.unsynced_tail());
-        self.dirs[dir].tasks.extend(new_segment.map(Task::SyncFirst));
         self.dirs[dir].tasks.extend(staging.map(Task::Deferred));
         self.dirs[dir].tasks.push(Task::Sync { log, generation, dirty, tail, bytes });
     }

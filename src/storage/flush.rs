@@ -44,9 +44,6 @@ pub(super) enum Task<D: Disk> {
         /// What the active segment has gained since its last sync, if that is known.
         bytes: u64,
     },
-    /// Sync a new active segment before the closed one. Afterwards it would be large, and its appends would wait for
-    /// file system locks that the sync holds on a busy disk.
-    SyncFirst(D::File),
     /// Like [`Task::Sync`], through the write-ahead log if it has room.
     Append {
         log: LogId,
@@ -207,7 +204,8 @@ impl<D: Disk> FlushJob<D> {
             dir_epoch: None,
             set_aside: Vec::new(),
         };
-        let mut dirty_set = DirtySet::new();
+        let mut dirty_set =
+            DirtySet { files: Vec::new(), dirs: Vec::new(), epochs: Vec::new(), tails: Vec::new(), everything: false };
         let (mut appends, mut cancelled, mut requests) = (Vec::new(), BTreeSet::new(), Vec::new());
         let (mut log_starts, mut checkpoints) = (None, Vec::new());
         let mut deletions = Vec::new();
@@ -235,7 +233,6 @@ impl<D: Disk> FlushJob<D> {
                     dirty_set.dirs.extend(dirty.dirs);
                     dirty_set.epochs.extend(dirty.epochs);
                 }
-                Task::SyncFirst(file) => dirty_set.first.push(file),
                 Task::Append { log, generation, append } => {
                     result.synced.push((log, generation, append.end));
                     load.appends += 1;
@@ -385,8 +382,6 @@ impl SyncCosts {
 
 /// Everything that a round has to sync.
 struct DirtySet<D: Disk> {
-    /// See [`Task::SyncFirst`].
-    first: Vec<D::File>,
     files: Vec<D::File>,
     dirs: Vec<String>,
     epochs: Vec<StagedEpochs>,
@@ -396,17 +391,6 @@ struct DirtySet<D: Disk> {
 }
 
 impl<D: Disk> DirtySet<D> {
-    fn new() -> Self {
-        DirtySet {
-            first: Vec::new(),
-            files: Vec::new(),
-            dirs: Vec::new(),
-            epochs: Vec::new(),
-            tails: Vec::new(),
-            everything: false,
-        }
-    }
-
     /// Makes this set, `appends` and the segments of `bypassing` durable.
     fn sync_with(
         mut self,
@@ -416,7 +400,6 @@ impl<D: Disk> DirtySet<D> {
         bypassing: &[Arc<UnsyncedTail<D::File>>],
         cancelled: &BTreeSet<String>,
     ) -> DiskResult<()> {
-        sync_files(&self.first)?;
         self.dirs.sort();
         self.dirs.dedup();
         // An append may precede its log's cancellation or follow it. And if its segment is new in this round, an entry
@@ -454,7 +437,10 @@ impl<D: Disk> DirtySet<D> {
             return Ok(());
         }
         let started = disk.elapsed_us();
-        sync_files(&self.files)?;
+        if self.files.len() > 1 {
+            self.files.iter().for_each(DiskFile::start_writeback);
+        }
+        self.files.iter().try_for_each(DiskFile::sync)?;
         if self.everything {
             sync_each_log(disk)?;
         }
@@ -470,13 +456,6 @@ impl<D: Disk> DirtySet<D> {
         }
         Ok(())
     }
-}
-
-fn sync_files<F: DiskFile>(files: &[F]) -> DiskResult<()> {
-    if files.len() > 1 {
-        files.iter().for_each(DiskFile::start_writeback);
-    }
-    files.iter().try_for_each(DiskFile::sync)
 }
 
 #[cfg(test)]

@@ -211,27 +211,3 @@ fn shutdown_writes_the_appends_that_wait_for_a_roll() {
     let image = harness.slow_disk.power_cut_all_lost().image();
     assert_eq!(image.iter().filter(|(path, bytes)| path.ends_with(".log") && !bytes.is_empty()).count(), 3);
 }
-
-#[test]
-fn a_new_segment_is_synced_before_a_large_closed_one() {
-    let mut harness = Harness::new();
-    harness.manager.wal_limits.scales_bulk = true;
-    let mut builder = Builder::new(Codec::None, None);
-    builder.push(1, None, Some([7; 1_000].as_slice()), &[]);
-    let batch = builder.finish();
-    for base_offset in 0..2 {
-        let batch = Cow::Owned(batch.clone());
-        harness.submit(Effect::Append { log: SLOW, generation: 0, base_offset, epoch: 0, batch });
-    }
-    while harness.run_stalled_job() {}
-    for dir in ["", "slow-0"] {
-        harness.slow_disk.sync_dir(dir).unwrap();
-    }
-
-    harness.slow_disk.freeze_at_sync(2);
-    harness.submit(Effect::Sync { log: SLOW, generation: 0 });
-    assert!(harness.run_stalled_job());
-    let files = harness.slow_disk.power_cut_all_lost().image();
-    assert_eq!([0, 1].map(|base| files[&format!("slow-0/{base:020}.log")].len()), [0, batch.len()]);
-    assert_eq!(harness.synced(SLOW), 0, "the new segment alone makes nothing durable");
-}
