@@ -31,6 +31,7 @@ use std::time::{Duration, Instant};
 
 /// Maximum sleep between checks for Ctrl-C while rate limiting.
 const SLEEP_MAX: Duration = Duration::from_millis(100);
+const RECORDS_PER_CLOCK_READ: u64 = 64;
 
 /// The parser for the selected input format.
 enum Reader {
@@ -110,7 +111,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
         taken: 0,
         number: 0,
         started: Instant::now(),
-        read_at_ms: now_ms(),
+        clock_ms: now_ms(),
         interrupted,
     };
     let taken = job.run(ui, &mut kafka, &mut source, &mut sender);
@@ -214,8 +215,8 @@ struct Job<'a> {
     taken: u64,
     number: u64,
     started: Instant,
-    /// When the buffered input was read.
-    read_at_ms: i64,
+    /// The last reading of the clock, which is never older than the buffered input.
+    clock_ms: i64,
     interrupted: Arc<AtomicBool>,
 }
 
@@ -250,7 +251,7 @@ impl Job<'_> {
                 }
             }
             source.fill()?;
-            self.read_at_ms = now_ms();
+            self.clock_ms = now_ms();
         }
         Ok(())
     }
@@ -321,11 +322,13 @@ impl Job<'_> {
         Ok(())
     }
 
-    /// Records that were read together share a time, unless an option spreads them out. Reading the clock for each one
-    /// is a large part of a short record's cost.
-    fn default_timestamp(&self) -> i64 {
-        let is_spread = self.args.rate.is_some() || self.args.sync || self.args.repeat > 1;
-        if is_spread { now_ms() } else { self.read_at_ms }
+    /// Reading the clock is a large part of a short record's cost. So a few records that were read together share a
+    /// time, unless an option spreads them out.
+    fn default_timestamp(&mut self) -> i64 {
+        if self.taken.is_multiple_of(RECORDS_PER_CLOCK_READ) || self.args.rate.is_some() || self.args.sync {
+            self.clock_ms = now_ms();
+        }
+        self.clock_ms
     }
 
     /// Replaces each part that has a schema with its encoding. A null stays null.
