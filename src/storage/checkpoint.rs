@@ -89,8 +89,8 @@ impl<D: Disk> StorageManager<D> {
         let dir = result.dir;
         self.dirs[dir].is_writing_starts &= result.advanced_starts.is_empty();
         self.dirs[dir].log_checkpoints.awaits_recovery_points &= !result.has_recorded_recovery_points;
-        let is_bypassed = result.wal.as_ref().is_some_and(|report| report.is_bypassed);
-        self.dirs[dir].gathering.note_round(now, result.jobs, result.elapsed_us, is_bypassed);
+        let copy_round_us = result.wal.as_ref().and_then(|report| report.copy_round_us);
+        self.dirs[dir].gathering.note_round(now, result.jobs, copy_round_us);
         self.watch_round(now, &mut result);
         if result.is_watch_only && !self.dirs[dir].online {
             return;

@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 /// Syncs wait at most this long for more appends, and at most `QUIET_MS` for the next one.
 const WAIT_MS_MAX: Millis = 40;
 const QUIET_MS: Millis = 10;
-/// They also wait no longer than this many rounds take, which keeps the latency on a quick disk low.
+/// They also wait no longer than this many rounds took with the write-ahead log. The gathered rounds are no measure,
+/// because waiting makes them longer.
 const WAIT_ROUNDS_MAX: u64 = 4;
 /// A round of this size gains too little from more.
 const ROUND_BYTES_MAX: u64 = 4 << 20;
@@ -30,8 +31,7 @@ pub(super) struct Gathering {
     /// The bytes of the running round, and those appended since.
     released: u64,
     appended: u64,
-    /// The moving average of the time that a gathered round takes.
-    round_us: u64,
+    copy_round_us: u64,
     began_at: Millis,
     appended_at: Millis,
 }
@@ -45,20 +45,19 @@ impl Gathering {
         self.jobs += 1;
     }
 
-    /// `is_bypassed`: the next rounds bypass the write-ahead log.
-    pub fn note_round(&mut self, now: Millis, jobs: u64, elapsed_us: u64, is_bypassed: bool) {
+    /// If the next rounds bypass the write-ahead log, `copy_round_us` is the time that a round took with it.
+    pub fn note_round(&mut self, now: Millis, jobs: u64, copy_round_us: Option<u64>) {
         self.jobs -= jobs;
         if !self.is_on {
             (self.window, self.released, self.appended) = (None, 0, 0);
-            self.round_us = WAIT_MS_MAX as u64 * 1_000 / WAIT_ROUNDS_MAX;
         } else if self.released > 0 {
             let in_flight = std::mem::take(&mut self.released) + self.appended;
             self.window = Some(in_flight.max(self.window.map_or(0, nearly)));
-            self.round_us = (self.round_us * 15 + elapsed_us) / 16;
             // Only now can the producers send more. Other rounds, such as the metadata log's, must not prolong the wait.
             (self.began_at, self.appended_at) = (now, now);
         }
-        self.is_on = is_bypassed;
+        self.is_on = copy_round_us.is_some();
+        self.copy_round_us = copy_round_us.unwrap_or(0);
     }
 
     /// Returns false if the sync is not to wait.
@@ -79,7 +78,7 @@ impl Gathering {
         }
         let bytes_max = ROUND_BYTES_MAX.min(self.logs.len() as u64 * LOG_BYTES_MAX);
         let is_full = !self.is_on || self.appended >= self.window.map_or(bytes_max, nearly).min(bytes_max);
-        let wait_ms = WAIT_MS_MAX.min((self.round_us * WAIT_ROUNDS_MAX).div_ceil(1_000) as Millis);
+        let wait_ms = WAIT_MS_MAX.min((self.copy_round_us * WAIT_ROUNDS_MAX).div_ceil(1_000) as Millis);
         Some(if is_full { self.began_at } else { (self.began_at + wait_ms).min(self.appended_at + QUIET_MS) })
     }
 
@@ -108,12 +107,12 @@ mod tests {
     fn after_a_round() -> Gathering {
         let mut gathering = Gathering::default();
         assert!(!gathering.hold(0, LOG, 0));
-        gathering.note_round(0, 0, 20_000, true);
+        gathering.note_round(0, 0, Some(20_000));
         gathering.note_append(0, 5_000);
         assert!(gathering.hold(0, LOG, 0));
         assert_eq!(gathering.take_due(QUIET_MS), [(LOG, 0)]);
         gathering.note_job();
-        gathering.note_round(100, 1, 20_000, true);
+        gathering.note_round(100, 1, Some(20_000));
         assert!(gathering.hold(100, LOG, 0));
         gathering
     }
@@ -138,7 +137,7 @@ mod tests {
     #[test]
     fn a_round_with_much_for_each_log_does_not_wait() {
         let mut gathering = Gathering::default();
-        gathering.note_round(0, 0, 0, true);
+        gathering.note_round(0, 0, Some(20_000));
         gathering.note_append(0, LOG_BYTES_MAX);
         assert!(gathering.hold(0, LOG, 0));
         assert_eq!(gathering.deadline(), Some(0));
@@ -147,15 +146,9 @@ mod tests {
     }
 
     #[test]
-    fn quick_rounds_shorten_the_wait() {
+    fn quick_copies_shorten_the_wait() {
         let mut gathering = after_a_round();
-        for _ in 0..100 {
-            gathering.note_append(100, 5_000);
-            assert_eq!(gathering.take_due(100), [(LOG, 0)]);
-            gathering.note_job();
-            gathering.note_round(100, 1, 400, true);
-            assert!(gathering.hold(100, LOG, 0));
-        }
+        gathering.note_round(100, 0, Some(400));
         assert_eq!(gathering.deadline(), Some(102));
     }
 
@@ -167,7 +160,7 @@ mod tests {
         gathering.note_job();
         assert!(gathering.hold(100, LOG, 0));
         assert_eq!(gathering.deadline(), None);
-        gathering.note_round(101, 1, 20_000, false);
+        gathering.note_round(101, 1, None);
         assert_eq!(gathering.take_due(101), [(LOG, 0)]);
     }
 
@@ -175,7 +168,7 @@ mod tests {
     fn other_rounds_do_not_prolong_the_wait() {
         let mut gathering = after_a_round();
         gathering.note_job();
-        gathering.note_round(105, 1, 20_000, true);
+        gathering.note_round(105, 1, Some(20_000));
         gathering.note_job();
         assert_eq!(gathering.deadline(), Some(100 + QUIET_MS));
     }

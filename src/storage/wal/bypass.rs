@@ -1,7 +1,8 @@
 //! Decides whether rounds bypass the write-ahead log, and sync their segments instead.
 //!
-//! The write-ahead log saves writes, but stores each byte twice. So large appends bypass it once copying them takes a
-//! real part of the flusher's time. They return to it if their syncs take longer than the copies did.
+//! The write-ahead log saves writes, but stores each byte twice. So large appends bypass it once they queue up, and
+//! copying them takes a real part of the flusher's time. They return to it if their syncs take longer than the copies
+//! did, or if their rate falls.
 
 use super::Limits;
 
@@ -10,6 +11,10 @@ const PERIOD_US: u64 = 250_000;
 /// A bypass begins when copying takes this part of the time, and ends when it would take less than the second.
 const BEGIN_PERCENT: u64 = 15;
 const END_PERCENT: u64 = 4;
+/// It takes this many such periods in a row. A stall of the disk causes two at most.
+const BEGIN_PERIODS: usize = 3;
+/// Below this part of the earlier rate, either the bypass slows the producers down, or they no longer need it.
+const RATE_PERCENT_MIN: u64 = 75;
 /// The time that a bypass may lose against the write-ahead log. One slow round must not end it.
 const LOSS_US_MAX: u64 = 500_000;
 /// After such a loss, the write-ahead log is used for this long. The disk or the load may be another one by then.
@@ -26,6 +31,7 @@ pub(in crate::storage) struct Load {
 struct Period {
     length_us: u64,
     load: Load,
+    rounds: u64,
     /// The time of all rounds, and the part of it that smaller rounds would not have taken.
     busy_us: u64,
     transfer_us: u64,
@@ -37,6 +43,16 @@ impl Period {
         us.saturating_mul(other.load.bytes) / self.load.bytes.max(1)
     }
 
+    fn round_us(&self) -> u64 {
+        self.busy_us / self.rounds.max(1)
+    }
+
+    /// Whether the copies of this period are worth the higher latency of a bypass.
+    fn is_costly(&self, limits: Limits) -> bool {
+        self.transfer_us * 100 >= self.length_us * BEGIN_PERCENT
+            && self.load.bytes >= self.rounds * limits.bulk_round_bytes()
+    }
+
     /// The cost of a period with the write-ahead log, including the later writes of the segments.
     fn copying_us(&self) -> u64 {
         (2 * self.busy_us).min(self.length_us)
@@ -45,7 +61,9 @@ impl Period {
 
 #[derive(Debug, Default)]
 pub(in crate::storage) struct Bypass {
-    /// During a bypass, the last period with the write-ahead log.
+    /// The costly periods since the last other one.
+    costly: Vec<Period>,
+    /// During a bypass, the median of the periods that began it.
     baseline: Option<Period>,
     loss_us: u64,
     paused_until_us: u64,
@@ -64,6 +82,11 @@ impl Bypass {
 
     pub fn is_on(&self) -> bool {
         self.baseline.is_some()
+    }
+
+    /// During a bypass, the time that a round took with the write-ahead log.
+    pub fn copy_round_us(&self) -> Option<u64> {
+        self.baseline.map(|baseline| baseline.round_us())
     }
 
     /// Whether appends arrive faster than the paced background jobs can sync them.
@@ -85,12 +108,24 @@ impl Bypass {
         self.is_bulk = period.load.bytes * 1_000_000 / period.length_us > limits.bulk_rate();
         let is_large = limits.total_bytes > 0 && period.load.bytes >= period.load.appends * limits.bulk_append_bytes();
         match self.baseline {
-            Some(baseline) => self.check_bypass(&baseline, &period),
-            None if ended_us < self.paused_until_us => {}
-            None => self.baseline = (period.transfer_us * 100 >= period.length_us * BEGIN_PERCENT).then_some(period),
+            Some(baseline) if is_large => self.check_bypass(&baseline, &period),
+            None if is_large && ended_us >= self.paused_until_us && period.is_costly(limits) => {
+                self.add_costly(period, limits);
+            }
+            _ => {
+                self.baseline = None;
+                self.costly.clear();
+            }
         }
-        if !is_large {
-            self.baseline = None;
+    }
+
+    fn add_costly(&mut self, period: Period, limits: Limits) {
+        self.costly.push(period);
+        // A simulated load is short.
+        if self.costly.len() == BEGIN_PERIODS || limits.scales_bulk {
+            let mut costly = std::mem::take(&mut self.costly);
+            costly.sort_by_key(Period::round_us);
+            self.baseline = Some(costly[costly.len() / 2]);
         }
     }
 
@@ -103,12 +138,19 @@ impl Bypass {
         let latency_us = self.fastest_round_us.filter(|_| !limits.scales_bulk).unwrap_or(0);
         self.period.load.appends += load.appends;
         self.period.load.bytes += load.bytes;
+        self.period.rounds += 1;
         self.period.busy_us += us;
         self.period.transfer_us += us.saturating_sub(latency_us);
     }
 
     fn check_bypass(&mut self, baseline: &Period, period: &Period) {
-        self.loss_us = (self.loss_us + period.busy_us).saturating_sub(baseline.scaled(baseline.copying_us(), period));
+        let add_loss =
+            |us: u64, baseline_us: u64| (self.loss_us + us).saturating_sub(baseline.scaled(baseline_us, period));
+        let by_syncs = add_loss(period.busy_us, baseline.copying_us());
+        let by_rate = add_loss(period.length_us, baseline.length_us * 100 / RATE_PERCENT_MIN);
+        let loss_us = by_syncs.max(by_rate);
+        // A stall of the disk would have held up the copies too, so its length does not count.
+        self.loss_us = loss_us.min(self.loss_us + PERIOD_US);
         if self.loss_us > LOSS_US_MAX {
             self.paused_until_us = self.period_start_us + PAUSE_US;
             self.loss_us = 0;
@@ -153,9 +195,9 @@ mod tests {
 
     #[test]
     fn costly_copies_are_bypassed_at_any_rate_unless_that_is_slower() {
-        assert!(run(&mut with_latency(300), ROUND, 4_000, 2_500) >= 99);
-        assert!(run(&mut with_latency(300), ROUND, 4_000, 3_900) >= 99);
-        assert!(run(&mut with_latency(300), ROUND, 40_000, 25_000) >= 99);
+        assert!(run(&mut with_latency(300), ROUND, 4_000, 2_500) >= 98);
+        assert!(run(&mut with_latency(300), ROUND, 4_000, 3_900) >= 98);
+        assert!(run(&mut with_latency(300), ROUND, 40_000, 25_000) >= 98);
         assert!(run(&mut with_latency(300), ROUND, 1_000, 3_000) <= 4);
     }
 
@@ -163,9 +205,11 @@ mod tests {
     fn a_disk_that_changes_is_noticed_but_one_slow_round_is_not() {
         let mut bypass = with_latency(300);
         run(&mut bypass, ROUND, 4_000, 2_500);
-        let now = now_of(&bypass);
-        bypass.note_round(now, now + 400_000, ROUND, LIMITS);
-        assert!(run(&mut bypass, ROUND, 4_000, 2_500) >= 99);
+        for stall_us in [400_000, 5_000_000] {
+            let now = now_of(&bypass);
+            bypass.note_round(now, now + stall_us, ROUND, LIMITS);
+            assert!(run(&mut bypass, ROUND, 4_000, 2_500) >= 98);
+        }
         assert!(run(&mut bypass, ROUND, 4_000, 12_000) <= 4);
     }
 
@@ -173,6 +217,40 @@ mod tests {
     fn neither_a_disks_latency_nor_small_appends_cause_a_bypass() {
         assert_eq!(run(&mut with_latency(19_000), ROUND, 20_000, 10_000), 0);
         assert_eq!(run(&mut with_latency(300), Load { appends: 80, bytes: 1_300_000 }, 20_000, 10_000), 0);
+    }
+
+    /// Starts a round at each interval for ten seconds. Returns whether any bypassed the log.
+    fn pace(bypass: &mut Bypass, load: Load, round_us: u64, interval_us: usize) -> bool {
+        let start = now_of(bypass);
+        let mut has_bypassed = false;
+        for now in (start..start + 10_000_000).step_by(interval_us) {
+            bypass.note_round(now, now + round_us, load, LIMITS);
+            has_bypassed |= bypass.is_on();
+        }
+        has_bypassed
+    }
+
+    #[test]
+    fn appends_that_do_not_queue_up_keep_their_latency() {
+        assert!(!pace(&mut with_latency(100), Load { appends: 1, bytes: 30_000 }, 1_500, 2_000));
+    }
+
+    #[test]
+    fn a_stall_under_a_moderate_load_begins_no_bypass() {
+        let mut bypass = with_latency(300);
+        assert!(!pace(&mut bypass, ROUND, 1_000, 20_000));
+        let now = now_of(&bypass);
+        bypass.note_round(now, now + 2_000_000, ROUND, LIMITS);
+        assert!(!pace(&mut bypass, ROUND, 1_000, 20_000));
+    }
+
+    #[test]
+    fn a_bypass_that_halves_the_rate_ends_although_its_syncs_are_quick() {
+        let mut bypass = with_latency(300);
+        run(&mut bypass, ROUND, 4_000, 2_500);
+        assert_eq!(bypass.copy_round_us(), Some(4_000));
+        assert!(pace(&mut bypass, ROUND, 2_500, 8_000));
+        assert!(!bypass.is_on());
     }
 
     #[test]

@@ -41,6 +41,11 @@ impl Limits {
         if self.scales_bulk { self.append_bytes() * 17 / 128 } else { 17 << 10 }
     }
 
+    /// The average size of rounds from which a bypass may be faster. In smaller ones, appends hardly wait for each other.
+    fn bulk_round_bytes(self) -> u64 {
+        if self.scales_bulk { 0 } else { 64 << 10 }
+    }
+
     /// The bytes per second that paced background jobs are sure to keep up with.
     fn bulk_rate(self) -> u64 {
         match self.total_bytes {

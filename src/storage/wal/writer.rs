@@ -41,7 +41,8 @@ pub(in crate::storage) struct RoundReport<F> {
     pub overflows: u64,
     /// The appends since startup that were synced during a bypass.
     pub bypassed: u64,
-    pub is_bypassed: bool,
+    /// See [`Bypass::copy_round_us`].
+    pub copy_round_us: Option<u64>,
 }
 
 struct WalFile<F> {
@@ -223,7 +224,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
             is_urgent,
             overflows: self.overflows,
             bypassed: self.bypassed,
-            is_bypassed: self.bypass.is_on(),
+            copy_round_us: self.bypass.copy_round_us(),
         })
     }
 

@@ -160,7 +160,7 @@ pub const ROWS: &[Row] = &[
         "full-16k-30",
         "default settings, 16 KB batches, 16 connections × 5 in flight, 30 partitions",
         Workload::Volume(VolumeLoad::Batches, 30),
-        &[(ShareOfVolume, Minimum(45.0))],
+        &[(ShareOfVolume, Minimum(77.0))],
     ),
     full_row(
         "full-16k-300",
