@@ -1,4 +1,4 @@
-//! Completions and man pages are up to date, and every command and flag has help text.
+//! Completions and man pages are up to date, every command and flag has help text, and previews are marked.
 
 use crate::transcript::{kq, scratch};
 use std::collections::BTreeMap;
@@ -46,6 +46,35 @@ fn every_command_explains_itself() {
     let output = kq("none").args(["topic", "create", "--help-json"]).output().unwrap();
     let tree: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(tree["name"], "create");
+}
+
+/// The previews of docs/status.md. A row without flags needs the mark in the command's own text.
+#[test]
+fn the_help_marks_previews() {
+    let previews = [
+        ("mirror failback", ""),
+        ("mirror switch", ""),
+        ("restore", ""),
+        ("cluster init", ""),
+        ("apply", "--owner --take-over --prune --scope"),
+        ("diff", "--owner --take-over --prune --scope"),
+        ("topic list", "--unused"),
+        ("console-consumer", "--exec --reject-exit-code --max-backoff --max-hold"),
+        ("push", ""),
+        ("push", "--reject-status --reject-immediately --max-backoff --max-hold"),
+    ];
+    let is_marked = |help: &serde_json::Value| help.as_str().is_some_and(|text| text.contains("preview"));
+    for (command, flags) in previews {
+        let output = kq("none").args(command.split(' ')).arg("--help-json").output().unwrap();
+        let tree: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        if flags.is_empty() {
+            assert!(is_marked(&tree["about"]) || is_marked(&tree["help"]), "kq {command} is not marked");
+        }
+        for name in flags.split_whitespace() {
+            let flag = tree["flags"].as_array().unwrap().iter().find(|flag| flag["long"] == name);
+            assert!(flag.is_some_and(|flag| is_marked(&flag["help"])), "kq {command} {name} is not marked");
+        }
+    }
 }
 
 /// Collects the commands and flags that have no help text.

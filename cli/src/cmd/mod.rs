@@ -132,6 +132,7 @@ Client
   version           print the version
 
 Every command has help: `kq topic create --help`. Broker addresses come from -b, KQ_BOOTSTRAP_SERVER or a profile.
+A feature that is marked as a preview has known gaps, which docs/status.md lists.
 Exit codes: 0 success, 1 failed, 2 usage error, 3 check failed, 4 host unreachable, 5 failed on a host,
 6 authentication failed, 10 unhealthy or over a limit, 124 timed out, 130 interrupted.";
 

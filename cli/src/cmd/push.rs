@@ -20,7 +20,7 @@ use std::time::Duration;
     after_help = "2xx accepts a record. A status in --reject-status rejects it once the receiver has accepted a later \
          record, and so does a 500 or a timeout that repeats while other records succeed. A rejected record is dropped \
          unless the group has errors.deadletterqueue.topic.name. Other failures, such as 401, 404, 503 or a TLS error, \
-         are retried without using delivery attempts; see also --max-hold. \
+         are retried without using delivery attempts; see also --max-hold. This retry policy is a preview. \
          Delivery is at least once, in no particular order \
          unless the group has key order. Instances with the same group share the work.\n\n\
          The body is the record's value. The headers are Kq-Topic, Kq-Partition, Kq-Offset, Kq-Timestamp, \
@@ -66,10 +66,10 @@ pub struct Args {
     /// Retry a request that has no response after this long
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = positive_duration)]
     request_timeout: Duration,
-    /// Longest pause between retries, unless Retry-After asks for more
+    /// Longest pause between retries, unless Retry-After asks for more (preview)
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = positive_duration)]
     max_backoff: Duration,
-    /// Statuses that reject a record, unless the response has Retry-After
+    /// Statuses that reject a record, unless the response has Retry-After (preview)
     #[arg(
         long,
         value_name = "STATUS,...",
@@ -79,10 +79,12 @@ pub struct Args {
     )]
     reject_status: Vec<u16>,
     /// Reject a record at the first such status. A receiver that returns it for every request then empties the queue
+    /// (preview)
     #[arg(long)]
     reject_immediately: bool,
     /// Release a failing record that has blocked later records for this long, until its delivery attempts are used up.
     /// The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag
+    /// (preview)
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     max_hold: Option<Duration>,
     #[command(flatten)]

@@ -15,7 +15,7 @@ use serde_json::json;
     group = clap::ArgGroup::new("what").required(true).args(["list", "all", "topics", "abandon"]),
     after_help = "Restores into a running cluster whose brokers use the same bucket. Nothing that exists is \
         overwritten, so running the same command again continues an interrupted restore. Start clients after it has \
-        finished.\n\n\
+        finished. A restore into a cluster that is in use is a preview, and so are cloud stores.\n\n\
         The cluster takes over the topics' objects, so their former cluster must be stopped for good. With --copy, \
         --as or --until it copies the records and leaves the objects alone.\n\n\
         Examples:\n  kq restore --list\n  kq restore --all\n  kq restore orders\n  \

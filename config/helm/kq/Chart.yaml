@@ -1,6 +1,6 @@
 apiVersion: v2
 name: kq
-description: A Kafka-compatible broker
+description: A Kafka-compatible broker (this chart is a preview)
 type: application
 version: 0.6.0
 appVersion: 0.6.0

@@ -1,4 +1,4 @@
-# docs/kubernetes.md describes the chart.
+# docs/kubernetes.md describes the chart. It is a preview: see docs/status.md.
 
 image:
   # Required: the image that you have built from config/container/Containerfile and pushed.
@@ -81,7 +81,7 @@ schemaRegistry:
   enabled: false
 
 tieredStorage:
-  # remote.log.storage.url, such as s3://bucket/prefix.
+  # remote.log.storage.url, such as s3://bucket/prefix. Cloud stores are a preview.
   url: ""
   # A Secret whose entries become variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   existingSecret: ""

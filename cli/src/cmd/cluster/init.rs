@@ -25,7 +25,7 @@ use std::path::PathBuf;
              secured), and port and controller_port for the secure listeners
   [remote_storage]
              The bucket for tiered storage and backups: url (s3://BUCKET/PREFIX, gs://… or az://…), and optionally
-             endpoint, region, access_key_id, secret_access_key
+             endpoint, region, access_key_id, secret_access_key. Cloud stores are a preview
   [[nodes]]  id, host (ssh host name), address (used by other nodes), advertised (NAME:PORT for clients),
              listeners, port, controller_port, roles, rack, data_dirs, server = { … } (overrides [server])
 

@@ -99,18 +99,20 @@ pub struct ConsumerArgs {
     pub queue: Option<String>,
     /// With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION,
     /// KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0
-    /// accepts the record; after any other, kq retries it, and gives it up if later records succeed or after --max-hold
+    /// accepts the record; after any other, kq retries it, and gives it up if later records succeed or after
+    /// --max-hold. This retry policy is a preview
     #[arg(long, value_name = "CMD", requires = "queue", conflicts_with_all = FORMAT_FLAGS)]
     pub exec: Option<String>,
     /// Exit codes with which the --exec command rejects a record at once. The record is dropped unless the group has a
-    /// dead-letter topic
+    /// dead-letter topic (preview)
     #[arg(long, value_name = "CODE,...", value_delimiter = ',', value_parser = parse_reject_exit_code, requires = "exec")]
     pub reject_exit_code: Vec<i32>,
-    /// Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure
+    /// Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure (preview)
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration, requires = "exec")]
     pub max_backoff: Duration,
     /// Release a failing record that has blocked later records for this long, until its delivery attempts are used up.
     /// The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag
+    /// (preview)
     #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "exec")]
     pub max_hold: Option<Duration>,
     /// Wait for a topic that does not exist yet

@@ -27,7 +27,7 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
 const SCHEMAS_TOPIC: &str = "_schemas";
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Return to the primary after a failover or a switch, and make this cluster its standby again
+/// Return to the primary after a failover or a switch, and make this cluster its standby again (preview)
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Connect to the standby. The primary's records that never reached it are saved to TOPIC.unreplicated. The \
@@ -44,7 +44,7 @@ pub struct FailbackArgs {
     pub pair: PairArgs,
 }
 
-/// Move the writes to this cluster without a loss, and make the primary copy it
+/// Move the writes to this cluster without a loss, and make the primary copy it (preview)
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Connect to the standby. `kq mirror failback` goes back. If the command is interrupted, repeat it. \

@@ -26,16 +26,17 @@ pub struct PlanArgs {
     /// Only these kinds: topics, groups, users, acls, quotas, schemas
     #[arg(long, value_name = "KIND,…", value_delimiter = ',')]
     only: Option<Vec<Kind>>,
-    /// Plan the deletion of the resources of these kinds that are in --scope, but not in the files
+    /// Plan the deletion of the resources of these kinds that are in --scope, but not in the files (preview)
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', requires = "scope")]
     prune: Option<Vec<Kind>>,
-    /// A regex for the full names that --prune may delete. ACLs and quotas have the name of their user
+    /// A regex for the full names that --prune may delete. ACLs and quotas have the name of their user (preview)
     #[arg(long, value_name = "RE", value_parser = parse_scope, requires = "prune")]
     scope: Option<Regex>,
     /// The name of this set of files. The cluster records what they declare, and other files then leave that alone
+    /// (preview)
     #[arg(long, value_name = "NAME", value_parser = plan::parse_owner)]
     owner: Option<String>,
-    /// Take what the files declare from this owner, which keeps the rest; can be repeated
+    /// Take what the files declare from this owner, which keeps the rest; can be repeated (preview)
     #[arg(long, value_name = "OWNER")]
     take_over: Vec<String>,
     /// A directory with a password file for each user, named after it, where the files supply none

@@ -29,7 +29,7 @@ pub struct Args {
     /// Only topics whose full name matches this regex
     #[arg(short = 'r', long, value_name = "RE")]
     regex: Option<String>,
-    /// Only topics that no client has written or read for this long, and those for which that is unknown
+    /// Only topics that no client has written or read for this long, and those for which that is unknown (preview)
     #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with_all = ["detailed", "internal"])]
     unused: Option<Duration>,
     #[command(flatten)]
