@@ -6,6 +6,8 @@ mod edit;
 mod import;
 mod profile;
 mod read;
+#[cfg(test)]
+mod reference;
 mod remote_storage;
 mod render;
 mod security;
