@@ -18,6 +18,7 @@ pub(crate) mod healing;
 pub(crate) mod healing_move;
 mod image;
 mod initial_features;
+pub(crate) mod isr_intent;
 mod kind;
 pub(crate) mod local_log;
 mod metadata_record;

@@ -6,6 +6,7 @@ use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::purgatory::{Callback, Token, Waiting};
 use crate::broker::{Connections, DeferredRequest, MetadataLog, ReplicaManager};
+use crate::meta::isr_intent::{IsrOutcome, UNCHECKED_BROKER_EPOCH};
 use crate::meta::{Command, IsrChange, Reply};
 use crate::step::Effect;
 use crate::types::{ConnId, LogId, Millis};
@@ -61,7 +62,7 @@ impl LeadershipChecks {
                 partition: hosted.name.partition,
                 leader_epoch: hosted.leader().ok()?.epoch,
                 partition_epoch: known.partition_epoch,
-                isr: known.isr.iter().map(|id| (*id, -1)).collect(),
+                isr: known.isr.iter().map(|id| (*id, UNCHECKED_BROKER_EPOCH)).collect(),
                 recovering: known.recovering,
             })
         };
@@ -81,7 +82,11 @@ impl LeadershipChecks {
         reply: Option<Reply>,
     ) {
         let Some(Reply::Altered(results)) = reply else { return cx.complete(operation, Vec::new()) };
-        let logs = logs.into_iter().zip(results).filter(|(_, result)| result.is_ok()).map(|(log, _)| log).collect();
+        let outcomes = logs.into_iter().zip(results.into_iter().map(IsrOutcome::parse));
+        let logs = outcomes
+            .filter(|(_, outcome)| matches!(outcome, Ok(IsrOutcome::SameLeader(_))))
+            .map(|(log, _)| log)
+            .collect();
         if !cx.status.is_controller {
             return cx.complete(operation, logs);
         }

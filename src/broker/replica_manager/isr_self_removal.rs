@@ -5,7 +5,7 @@
 //! The removal is an AlterPartition request with the current ISR minus the sender. Leaving is always safe, so nothing
 //! waits for the result: if the request is lost or rejected, the next failed write sends another.
 //!
-//! A follower that finds committed records missing on its leader reports that in the same way, with only itself as the ISR.
+//! A follower that finds committed records missing on its leader asks in the same way to depose it.
 
 use super::HostedPartition;
 use super::metadata_delta::effective_min_isr;
@@ -14,6 +14,7 @@ use crate::broker::context::Cx;
 use crate::broker::continuation::ControllerCall;
 use crate::error::ErrorCode;
 use crate::event::Level;
+use crate::meta::isr_intent::{IsrOutcome, isr_to_depose_leader, isr_to_resign};
 use crate::meta::{Command, IsrChange, NO_LEADER, Reply};
 use crate::replica::FOLLOW_BACKOFF_MS;
 use crate::types::{Epoch, Offset};
@@ -38,8 +39,16 @@ pub(super) struct Resignations {
     in_flight: bool,
     /// When each log last gave up leadership.
     resigned_at: BTreeMap<LogId, Millis>,
-    /// The leader epoch whose leader each log has last reported, and whether the controller cannot take such a report.
-    reports: BTreeMap<LogId, (Epoch, bool)>,
+    /// The leader epoch whose leader each log has last reported.
+    reports: BTreeMap<LogId, (Epoch, Report)>,
+}
+
+/// The state of a follower's request to depose its leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Report {
+    Pending,
+    /// The controller cannot take such a request.
+    Refused,
 }
 
 impl Resignations {
@@ -56,7 +65,7 @@ impl Resignations {
     }
 
     pub(super) fn is_report_refused(&self, log: LogId, epoch: Epoch) -> bool {
-        self.reports.get(&log) == Some(&(epoch, true))
+        self.reports.get(&log) == Some(&(epoch, Report::Refused))
     }
 }
 
@@ -70,7 +79,7 @@ impl ReplicaManager {
         if self
             .resignations
             .reports
-            .insert(log, (follower.epoch, false))
+            .insert(log, (follower.epoch, Report::Pending))
             .is_none_or(|(epoch, _)| epoch != follower.epoch)
         {
             let (name, leader, last) = (hosted.name.dir_name(), follower.leader, follower.high_watermark() - 1);
@@ -110,16 +119,16 @@ impl ReplicaManager {
         let Some(Reply::Altered(results)) = reply else { return };
         for (log, result) in logs.into_iter().zip(results) {
             let Some(name) = self.hosted(log).map(|hosted| hosted.name.dir_name()) else { continue };
-            match result {
-                _ if self.is_reporting(log) => {
+            match IsrOutcome::parse(result) {
+                Err(ErrorCode::InvalidRequest) if self.is_reporting(log) => {
                     // A controller of release 0.4.0 knows no such report, so the records are set aside.
-                    let is_refused = result == Err(ErrorCode::InvalidRequest);
-                    self.resignations.reports.entry(log).and_modify(|(_, refused)| *refused |= is_refused);
+                    self.resignations.reports.entry(log).and_modify(|(_, report)| *report = Report::Refused);
                     continue;
                 }
-                Err(ErrorCode::NewLeaderElected) if self.resignations.reports.remove(&log).is_some() => continue,
-                Ok(_) => {}
-                Err(ErrorCode::NewLeaderElected) => drop(self.resignations.resigned_at.insert(log, cx.now)),
+                _ if self.is_reporting(log) => continue,
+                Ok(IsrOutcome::NewLeader) if self.resignations.reports.remove(&log).is_some() => continue,
+                Ok(IsrOutcome::NewLeader) => drop(self.resignations.resigned_at.insert(log, cx.now)),
+                Ok(IsrOutcome::SameLeader(_)) => {}
                 Err(_) => continue,
             }
             let message =
@@ -133,7 +142,7 @@ impl ReplicaManager {
             .hosted(log)
             .filter(|hosted| matches!(hosted.state, State::Following(_)))
             .and_then(HostedPartition::role_epoch);
-        epoch.is_some_and(|epoch| self.resignations.reports.get(&log) == Some(&(epoch, false)))
+        epoch.is_some_and(|epoch| self.resignations.reports.get(&log) == Some(&(epoch, Report::Pending)))
     }
 
     /// Whether followers have fetched everything in the local log.
@@ -145,10 +154,14 @@ impl ReplicaManager {
         })
     }
 
-    /// The ISR without this node, if leaving benefits the partition.
+    /// The proposal to depose a reported leader, or else to leave the ISR if that benefits the partition.
     fn resignation(&self, cx: &Cx<'_, '_>, log: LogId) -> Option<IsrChange> {
         let hosted = self.hosted(log)?;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
+        if known.leader == NO_LEADER {
+            return None;
+        }
+
         let is_recent = |at: &Millis| cx.now.saturating_sub(*at) < RESIGN_INTERVAL_MS;
         let keeps_leading = known.leader == cx.node && self.resignations.resigned_at.get(&log).is_some_and(is_recent);
         let remaining_min = effective_min_isr(&hosted.settings, Some(known)).max(if known.leader == cx.node {
@@ -157,17 +170,19 @@ impl ReplicaManager {
             1
         });
         let is_removable = known.isr.contains(&cx.node) && known.isr.len() > remaining_min;
-        let is_report = self.is_reporting(log);
-        if is_report && !known.isr.contains(&cx.node) && !known.elr.contains(&cx.node) {
-            return None;
-        }
-        let others = known.isr.iter().filter(|id| **id != cx.node).map(|id| (*id, -1));
-        ((is_report || (is_removable && !keeps_leading)) && known.leader != NO_LEADER).then(|| IsrChange {
+
+        let isr = if self.is_reporting(log) {
+            let is_eligible = known.isr.contains(&cx.node) || known.elr.contains(&cx.node);
+            is_eligible.then(|| isr_to_depose_leader(cx.node))?
+        } else {
+            (is_removable && !keeps_leading).then(|| isr_to_resign(cx.node, known))?
+        };
+        Some(IsrChange {
             topic: hosted.name.topic_id,
             partition: hosted.name.partition,
             leader_epoch: known.leader_epoch,
             partition_epoch: known.partition_epoch,
-            isr: if is_report { vec![(cx.node, -1)] } else { others.collect() },
+            isr,
             recovering: false,
         })
     }

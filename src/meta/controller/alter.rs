@@ -1,8 +1,7 @@
 //! AlterPartition: a leader proposes a new ISR. The controller accepts it if the partition has not changed since
 //! (KIP-497), every member is eligible (KIP-841), and every member's broker epoch is current (KIP-903).
 //!
-//! Unlike in Kafka, any ISR member, including the leader, may propose the current ISR minus itself. A follower in the ISR or
-//! ELR proposes only itself if the leader lacks committed records, and is then elected.
+//! Unlike in Kafka, a replica may also leave the ISR or depose its leader: see [`IsrIntent`].
 
 use super::Context;
 use super::Controller;
@@ -11,7 +10,8 @@ use super::elect::{ElectionMode, PartitionChangeBuilder};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
-use crate::meta::image::PartitionImage;
+use crate::meta::image::{Image, PartitionImage, TopicImage};
+use crate::meta::isr_intent::{IsrIntent, IsrOutcome, UNCHECKED_BROKER_EPOCH};
 use crate::meta::record::PartitionChangeRecord;
 use crate::types::{NodeId, Partition, TopicId};
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ impl Controller {
             let first = seen.insert((part.topic, part.partition));
             let result =
                 if first { self.alter_one(broker, part, &mut records) } else { Err(ErrorCode::InvalidUpdateVersion) };
-            results.push(result);
+            results.push(result.and_then(IsrOutcome::into_reply));
         }
         (records, Reply::Altered(results))
     }
@@ -44,31 +44,51 @@ impl Controller {
         broker: NodeId,
         part: IsrChange,
         records: &mut Vec<MetadataRecord>,
-    ) -> Result<PartitionState, ErrorCode> {
-        let topic = self.state.topic_by_id(part.topic).ok_or(ErrorCode::UnknownTopicId)?;
-        let partition = self.state.partition(part.topic, part.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        check(broker, &part, partition)?;
-        if reports_leader(broker, &part, partition) {
-            if !self.may_serve(broker, partition.directory(broker)) {
-                return Err(ErrorCode::IneligibleReplica);
-            }
-            let (index, former) = (part.partition, partition.leader);
-            let message = format!(
-                "broker {former} lacks committed records of {}-{index}, so broker {broker}, which has them, takes over (hint: check the disk of broker {former})",
-                topic.name
-            );
-            // The other followers may have truncated those records already.
-            records.push(MetadataRecord::PartitionChange(PartitionChangeRecord {
-                partition_id: index,
-                topic_id: part.topic,
-                leader: broker,
-                isr: Some(vec![broker]),
-                eligible_leader_replicas: Some(Vec::new()),
-                ..PartitionChangeRecord::default()
-            }));
-            self.log(Level::Error, message);
-            return Err(ErrorCode::NewLeaderElected);
+    ) -> Result<IsrOutcome, ErrorCode> {
+        let (_, partition) = find(&self.state, &part)?;
+        match check(broker, &part, partition)? {
+            IsrIntent::Set | IsrIntent::Resign => self.change_isr(broker, part, records),
+            IsrIntent::DeposeLeader => self.depose_leader(broker, part, records),
         }
+    }
+
+    fn depose_leader(
+        &mut self,
+        broker: NodeId,
+        part: IsrChange,
+        records: &mut Vec<MetadataRecord>,
+    ) -> Result<IsrOutcome, ErrorCode> {
+        let (topic, partition) = find(&self.state, &part)?;
+        if !self.may_serve(broker, partition.directory(broker)) {
+            return Err(ErrorCode::IneligibleReplica);
+        }
+
+        let index = part.partition;
+        let former = partition.leader;
+        let message = format!(
+            "broker {former} lacks committed records of {}-{index}, so broker {broker}, which has them, takes over (hint: check the disk of broker {former})",
+            topic.name
+        );
+        // The other followers may have truncated those records already.
+        records.push(MetadataRecord::PartitionChange(PartitionChangeRecord {
+            partition_id: index,
+            topic_id: part.topic,
+            leader: broker,
+            isr: Some(vec![broker]),
+            eligible_leader_replicas: Some(Vec::new()),
+            ..PartitionChangeRecord::default()
+        }));
+        self.log(Level::Error, message);
+        Ok(IsrOutcome::NewLeader)
+    }
+
+    fn change_isr(
+        &mut self,
+        broker: NodeId,
+        part: IsrChange,
+        records: &mut Vec<MetadataRecord>,
+    ) -> Result<IsrOutcome, ErrorCode> {
+        let (topic, partition) = find(&self.state, &part)?;
         if self.elections.expels_successors(&self.observer, broker, &part, partition) {
             // A duplicate may be accepted later. That is safe, because the leader then waits for a larger ISR.
             return Err(ErrorCode::OperationNotAttempted);
@@ -76,8 +96,11 @@ impl Controller {
         let are_eligible = part.isr.iter().all(|(id, epoch)| self.may_be_in_sync(*id, *epoch, partition));
         if !are_eligible || self.elections.adds_stalled_replica(self, &part, partition) {
             // A duplicate of this proposal may still be in flight. Bump the partition epoch so that it is rejected too.
-            let (partition_id, topic_id) = (part.partition, part.topic);
-            let newer = PartitionChangeRecord { partition_id, topic_id, ..PartitionChangeRecord::default() };
+            let newer = PartitionChangeRecord {
+                partition_id: part.partition,
+                topic_id: part.topic,
+                ..PartitionChangeRecord::default()
+            };
             records.push(MetadataRecord::PartitionChange(newer));
             return Err(ErrorCode::IneligibleReplica);
         }
@@ -90,40 +113,40 @@ impl Controller {
             change.mode = ElectionMode::Unclean;
         }
         let built = change.build(&|id, directory| self.may_serve(id, directory));
-        let (mut state, leader) = (partition.clone(), partition.leader);
+        let leader = partition.leader;
+        let mut state = partition.clone();
         if let Some(change) = built {
             change.record.iter().for_each(|record| state.replay(record));
             records.extend(self.accept_change(&name, change));
         }
         if state.leader != leader {
             // The leader removed itself from the ISR, added a better leader, or completed a reassignment.
-            return Err(ErrorCode::NewLeaderElected);
+            return Ok(IsrOutcome::NewLeader);
         }
-        Ok(PartitionState {
+        Ok(IsrOutcome::SameLeader(PartitionState {
             leader: state.leader,
             leader_epoch: state.leader_epoch,
             partition_epoch: state.partition_epoch,
             isr: state.isr,
             recovering: state.recovering,
-        })
+        }))
     }
 
     fn may_be_in_sync(&self, id: NodeId, epoch: i64, partition: &PartitionImage) -> bool {
         let known = self.state.broker(id);
-        self.may_serve(id, partition.directory(id)) && known.is_none_or(|known| epoch == -1 || known.epoch == epoch)
+        self.may_serve(id, partition.directory(id))
+            && known.is_none_or(|known| epoch == UNCHECKED_BROKER_EPOCH || known.epoch == epoch)
     }
 }
 
-fn reports_leader(broker: NodeId, part: &IsrChange, partition: &PartitionImage) -> bool {
-    let is_eligible = partition.isr.contains(&broker) || partition.elr.contains(&broker);
-    is_eligible
-        && partition.leader >= 0
-        && partition.leader != broker
-        && matches!(part.isr[..], [(id, _)] if id == broker)
+fn find<'a>(image: &'a Image, part: &IsrChange) -> Result<(&'a TopicImage, &'a PartitionImage), ErrorCode> {
+    let topic = image.topic_by_id(part.topic).ok_or(ErrorCode::UnknownTopicId)?;
+    let partition = image.partition(part.topic, part.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    Ok((topic, partition))
 }
 
 /// Validates a proposal with the checks of Kafka's `ReplicationControlManager`, in the same order.
-fn check(broker: NodeId, part: &IsrChange, partition: &PartitionImage) -> Result<(), ErrorCode> {
+fn check(broker: NodeId, part: &IsrChange, partition: &PartitionImage) -> Result<IsrIntent, ErrorCode> {
     if part.leader_epoch > partition.leader_epoch || part.partition_epoch > partition.partition_epoch {
         // The leader has newer metadata than this node, so another controller must be active.
         return Err(ErrorCode::NotController);
@@ -131,23 +154,18 @@ fn check(broker: NodeId, part: &IsrChange, partition: &PartitionImage) -> Result
     if part.leader_epoch < partition.leader_epoch {
         return Err(ErrorCode::FencedLeaderEpoch);
     }
-    let others = partition.isr.iter().filter(|id| **id != broker);
-    let resigns =
-        partition.isr.len() > 1 && partition.isr.contains(&broker) && others.eq(part.isr.iter().map(|(id, _)| id));
-    if broker != partition.leader && !resigns && !reports_leader(broker, part, partition) {
-        return Err(ErrorCode::InvalidRequest);
-    }
+    let intent = IsrIntent::parse(broker, &part.isr, partition).ok_or(ErrorCode::InvalidRequest)?;
     if part.partition_epoch < partition.partition_epoch {
         return Err(ErrorCode::InvalidUpdateVersion);
     }
     let replica = |id: NodeId| partition.replicas.contains(&id);
     let twice = part.isr.iter().enumerate().any(|(at, (id, _))| part.isr[..at].iter().any(|(other, _)| other == id));
-    let leads = part.isr.iter().any(|(id, _)| *id == broker);
-    if twice || !(leads || resigns) || !part.isr.iter().all(|(id, _)| replica(*id)) {
+    let omits_leader = intent == IsrIntent::Set && !part.isr.iter().any(|(id, _)| *id == broker);
+    if twice || omits_leader || !part.isr.iter().all(|(id, _)| replica(*id)) {
         return Err(ErrorCode::InvalidRequest);
     }
     if part.recovering && (part.isr.len() > 1 || !partition.recovering) {
         return Err(ErrorCode::InvalidRequest);
     }
-    Ok(())
+    Ok(intent)
 }
