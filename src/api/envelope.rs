@@ -7,7 +7,7 @@
 use super::create_topics::CreateTopics;
 use super::update_features::UpdateFeatures;
 use super::{Api, Context, ServedBy, find};
-use crate::broker::security::{Forwarded, UNKNOWN_HOST};
+use crate::broker::security::{Forwarded, Origin, UNKNOWN_HOST};
 use crate::broker::{Broker, Caller, ReplyTo};
 use crate::error::ErrorCode;
 use crate::message;
@@ -45,30 +45,44 @@ message! {
     }
 }
 
+/// A node's response to another node's request for the controller, inside an Envelope or without one.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum ControlResponse<'a> {
+    Answer(&'a [u8]),
+    /// The frame has only a correlation id.
+    NotController,
+}
+
+impl<'a> ControlResponse<'a> {
+    pub(super) fn parse(frame: &'a [u8]) -> Self {
+        if frame.len() == size_of::<i32>() { ControlResponse::NotController } else { ControlResponse::Answer(frame) }
+    }
+}
+
 /// The encoding of Kafka's `DefaultPrincipalData`, which follows its version number.
 const PRINCIPAL_DATA: Cx = Cx { version: 0, flexible: true };
 
 /// Dispatches the inner request in the Envelope's slot. [`wrap_replies`] wraps its response.
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: EnvelopeRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let ReplyTo { conn, slot, .. } = cx.to;
-    match client_of(&request) {
-        Ok(client) => {
-            broker.security.insert_forwarded(conn, slot, Forwarded { client, envelope: Some(cx.to) });
+    match origin_of(&request) {
+        Ok(origin) => {
+            broker.security.insert_forwarded(conn, slot, Forwarded { origin, envelope: Some(cx.to) });
             out.push(Effect::Again { conn, slot, peer: cx.peer.clone(), bytes: request.request_data.into_owned() });
         }
         Err(code) => cx.to.reply(&refusal(code), out),
     }
 }
 
-/// Validates an Envelope and returns its client; `None` for a broker's own request.
-fn client_of(request: &EnvelopeRequest<'_>) -> Result<Option<Caller>, ErrorCode> {
+/// Validates an Envelope and returns the origin of its request.
+fn origin_of(request: &EnvelopeRequest<'_>) -> Result<Origin, ErrorCode> {
     let (key, version, _) = RequestHeader::peek(&request.request_data).map_err(|_| ErrorCode::InvalidRequest)?;
     let row = find(key).filter(|row| row.at == ServedBy::Controller).ok_or(ErrorCode::InvalidRequest)?;
     if !row.serves(version) {
         return Err(ErrorCode::UnsupportedVersion);
     }
     let principal = match &request.request_principal {
-        None if matches!(key, CreateTopics::KEY | UpdateFeatures::KEY) => return Ok(None),
+        None if matches!(key, CreateTopics::KEY | UpdateFeatures::KEY) => return Ok(Origin::Node),
         encoded => encoded.as_deref().and_then(decode_principal).ok_or(ErrorCode::PrincipalDeserializationFailure)?,
     };
     let address: &[u8] = &request.client_host_address;
@@ -78,7 +92,7 @@ fn client_of(request: &EnvelopeRequest<'_>) -> Result<Option<Caller>, ErrorCode>
         _ if address.is_empty() => UNKNOWN_HOST.to_owned(),
         _ => return Err(ErrorCode::InvalidRequest),
     };
-    Ok(Some(Caller { principal, host }))
+    Ok(Origin::Client(Caller { principal, host }))
 }
 
 fn decode_principal(bytes: &[u8]) -> Option<Principal> {
@@ -132,13 +146,14 @@ pub(super) fn wrap_replies(broker: &mut Broker, effects: &mut [Effect<'_>]) {
     }
 }
 
-/// Dispatch answers with only a correlation id if this node is not the controller, and with nothing if the request is
-/// invalid.
+/// Dispatch answers with nothing if the request is invalid.
 fn response(inner: &[Chunk]) -> EnvelopeResponse<'_> {
-    match inner {
-        [Chunk::Bytes(frame)] if frame.len() == size_of::<i32>() => refusal(ErrorCode::NotController),
-        [Chunk::Bytes(frame)] => EnvelopeResponse { response_data: Some(Bytes::Borrowed(frame)), error_code: 0 },
-        _ => refusal(ErrorCode::InvalidRequest),
+    let [Chunk::Bytes(frame)] = inner else { return refusal(ErrorCode::InvalidRequest) };
+    match ControlResponse::parse(frame) {
+        ControlResponse::Answer(frame) => {
+            EnvelopeResponse { response_data: Some(Bytes::Borrowed(frame)), error_code: 0 }
+        }
+        ControlResponse::NotController => refusal(ErrorCode::NotController),
     }
 }
 
@@ -155,16 +170,29 @@ mod tests {
         let frame = header(20, 5);
         for host in ["10.0.0.7", "fe80::1", UNKNOWN_HOST] {
             let client = Caller { principal: Principal::user("CN=a:b"), host: host.to_owned() };
-            let opened = client_of(&request(&frame, Some(&client))).unwrap().unwrap();
+            let Ok(Origin::Client(opened)) = origin_of(&request(&frame, Some(&client))) else {
+                panic!("the client at {host} is lost")
+            };
             assert_eq!((opened.principal.as_str(), opened.host.as_str()), ("User:CN=a:b", host));
         }
         assert_eq!(encode_principal(&Principal::user("a")), b"\0\0\x05User\x02a\0\0");
     }
 
     #[test]
+    fn a_null_principal_marks_the_nodes_own_request() {
+        assert!(matches!(origin_of(&request(&header(19, 7), None)), Ok(Origin::Node)));
+    }
+
+    #[test]
+    fn a_bare_correlation_id_is_not_from_the_controller() {
+        assert_eq!(ControlResponse::parse(&[0; 4]), ControlResponse::NotController);
+        assert_eq!(ControlResponse::parse(&[0; 5]), ControlResponse::Answer(&[0; 5]));
+    }
+
+    #[test]
     fn only_controller_requests_are_accepted_and_only_two_without_a_client() {
         let client = Caller { principal: Principal::user("a"), host: "10.0.0.7".to_owned() };
-        let error = |key, version, client: Option<&Caller>| client_of(&request(&header(key, version), client)).err();
+        let error = |key, version, client: Option<&Caller>| origin_of(&request(&header(key, version), client)).err();
         for (key, version) in [(0, 9), (58, 0), (62, 0), (999, 0)] {
             assert_eq!(error(key, version, Some(&client)), Some(ErrorCode::InvalidRequest), "{key}");
         }

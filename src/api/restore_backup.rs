@@ -5,7 +5,7 @@
 //! changed, it gets NOT_CONTROLLER, and the client starts over: a topic that is restored already is not an error.
 
 use super::{Api, Context, ServedBy};
-use crate::broker::backup::{PartitionPlan, RestoreRequest, TopicPlan, TopicRequest};
+use crate::broker::backup::{PartitionPlan, RestoreCall, RestoreEnd, RestoreRequest, TopicPlan, TopicRequest};
 use crate::broker::{Broker, cx};
 use crate::message;
 use crate::meta::Refusal;
@@ -81,6 +81,9 @@ message! {
     }
 }
 
+/// The value of `until` for [`RestoreEnd::Latest`].
+const UNTIL_LATEST: i64 = -2;
+
 impl RestoreBackupRequest<'_> {
     /// Whether it only asks for the result of an earlier request.
     pub(super) fn is_poll(&self) -> bool {
@@ -98,20 +101,8 @@ pub(super) fn handle(
     request: RestoreBackupRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let topic =
-        |topic: RestorableTopic<'_>| TopicRequest { id: topic.topic_id, new_name: topic.new_name.map(Str::into_owned) };
-    let is_poll = request.is_poll();
-    let restore = RestoreRequest {
-        backup_id: request.backup_id,
-        validate_only: request.validate_only,
-        configs: request.configs,
-        security: request.security,
-        copy: request.copy,
-        until: (request.until >= 0).then_some(request.until),
-        latest: request.until == -2,
-        topics: request.topics.into_iter().map(topic).collect(),
-    };
-    let response = match broker.backups.restore(cx!(broker, out), request.request_id, (!is_poll).then_some(restore)) {
+    let id = request.request_id;
+    let response = match broker.backups.restore(cx!(broker, out), id, parse(request)) {
         None => RestoreBackupResponse::default(),
         Some(result) => {
             let (error_code, error_message) = error_fields(result.as_ref().err());
@@ -120,6 +111,29 @@ pub(super) fn handle(
         }
     };
     cx.to.reply(&response, out);
+}
+
+fn parse(request: RestoreBackupRequest<'_>) -> RestoreCall {
+    if request.is_poll() {
+        return RestoreCall::Poll;
+    }
+
+    let end = match request.until {
+        0.. => RestoreEnd::Until(request.until),
+        UNTIL_LATEST => RestoreEnd::Latest,
+        _ => RestoreEnd::Consistent,
+    };
+    let topic =
+        |topic: RestorableTopic<'_>| TopicRequest { id: topic.topic_id, new_name: topic.new_name.map(Str::into_owned) };
+    RestoreCall::Start(RestoreRequest {
+        backup_id: request.backup_id,
+        validate_only: request.validate_only,
+        configs: request.configs,
+        security: request.security,
+        copy: request.copy,
+        end,
+        topics: request.topics.into_iter().map(topic).collect(),
+    })
 }
 
 fn topic_result(plan: TopicPlan) -> RestorableTopicResult<'static> {
@@ -139,5 +153,28 @@ fn topic_result(plan: TopicPlan) -> RestorableTopicResult<'static> {
         takes_over: plan.takes_over,
         replication_factor: plan.replication_factor,
         partitions: plan.partitions.into_iter().map(partition).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_without_a_backup_is_a_poll() {
+        assert!(matches!(parse(RestoreBackupRequest::default()), RestoreCall::Poll));
+    }
+
+    #[test]
+    fn a_negative_time_selects_the_transactions_to_keep() {
+        for (until, end) in [
+            (0, RestoreEnd::Until(0)),
+            (-1, RestoreEnd::Consistent),
+            (-2, RestoreEnd::Latest),
+            (-3, RestoreEnd::Consistent),
+        ] {
+            let call = parse(RestoreBackupRequest { backup_id: Uuid([1; 16]), until, ..Default::default() });
+            assert!(matches!(call, RestoreCall::Start(request) if request.end == end), "{until}");
+        }
     }
 }

@@ -25,6 +25,7 @@ use super::write_share_group_state::WriteShareGroupState;
 use super::write_txn_markers::WriteTxnMarkers;
 use super::{Api, Context, Row, ServedBy};
 use crate::broker::clients::Measure;
+use crate::broker::security::Origin;
 use crate::broker::security::quotas::{ClientRequest, Throttle, Usage};
 use crate::broker::{Access, Broker};
 use crate::security::acl::Operation;
@@ -47,7 +48,7 @@ pub(super) fn before_handler(broker: &mut Broker, cx: &Context<'_>, row: &Row, b
             && Access::new(&broker.state, &caller).permits_cluster(Operation::ClusterAction)
     };
     let is_exempt = match broker.security.forwarded(to.conn, to.slot) {
-        Some(forwarded) => forwarded.client.is_none(),
+        Some(forwarded) => matches!(forwarded.origin, Origin::Node),
         None => awaits_login(broker, cx) || is_node(),
     };
     if is_exempt {

@@ -12,8 +12,32 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// The stored leader epoch of a client's commit without one, on a mirrored topic. There, -1 marks the mirror's commits.
-pub(crate) const LOCAL_COMMIT_EPOCH: Epoch = -2;
+/// The author of a mirrored topic's committed offset. The stored leader epoch records it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CommitAuthor {
+    Mirror,
+    /// A client of this cluster.
+    Client,
+}
+
+impl CommitAuthor {
+    /// The leader epoch to store for a commit without one.
+    pub fn epoch(self) -> Epoch {
+        match self {
+            CommitAuthor::Mirror => -1,
+            CommitAuthor::Client => -2,
+        }
+    }
+
+    /// A record with an expiry time has no epoch, and only a client writes one.
+    fn parse(leader_epoch: Epoch, expires_at: Option<Millis>) -> CommitAuthor {
+        if leader_epoch == CommitAuthor::Mirror.epoch() && expires_at.is_none() {
+            CommitAuthor::Mirror
+        } else {
+            CommitAuthor::Client
+        }
+    }
+}
 
 /// One committed offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,14 +67,14 @@ impl Stored {
         }
     }
 
-    /// Whether a client has committed this offset of a mirrored topic. A record with an expiry time has no epoch.
+    /// Whether a client has committed this offset of a mirrored topic.
     pub(crate) fn is_local(&self) -> bool {
-        self.leader_epoch != -1 || self.expires_at.is_some()
+        CommitAuthor::parse(self.leader_epoch, self.expires_at) == CommitAuthor::Client
     }
 
     /// The offset as returned by OffsetFetch.
     pub fn to_committed(&self) -> Committed {
-        let leader_epoch = if self.leader_epoch == LOCAL_COMMIT_EPOCH { -1 } else { self.leader_epoch };
+        let leader_epoch = if self.leader_epoch == CommitAuthor::Client.epoch() { -1 } else { self.leader_epoch };
         Committed { offset: self.offset, leader_epoch, metadata: self.metadata.to_string() }
     }
 }
@@ -282,3 +306,17 @@ pub(crate) fn offset_tombstone(group: &str, topic: &str, partition: Partition) -
 }
 
 pub use crate::compat::renamed::group::gone;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_commit_without_an_epoch_and_an_expiry_time_is_the_mirrors() {
+        assert_eq!(CommitAuthor::Client.epoch(), -2);
+        assert_eq!(CommitAuthor::parse(-1, None), CommitAuthor::Mirror);
+        for (epoch, expiry) in [(-2, None), (0, None), (-1, Some(5))] {
+            assert_eq!(CommitAuthor::parse(epoch, expiry), CommitAuthor::Client);
+        }
+    }
+}

@@ -12,7 +12,7 @@ use crate::broker::{GroupCoordinator, MirrorInput, respond, to_mirrors};
 use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::group::command::CommitTopic;
-use crate::group::offsets::LOCAL_COMMIT_EPOCH;
+use crate::group::offsets::CommitAuthor;
 use crate::group::share::MirrorWrite;
 use crate::group::{CoordinatorResult, GroupReply, OFFSETS_TOPIC, Shard, partition_of};
 use crate::meta::mirror::{MirroredTopic, State};
@@ -255,8 +255,8 @@ impl GroupSync {
             let is_stored = stored.is_some_and(|stored| stored.offset == wanted && *stored.metadata == metadata);
             if !has_moved && (is_last || !is_stored) {
                 // The source's leader epochs mean nothing here, and a higher one would stall a Java consumer.
-                let epoch = if local.is_some() { LOCAL_COMMIT_EPOCH } else { -1 };
-                add(&mut commits, &name, topic.id, (index, wanted, epoch, metadata));
+                let author = if local.is_some() { CommitAuthor::Client } else { CommitAuthor::Mirror };
+                add(&mut commits, &name, topic.id, (index, wanted, author.epoch(), metadata));
             }
         }
         let is_promoting = |name: &String| plan.topics.get(name).is_some_and(|topic| topic.state == State::Promoting);
@@ -313,7 +313,11 @@ impl GroupSync {
                     }
                     for (index, stored) in stored {
                         let offset = topic.ends.get(index).map_or(stored.offset, |end| stored.offset.min(*end));
-                        let epoch = if offset == stored.offset && !is_truncating { stored.leader_epoch } else { -1 };
+                        let epoch = if offset == stored.offset && !is_truncating {
+                            stored.leader_epoch
+                        } else {
+                            CommitAuthor::Mirror.epoch()
+                        };
                         add(&mut commits, name, topic.id, (*index, offset, epoch, stored.metadata.to_string()));
                     }
                 }

@@ -23,7 +23,7 @@ use super::api_versions::ApiVersionsV5;
 use super::sasl_authenticate::SaslAuthenticate;
 use super::sasl_handshake::SaslHandshake;
 use super::{Api, Context, Frame};
-use crate::broker::security::{Amendment, Forwarded, PendingAmendment, Quoted, UNKNOWN_HOST};
+use crate::broker::security::{Amendment, Forwarded, Origin, PendingAmendment, Quoted, UNKNOWN_HOST};
 use crate::broker::{Access, Broker, Caller};
 use crate::error::ErrorCode;
 use crate::event::CloseKind;
@@ -131,7 +131,8 @@ fn needs_authorization(
         return Err(not_loaded(caller));
     }
     let forwarded = broker.security.forwarded(cx.to.conn, cx.to.slot);
-    Ok(broker.state.settings.security.authorizer.is_some() && forwarded.is_none_or(|request| request.client.is_some()))
+    Ok(broker.state.settings.security.authorizer.is_some()
+        && forwarded.is_none_or(|request| matches!(request.origin, Origin::Client(_))))
 }
 
 /// Determines the sender of a controller request that is not inside an Envelope.
@@ -159,8 +160,8 @@ pub(super) fn identify_sender(broker: &mut Broker, frame: Frame<'_>) -> Result<(
             && (peer.listener == settings.cluster.inter_broker_listener
                 || broker.connections.is_broker_connection(conn)));
     if is_open_to_nodes && !broker.security.is_client(conn) && access.permits_cluster(Operation::ClusterAction) {
-        let client = Some(Caller { principal: Principal::anonymous(), host: UNKNOWN_HOST.to_owned() });
-        broker.security.insert_forwarded(conn, slot, Forwarded { client, envelope: None });
+        let origin = Origin::Client(Caller { principal: Principal::anonymous(), host: UNKNOWN_HOST.to_owned() });
+        broker.security.insert_forwarded(conn, slot, Forwarded { origin, envelope: None });
     }
     Ok(())
 }

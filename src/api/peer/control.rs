@@ -8,7 +8,7 @@ use crate::api::broker_heartbeat::reporting::{BrokerHeartbeatRequest, Health};
 use crate::api::broker_heartbeat::{LogEnd, ReportingHeartbeat};
 use crate::api::broker_registration::{self as registration, BrokerRegistration, BrokerRegistrationRequest};
 use crate::api::create_topics::{self, CreateTopics, CreateTopicsRequest};
-use crate::api::envelope::{self, Envelope, EnvelopeResponse};
+use crate::api::envelope::{self, ControlResponse, Envelope, EnvelopeResponse};
 use crate::api::report_backup::{self, ReportBackup};
 use crate::api::report_mirrors::ReportMirrorsRequest;
 use crate::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
@@ -84,10 +84,10 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
             return broker.on_invalid_response(node, PeerChannel::Control, "no request is in flight", out);
         }
     };
-    // A response with only a correlation id means that the node is not the controller.
-    if bytes.len() == size_of::<i32>() {
-        return broker.cluster.channel.retry_controller_request(now, pending);
-    }
+    let bytes = match ControlResponse::parse(bytes) {
+        ControlResponse::Answer(bytes) => bytes,
+        ControlResponse::NotController => return broker.cluster.channel.retry_controller_request(now, pending),
+    };
     if !is_enveloped(&broker.state, &pending) {
         return on_response(broker, now, node, pending, bytes, out);
     }

@@ -34,7 +34,7 @@ pub(crate) use offsets::{GroupOffset, StoredOffsets};
 pub(crate) use plan::PartitionPlan;
 pub(crate) use points::{Order, Phase, Report};
 pub(crate) use requests::{BackupList, BackupRequest};
-pub(crate) use restore::{RestoreRequest, TopicPlan, TopicRequest};
+pub(crate) use restore::{RestoreCall, RestoreEnd, RestoreRequest, TopicPlan, TopicRequest};
 pub(crate) use verify::{Findings, Subject};
 
 use super::metadata_log::MetadataLog;
@@ -274,14 +274,14 @@ impl Backups {
     }
 
     /// Starts a restore on the controller, unless it has begun. Returns its result once it has ended.
-    pub fn restore(&mut self, cx: &Cx<'_, '_>, id: i64, request: Option<RestoreRequest>) -> Option<RestoreResult> {
+    pub fn restore(&mut self, cx: &Cx<'_, '_>, id: i64, call: RestoreCall) -> Option<RestoreResult> {
         let restores = &mut self.restores;
         match restores.get(&id).map(restore::Restorer::ended_at) {
             Some(Some(_)) => return restores.remove(&id).map(restore::Restorer::into_result),
             Some(None) => return None,
             None => restores.retain(|_, other| other.ended_at().is_none_or(|at| cx.now - at < RESULT_RETENTION_MS)),
         }
-        let Some(request) = request else {
+        let RestoreCall::Start(request) = call else {
             return Some(Err(Refusal::new(ErrorCode::NotController, "The controller changed during the restore.")));
         };
         if let Err(refusal) = self.admit(cx) {

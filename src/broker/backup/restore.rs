@@ -17,6 +17,34 @@ use crate::types::{Millis, TopicId, Uuid};
 /// The number of topics that are restored at a time.
 const TOPICS_MAX: usize = 4;
 
+/// The purpose of a RestoreBackup request.
+#[derive(Debug)]
+pub(crate) enum RestoreCall {
+    Start(RestoreRequest),
+    /// Asks only for the result of an earlier request.
+    Poll,
+}
+
+/// Where the restored partitions end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RestoreEnd {
+    /// After all records, but without the transactions that were committed after the restore point.
+    Consistent,
+    /// After all records, with the transactions that were committed after the restore point.
+    Latest,
+    /// Before the first record with a later timestamp.
+    Until(Millis),
+}
+
+impl RestoreEnd {
+    pub fn until(self) -> Option<Millis> {
+        match self {
+            RestoreEnd::Until(time) => Some(time),
+            RestoreEnd::Consistent | RestoreEnd::Latest => None,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct RestoreRequest {
     pub backup_id: Uuid,
@@ -24,9 +52,7 @@ pub(crate) struct RestoreRequest {
     pub configs: bool,
     pub security: bool,
     pub copy: bool,
-    pub until: Option<Millis>,
-    /// Keep the transactions that were committed after the restore point.
-    pub latest: bool,
+    pub end: RestoreEnd,
     pub topics: Vec<TopicRequest>,
 }
 
@@ -183,7 +209,8 @@ impl Restorer {
         if backup.is_own || request.topics.is_empty() || backup.image.backup_writes().is_none() {
             return self.restore_topics(cx, parts, topics);
         }
-        let (id, until) = (request.backup_id, request.until);
+        let id = request.backup_id;
+        let until = request.end.until();
         let last = pinned_point(cx, id).unwrap_or(i64::MAX);
         let ids: Vec<TopicId> = request.topics.iter().map(|topic| topic.id).collect();
         let read = move |store: Store| history::newest_valid(store, id, last, until, ids);
@@ -259,7 +286,8 @@ fn pinned_point(cx: &Cx<'_, '_>, id: Uuid) -> Option<i64> {
 
 /// The records that pin the point of an unfinished restore, and label a cluster that begins as a copy.
 fn pin_records(cx: &Cx<'_, '_>, request: &RestoreRequest, found: &stored::Found) -> Vec<MetadataRecord> {
-    let (id, until) = (request.backup_id, request.until);
+    let id = request.backup_id;
+    let until = request.end.until();
     let is_tracked = cx.image.unfinished_restores().next().is_some();
     let is_empty = cx.image.topics().all(|topic| topic.name.starts_with('_'));
     let point = found.point.as_ref().filter(|_| is_tracked && until.is_none());

@@ -9,7 +9,7 @@ use super::metadata::Backup;
 use super::plan::config;
 use super::plan::{Found, PartitionPlan, deleted_since, read_topic, warnings};
 use super::points::stored;
-use super::restore::{self, RestoreRequest, TopicPlan};
+use super::restore::{self, RestoreEnd, RestoreRequest, TopicPlan};
 use super::{Decided, Parts, REQUESTS_MAX, accepted, refusal_of};
 use crate::broker::{Callback, Cx, Pool};
 use crate::collections::CollectMap;
@@ -118,7 +118,8 @@ impl TopicRestorer {
         let Scope { request, backup, index, .. } = scope;
         self.attempts += 1;
         self.plan = TopicPlan::default();
-        let (id, until) = (request.topics[index].id, request.until);
+        let id = request.topics[index].id;
+        let until = request.end.until();
         let source = TopicBackup::find(&backup.image, id)
             .filter(|source| (1..=TOPIC_PARTITIONS_MAX).contains(&source.partitions));
         let Some(mut source) = source else {
@@ -193,7 +194,8 @@ impl TopicRestorer {
     ) -> Result<Phase, Refusal> {
         let Scope { request, backup, point, index, .. } = scope;
         let (topic, plan) = (&request.topics[index], &mut self.plan);
-        let (id, until) = (topic.id, request.until);
+        let id = topic.id;
+        let until = request.end.until();
         let name = topic.new_name.clone().unwrap_or_else(|| source.name.clone());
         let unknown = found.len() as Partition - source.partitions;
         source.partitions += unknown;
@@ -227,7 +229,7 @@ impl TopicRestorer {
         let cuts = point
             .point
             .as_ref()
-            .filter(|_| uses_point && !request.latest)
+            .filter(|_| uses_point && request.end != RestoreEnd::Latest)
             .map(|point| cuts_at(point, backup, &source))
             .unwrap_or_default();
         plan.warnings = warnings(&source, &plan.partitions, &cuts);

@@ -1,6 +1,6 @@
 //! One round of a log's repair: asks each source in turn, and decides what follows if none has helped.
 
-use super::serve::{Action, ReplicaCall, ReplicaResult, serves_repairs};
+use super::serve::{Action, RecopyAnswer, ReplicaCall, ReplicaResult, serves_repairs};
 use super::status::{RangeState, log_state};
 use super::{Entry, Operation, Outcome, READ_BYTES_MAX, Repairs, Source, repair_call, retry_interval_ms_max, send};
 use crate::broker::{Cx, HostedPartition, META_LOG, RemoteLogManager, ReplicaManager};
@@ -169,9 +169,9 @@ impl Repairs {
         result: ReplicaResult,
     ) {
         self.running.remove(&log);
-        match result {
-            Ok(_) if self.tasks.contains_key(&log) => replicas.begin_recopy(cx, log, leader),
-            Err(ErrorCode::OperationNotAttempted) => {}
+        match RecopyAnswer::parse(result) {
+            Ok(RecopyAnswer::Approved) if self.tasks.contains_key(&log) => replicas.begin_recopy(cx, log, leader),
+            Ok(RecopyAnswer::AskAgain) => {}
             _ => return self.end_round(cx, replicas, log, true),
         }
         for entry in self.tasks.get_mut(&log).into_iter().flat_map(|task| &mut task.entries) {

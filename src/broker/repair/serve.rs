@@ -22,7 +22,7 @@ pub(crate) enum Action {
     Read = 0,
     /// The caller has received a bad batch.
     Verify = 1,
-    /// Succeeds if the leader's whole log is intact. After OPERATION_NOT_ATTEMPTED the caller asks again.
+    /// Asks whether the leader's whole log is intact. The result is a [`RecopyAnswer`].
     ApproveRecopy = 2,
     /// Returns a snapshot of the producers of the records below the first offset.
     Producers = 3,
@@ -38,6 +38,31 @@ pub(crate) struct ReplicaCall {
 }
 
 pub(crate) type ReplicaResult = Result<Vec<u8>, ErrorCode>;
+
+/// A leader's answer to [`Action::ApproveRecopy`], unless it refuses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RecopyAnswer {
+    Approved,
+    /// The leader is still checking its log, or it is another follower's turn.
+    AskAgain,
+}
+
+impl RecopyAnswer {
+    pub(super) fn parse(result: ReplicaResult) -> Result<RecopyAnswer, ErrorCode> {
+        match result {
+            Ok(_) => Ok(RecopyAnswer::Approved),
+            Err(ErrorCode::OperationNotAttempted) => Ok(RecopyAnswer::AskAgain),
+            Err(code) => Err(code),
+        }
+    }
+
+    fn into_reply(self) -> ReplicaResult {
+        match self {
+            RecopyAnswer::Approved => Ok(Vec::new()),
+            RecopyAnswer::AskAgain => Err(ErrorCode::OperationNotAttempted),
+        }
+    }
+}
 
 impl ReplicaCall {
     pub(super) fn new(cx: &Cx<'_, '_>, hosted: &HostedPartition, action: Action, offsets: Range<Offset>) -> Self {
@@ -141,7 +166,9 @@ impl Repairs {
         };
         let (log, offsets) = (view.log(), call.offsets.start..call.offsets.end.min(view.appended()));
         let result = match call.action {
-            Action::ApproveRecopy => self.approve_recopy(cx, replicas, log, call.caller),
+            Action::ApproveRecopy => {
+                self.approve_recopy(cx, replicas, log, call.caller).and_then(RecopyAnswer::into_reply)
+            }
             Action::Producers => Ok(view.producers().below(offsets.start).encode()),
             _ if offsets.start >= view.end() => Err(ErrorCode::OffsetNotAvailable),
             _ if offsets.start < view.start() || call.offsets.is_empty() => Err(ErrorCode::OffsetOutOfRange),
@@ -187,7 +214,7 @@ impl Repairs {
         replicas: &ReplicaManager,
         log: LogId,
         follower: NodeId,
-    ) -> ReplicaResult {
+    ) -> Result<RecopyAnswer, ErrorCode> {
         let leader = replicas.leader_at(log, -1)?;
         if self.tasks.contains_key(&log) {
             return Err(ErrorCode::CorruptMessage);
@@ -200,14 +227,28 @@ impl Repairs {
             Approval { follower, offsets, expires_at: None }
         });
         if approval.follower != follower || approval.expires_at.is_none() {
-            return Err(ErrorCode::OperationNotAttempted);
+            return Ok(RecopyAnswer::AskAgain);
         }
         // The follower needs time to leave the ISR.
         approval.expires_at = Some(cx.now.saturating_add(retry_interval_ms_max(cx)));
-        Ok(Vec::new())
+        Ok(RecopyAnswer::Approved)
     }
 
     fn is_damaged_at(&self, log: LogId, offset: Offset) -> bool {
         self.tasks.get(&log).is_some_and(|task| task.entries.iter().any(|entry| entry.range.contains(&offset)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pending_approval_is_no_refusal() {
+        assert_eq!(RecopyAnswer::AskAgain.into_reply(), Err(ErrorCode::OperationNotAttempted));
+        assert_eq!(RecopyAnswer::parse(Err(ErrorCode::CorruptMessage)), Err(ErrorCode::CorruptMessage));
+        for answer in [RecopyAnswer::Approved, RecopyAnswer::AskAgain] {
+            assert_eq!(RecopyAnswer::parse(answer.into_reply()), Ok(answer));
+        }
     }
 }

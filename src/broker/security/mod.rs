@@ -31,11 +31,18 @@ pub(crate) const UNKNOWN_HOST: &str = "unknown";
 /// Minimum interval between log messages about one peer channel whose requests are denied.
 const PEER_DENIAL_LOG_INTERVAL_MS: Millis = 30_000;
 
+/// The party on whose behalf another node has sent a request.
+#[derive(Debug)]
+pub(crate) enum Origin {
+    Client(Caller),
+    /// The sending node itself, whose CLUSTER_ACTION right covers the request.
+    Node,
+}
+
 /// A request that another node has sent on a client's behalf.
 #[derive(Debug)]
 pub(crate) struct Forwarded {
-    /// `None` if the request is the sending node's own, which its CLUSTER_ACTION right covers.
-    pub client: Option<Caller>,
+    pub origin: Origin,
     /// The Envelope that carried the request, if any.
     pub envelope: Option<ReplyTo>,
 }
@@ -86,9 +93,11 @@ impl Security {
 
     /// The client that a request is from. For a forwarded request that is not the owner of the connection.
     pub fn caller(&self, conn: ConnId, slot: u64, peer: &Peer) -> Caller {
-        match self.forwarded(conn, slot).and_then(|forwarded| forwarded.client.as_ref()) {
-            Some(client) => client.clone(),
-            None => Caller { principal: self.sessions.principal(conn).clone(), host: peer.host.clone() },
+        match self.forwarded(conn, slot).map(|forwarded| &forwarded.origin) {
+            Some(Origin::Client(client)) => client.clone(),
+            Some(Origin::Node) | None => {
+                Caller { principal: self.sessions.principal(conn).clone(), host: peer.host.clone() }
+            }
         }
     }
 

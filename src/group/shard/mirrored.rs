@@ -3,7 +3,7 @@
 use super::offsets_and_admin::offset_records;
 use super::{Group, Shard};
 use crate::group::command::{Commit, CommitTopic};
-use crate::group::offsets::{LOCAL_COMMIT_EPOCH, Stored};
+use crate::group::offsets::{CommitAuthor, Stored};
 use crate::group::share::ShareGroup;
 use crate::group::{Cx, GroupOutcome, GroupReply};
 use crate::types::Partition;
@@ -45,9 +45,10 @@ pub(super) fn mark_local(cx: &Cx<'_>, topics: &mut [CommitTopic]) {
         let ends = cx.topics.truncation(&topic.name).unwrap_or_default();
         for (index, offset, epoch, _) in &mut topic.partitions {
             if let Some(&end) = ends.get(&*index) {
-                (*offset, *epoch) = (end.min(*offset), -1);
+                *offset = end.min(*offset);
+                *epoch = CommitAuthor::Mirror.epoch();
             } else if *epoch == -1 {
-                *epoch = LOCAL_COMMIT_EPOCH;
+                *epoch = CommitAuthor::Client.epoch();
             }
         }
     }
