@@ -1,6 +1,7 @@
-//! The tables in `docs/` that are generated from the code. `UPDATE_EXPECT=1` rewrites them.
+//! The manual describes the current release. `UPDATE_EXPECT=1` rewrites the tables that are generated from the code.
 
-use crate::tree::root;
+use crate::none;
+use crate::tree::{files, root};
 use expect_test::expect_file;
 use kq::api::{ServedBy, TABLE};
 use kq::config::setting::{Dynamic, Setting, Use};
@@ -55,4 +56,38 @@ fn the_api_table_is_fresh() {
         text += &format!("| {} | {} | {versions} | {served_by} |\n", row.key, row.name);
     }
     assert_ends_with("compatibility.md", &text);
+}
+
+/// Whether `line` has `version`, and not as a part of a longer number such as an IP address.
+fn names_version(line: &str, version: &str) -> bool {
+    line.split(|c: char| !c.is_ascii_digit() && c != '.').any(|number| number.trim_matches('.') == version)
+}
+
+#[test]
+fn only_the_page_on_upgrades_names_earlier_releases() {
+    let earlier: Vec<&str> = include_str!("../../CHANGELOG.md")
+        .lines()
+        .filter_map(|line| line.strip_prefix("## ")?.split(' ').next())
+        .filter(|version| *version != env!("CARGO_PKG_VERSION"))
+        .collect();
+    assert!(earlier.contains(&"0.1.0"), "the changelog's headings name the releases");
+
+    let mut wrong = Vec::new();
+    for file in files() {
+        if !file.path.starts_with("docs/") || file.ending() != "md" || file.path == "docs/upgrades.md" {
+            continue;
+        }
+        for (at, line) in file.text.lines().enumerate() {
+            if let Some(version) = earlier.iter().find(|version| names_version(line, version)) {
+                wrong.push(format!("{}:{}: {version}", file.path, at + 1));
+            }
+        }
+    }
+    none(&wrong, "describe the current release, and move remarks on earlier ones to docs/upgrades.md");
+}
+
+#[test]
+fn versions_match_whole_numbers() {
+    assert!(names_version("Install v0.4.0.", "0.4.0"));
+    assert!(!names_version("10.4.0.1 and 0.4.0.1", "0.4.0"));
 }
