@@ -115,7 +115,7 @@ pub fn parse_in(
     if let (Some(dir), Some(index)) = (options.data_dir.take(), matches.index_of("data_dir")) {
         // It counts as an override at its position, so that the last one wins.
         let position = matches.indices_of("overrides").into_iter().flatten().filter(|other| *other < index).count();
-        options.overrides.insert(position, ("log.dirs".to_owned(), dir));
+        options.overrides.insert(position, (kq::declared!(Broker, "log.dirs").to_owned(), dir));
     }
     let environment: Vec<(OsString, OsString)> = environment.into_iter().collect();
     let java_options = environment.iter().find(|(name, _)| name == jaas::JAVA_OPTIONS).map(|(_, value)| value.clone());
@@ -219,7 +219,9 @@ fn exposed_secret(key: &str, value: &str) -> Option<ConfigError> {
 /// Whether an override of `key` replaces the file's entry for `other`.
 fn replaces(key: &str, other: &str) -> bool {
     let same = |a: &str, b: &str| (key == a && other == b) || (key == b && other == a);
-    key == other || same("log.dir", "log.dirs") || same("node.id", "broker.id")
+    key == other
+        || same(kq::declared!(Broker, "log.dir"), kq::declared!(Broker, "log.dirs"))
+        || same(kq::declared!(Broker, "node.id"), kq::declared!(Broker, "broker.id"))
 }
 
 #[cfg(test)]

@@ -11,6 +11,9 @@ use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::Path;
 
+const BROKER_ID: &str = kq::declared!(Broker, "broker.id");
+const NODE_ID: &str = kq::declared!(Broker, "node.id");
+
 const PREFIX: &str = "KAFKA_";
 /// The prefix in Bitnami's image. Such a variable overrides one with [`PREFIX`].
 const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
@@ -41,25 +44,25 @@ const JAVA_OPTIONS_LINE: usize = FIRST_LINE - 1;
 const JAVA_PROPERTIES: [(&str, &str); 11] = [
     (jaas::FILE, jaas::FILE),
     (jaas::KRB5_CONF, jaas::KRB5_CONF),
-    ("zookeeper.client.secure", "zookeeper.ssl.client.enable"),
-    ("zookeeper.sasl.client", "zookeeper.sasl.client"),
-    ("zookeeper.sasl.client.username", "zookeeper.sasl.client.username"),
-    ("zookeeper.sasl.clientconfig", "zookeeper.sasl.clientconfig"),
-    ("zookeeper.server.principal", "zookeeper.server.principal"),
-    ("zookeeper.ssl.keyStore.location", "zookeeper.ssl.keystore.location"),
-    ("zookeeper.ssl.keyStore.password", "zookeeper.ssl.keystore.password"),
-    ("zookeeper.ssl.trustStore.location", "zookeeper.ssl.truststore.location"),
-    ("zookeeper.ssl.trustStore.password", "zookeeper.ssl.truststore.password"),
+    ("zookeeper.client.secure", kq::declared!(Broker, "zookeeper.ssl.client.enable")),
+    (kq::declared!(Broker, "zookeeper.sasl.client"), kq::declared!(Broker, "zookeeper.sasl.client")),
+    (kq::declared!(Broker, "zookeeper.sasl.client.username"), kq::declared!(Broker, "zookeeper.sasl.client.username")),
+    (kq::declared!(Broker, "zookeeper.sasl.clientconfig"), kq::declared!(Broker, "zookeeper.sasl.clientconfig")),
+    (kq::declared!(Broker, "zookeeper.server.principal"), kq::declared!(Broker, "zookeeper.server.principal")),
+    ("zookeeper.ssl.keyStore.location", kq::declared!(Broker, "zookeeper.ssl.keystore.location")),
+    ("zookeeper.ssl.keyStore.password", kq::declared!(Broker, "zookeeper.ssl.keystore.password")),
+    ("zookeeper.ssl.trustStore.location", kq::declared!(Broker, "zookeeper.ssl.truststore.location")),
+    ("zookeeper.ssl.trustStore.password", kq::declared!(Broker, "zookeeper.ssl.truststore.password")),
 ];
 /// The directory in which the image expects stores and password files.
 const SECRETS_DIR: &str = "/etc/kafka/secrets";
 /// Variables that name a file in [`SECRETS_DIR`]. A location is set to the file's path, and a password to its content.
 const SECRET_FILES: [(&str, &str); 5] = [
-    ("KAFKA_SSL_KEYSTORE_CREDENTIALS", "ssl.keystore.password"),
-    ("KAFKA_SSL_KEYSTORE_FILENAME", "ssl.keystore.location"),
-    ("KAFKA_SSL_KEY_CREDENTIALS", "ssl.key.password"),
-    ("KAFKA_SSL_TRUSTSTORE_CREDENTIALS", "ssl.truststore.password"),
-    ("KAFKA_SSL_TRUSTSTORE_FILENAME", "ssl.truststore.location"),
+    ("KAFKA_SSL_KEYSTORE_CREDENTIALS", kq::declared!(Broker, "ssl.keystore.password")),
+    ("KAFKA_SSL_KEYSTORE_FILENAME", kq::declared!(Broker, "ssl.keystore.location")),
+    ("KAFKA_SSL_KEY_CREDENTIALS", kq::declared!(Broker, "ssl.key.password")),
+    ("KAFKA_SSL_TRUSTSTORE_CREDENTIALS", kq::declared!(Broker, "ssl.truststore.password")),
+    ("KAFKA_SSL_TRUSTSTORE_FILENAME", kq::declared!(Broker, "ssl.truststore.location")),
 ];
 
 /// The environment variables that configure the broker.
@@ -119,7 +122,7 @@ impl Variables {
 
     /// Replaces or extends the entries of a file.
     pub fn apply(&self, entries: &mut Vec<Entry>) {
-        let is_id = |key: &str| matches!(key, "node.id" | "broker.id");
+        let is_id = |key: &str| matches!(key, NODE_ID | BROKER_ID);
         for (_, variable) in &self.settings {
             entries.retain(|entry| entry.key != variable.key && !(is_id(&entry.key) && is_id(&variable.key)));
         }
@@ -207,15 +210,21 @@ fn setting_name(name: &str) -> String {
 /// the default port, which a container may publish under the advertised one.
 fn default_listeners(entries: &[Entry]) -> Option<Entry> {
     let last = |key: &str| entries.iter().rfind(|entry| entry.key == key);
-    let advertised = last("advertised.listeners").filter(|entry| entry.line >= FIRST_LINE)?;
+    let advertised = last(kq::declared!(Broker, "advertised.listeners")).filter(|entry| entry.line >= FIRST_LINE)?;
     let items = list(&advertised.value).filter(|item| !item.is_empty());
     let ends: Vec<(&str, &str)> =
         items.map(|item| Some((item.split_once("://")?.0, item.rsplit_once(':')?.1))).collect::<Option<_>>()?;
-    if last("listeners").is_some() || ends.iter().all(|(name, _)| name.eq_ignore_ascii_case("PLAINTEXT")) {
+    if last(kq::declared!(Broker, "listeners")).is_some()
+        || ends.iter().all(|(name, _)| name.eq_ignore_ascii_case("PLAINTEXT"))
+    {
         return None;
     }
     let listeners: Vec<String> = ends.iter().map(|(name, port)| format!("{name}://:{port}")).collect();
-    Some(Entry { line: advertised.line, key: "listeners".to_owned(), value: listeners.join(",") })
+    Some(Entry {
+        line: advertised.line,
+        key: kq::declared!(Broker, "listeners").to_owned(),
+        value: listeners.join(","),
+    })
 }
 
 fn parse_topic(text: &str) -> Option<NewTopic> {
@@ -227,7 +236,9 @@ fn parse_topic(text: &str) -> Option<NewTopic> {
     if policy.is_some_and(|policy| list(policy).any(|word| !matches!(word, "compact" | "delete"))) {
         return None;
     }
-    let configs = Vec::from_iter(policy.map(|policy| ("cleanup.policy".to_owned(), Some(policy.to_owned()))));
+    let configs = Vec::from_iter(
+        policy.map(|policy| (kq::declared!(Topic, "cleanup.policy").to_owned(), Some(policy.to_owned()))),
+    );
     Some(NewTopic { name, partitions, replication_factor, configs, ..NewTopic::default() })
 }
 

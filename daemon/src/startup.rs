@@ -342,15 +342,23 @@ fn open_logger(options: &Options, settings: &BrokerSettings) -> Result<Logger, S
 type Bindings = (Vec<ListenSocket>, Ports, Vec<Endpoint>, Addresses);
 
 fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Bindings, String> {
-    let backlog = match settings.static_values.get("socket.listen.backlog.size") {
+    let backlog = match settings.static_values.get(kq::declared!(Broker, "socket.listen.backlog.size")) {
         Some(_) => settings.socket_listen_backlog_size,
         None => BACKLOG,
     };
     // An open port suggests that the broker is ready, so only bind here. The event loop listens later.
     let sizes = SocketSizes {
         backlog: None,
-        receive: explicit_buffer_size(settings, "socket.receive.buffer.bytes", settings.socket_receive_buffer_bytes),
-        send: explicit_buffer_size(settings, "socket.send.buffer.bytes", settings.socket_send_buffer_bytes),
+        receive: explicit_buffer_size(
+            settings,
+            kq::declared!(Broker, "socket.receive.buffer.bytes"),
+            settings.socket_receive_buffer_bytes,
+        ),
+        send: explicit_buffer_size(
+            settings,
+            kq::declared!(Broker, "socket.send.buffer.bytes"),
+            settings.socket_send_buffer_bytes,
+        ),
     };
     let (mut sockets, mut endpoints) = (Vec::new(), Vec::new());
     let mut addresses = Addresses { listeners: Vec::new(), http: None, registry: None };

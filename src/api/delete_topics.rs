@@ -6,6 +6,7 @@ mod repeat;
 
 use super::{Api, Context, ServedBy, required_fields, throttle};
 use crate::broker::{Broker, respond};
+use crate::config::key::declared;
 use crate::error::ErrorCode;
 use crate::message;
 use crate::meta::{Command, Refusal, Reply, ResourceType};
@@ -174,7 +175,7 @@ fn find(broker: &Broker, name: Option<&str>, id: Uuid) -> Result<Uuid, Refusal> 
 fn check_registry(broker: &Broker, id: Uuid) -> Result<(), Refusal> {
     let (settings, image) = (&broker.state.settings, &broker.state.image);
     let name = broker.state.internal.registry_topic.as_str();
-    let policy = image.overrides(ResourceType::Topic, name).get("cleanup.policy");
+    let policy = image.overrides(ResourceType::Topic, name).get(declared!(Topic, "cleanup.policy"));
     // A dedicated controller does not know whether the brokers serve the registry.
     let is_in_use = image.topic(name).is_some_and(|topic| topic.id == id)
         && (broker.state.internal.serves_registry || !settings.cluster.roles.broker)

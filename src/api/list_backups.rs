@@ -4,6 +4,7 @@ use super::restore_backup::error_fields;
 use super::{Api, Context};
 use crate::broker::backup::{Backup, BackupList, BackupRequest};
 use crate::broker::{Broker, cx, respond};
+use crate::config::key::declared;
 use crate::message;
 use crate::meta::backup::TopicBackup;
 use crate::meta::{Refusal, SecurityChange};
@@ -84,7 +85,10 @@ fn listed((backup_id, backup): (Uuid, Result<Backup, Refusal>)) -> ListedBackup<
     };
     let image = &backup.image;
     let topic = |topic: TopicBackup| {
-        let policy = topic.configs.get("cleanup.policy").or(topic.defaults.get("cleanup.policy"));
+        let policy = topic
+            .configs
+            .get(declared!(Topic, "cleanup.policy"))
+            .or(topic.defaults.get(declared!(Topic, "cleanup.policy")));
         ListedTopic {
             is_compacted: policy.is_some_and(|policy| policy.contains("compact")),
             name: topic.name.into(),

@@ -3,6 +3,7 @@
 //! Only one node reports a topic, so that each is counted once.
 
 use super::health::HealthView;
+use crate::config::key::declared;
 use crate::health::{CertificateExpiry, Problem, RENEWAL_DAYS};
 use crate::meta::ResourceType;
 use crate::meta::controller::static_min_isr;
@@ -79,7 +80,8 @@ impl HealthView<'_> {
     /// The highest default among the brokers, since any of them may lead. A dedicated controller's file does not count.
     fn inherited_min_isr(&self) -> usize {
         let image = &self.state.image;
-        let is_dynamic = image.overrides(ResourceType::Broker, "").contains_key("min.insync.replicas");
+        let is_dynamic =
+            image.overrides(ResourceType::Broker, "").contains_key(declared!(Broker, "min.insync.replicas"));
         match image.brokers().filter_map(static_min_isr).max() {
             Some(in_files) if !is_dynamic => in_files,
             _ => usize::try_from(self.state.settings.topic.min_insync_replicas).unwrap_or(1),

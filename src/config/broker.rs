@@ -8,17 +8,17 @@ use super::cluster::{Addresses, ClusterSettings};
 use super::cordon;
 use super::error::ConfigError;
 use super::group::GroupSettings;
+use super::key::{declared, read};
 use super::listener::{Listener, SecurityProtocol, parse_listeners, parse_protocol_map, split_host_port};
 use super::roles::Roles;
 use super::security::SecuritySettings;
-use super::setting::{list, parse_bool};
+use super::setting::list;
 use super::share::ShareSettings;
 use super::table;
 use super::topic::{self, TopicSettings};
 use super::transaction::TransactionSettings;
 use super::values::Values;
 use std::collections::BTreeMap;
-use std::str::FromStr;
 use std::sync::LazyLock;
 
 /// All broker settings, typed. Times in ms and sizes in bytes unless the name says otherwise.
@@ -266,57 +266,61 @@ impl BrokerSettings {
         let layers = [&broker_values, &cluster_values, &static_values];
         let reader = Reader { layers };
         // A broker's registration in the metadata log holds these.
-        for name in ["broker.rack", "listeners", "advertised.listeners"] {
+        for name in [
+            declared!(Broker, "broker.rack"),
+            declared!(Broker, "listeners"),
+            declared!(Broker, "advertised.listeners"),
+        ] {
             if reader.raw(name).is_some_and(|value| super::check_length(value).is_err()) {
                 return Err(ConfigError::new(format!("{name} is longer than {} bytes", i16::MAX)));
             }
         }
         let addresses = reader.addresses()?;
-        let node_id = reader.number("node.id")?;
         let raw = |name: &str| reader.raw(name).unwrap_or_default();
+        let node_id = read!(raw, Broker, "node.id")?;
         let cluster = ClusterSettings::read(raw, node_id, &addresses)?;
-        let connection_rate = reader.number(table::CONNECTION_RATE)?;
+        let connection_rate = read!(raw, Broker, table::CONNECTION_RATE)?;
         let security = SecuritySettings::read(&static_values, &addresses.listeners, &cluster, connection_rate)?;
         let mut settings = BrokerSettings {
             node_id,
-            rack: reader.text("broker.rack"),
+            rack: reader.text(declared!(Broker, "broker.rack")),
             listeners: addresses.listeners,
             advertised_listeners: addresses.advertised,
             http_listener: reader.http_listener()?,
             log_dirs: reader.log_dirs()?,
-            server_log_dir: reader.text("server.log.dir"),
-            server_log_max_bytes: reader.number("server.log.max.bytes")?,
-            server_log_files: reader.number("server.log.files")?,
-            server_log_is_json: reader.raw("server.log.format") == Some("json"),
-            num_partitions: reader.number("num.partitions")?,
-            default_replication_factor: reader.number("default.replication.factor")?,
-            auto_create_topics_enable: reader.boolean("auto.create.topics.enable")?,
-            delete_topic_enable: reader.boolean("delete.topic.enable")?,
-            num_network_threads: reader.number("num.network.threads")?,
-            num_io_threads: reader.number("num.io.threads")?,
-            num_recovery_threads_per_data_dir: reader.number("num.recovery.threads.per.data.dir")?,
-            socket_send_buffer_bytes: reader.number("socket.send.buffer.bytes")?,
-            socket_receive_buffer_bytes: reader.number("socket.receive.buffer.bytes")?,
-            socket_request_max_bytes: reader.number("socket.request.max.bytes")?,
-            socket_listen_backlog_size: reader.number("socket.listen.backlog.size")?,
-            queued_max_request_bytes: reader.number("queued.max.request.bytes")?,
-            queued_max_requests: reader.number("queued.max.requests")?,
-            connections_max_idle_ms: reader.number("connections.max.idle.ms")?,
-            max_connections: reader.number("max.connections")?,
-            max_connections_per_ip: reader.number("max.connections.per.ip")?,
+            server_log_dir: reader.text(declared!(Broker, "server.log.dir")),
+            server_log_max_bytes: read!(raw, Broker, "server.log.max.bytes")?,
+            server_log_files: read!(raw, Broker, "server.log.files")?,
+            server_log_is_json: reader.raw(declared!(Broker, "server.log.format")) == Some("json"),
+            num_partitions: read!(raw, Broker, "num.partitions")?,
+            default_replication_factor: read!(raw, Broker, "default.replication.factor")?,
+            auto_create_topics_enable: read!(raw, Broker, "auto.create.topics.enable")?,
+            delete_topic_enable: read!(raw, Broker, "delete.topic.enable")?,
+            num_network_threads: read!(raw, Broker, "num.network.threads")?,
+            num_io_threads: read!(raw, Broker, "num.io.threads")?,
+            num_recovery_threads_per_data_dir: read!(raw, Broker, "num.recovery.threads.per.data.dir")?,
+            socket_send_buffer_bytes: read!(raw, Broker, "socket.send.buffer.bytes")?,
+            socket_receive_buffer_bytes: read!(raw, Broker, "socket.receive.buffer.bytes")?,
+            socket_request_max_bytes: read!(raw, Broker, "socket.request.max.bytes")?,
+            socket_listen_backlog_size: read!(raw, Broker, "socket.listen.backlog.size")?,
+            queued_max_request_bytes: read!(raw, Broker, "queued.max.request.bytes")?,
+            queued_max_requests: read!(raw, Broker, "queued.max.requests")?,
+            connections_max_idle_ms: read!(raw, Broker, "connections.max.idle.ms")?,
+            max_connections: read!(raw, Broker, "max.connections")?,
+            max_connections_per_ip: read!(raw, Broker, "max.connections.per.ip")?,
             max_connections_per_ip_overrides: reader.per_ip()?,
-            fetch_max_bytes: reader.number("fetch.max.bytes")?,
-            max_incremental_fetch_session_cache_slots: reader.number("max.incremental.fetch.session.cache.slots")?,
-            max_partitions_per_log_dir: reader.number("max.partitions.per.log.dir")?,
-            max_request_partition_size_limit: reader.number("max.request.partition.size.limit")?,
-            log_retention_check_interval_ms: reader.number("log.retention.check.interval.ms")?,
-            log_flush_scheduler_interval_ms: reader.number("log.flush.scheduler.interval.ms")?,
-            log_cleaner_enable: reader.boolean("log.cleaner.enable")?,
-            log_cleaner_threads: reader.number("log.cleaner.threads")?,
-            log_cleaner_dedupe_buffer_size: reader.number("log.cleaner.dedupe.buffer.size")?,
-            log_cleaner_backoff_ms: reader.number("log.cleaner.backoff.ms")?,
-            log_cleaner_io_max_bytes_per_second: reader.number("log.cleaner.io.max.bytes.per.second")?,
-            producer_id_expiration_ms: reader.number("producer.id.expiration.ms")?,
+            fetch_max_bytes: read!(raw, Broker, "fetch.max.bytes")?,
+            max_incremental_fetch_session_cache_slots: read!(raw, Broker, "max.incremental.fetch.session.cache.slots")?,
+            max_partitions_per_log_dir: read!(raw, Broker, "max.partitions.per.log.dir")?,
+            max_request_partition_size_limit: read!(raw, Broker, "max.request.partition.size.limit")?,
+            log_retention_check_interval_ms: read!(raw, Broker, "log.retention.check.interval.ms")?,
+            log_flush_scheduler_interval_ms: read!(raw, Broker, "log.flush.scheduler.interval.ms")?,
+            log_cleaner_enable: read!(raw, Broker, "log.cleaner.enable")?,
+            log_cleaner_threads: read!(raw, Broker, "log.cleaner.threads")?,
+            log_cleaner_dedupe_buffer_size: read!(raw, Broker, "log.cleaner.dedupe.buffer.size")?,
+            log_cleaner_backoff_ms: read!(raw, Broker, "log.cleaner.backoff.ms")?,
+            log_cleaner_io_max_bytes_per_second: read!(raw, Broker, "log.cleaner.io.max.bytes.per.second")?,
+            producer_id_expiration_ms: read!(raw, Broker, "producer.id.expiration.ms")?,
             cluster,
             groups: GroupSettings::read(raw)?,
             share: ShareSettings::read(raw)?,
@@ -330,7 +334,7 @@ impl BrokerSettings {
         let mut topic = TopicSettings::read(|name| settings.topic_default(name))?;
         if topic.retention_ms == 0 {
             return Err(ConfigError::invalid(
-                "log.retention.ms",
+                declared!(Broker, "log.retention.ms"),
                 "0",
                 "log.retention.ms must be unlimited (-1) or, equal or greater than 1",
             ));
@@ -347,7 +351,7 @@ impl BrokerSettings {
             let mut all = self.listeners.iter().chain(&self.cluster.controller_listeners);
             all.any(|listener| listener.name.eq_ignore_ascii_case(name))
         };
-        let all = list(self.value("listeners").unwrap_or_default());
+        let all = list(self.value(declared!(Broker, "listeners")).unwrap_or_default());
         all.filter(|item| !item.is_empty() && !opened(item))
             .map(|item| format!("listeners: {item} is not opened: a standalone node needs no controller listener"))
             .collect()
@@ -377,7 +381,6 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn raw(&self, name: &str) -> Option<&str> {
-        debug_assert!(table::find(name).is_some(), "no broker setting is named {name}");
         let set = self.layers.iter().find_map(|layer| layer.get(name));
         set.or_else(|| table::find(name).and_then(|setting| setting.default)).map(str::trim)
     }
@@ -386,18 +389,12 @@ impl Reader<'_> {
         self.raw(name).filter(|text| !text.is_empty()).map(str::to_owned)
     }
 
-    fn number<T: FromStr>(&self, name: &str) -> Result<T, ConfigError> {
-        let text = self.raw(name).unwrap_or_default();
-        text.parse().map_err(|_| ConfigError::invalid(name, text, "Not a number in range"))
-    }
-
-    fn boolean(&self, name: &str) -> Result<bool, ConfigError> {
-        let text = self.raw(name).unwrap_or_default();
-        parse_bool(text).ok_or_else(|| ConfigError::invalid(name, text, "Expected value to be either true or false"))
-    }
-
     fn log_dirs(&self) -> Result<Vec<String>, ConfigError> {
-        let name = if self.text("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
+        let name = if self.text(declared!(Broker, "log.dirs")).is_some() {
+            declared!(Broker, "log.dirs")
+        } else {
+            declared!(Broker, "log.dir")
+        };
         let text = self.raw(name).unwrap_or_default();
         let dirs: Vec<String> = list(text).filter(|dir| !dir.is_empty()).map(str::to_owned).collect();
         if dirs.is_empty() {
@@ -414,16 +411,16 @@ impl Reader<'_> {
     }
 
     fn http_listener(&self) -> Result<Option<(String, u16)>, ConfigError> {
-        let Some(text) = self.text("http.listener") else { return Ok(None) };
+        let Some(text) = self.text(declared!(Broker, "http.listener")) else { return Ok(None) };
         match split_host_port(text.strip_prefix("http://").unwrap_or(&text)) {
             Some(address) => Ok(Some(address)),
-            None => Err(ConfigError::invalid("http.listener", &text, "Expected host:port")
+            None => Err(ConfigError::invalid(declared!(Broker, "http.listener"), &text, "Expected host:port")
                 .hint("leave it empty to disable health checks and metrics")),
         }
     }
 
     fn per_ip(&self) -> Result<BTreeMap<String, i32>, ConfigError> {
-        let name = "max.connections.per.ip.overrides";
+        let name = declared!(Broker, "max.connections.per.ip.overrides");
         let limits = list(self.raw(name).unwrap_or_default()).map(|pair| {
             let (host, limit) = pair.rsplit_once(':')?;
             let limit = limit.trim().parse::<i32>().ok().filter(|limit| *limit >= 0)?;
@@ -436,10 +433,12 @@ impl Reader<'_> {
 
     /// Parses the listeners and the advertised listeners.
     fn addresses(&self) -> Result<Addresses, ConfigError> {
-        let map_name = "listener.security.protocol.map";
+        let map_name = declared!(Broker, "listener.security.protocol.map");
         let mut protocols = parse_protocol_map(map_name, self.raw(map_name).unwrap_or_default())?;
         let controllers: Vec<String> =
-            list(self.raw("controller.listener.names").unwrap_or_default()).map(str::to_ascii_uppercase).collect();
+            list(self.raw(declared!(Broker, "controller.listener.names")).unwrap_or_default())
+                .map(str::to_ascii_uppercase)
+                .collect();
         for name in &controllers {
             if !protocols.iter().any(|(known, _)| known == name) {
                 protocols
@@ -450,21 +449,25 @@ impl Reader<'_> {
             let all = parse_listeners(name, self.raw(name).unwrap_or_default(), &protocols)?;
             Ok(all.into_iter().partition(|listener| !controllers.contains(&listener.name)))
         };
-        let (listeners, controllers) = sorted("listeners")?;
-        let configured = self.raw("listeners").unwrap_or_default();
-        let is_broker = Roles::read(self.raw("process.roles").unwrap_or_default()).broker;
+        let (listeners, controllers) = sorted(declared!(Broker, "listeners"))?;
+        let configured = self.raw(declared!(Broker, "listeners")).unwrap_or_default();
+        let is_broker = Roles::read(self.raw(declared!(Broker, "process.roles")).unwrap_or_default()).broker;
         if listeners.is_empty() && is_broker {
-            return Err(ConfigError::invalid("listeners", configured, "No client listener is defined")
-                .hint("add PLAINTEXT://127.0.0.1:9092"));
+            return Err(ConfigError::invalid(
+                declared!(Broker, "listeners"),
+                configured,
+                "No client listener is defined",
+            )
+            .hint("add PLAINTEXT://127.0.0.1:9092"));
         }
-        let (mut advertised, advertised_controllers) = sorted("advertised.listeners")?;
+        let (mut advertised, advertised_controllers) = sorted(declared!(Broker, "advertised.listeners"))?;
         if let Some(lost) = advertised.iter().find(|a| !listeners.iter().any(|l| l.name == a.name)) {
             let why = format!("{} is not defined in listeners", lost.name);
-            return Err(ConfigError::invalid("advertised.listeners", &lost.url(), why));
+            return Err(ConfigError::invalid(declared!(Broker, "advertised.listeners"), &lost.url(), why));
         }
         if let Some(meta) = advertised.iter().find(|a| a.host == "0.0.0.0" || a.host == "::") {
             return Err(ConfigError::invalid(
-                "advertised.listeners",
+                declared!(Broker, "advertised.listeners"),
                 &meta.url(),
                 "Clients cannot connect to a wildcard address",
             )

@@ -1,10 +1,14 @@
 //! Dynamic config changes: IncrementalAlterConfigs operations (KIP-339) and which broker settings may change (KIP-226).
 
 use super::error::ConfigError;
+use super::key::declared;
 use super::nearest::nearest;
 use super::setting::{Dynamic, Kind, Setting, list};
 use super::{BrokerSettings, client_metrics, group_config, guard_rails, table, topic};
 use std::collections::BTreeMap;
+
+const LOG_CLEANER_DEDUPE_BUFFER_SIZE: &str = declared!(Broker, "log.cleaner.dedupe.buffer.size");
+const LOG_CLEANER_THREADS: &str = declared!(Broker, "log.cleaner.threads");
 
 /// An IncrementalAlterConfigs operation. The discriminants are the wire codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,18 +151,18 @@ pub(super) fn check_dynamic(layer: Layer, name: &str, value: &str) -> Result<(),
             "Cannot update these configs at default cluster level, broker id must be specified: [{name}]"
         ))),
         // The controller uses it for leader eligibility and the leader for acknowledgements, so both must agree.
-        (_, Layer::Broker) if name == "min.insync.replicas" => {
+        (_, Layer::Broker) if name == declared!(Broker, "min.insync.replicas") => {
             Err(ConfigError::new("Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
                 .hint("set it for the whole cluster, or for a topic"))
         }
-        (_, Layer::Broker) if name == "log.flush.interval.messages" => Err(ConfigError::new(
+        (_, Layer::Broker) if name == declared!(Broker, "log.flush.interval.messages") => Err(ConfigError::new(
             "Broker-level log.flush.interval.messages cannot be altered because leader eligibility depends on it.",
         )
         .hint("set it for the whole cluster, or flush.messages for a topic")),
         (_, Layer::Broker) if guard_rails::LIMITS.contains(&name) => {
             Err(ConfigError::new(format!("{name} cannot be set for one broker.")).hint("set it for the whole cluster"))
         }
-        _ if name == "log.cleaner.threads" && value.trim().parse::<i32>() == Ok(0) => {
+        _ if name == LOG_CLEANER_THREADS && value.trim().parse::<i32>() == Ok(0) => {
             Err(ConfigError::new("Log cleaner threads should be at least 1"))
         }
         _ => setting.check(value),
@@ -169,8 +173,7 @@ pub(super) fn check_dynamic(layer: Layer, name: &str, value: &str) -> Result<(),
 /// Files and stored configs are exempt, because released versions accepted any size.
 pub(crate) fn check_cleaner_buffer(name: &str, settings: &BrokerSettings) -> Result<(), ConfigError> {
     let (bytes, threads) = (settings.log_cleaner_dedupe_buffer_size, settings.log_cleaner_threads.max(1));
-    if !matches!(name, "log.cleaner.dedupe.buffer.size" | "log.cleaner.threads") || bytes / i64::from(threads) > 1 << 20
-    {
+    if !matches!(name, LOG_CLEANER_DEDUPE_BUFFER_SIZE | LOG_CLEANER_THREADS) || bytes / i64::from(threads) > 1 << 20 {
         return Ok(());
     }
     Err(ConfigError::new("log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.").hint(format!(

@@ -4,11 +4,12 @@
 //! As in Kafka's clients, an unknown name is a warning rather than an error.
 
 use super::error::{ConfigError, name_excerpt};
+use super::key::{declared, read};
 use super::listener::split_host_port;
 use super::nearest::nearest;
 use super::parse::Entry;
 use super::provider::is_provider_setting;
-use super::setting::{Kind, Rule, Setting, Use, list, parse_bool};
+use super::setting::{Kind, Rule, Setting, Use, list};
 use super::topic::CompressionType;
 use super::values::Values;
 
@@ -24,7 +25,7 @@ const FIXED_VALUES: &str = "kq uses fixed values for this";
 
 /// Sorted by name.
 #[rustfmt::skip] // one row per line
-const ROWS: &[Setting] = &[
+pub(super) const ROWS: &[Setting] = &[
     Setting::new("acks", Kind::String, Some("all"), Rule::OneOfAnyCase(&["all", "-1", "0", "1"]), "Acknowledgements required for a write: 0 (none), 1 (the leader), or all or -1 (all in-sync replicas)."),
     Setting::new("auto.commit.interval.ms", Kind::Int, Some("5000"), Rule::AtLeast(0), "How often console-consumer --group commits offsets."),
     Setting::new("auto.offset.reset", Kind::String, Some("latest"), Rule::Any, "Where to start in a partition that has no committed offset: earliest or latest."),
@@ -281,7 +282,7 @@ pub fn is_known(name: &str) -> bool {
 
 /// Names that older clients and librdkafka use instead of `bootstrap.servers`.
 const OTHER_ADDRESS_KEYS: [&str; 4] =
-    ["broker.list", "metadata.broker.list", "zookeeper.connect", "bootstrap.controllers"];
+    ["broker.list", "metadata.broker.list", declared!(Broker, "zookeeper.connect"), "bootstrap.controllers"];
 
 fn unused_by_prefix(name: &str) -> Option<Use> {
     let (_, why) = PREFIXES.iter().find(|(start, _)| name.starts_with(start))?;
@@ -291,7 +292,7 @@ fn unused_by_prefix(name: &str) -> Option<Use> {
 /// Suggests a known name for an unknown one.
 pub fn suggestion(name: &str) -> Option<&'static str> {
     if OTHER_ADDRESS_KEYS.contains(&name) {
-        return Some("bootstrap.servers");
+        return Some(declared!(Client, "bootstrap.servers"));
     }
     nearest(name, ROWS.iter().map(|row| row.name))
 }
@@ -322,7 +323,7 @@ pub fn check(name: &str, value: &str) -> Result<String, ConfigError> {
         Rule::OneOf(words) | Rule::OneOfAnyCase(words) => {
             words.iter().copied().find(|word| word.eq_ignore_ascii_case(value)).unwrap_or(value).to_owned()
         }
-        _ if row.kind == Kind::Boolean || name == "auto.offset.reset" => value.to_ascii_lowercase(),
+        _ if row.kind == Kind::Boolean || name == declared!(Client, "auto.offset.reset") => value.to_ascii_lowercase(),
         _ => value.to_owned(),
     };
     row.check(&value).map(|()| value)
@@ -336,7 +337,8 @@ pub fn check(name: &str, value: &str) -> Result<String, ConfigError> {
 pub fn parse_servers(text: &str) -> Result<Vec<(String, u16)>, ConfigError> {
     const KAFKA_PORT: u16 = 9092;
     let invalid = |item, why| {
-        ConfigError::invalid("bootstrap.servers", item, why).hint("use a comma-separated list of HOST:PORT")
+        ConfigError::invalid(declared!(Client, "bootstrap.servers"), item, why)
+            .hint("use a comma-separated list of HOST:PORT")
     };
     let server = |item| {
         let address = str::split_once(item, "://").map_or(item, |(_, address)| address);
@@ -362,16 +364,8 @@ impl Reader<'_> {
         self.given.get(name).or_else(|| find(name).and_then(|row| row.default)).unwrap_or_default().trim()
     }
 
-    fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, ConfigError> {
-        self.raw(name).parse().map_err(|_| ConfigError::invalid(name, self.raw(name), "Not a number in range"))
-    }
-
-    fn boolean(&self, name: &str) -> bool {
-        parse_bool(self.raw(name)).unwrap_or(false)
-    }
-
     fn acks(&self) -> i16 {
-        match self.raw("acks") {
+        match self.raw(declared!(Client, "acks")) {
             "0" => 0,
             "1" => 1,
             _ => -1,
@@ -379,10 +373,11 @@ impl Reader<'_> {
     }
 
     fn compression(&self) -> Result<CompressionType, ConfigError> {
-        Ok(match self.raw("compression.type") {
-            "gzip" => CompressionType::Gzip { level: self.number("compression.gzip.level")? },
-            "lz4" => CompressionType::Lz4 { level: self.number("compression.lz4.level")? },
-            "zstd" => CompressionType::Zstd { level: self.number("compression.zstd.level")? },
+        let raw = |name: &str| self.raw(name);
+        Ok(match self.raw(declared!(Client, "compression.type")) {
+            "gzip" => CompressionType::Gzip { level: read!(raw, Client, "compression.gzip.level")? },
+            "lz4" => CompressionType::Lz4 { level: read!(raw, Client, "compression.lz4.level")? },
+            "zstd" => CompressionType::Zstd { level: read!(raw, Client, "compression.zstd.level")? },
             "snappy" => CompressionType::Snappy,
             _ => CompressionType::Uncompressed,
         })
@@ -392,17 +387,18 @@ impl Reader<'_> {
     /// if idempotence was enabled explicitly, and otherwise disables it.
     fn idempotence(&self) -> Result<bool, ConfigError> {
         const IN_FLIGHT_MAX: usize = 5;
-        if !self.boolean("enable.idempotence") {
+        let raw = |name: &str| self.raw(name);
+        if !read!(raw, Client, "enable.idempotence").unwrap_or(false) {
             return Ok(false);
         }
-        let in_flight = self.number::<usize>("max.in.flight.requests.per.connection")?;
+        let in_flight = read!(raw, Client, "max.in.flight.requests.per.connection", usize)?;
         let conflict = match () {
-            () if self.acks() != -1 => "acks",
-            () if in_flight > IN_FLIGHT_MAX => "max.in.flight.requests.per.connection",
-            () if self.number::<u32>("retries")? == 0 => "retries",
+            () if self.acks() != -1 => declared!(Client, "acks"),
+            () if in_flight > IN_FLIGHT_MAX => declared!(Client, "max.in.flight.requests.per.connection"),
+            () if read!(raw, Client, "retries", u32)? == 0 => declared!(Client, "retries"),
             () => return Ok(true),
         };
-        if self.given.get("enable.idempotence").is_none() {
+        if self.given.get(declared!(Client, "enable.idempotence")).is_none() {
             return Ok(false);
         }
         Err(ConfigError::invalid(
@@ -414,47 +410,48 @@ impl Reader<'_> {
     }
 
     fn read(&self) -> Result<ClientSettings, ConfigError> {
-        let reset = self.raw("auto.offset.reset");
+        let raw = |name: &str| self.raw(name);
+        let reset = self.raw(declared!(Client, "auto.offset.reset"));
         Ok(ClientSettings {
-            bootstrap_servers: parse_servers(self.raw("bootstrap.servers"))?,
-            client_id: self.raw("client.id").to_owned(),
-            client_rack: self.raw("client.rack").to_owned(),
-            request_timeout_ms: self.number("request.timeout.ms")?,
-            default_api_timeout_ms: self.number("default.api.timeout.ms")?,
-            connection_setup_timeout_ms: self.number("socket.connection.setup.timeout.ms")?,
-            reconnect_backoff_ms: self.number("reconnect.backoff.ms")?,
-            reconnect_backoff_max_ms: self.number("reconnect.backoff.max.ms")?,
-            retries: self.number("retries")?,
-            retry_backoff_ms: self.number("retry.backoff.ms")?,
-            retry_backoff_max_ms: self.number("retry.backoff.max.ms")?,
-            metadata_max_age_ms: self.number("metadata.max.age.ms")?,
-            send_buffer_bytes: self.number("send.buffer.bytes")?,
-            receive_buffer_bytes: self.number("receive.buffer.bytes")?,
+            bootstrap_servers: parse_servers(self.raw(declared!(Client, "bootstrap.servers")))?,
+            client_id: self.raw(declared!(Client, "client.id")).to_owned(),
+            client_rack: self.raw(declared!(Client, "client.rack")).to_owned(),
+            request_timeout_ms: read!(raw, Client, "request.timeout.ms")?,
+            default_api_timeout_ms: read!(raw, Client, "default.api.timeout.ms")?,
+            connection_setup_timeout_ms: read!(raw, Client, "socket.connection.setup.timeout.ms")?,
+            reconnect_backoff_ms: read!(raw, Client, "reconnect.backoff.ms")?,
+            reconnect_backoff_max_ms: read!(raw, Client, "reconnect.backoff.max.ms")?,
+            retries: read!(raw, Client, "retries")?,
+            retry_backoff_ms: read!(raw, Client, "retry.backoff.ms")?,
+            retry_backoff_max_ms: read!(raw, Client, "retry.backoff.max.ms")?,
+            metadata_max_age_ms: read!(raw, Client, "metadata.max.age.ms")?,
+            send_buffer_bytes: read!(raw, Client, "send.buffer.bytes")?,
+            receive_buffer_bytes: read!(raw, Client, "receive.buffer.bytes")?,
             acks: self.acks(),
             compression: self.compression()?,
-            batch_size: self.number("batch.size")?,
-            linger_ms: self.number("linger.ms")?,
-            max_request_size: self.number("max.request.size")?,
-            max_in_flight_requests: self.number("max.in.flight.requests.per.connection")?,
-            max_block_ms: self.number("max.block.ms")?,
-            buffer_memory: self.number("buffer.memory")?,
-            delivery_timeout_ms: self.number("delivery.timeout.ms")?,
+            batch_size: read!(raw, Client, "batch.size")?,
+            linger_ms: read!(raw, Client, "linger.ms")?,
+            max_request_size: read!(raw, Client, "max.request.size")?,
+            max_in_flight_requests: read!(raw, Client, "max.in.flight.requests.per.connection")?,
+            max_block_ms: read!(raw, Client, "max.block.ms")?,
+            buffer_memory: read!(raw, Client, "buffer.memory")?,
+            delivery_timeout_ms: read!(raw, Client, "delivery.timeout.ms")?,
             enable_idempotence: self.idempotence()?,
-            partitioner_ignore_keys: self.boolean("partitioner.ignore.keys"),
-            fetch_min_bytes: self.number("fetch.min.bytes")?,
-            fetch_max_wait_ms: self.number("fetch.max.wait.ms")?,
-            fetch_max_bytes: self.number("fetch.max.bytes")?,
-            max_partition_fetch_bytes: self.number("max.partition.fetch.bytes")?,
+            partitioner_ignore_keys: read!(raw, Client, "partitioner.ignore.keys").unwrap_or(false),
+            fetch_min_bytes: read!(raw, Client, "fetch.min.bytes")?,
+            fetch_max_wait_ms: read!(raw, Client, "fetch.max.wait.ms")?,
+            fetch_max_bytes: read!(raw, Client, "fetch.max.bytes")?,
+            max_partition_fetch_bytes: read!(raw, Client, "max.partition.fetch.bytes")?,
             auto_offset_reset: match reset.to_ascii_lowercase().as_str() {
                 "earliest" => OffsetReset::Earliest,
                 "latest" => OffsetReset::Latest,
                 _ => {
                     let why = "String must be one of: earliest, latest";
-                    return Err(ConfigError::invalid("auto.offset.reset", reset, why));
+                    return Err(ConfigError::invalid(declared!(Client, "auto.offset.reset"), reset, why));
                 }
             },
-            read_committed: self.raw("isolation.level") == "read_committed",
-            check_crcs: self.boolean("check.crcs"),
+            read_committed: self.raw(declared!(Client, "isolation.level")) == "read_committed",
+            check_crcs: read!(raw, Client, "check.crcs").unwrap_or(false),
             given: Values::default(),
         })
     }

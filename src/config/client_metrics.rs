@@ -3,13 +3,14 @@
 use super::describe::{Described, Source, Synonym, described};
 use super::error::{ConfigError, excerpt};
 use super::java_regex::{Regex, compile_whole};
+use super::key::{declared, read};
 use super::setting::{Kind, Rule, Setting, list};
 use std::collections::BTreeMap;
 
 /// The default push interval, and the longest one that a client is given.
 pub(crate) const INTERVAL_MS_DEFAULT: i32 = 300_000;
 
-const ROWS: &[Setting] = &[
+pub(super) const ROWS: &[Setting] = &[
     Setting::new(
         "interval.ms",
         Kind::Int,
@@ -47,9 +48,12 @@ impl Subscription {
     pub fn read(own: &BTreeMap<String, String>) -> Option<Subscription> {
         let value = |name: &str| own.get(name).map_or("", String::as_str);
         Some(Subscription {
-            metrics: list(value("metrics")).filter(|prefix| !prefix.is_empty()).map(str::to_owned).collect(),
-            interval_ms: value("interval.ms").trim().parse().unwrap_or(INTERVAL_MS_DEFAULT),
-            patterns: compile_patterns(value("match")).ok()?,
+            metrics: list(value(declared!(ClientMetrics, "metrics")))
+                .filter(|prefix| !prefix.is_empty())
+                .map(str::to_owned)
+                .collect(),
+            interval_ms: read!(value, ClientMetrics, "interval.ms").unwrap_or(INTERVAL_MS_DEFAULT),
+            patterns: compile_patterns(value(declared!(ClientMetrics, "match"))).ok()?,
         })
     }
 

@@ -2,14 +2,14 @@
 //! unless the name says otherwise.
 
 use super::error::ConfigError;
+use super::key::{declared, read};
 use super::listener::{Listener, SecurityProtocol, is_loopback, split_host_port};
 use super::roles::{Roles, bootstrap_servers, own_address};
-use super::setting::{list, parse_bool};
+use super::setting::list;
 use super::zookeeper::ZooKeeperSettings;
 use crate::collections::SharedSort;
 use crate::types::Uuid;
 use std::net::IpAddr;
-use std::str::FromStr;
 
 /// Maximum number of voters. A voter set of this size fits easily in one quorum message.
 pub const VOTERS_MAX: usize = 32;
@@ -18,10 +18,10 @@ pub const VOTERS_MAX: usize = 32;
 const FNV_OFFSET: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
 const FNV_PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
 
-const VOTERS: &str = "controller.quorum.voters";
-const INTER_BROKER: &str = "inter.broker.listener.name";
-const INTER_BROKER_PROTOCOL: &str = "security.inter.broker.protocol";
-const SELECTOR: &str = "replica.selector.class";
+const VOTERS: &str = declared!(Broker, "controller.quorum.voters");
+const INTER_BROKER: &str = declared!(Broker, "inter.broker.listener.name");
+const INTER_BROKER_PROTOCOL: &str = declared!(Broker, "security.inter.broker.protocol");
+const SELECTOR: &str = declared!(Broker, "replica.selector.class");
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 const LEADER: &str = "org.apache.kafka.common.replica.LeaderSelector";
 
@@ -142,18 +142,9 @@ impl ClusterSettings {
         node_id: i32,
         addresses: &Addresses,
     ) -> Result<ClusterSettings, ConfigError> {
-        fn number<T: FromStr>(name: &str, text: &str) -> Result<T, ConfigError> {
-            text.trim().parse().map_err(|_| ConfigError::invalid(name, text, "Not a number in range"))
-        }
-        let int = |name: &str| number::<i32>(name, raw(name));
-        let long = |name: &str| number::<i64>(name, raw(name));
-        let switch = |name: &str| {
-            parse_bool(raw(name))
-                .ok_or_else(|| ConfigError::invalid(name, raw(name), "Expected value to be either true or false"))
-        };
-        let roles = Roles::read(raw("process.roles"));
+        let roles = Roles::read(raw(declared!(Broker, "process.roles")));
         let voters = voters(raw(VOTERS))?;
-        let bootstrap_servers = bootstrap_servers(raw("controller.quorum.bootstrap.servers"))?;
+        let bootstrap_servers = bootstrap_servers(raw(declared!(Broker, "controller.quorum.bootstrap.servers")))?;
         let quorum = !(voters.is_empty() && bootstrap_servers.is_empty());
         let controller_listeners = if quorum { addresses.controllers.clone() } else { Vec::new() };
         let listed = voters.iter().find(|voter| voter.id == node_id);
@@ -165,7 +156,7 @@ impl ClusterSettings {
                 None => None,
             },
             bootstrap_servers,
-            quorum_auto_join: switch("controller.quorum.auto.join.enable")?,
+            quorum_auto_join: read!(raw, Broker, "controller.quorum.auto.join.enable")?,
             controller_listeners,
             inter_broker_listener: if roles.broker {
                 inter_broker(raw(INTER_BROKER), raw(INTER_BROKER_PROTOCOL), addresses)?
@@ -174,27 +165,32 @@ impl ClusterSettings {
             },
             voters,
             zookeeper: ZooKeeperSettings::read(&raw)?,
-            quorum_fetch_timeout_ms: long("controller.quorum.fetch.timeout.ms")?,
-            metadata_snapshot_bytes: long("metadata.log.max.record.bytes.between.snapshots")?,
-            broker_heartbeat_interval_ms: long("broker.heartbeat.interval.ms")?,
-            broker_session_timeout_ms: long("broker.session.timeout.ms")?,
-            controlled_shutdown_enable: switch("controlled.shutdown.enable")?,
-            auto_leader_rebalance_enable: switch("auto.leader.rebalance.enable")?,
-            leader_imbalance_check_interval_ms: long("leader.imbalance.check.interval.seconds")?.saturating_mul(1000),
-            request_timeout_ms: long("request.timeout.ms")?,
-            controller_socket_timeout_ms: long("controller.socket.timeout.ms")?,
+            quorum_fetch_timeout_ms: read!(raw, Broker, "controller.quorum.fetch.timeout.ms")?,
+            metadata_snapshot_bytes: read!(raw, Broker, "metadata.log.max.record.bytes.between.snapshots")?,
+            broker_heartbeat_interval_ms: read!(raw, Broker, "broker.heartbeat.interval.ms")?,
+            broker_session_timeout_ms: read!(raw, Broker, "broker.session.timeout.ms")?,
+            controlled_shutdown_enable: read!(raw, Broker, "controlled.shutdown.enable")?,
+            auto_leader_rebalance_enable: read!(raw, Broker, "auto.leader.rebalance.enable")?,
+            leader_imbalance_check_interval_ms: read!(raw, Broker, "leader.imbalance.check.interval.seconds", i64)?
+                .saturating_mul(1000),
+            request_timeout_ms: read!(raw, Broker, "request.timeout.ms")?,
+            controller_socket_timeout_ms: read!(raw, Broker, "controller.socket.timeout.ms")?,
             replica: ReplicaSettings {
-                fetch_backoff_ms: long("replica.fetch.backoff.ms")?,
-                fetch_max_bytes: int("replica.fetch.max.bytes")?,
-                fetch_min_bytes: int("replica.fetch.min.bytes")?,
-                fetch_response_max_bytes: int("replica.fetch.response.max.bytes")?,
-                fetch_wait_max_ms: int("replica.fetch.wait.max.ms")?,
-                high_watermark_checkpoint_interval_ms: long("replica.high.watermark.checkpoint.interval.ms")?,
-                lag_time_max_ms: long("replica.lag.time.max.ms")?,
+                fetch_backoff_ms: read!(raw, Broker, "replica.fetch.backoff.ms")?,
+                fetch_max_bytes: read!(raw, Broker, "replica.fetch.max.bytes")?,
+                fetch_min_bytes: read!(raw, Broker, "replica.fetch.min.bytes")?,
+                fetch_response_max_bytes: read!(raw, Broker, "replica.fetch.response.max.bytes")?,
+                fetch_wait_max_ms: read!(raw, Broker, "replica.fetch.wait.max.ms")?,
+                high_watermark_checkpoint_interval_ms: read!(
+                    raw,
+                    Broker,
+                    "replica.high.watermark.checkpoint.interval.ms"
+                )?,
+                lag_time_max_ms: read!(raw, Broker, "replica.lag.time.max.ms")?,
                 selector: selector(raw(SELECTOR)),
-                socket_timeout_ms: long("replica.socket.timeout.ms")?,
-                leader_throttled_rate: long("leader.replication.throttled.rate")?,
-                follower_throttled_rate: long("follower.replication.throttled.rate")?,
+                socket_timeout_ms: read!(raw, Broker, "replica.socket.timeout.ms")?,
+                leader_throttled_rate: read!(raw, Broker, "leader.replication.throttled.rate")?,
+                follower_throttled_rate: read!(raw, Broker, "follower.replication.throttled.rate")?,
             },
         };
         if settings.zookeeper.is_some() {
@@ -281,7 +277,7 @@ impl ClusterSettings {
         let Some(listener) = addresses.controllers.first() else {
             let name = list(names).next().unwrap_or("CONTROLLER");
             return Err(ConfigError::invalid(
-                "listeners",
+                declared!(Broker, "listeners"),
                 listeners,
                 format!("The other voters connect to this node at {}, but it has no controller listener", own.url()),
             )
@@ -294,7 +290,7 @@ impl ClusterSettings {
                 own.url(),
                 listener.url()
             );
-            return Err(ConfigError::invalid("listeners", listeners, why)
+            return Err(ConfigError::invalid(declared!(Broker, "listeners"), listeners, why)
                 .hint(format!("use the same port for both: {}://{}:{}", listener.name, listener.host, own.port)));
         }
         if !is_loopback(&own.host) && addresses.controllers.iter().all(|l| is_loopback(&l.host)) {
@@ -303,7 +299,7 @@ impl ClusterSettings {
                 own.url(),
                 listener.url()
             );
-            return Err(ConfigError::invalid("listeners", listeners, why)
+            return Err(ConfigError::invalid(declared!(Broker, "listeners"), listeners, why)
                 .hint(format!("write {}://{}:{}", listener.name, own.host, own.port)));
         }
         self.check_inter_broker_address(own.id, addresses)
@@ -318,7 +314,9 @@ impl ClusterSettings {
         let servers = self.bootstrap_servers.iter().filter(|at| self.controller_address.as_ref() != Some(*at));
         let mut others = voters.chain(servers.map(|(host, _)| host));
         let Some(other) = others.find(|host| !is_loopback(host)) else { return Ok(()) };
-        for (setting, address) in [("advertised.listeners", advertised), ("listeners", listener)] {
+        for (setting, address) in
+            [(declared!(Broker, "advertised.listeners"), advertised), (declared!(Broker, "listeners"), listener)]
+        {
             if is_loopback(&address.host) {
                 let why = format!(
                     "Other brokers also use this listener, and from {} they cannot reach {}",
@@ -342,14 +340,14 @@ impl ClusterSettings {
     fn check_timeouts<'v>(&self, raw: &impl Fn(&str) -> &'v str) -> Result<(), ConfigError> {
         let (heartbeat, session) = (self.broker_heartbeat_interval_ms, self.broker_session_timeout_ms);
         if heartbeat < 1 || session < heartbeat.saturating_mul(2) {
-            let name = "broker.session.timeout.ms";
+            let name = declared!(Broker, "broker.session.timeout.ms");
             let why = format!("Value must be at least twice broker.heartbeat.interval.ms ({heartbeat})");
             return Err(ConfigError::invalid(name, raw(name), why));
         }
         let wait = i64::from(self.replica.fetch_wait_max_ms);
         for (name, bound) in [
-            ("replica.socket.timeout.ms", self.replica.socket_timeout_ms),
-            ("replica.lag.time.max.ms", self.replica.lag_time_max_ms),
+            (declared!(Broker, "replica.socket.timeout.ms"), self.replica.socket_timeout_ms),
+            (declared!(Broker, "replica.lag.time.max.ms"), self.replica.lag_time_max_ms),
         ] {
             if wait > bound {
                 let why = format!("Value must be at least replica.fetch.wait.max.ms ({wait})");

@@ -2,10 +2,11 @@
 
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
+use super::key::declared;
 use super::setting::list;
 
 /// The setting's name.
-pub const CORDONED_LOG_DIRS: &str = super::table::declared("cordoned.log.dirs").name;
+pub const CORDONED_LOG_DIRS: &str = declared!(Broker, "cordoned.log.dirs");
 
 /// The directories listed in a value of the setting, or `*` for all.
 pub(crate) fn entries(value: &str) -> impl Iterator<Item = &str> {

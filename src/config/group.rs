@@ -1,8 +1,8 @@
 //! The settings of consumer groups, typed. Times in ms and sizes in bytes unless the name says otherwise.
 
 use super::error::ConfigError;
+use super::key::{declared, read};
 use super::setting::list;
-use std::str::FromStr;
 
 /// Settings of groups and their offsets.
 #[derive(Clone, Debug, PartialEq)]
@@ -101,41 +101,32 @@ impl GroupSettings {
     /// # Errors
     /// Fails on a value of the wrong type.
     pub fn read<'v>(raw: impl Fn(&str) -> &'v str) -> Result<GroupSettings, ConfigError> {
-        fn number<T: FromStr>(name: &str, text: &str) -> Result<T, ConfigError> {
-            text.trim().parse().map_err(|_| ConfigError::invalid(name, text, "Not a number in range"))
-        }
-        let int = |name: &str| number::<i32>(name, raw(name));
-        let policy = "group.consumer.migration.policy";
+        let policy = declared!(Broker, "group.consumer.migration.policy");
         Ok(GroupSettings {
-            offsets_topic_num_partitions: int("offsets.topic.num.partitions")?,
-            offsets_topic_replication_factor: number(
-                "offsets.topic.replication.factor",
-                raw("offsets.topic.replication.factor"),
-            )?,
-            offsets_topic_segment_bytes: int("offsets.topic.segment.bytes")?,
-            offsets_topic_codec: number("offsets.topic.compression.codec", raw("offsets.topic.compression.codec"))?,
-            offset_metadata_max_bytes: int("offset.metadata.max.bytes")?,
-            offsets_retention_ms: i64::from(int("offsets.retention.minutes")?) * 60_000,
-            offsets_retention_check_interval_ms: number(
-                "offsets.retention.check.interval.ms",
-                raw("offsets.retention.check.interval.ms"),
-            )?,
-            offsets_load_buffer_bytes: int("offsets.load.buffer.size")?,
-            offsets_commit_timeout_ms: i64::from(int("offsets.commit.timeout.ms")?),
-            min_session_timeout_ms: int("group.min.session.timeout.ms")?,
-            max_session_timeout_ms: int("group.max.session.timeout.ms")?,
-            max_size: int("group.max.size")?,
-            initial_rebalance_delay_ms: int("group.initial.rebalance.delay.ms")?,
-            consumer_protocol: list(raw("group.coordinator.rebalance.protocols")).any(|name| name == "consumer"),
+            offsets_topic_num_partitions: read!(raw, Broker, "offsets.topic.num.partitions")?,
+            offsets_topic_replication_factor: read!(raw, Broker, "offsets.topic.replication.factor")?,
+            offsets_topic_segment_bytes: read!(raw, Broker, "offsets.topic.segment.bytes")?,
+            offsets_topic_codec: read!(raw, Broker, "offsets.topic.compression.codec")?,
+            offset_metadata_max_bytes: read!(raw, Broker, "offset.metadata.max.bytes")?,
+            offsets_retention_ms: i64::from(read!(raw, Broker, "offsets.retention.minutes", i32)?) * 60_000,
+            offsets_retention_check_interval_ms: read!(raw, Broker, "offsets.retention.check.interval.ms")?,
+            offsets_load_buffer_bytes: read!(raw, Broker, "offsets.load.buffer.size")?,
+            offsets_commit_timeout_ms: i64::from(read!(raw, Broker, "offsets.commit.timeout.ms", i32)?),
+            min_session_timeout_ms: read!(raw, Broker, "group.min.session.timeout.ms")?,
+            max_session_timeout_ms: read!(raw, Broker, "group.max.session.timeout.ms")?,
+            max_size: read!(raw, Broker, "group.max.size")?,
+            initial_rebalance_delay_ms: read!(raw, Broker, "group.initial.rebalance.delay.ms")?,
+            consumer_protocol: list(raw(declared!(Broker, "group.coordinator.rebalance.protocols")))
+                .any(|name| name == "consumer"),
             consumer: ConsumerGroupSettings {
-                session_timeout_ms: int("group.consumer.session.timeout.ms")?,
-                min_session_timeout_ms: int("group.consumer.min.session.timeout.ms")?,
-                max_session_timeout_ms: int("group.consumer.max.session.timeout.ms")?,
-                heartbeat_interval_ms: int("group.consumer.heartbeat.interval.ms")?,
-                min_heartbeat_interval_ms: int("group.consumer.min.heartbeat.interval.ms")?,
-                max_heartbeat_interval_ms: int("group.consumer.max.heartbeat.interval.ms")?,
-                max_size: int("group.consumer.max.size")?,
-                assignors: list(raw("group.consumer.assignors")).map(str::to_owned).collect(),
+                session_timeout_ms: read!(raw, Broker, "group.consumer.session.timeout.ms")?,
+                min_session_timeout_ms: read!(raw, Broker, "group.consumer.min.session.timeout.ms")?,
+                max_session_timeout_ms: read!(raw, Broker, "group.consumer.max.session.timeout.ms")?,
+                heartbeat_interval_ms: read!(raw, Broker, "group.consumer.heartbeat.interval.ms")?,
+                min_heartbeat_interval_ms: read!(raw, Broker, "group.consumer.min.heartbeat.interval.ms")?,
+                max_heartbeat_interval_ms: read!(raw, Broker, "group.consumer.max.heartbeat.interval.ms")?,
+                max_size: read!(raw, Broker, "group.consumer.max.size")?,
+                assignors: list(raw(declared!(Broker, "group.consumer.assignors"))).map(str::to_owned).collect(),
                 migration_policy: match raw(policy).trim().to_ascii_uppercase().as_str() {
                     "DISABLED" => MigrationPolicy::Disabled,
                     "DOWNGRADE" => MigrationPolicy::Downgrade,
@@ -143,10 +134,10 @@ impl GroupSettings {
                     "BIDIRECTIONAL" => MigrationPolicy::Bidirectional,
                     other => return Err(ConfigError::invalid(policy, other, "Not a migration policy")),
                 },
-                assignment_interval_ms: int("group.consumer.assignment.interval.ms")?,
-                min_assignment_interval_ms: int("group.consumer.min.assignment.interval.ms")?,
-                max_assignment_interval_ms: int("group.consumer.max.assignment.interval.ms")?,
-                regex_refresh_interval_ms: int("group.consumer.regex.refresh.interval.ms")?,
+                assignment_interval_ms: read!(raw, Broker, "group.consumer.assignment.interval.ms")?,
+                min_assignment_interval_ms: read!(raw, Broker, "group.consumer.min.assignment.interval.ms")?,
+                max_assignment_interval_ms: read!(raw, Broker, "group.consumer.max.assignment.interval.ms")?,
+                regex_refresh_interval_ms: read!(raw, Broker, "group.consumer.regex.refresh.interval.ms")?,
             },
         })
     }

@@ -3,6 +3,7 @@
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
 use super::group::GroupSettings;
+use super::key::declared;
 use super::setting::{Setting, list};
 use super::share::DEAD_LETTER_TOPIC;
 use super::table::group::{BOUNDS, GROUP, synonym};
@@ -44,9 +45,9 @@ pub fn check(broker: &BrokerSettings, own: &BTreeMap<String, String>) -> Result<
         }
     }
     for [session, heartbeat] in [
-        ["consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"],
-        ["share.session.timeout.ms", "share.heartbeat.interval.ms"],
-        ["streams.session.timeout.ms", "streams.heartbeat.interval.ms"],
+        [declared!(Group, "consumer.session.timeout.ms"), declared!(Group, "consumer.heartbeat.interval.ms")],
+        [declared!(Group, "share.session.timeout.ms"), declared!(Group, "share.heartbeat.interval.ms")],
+        [declared!(Group, "streams.session.timeout.ms"), declared!(Group, "streams.heartbeat.interval.ms")],
     ] {
         // Do not reject the group's configs for a conflict that comes only from the broker's settings.
         let is_own = own.contains_key(session) || own.contains_key(heartbeat);
@@ -55,7 +56,8 @@ pub fn check(broker: &BrokerSettings, own: &BTreeMap<String, String>) -> Result<
         }
     }
     super::share_waits::check(own)?;
-    let (tags, mut seen) = ("streams.rack.aware.assignment.tags", BTreeSet::new());
+    let tags = declared!(Group, "streams.rack.aware.assignment.tags");
+    let mut seen = BTreeSet::new();
     if !list(own.get(tags).map_or("", String::as_str)).all(|tag| seen.insert(tag)) {
         return Err(ConfigError::new(format!("{tags} must not contain duplicate tag keys.")));
     }
@@ -80,19 +82,19 @@ pub fn effective(broker: &GroupSettings, own: &BTreeMap<String, String>) -> Grou
     };
     choose(
         &mut consumer.session_timeout_ms,
-        "consumer.session.timeout.ms",
+        declared!(Group, "consumer.session.timeout.ms"),
         consumer.min_session_timeout_ms,
         consumer.max_session_timeout_ms,
     );
     choose(
         &mut consumer.heartbeat_interval_ms,
-        "consumer.heartbeat.interval.ms",
+        declared!(Group, "consumer.heartbeat.interval.ms"),
         consumer.min_heartbeat_interval_ms,
         consumer.max_heartbeat_interval_ms,
     );
     choose(
         &mut consumer.assignment_interval_ms,
-        "consumer.assignment.interval.ms",
+        declared!(Group, "consumer.assignment.interval.ms"),
         consumer.min_assignment_interval_ms,
         consumer.max_assignment_interval_ms,
     );

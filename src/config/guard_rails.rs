@@ -3,28 +3,37 @@
 //! The controller enforces them, and `kq diff` applies the same rules to the values that DescribeConfigs returns. Each
 //! error is the message of a POLICY_VIOLATION, and names the setting.
 
+use super::key::declared;
 use super::setting::{list, parse_bool};
 use super::{BrokerSettings, table, topic};
 use crate::collections::CollectMap;
 use std::collections::BTreeMap;
 
-pub const MIN_REPLICATION_FACTOR: &str = table::declared("topic.policy.min.replication.factor").name;
-pub const MIN_INSYNC_REPLICAS: &str = table::declared("topic.policy.min.insync.replicas").name;
-pub const MAX_PARTITIONS: &str = table::declared("topic.policy.max.partitions").name;
+const CLEANUP_POLICY: &str = declared!(Topic, "cleanup.policy");
+const DELETE_RETENTION_MS: &str = declared!(Topic, "delete.retention.ms");
+const MIN_COMPACTION_LAG_MS: &str = declared!(Topic, "min.compaction.lag.ms");
+const REMOTE_LOG_DELETE_ON_DISABLE: &str = declared!(Topic, "remote.log.delete.on.disable");
+const REMOTE_STORAGE_ENABLE: &str = declared!(Topic, "remote.storage.enable");
+const RETENTION_BYTES: &str = declared!(Topic, "retention.bytes");
+const RETENTION_MS: &str = declared!(Topic, "retention.ms");
+
+pub const MIN_REPLICATION_FACTOR: &str = declared!(Broker, "topic.policy.min.replication.factor");
+pub const MIN_INSYNC_REPLICAS: &str = declared!(Broker, "topic.policy.min.insync.replicas");
+pub const MAX_PARTITIONS: &str = declared!(Broker, "topic.policy.max.partitions");
 /// The broker settings.
 pub const LIMITS: [&str; 3] = [MAX_PARTITIONS, MIN_INSYNC_REPLICAS, MIN_REPLICATION_FACTOR];
 /// The topic config.
-pub const PROTECTION: &str = "deletion.protection.enable";
+pub const PROTECTION: &str = declared!(Topic, "deletion.protection.enable");
 
 /// The topic configs that decide how long records are kept.
 pub const RETENTION: [&str; 7] = [
-    "cleanup.policy",
-    "delete.retention.ms",
-    "min.compaction.lag.ms",
-    "remote.log.delete.on.disable",
-    "remote.storage.enable",
-    "retention.bytes",
-    "retention.ms",
+    CLEANUP_POLICY,
+    DELETE_RETENTION_MS,
+    MIN_COMPACTION_LAG_MS,
+    REMOTE_LOG_DELETE_ON_DISABLE,
+    REMOTE_STORAGE_ENABLE,
+    RETENTION_BYTES,
+    RETENTION_MS,
 ];
 
 /// Config values by name.
@@ -104,11 +113,11 @@ pub fn protection_message(topic: &str, action: &str) -> String {
 /// The topic would keep fewer records, or may.
 pub fn check_retention(topic: &str, before: &Configs, after: &Configs) -> Result<(), String> {
     let has_policy =
-        |item: &str| after.get("cleanup.policy").is_none_or(|policy| list(policy).any(|other| other == item));
+        |item: &str| after.get(CLEANUP_POLICY).is_none_or(|policy| list(policy).any(|other| other == item));
     for name in RETENTION {
         let applies = match name {
-            "retention.bytes" | "retention.ms" => has_policy("delete"),
-            "delete.retention.ms" | "min.compaction.lag.ms" => has_policy("compact"),
+            RETENTION_BYTES | RETENTION_MS => has_policy("delete"),
+            DELETE_RETENTION_MS | MIN_COMPACTION_LAG_MS => has_policy("compact"),
             _ => true,
         };
         let action = match (before.get(name), after.get(name)) {
@@ -129,9 +138,9 @@ pub(crate) fn keeps_fewer(name: &str, old: &str, new: &str) -> bool {
         |value: &str| value.trim().parse::<i64>().map_or(u64::MAX, |limit| limit.try_into().unwrap_or(u64::MAX));
     let is_on = |value: &str| parse_bool(value.trim()) == Some(true);
     match name {
-        "cleanup.policy" => list(new).any(|item| !list(old).any(|other| other == item)),
-        "remote.log.delete.on.disable" => is_on(new) && !is_on(old),
-        "remote.storage.enable" => is_on(old) && !is_on(new),
+        CLEANUP_POLICY => list(new).any(|item| !list(old).any(|other| other == item)),
+        REMOTE_LOG_DELETE_ON_DISABLE => is_on(new) && !is_on(old),
+        REMOTE_STORAGE_ENABLE => is_on(old) && !is_on(new),
         _ => RETENTION.contains(&name) && limit(new) < limit(old),
     }
 }

@@ -3,15 +3,15 @@
 
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
+use super::key::declared;
 use super::listener::{SecurityProtocol, split_host_port};
-use super::table;
 
-const REGISTRY_LISTENER: &str = table::declared("schema.registry.listener").name;
-const REGISTRY_SECURITY: &str = table::declared("schema.registry.security.listener").name;
-const REGISTRY_TOPIC: &str = table::declared("schema.registry.topic").name;
-const HTTP_SECURITY: &str = table::declared("http.security.listener").name;
-const OTLP_ENDPOINT: &str = table::declared("telemetry.otlp.endpoint").name;
-const OTLP_AUTHORIZATION: &str = table::declared("telemetry.otlp.authorization").name;
+const REGISTRY_LISTENER: &str = declared!(Broker, "schema.registry.listener");
+const REGISTRY_SECURITY: &str = declared!(Broker, "schema.registry.security.listener");
+const REGISTRY_TOPIC: &str = declared!(Broker, "schema.registry.topic");
+const HTTP_SECURITY: &str = declared!(Broker, "http.security.listener");
+const OTLP_ENDPOINT: &str = declared!(Broker, "telemetry.otlp.endpoint");
+const OTLP_AUTHORIZATION: &str = declared!(Broker, "telemetry.otlp.authorization");
 const TOPIC_BYTES_MAX: usize = 249;
 
 /// The settings of a broker that serves the schema registry.

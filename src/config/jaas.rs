@@ -3,6 +3,7 @@
 //! Any token may be part of a password, so errors give the line and never quote the text.
 
 use super::error::{ConfigError, excerpt};
+use super::key::declared;
 use super::parse::Entry;
 use super::provider::Environment;
 use super::security::Secret;
@@ -13,11 +14,11 @@ use std::path::Path;
 use std::str::Chars;
 
 /// The setting, and the Java system property, that names the JAAS file.
-pub const FILE: &str = "java.security.auth.login.config";
+pub const FILE: &str = declared!(Broker, "java.security.auth.login.config");
 /// The setting that holds the text of a JAAS file.
-pub const SECTIONS: &str = "sasl.jaas.sections";
+pub const SECTIONS: &str = declared!(Broker, "sasl.jaas.sections");
 /// The setting, and the Java system property, that names `krb5.conf`.
-pub const KRB5_CONF: &str = "java.security.krb5.conf";
+pub const KRB5_CONF: &str = declared!(Broker, "java.security.krb5.conf");
 /// The environment variable in which Kafka's scripts take Java system properties.
 pub const JAVA_OPTIONS: &str = "KAFKA_OPTS";
 

@@ -1,6 +1,7 @@
 //! Parses listeners (`NAME://host:port`) and their security protocols.
 
 use super::error::ConfigError;
+use super::key::declared;
 use super::setting::list;
 use std::net::{IpAddr, Ipv6Addr};
 
@@ -114,7 +115,7 @@ pub fn parse_listeners(
             return Err(bad("Each listener must have a different name"));
         }
         let taken = |other: &&Listener| other.port == port && port != 0 && other.host == host;
-        if setting == "listeners"
+        if setting == declared!(Broker, "listeners")
             && let Some(other) = listeners.iter().find(taken)
         {
             return Err(bad(&format!("Listener {} already uses this host and port", other.name)));

@@ -3,6 +3,7 @@
 use super::broker::BrokerSettings;
 use super::error::{ConfigError, excerpt, name_excerpt};
 use super::guard_rails;
+use super::key::declared;
 use super::listener::{is_loopback, split_host_port};
 use super::nearest::nearest;
 use super::parse::Entry;
@@ -15,34 +16,50 @@ use super::topic;
 use super::values::Values;
 use std::collections::BTreeMap;
 
+const ALLOW_EVERYONE_IF_NO_ACL_FOUND: &str = declared!(Broker, "allow.everyone.if.no.acl.found");
+const BROKER_ID: &str = declared!(Broker, "broker.id");
+const NODE_ID: &str = declared!(Broker, "node.id");
+const PROCESS_ROLES: &str = declared!(Broker, "process.roles");
+const SASL_JAAS_CONFIG: &str = declared!(Broker, "sasl.jaas.config");
+const SSL_CLIENT_AUTH: &str = declared!(Broker, "ssl.client.auth");
+const SUPER_USERS: &str = declared!(Broker, "super.users");
+
 /// Upper limit for the derived `offsets.topic.replication.factor` of a cluster (Kafka's default).
 const OFFSETS_REPLICAS_MAX: usize = 3;
 /// The replication factor and minimum ISR settings of `__transaction_state` and `__share_group_state`.
 pub(super) const STATE_LOGS: [[&str; 2]; 2] = [
-    ["transaction.state.log.replication.factor", "transaction.state.log.min.isr"],
-    ["share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr"],
+    [declared!(Broker, "transaction.state.log.replication.factor"), declared!(Broker, "transaction.state.log.min.isr")],
+    [
+        declared!(Broker, "share.coordinator.state.topic.replication.factor"),
+        declared!(Broker, "share.coordinator.state.topic.min.isr"),
+    ],
 ];
 /// The derived minimum ISR of a state log with more replicas than this (Kafka's default).
 const STATE_LOG_MIN_ISR: i16 = 2;
 /// Checking stops after this many problems, because such a file is probably not a broker configuration.
 const PROBLEMS_MAX: usize = 500;
 /// The forms of `listeners` and `advertised.listeners` before Kafka 3.0.
-const LEGACY_ADDRESS: [&str; 4] = ["host.name", "port", "advertised.host.name", "advertised.port"];
+const LEGACY_ADDRESS: [&str; 4] = [
+    declared!(Broker, "host.name"),
+    declared!(Broker, "port"),
+    declared!(Broker, "advertised.host.name"),
+    declared!(Broker, "advertised.port"),
+];
 /// Settings for classes that restrict clients, each with the consequence of ignoring it.
 const GUARDS: [(&str, &str); 2] = [
-    ("create.topic.policy.class.name", "kq cannot load Java classes, and would allow every topic"),
-    ("alter.config.policy.class.name", "kq cannot load Java classes, and would allow every change"),
+    (declared!(Broker, "create.topic.policy.class.name"), "kq cannot load Java classes, and would allow every topic"),
+    (declared!(Broker, "alter.config.policy.class.name"), "kq cannot load Java classes, and would allow every change"),
 ];
 /// Parts of the names of security and listener settings. Ignoring a misspelled one could expose the broker.
 const CRITICAL: [&str; 11] = [
     "listener",
-    "host.name",
+    declared!(Broker, "host.name"),
     "ssl.",
     "sasl.",
     "security.",
     "authorizer",
     "principal",
-    "super.users",
+    SUPER_USERS,
     ".acl",
     "policy.class",
     "delegation.token",
@@ -72,9 +89,9 @@ impl Report {
             return;
         }
         let why = match entry.key.as_str() {
-            "sasl.jaas.config" => "a broker needs the prefix listener.name.<listener>.<mechanism>.",
-            "ssl.client.auth" => "it applies to SSL listeners, and SASL_SSL needs the prefix listener.name.<listener>.",
-            "super.users" | "allow.everyone.if.no.acl.found" => "authorizer.class.name is not set",
+            SASL_JAAS_CONFIG => "a broker needs the prefix listener.name.<listener>.<mechanism>.",
+            SSL_CLIENT_AUTH => "it applies to SSL listeners, and SASL_SSL needs the prefix listener.name.<listener>.",
+            SUPER_USERS | ALLOW_EVERYONE_IF_NO_ACL_FOUND => "authorizer.class.name is not set",
             _ => "no listener or connection of this node needs it",
         };
         self.notes.push(format!("line {}: {name} is accepted and not used: {why}", entry.line));
@@ -123,7 +140,8 @@ impl BrokerSettings {
             };
             match check_entry(entry, known, providers) {
                 Ok(why) => {
-                    let is_replaced = LEGACY_ADDRESS.contains(&entry.key.as_str()) && last.contains_key("listeners");
+                    let is_replaced = LEGACY_ADDRESS.contains(&entry.key.as_str())
+                        && last.contains_key(declared!(Broker, "listeners"));
                     if let Some(why) = why.or(is_replaced.then_some("listeners is set")) {
                         let name = excerpt(&entry.key);
                         report.notes.push(format!("line {}: {name} is accepted and not used: {why}", entry.line));
@@ -135,7 +153,7 @@ impl BrokerSettings {
         }
         // If one of these is invalid, the cross-setting checks would report spurious errors.
         let is_identity =
-            |error: &ConfigError| matches!(error.name.as_deref(), Some("node.id" | "broker.id" | "process.roles"));
+            |error: &ConfigError| matches!(error.name.as_deref(), Some(NODE_ID | BROKER_ID | PROCESS_ROLES));
         if report.errors.iter().any(is_identity) {
             return report;
         }
@@ -199,7 +217,10 @@ fn misspelled_listener_setting(key: &str) -> Option<ConfigError> {
 
 /// Checks a value. Returns the reason if the setting has no effect.
 fn check_entry(entry: &Entry, known: KnownName, providers: &str) -> Result<Option<&'static str>, ConfigError> {
-    const STORE_KEYS: [&str; 2] = ["remote.log.storage.access.key.id", "remote.log.storage.secret.access.key"];
+    const STORE_KEYS: [&str; 2] = [
+        declared!(Broker, "remote.log.storage.access.key.id"),
+        declared!(Broker, "remote.log.storage.secret.access.key"),
+    ];
     let shown = if table::is_sensitive(&entry.key) { "[hidden]" } else { entry.value.as_str() };
     let invalid = |why| ConfigError::invalid(&excerpt(&entry.key), shown, why);
     if let Some((_, why)) = GUARDS.iter().find(|(name, _)| *name == entry.key && !entry.value.trim().is_empty()) {
@@ -229,7 +250,7 @@ fn check_entry(entry: &Entry, known: KnownName, providers: &str) -> Result<Optio
 /// Derives `listeners` if the file does not set it. The broker binds to loopback unless other settings imply remote
 /// access. In that case it binds as Kafka does and returns a warning.
 fn default_listeners(values: &mut Values) -> Option<ConfigError> {
-    if values.get("listeners").is_some() {
+    if values.get(declared!(Broker, "listeners")).is_some() {
         return None;
     }
     let configured = |name: &str| values.get(name).filter(|value| !value.is_empty()).map(str::to_owned);
@@ -239,8 +260,18 @@ fn default_listeners(values: &mut Values) -> Option<ConfigError> {
         let mut servers = list(servers).map(|server| server.rsplit('@').next().unwrap_or(server));
         servers.any(|at| !at.is_empty() && !is_loopback(&split_host_port(at).map_or(at.to_owned(), |(host, _)| host)))
     };
-    let advertised = ["advertised.listeners", "advertised.host.name", "advertised.port"].into_iter();
-    let remote = ["zookeeper.connect", "controller.quorum.voters", "controller.quorum.bootstrap.servers"].into_iter();
+    let advertised = [
+        declared!(Broker, "advertised.listeners"),
+        declared!(Broker, "advertised.host.name"),
+        declared!(Broker, "advertised.port"),
+    ]
+    .into_iter();
+    let remote = [
+        declared!(Broker, "zookeeper.connect"),
+        declared!(Broker, "controller.quorum.voters"),
+        declared!(Broker, "controller.quorum.bootstrap.servers"),
+    ]
+    .into_iter();
     let sign = advertised.filter(|name| configured(name).is_some()).chain(remote.filter(names_remote_host)).next();
     if sign.is_none() && host.is_none() && port.is_none() {
         return None;
@@ -251,15 +282,17 @@ fn default_listeners(values: &mut Values) -> Option<ConfigError> {
     };
     let bind_host = host.as_deref().unwrap_or(if sign.is_some() { "" } else { "127.0.0.1" });
     let port = port.as_deref().unwrap_or("9092");
-    if configured("advertised.listeners").is_none() && (advertised_host.is_some() || advertised_port.is_some()) {
+    if configured(declared!(Broker, "advertised.listeners")).is_none()
+        && (advertised_host.is_some() || advertised_port.is_some())
+    {
         let advertised =
             url(advertised_host.as_deref().unwrap_or(bind_host), advertised_port.as_deref().unwrap_or(port));
-        values.insert("advertised.listeners", advertised);
+        values.insert(declared!(Broker, "advertised.listeners"), advertised);
     }
-    values.insert("listeners", url(bind_host, port));
+    values.insert(declared!(Broker, "listeners"), url(bind_host, port));
     (!is_loopback(bind_host)).then(|| {
         let (cause, scope) = match &host {
-            Some(host) => ("host.name", excerpt(host)),
+            Some(host) => (declared!(Broker, "host.name"), excerpt(host)),
             None => (sign.unwrap_or_default(), "all interfaces".to_owned()),
         };
         ConfigError::new(format!(
@@ -271,19 +304,19 @@ fn default_listeners(values: &mut Values) -> Option<ConfigError> {
 
 /// Makes `node.id` and `broker.id` equal. As in Kafka, they are synonyms.
 fn unify_node_id(values: &mut Values) -> Result<(), ConfigError> {
-    let node = values.get("node.id").map(str::to_owned);
-    let broker = values.get("broker.id").filter(|id| !id.starts_with('-')).map(str::to_owned);
+    let node = values.get(NODE_ID).map(str::to_owned);
+    let broker = values.get(BROKER_ID).filter(|id| !id.starts_with('-')).map(str::to_owned);
     match (node, broker) {
         (Some(node), Some(broker)) if node != broker => {
-            Err(ConfigError::invalid("broker.id", &broker, format!("It must equal node.id, which is {node}"))
+            Err(ConfigError::invalid(BROKER_ID, &broker, format!("It must equal node.id, which is {node}"))
                 .hint("remove broker.id"))
         }
         (Some(node), _) => {
-            values.insert("broker.id", node);
+            values.insert(BROKER_ID, node);
             Ok(())
         }
         (None, Some(broker)) => {
-            values.insert("node.id", broker);
+            values.insert(NODE_ID, broker);
             Ok(())
         }
         (None, None) => Ok(()),
@@ -292,15 +325,16 @@ fn unify_node_id(values: &mut Values) -> Result<(), ConfigError> {
 
 /// Derives `offsets.topic.replication.factor` for a cluster if the file does not set it. Returns a message to log.
 fn derive_offsets_replication_factor(values: &mut Values) -> Option<String> {
-    let name = "offsets.topic.replication.factor";
+    let name = declared!(Broker, "offsets.topic.replication.factor");
     let count = |name: &str| list(values.get(name).unwrap_or_default()).count();
-    let (voters, servers) = (count("controller.quorum.voters"), count("controller.quorum.bootstrap.servers"));
+    let voters = count(declared!(Broker, "controller.quorum.voters"));
+    let servers = count(declared!(Broker, "controller.quorum.bootstrap.servers"));
     let (from, voters) = match voters {
-        0 => ("controller.quorum.bootstrap.servers", servers),
-        voters => ("controller.quorum.voters", voters),
+        0 => (declared!(Broker, "controller.quorum.bootstrap.servers"), servers),
+        voters => (declared!(Broker, "controller.quorum.voters"), voters),
     };
-    let ensemble = values.get("zookeeper.connect").is_some_and(|connect| !connect.is_empty());
-    let roles = Roles::read(values.get("process.roles").unwrap_or_default());
+    let ensemble = values.get(declared!(Broker, "zookeeper.connect")).is_some_and(|connect| !connect.is_empty());
+    let roles = Roles::read(values.get(PROCESS_ROLES).unwrap_or_default());
     if (voters < 2 && !ensemble && roles.controller) || values.get(name).is_some() || !roles.broker {
         return None;
     }
@@ -317,10 +351,10 @@ fn derive_offsets_replication_factor(values: &mut Values) -> Option<String> {
 /// Derives the replication factor and minimum ISR of a state log if the file does not set them. Returns messages to
 /// log. The topic gets as many replicas as `__consumer_offsets`, so its coordinator works wherever groups do.
 fn derive_state_log_replication(values: &mut Values, [factor, min_isr]: [&str; 2]) -> Vec<String> {
-    let offsets = "offsets.topic.replication.factor";
+    let offsets = declared!(Broker, "offsets.topic.replication.factor");
     let number = |values: &Values, name: &str| values.get(name).and_then(|text| text.parse::<i16>().ok()).unwrap_or(1);
     let mut notes = Vec::new();
-    if !Roles::read(values.get("process.roles").unwrap_or_default()).broker {
+    if !Roles::read(values.get(PROCESS_ROLES).unwrap_or_default()).broker {
         return notes;
     }
     let replicas = number(values, offsets);

@@ -1,5 +1,6 @@
 //! The settings of a mirror, and those with which it authenticates to its source.
 
+use super::key::declared;
 use super::listener::split_host_port;
 use super::provider::Environment;
 use super::security::{ClientSecurity, Credentials, EndpointOptions, KeyStore, TlsSettings, TrustStore};
@@ -10,7 +11,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// A setting of the node, so that no request can change it.
-const ALLOWED_URLS: &str = super::table::declared("mirror.oauthbearer.allowed.urls").name;
+const ALLOWED_URLS: &str = declared!(Broker, "mirror.oauthbearer.allowed.urls");
 
 const BOOTSTRAP: &str = "bootstrap.servers";
 const TOPICS_INCLUDE: &str = "topics.include";
@@ -25,7 +26,7 @@ pub(crate) const ROUTINE_TRIMS: &str = "routine.trim.topics";
 const RATE: &str = "max.bytes.per.second";
 const INTERVAL: &str = "sync.interval.ms";
 const FACTOR: &str = "replication.factor";
-const NAMES: [&str; 13] = [
+pub(super) const NAMES: [&str; 13] = [
     BOOTSTRAP,
     TOPICS_INCLUDE,
     TOPICS_EXCLUDE,
@@ -160,7 +161,7 @@ pub(crate) fn source_security(
             || matches!(tls.truststore, Some(TrustStore::File { .. }))
     };
     if client.tls.iter().chain(&options.tls).any(has_file) {
-        return Err(file_error("sasl.jaas.config"));
+        return Err(file_error(declared!(Client, "sasl.jaas.config")));
     }
     if matches!(&client.sasl, Some(Credentials::Kerberos(login)) if !login.is_inline()) {
         let error = ConfigError::new("The Kerberos login needs a file, and a mirror reads no files");

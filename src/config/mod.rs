@@ -21,7 +21,8 @@ mod http;
 pub(crate) mod internal;
 pub mod jaas;
 pub mod java_regex;
-pub(crate) mod key;
+#[doc(hidden)]
+pub mod key;
 pub mod listener;
 pub mod load;
 pub(crate) mod mirror;

@@ -3,6 +3,7 @@
 
 use super::error::{ConfigError, excerpt};
 use super::java_regex::compile_whole;
+use super::key::declared;
 use super::parse::{Entry, parse_properties};
 use super::setting::list;
 use super::text::{Legacy, decode, with_pasted_cause};
@@ -11,7 +12,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
 /// The setting that names the providers, and the prefix of their own settings.
-pub const PROVIDERS: &str = "config.providers";
+pub const PROVIDERS: &str = declared!(Broker, "config.providers");
 /// Maximum number of references in one configuration.
 const REFERENCES_MAX: usize = 1_000;
 /// Maximum total size of the expanded references in one configuration.

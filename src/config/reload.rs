@@ -3,17 +3,19 @@
 use super::broker::BrokerSettings;
 use super::cluster::Voter;
 use super::cordon::CORDONED_LOG_DIRS;
+use super::key::declared;
 use super::load::STATE_LOGS;
 use super::setting::Dynamic;
 use super::table;
 use std::collections::BTreeSet;
 
-const VOTERS: &str = "controller.quorum.voters";
+const VOTERS: &str = declared!(Broker, "controller.quorum.voters");
 /// Its default is derived from the number of voters. It is read only when the offsets topic is created.
-const OFFSETS_REPLICATION_FACTOR: &str = "offsets.topic.replication.factor";
+const OFFSETS_REPLICATION_FACTOR: &str = declared!(Broker, "offsets.topic.replication.factor");
 /// Dynamic settings whose static value a broker registers with the controller at startup. The controller bases leader
 /// eligibility and replica placement on the registered value, so the broker must keep using it.
-const REGISTERED: [&str; 3] = ["min.insync.replicas", "log.flush.interval.messages", CORDONED_LOG_DIRS];
+const REGISTERED: [&str; 3] =
+    [declared!(Broker, "min.insync.replicas"), declared!(Broker, "log.flush.interval.messages"), CORDONED_LOG_DIRS];
 
 /// The names of the settings that a new configuration file changes, sorted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

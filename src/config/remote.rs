@@ -3,6 +3,7 @@
 
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
+use super::key::{Key, declared, key};
 use super::setting::parse_bool;
 use super::table::remote::{AIVEN, OPTION_PREFIX};
 use super::topic::{self, TopicSettings};
@@ -13,12 +14,12 @@ use std::fmt;
 /// The default directory of the disk cache, in the first log directory.
 pub const REMOTE_CACHE_DIR: &str = "remote-cache";
 
-const URL: &str = "remote.log.storage.url";
-const ENABLE: &str = "remote.log.storage.system.enable";
-const BACKEND: &str = "rsm.config.storage.backend.class";
-const PLUGIN: &str = "remote.log.storage.manager.class.name";
+const URL: &str = declared!(Broker, "remote.log.storage.url");
+const ENABLE: &str = declared!(Broker, "remote.log.storage.system.enable");
+const BACKEND: &str = declared!(StorePlugin, "rsm.config.storage.backend.class");
+const PLUGIN: &str = declared!(Broker, "remote.log.storage.manager.class.name");
 const AIVEN_PLUGIN: &str = "io.aiven.kafka.tieredstorage.RemoteStorageManager";
-const PART_BYTES: &str = "remote.log.storage.part.bytes";
+const PART_BYTES: &str = declared!(Broker, "remote.log.storage.part.bytes");
 /// The smallest part that multipart uploads to S3 and GCS allow.
 const PART_BYTES_MIN: u64 = 5 << 20;
 /// The settings that make up [`StoreSettings`].
@@ -178,25 +179,26 @@ impl RemoteSettings {
     pub fn of(broker: &BrokerSettings) -> Option<RemoteSettings> {
         // Loading the configuration has reported any error.
         let store = read_store(broker).ok()??;
-        let count = |name: &str| usize::try_from(number(broker, name)).unwrap_or(usize::MAX);
+        let count = |key| usize::try_from(number(broker, key)).unwrap_or(usize::MAX);
         Some(RemoteSettings {
             store,
-            task_interval_ms: number(broker, "remote.log.manager.task.interval.ms"),
-            retry_backoff_ms: number(broker, "remote.log.manager.task.retry.backoff.ms"),
-            retry_backoff_max_ms: number(broker, "remote.log.manager.task.retry.backoff.max.ms"),
-            fetch_max_wait_ms: number(broker, "remote.fetch.max.wait.ms"),
-            list_offsets_timeout_ms: number(broker, "remote.list.offsets.request.timeout.ms"),
-            copiers: count("remote.log.manager.copier.thread.pool.size"),
-            readers: count("remote.log.reader.threads"),
-            pending_reads_max: count("remote.log.reader.max.pending.tasks"),
-            index_cache_bytes: number(broker, "remote.log.index.file.cache.total.size.bytes").unsigned_abs(),
-            copy_bytes_per_second: number(broker, "remote.log.manager.copy.max.bytes.per.second"),
-            fetch_bytes_per_second: number(broker, "remote.log.manager.fetch.max.bytes.per.second"),
-            starts_at_last_tiered_offset: flag(broker, "follower.fetch.last.tiered.offset.enable") == Some(true),
-            backup_max_age_ms: number(broker, "remote.log.backup.max.age.ms"),
-            delete_grace_ms: number(broker, "remote.log.delete.grace.ms"),
-            page_segments: count("remote.log.manifest.page.segments"),
-            orphan_check_interval_ms: number(broker, "remote.log.orphan.check.interval.ms"),
+            task_interval_ms: number(broker, key!("remote.log.manager.task.interval.ms")),
+            retry_backoff_ms: number(broker, key!("remote.log.manager.task.retry.backoff.ms")),
+            retry_backoff_max_ms: number(broker, key!("remote.log.manager.task.retry.backoff.max.ms")),
+            fetch_max_wait_ms: number(broker, key!("remote.fetch.max.wait.ms")),
+            list_offsets_timeout_ms: number(broker, key!("remote.list.offsets.request.timeout.ms")),
+            copiers: count(key!("remote.log.manager.copier.thread.pool.size")),
+            readers: count(key!("remote.log.reader.threads")),
+            pending_reads_max: count(key!("remote.log.reader.max.pending.tasks")),
+            index_cache_bytes: number(broker, key!("remote.log.index.file.cache.total.size.bytes")).unsigned_abs(),
+            copy_bytes_per_second: number(broker, key!("remote.log.manager.copy.max.bytes.per.second")),
+            fetch_bytes_per_second: number(broker, key!("remote.log.manager.fetch.max.bytes.per.second")),
+            starts_at_last_tiered_offset: flag(broker, declared!(Broker, "follower.fetch.last.tiered.offset.enable"))
+                == Some(true),
+            backup_max_age_ms: number(broker, key!("remote.log.backup.max.age.ms")),
+            delete_grace_ms: number(broker, key!("remote.log.delete.grace.ms")),
+            page_segments: count(key!("remote.log.manifest.page.segments")),
+            orphan_check_interval_ms: number(broker, key!("remote.log.orphan.check.interval.ms")),
         })
     }
 }
@@ -205,7 +207,8 @@ impl TopicRemoteSettings {
     /// The effective settings of a topic with these overrides, from which `topic` was read too.
     pub fn in_force(broker: &BrokerSettings, overrides: &BTreeMap<String, String>, topic: &TopicSettings) -> Self {
         let is_set = |name| parse_bool(&topic::value(broker, overrides, name)) == Some(true);
-        let is_tiered = overrides.contains_key("remote.storage.enable") && is_set("remote.storage.enable");
+        let is_tiered = overrides.contains_key(declared!(Topic, "remote.storage.enable"))
+            && is_set(declared!(Topic, "remote.storage.enable"));
         if !is_tiered && !matches!(read_store(broker), Ok(Some(_))) {
             return TopicRemoteSettings::default();
         }
@@ -213,17 +216,17 @@ impl TopicRemoteSettings {
             Ok(value) if value != inherit => value,
             _ => inherited,
         };
-        let local_retention_ms = or_else("local.retention.ms", -2, topic.retention_ms);
-        let local_retention_bytes = or_else("local.retention.bytes", -2, topic.retention_bytes);
+        let local_retention_ms = or_else(declared!(Topic, "local.retention.ms"), -2, topic.retention_ms);
+        let local_retention_bytes = or_else(declared!(Topic, "local.retention.bytes"), -2, topic.retention_bytes);
         TopicRemoteSettings {
             is_tiered,
-            is_backed_up: is_set("remote.backup.enable"),
-            is_copy_disabled: is_set("remote.log.copy.disable"),
-            deletes_on_disable: is_set("remote.log.delete.on.disable"),
+            is_backed_up: is_set(declared!(Topic, "remote.backup.enable")),
+            is_copy_disabled: is_set(declared!(Topic, "remote.log.copy.disable")),
+            deletes_on_disable: is_set(declared!(Topic, "remote.log.delete.on.disable")),
             local_retention_ms,
             local_retention_bytes,
-            copy_lag_ms: or_else("remote.copy.lag.ms", -1, local_retention_ms),
-            copy_lag_bytes: or_else("remote.copy.lag.bytes", -1, local_retention_bytes),
+            copy_lag_ms: or_else(declared!(Topic, "remote.copy.lag.ms"), -1, local_retention_ms),
+            copy_lag_bytes: or_else(declared!(Topic, "remote.copy.lag.bytes"), -1, local_retention_bytes),
         }
     }
 
@@ -281,8 +284,9 @@ pub(crate) fn check_disabling(
     let is_set = |configs: &BTreeMap<String, String>, name: &str| {
         configs.get(name).and_then(|value| parse_bool(value.trim())) == Some(true)
     };
-    let is_disabled = is_set(before, "remote.storage.enable") && !is_set(after, "remote.storage.enable");
-    if is_disabled && !is_set(after, "remote.log.delete.on.disable") {
+    let is_disabled = is_set(before, declared!(Topic, "remote.storage.enable"))
+        && !is_set(after, declared!(Topic, "remote.storage.enable"));
+    if is_disabled && !is_set(after, declared!(Topic, "remote.log.delete.on.disable")) {
         return Err(ConfigError::new(
             "It is invalid to disable remote storage without deleting remote data. To keep the remote data and make it \
              read only, set `remote.storage.enable=true,remote.log.copy.disable=true`. To disable remote storage and \
@@ -329,10 +333,8 @@ fn configured<'a>(broker: &'a BrokerSettings, name: &str) -> Option<&'a str> {
     set(name).or_else(|| synonyms.find_map(|(aiven, _)| set(aiven))).map(str::trim).filter(|value| !value.is_empty())
 }
 
-fn number(broker: &BrokerSettings, name: &str) -> i64 {
-    let text = configured(broker, name).or_else(|| broker.value(name));
-    debug_assert!(text.is_some(), "no broker setting with a default is named {name}");
-    text.and_then(|text| text.parse().ok()).unwrap_or(1)
+fn number(broker: &BrokerSettings, key: Key<i64>) -> i64 {
+    configured(broker, key.name()).and_then(|text| text.parse().ok()).unwrap_or_else(|| key.get(broker))
 }
 
 fn flag(broker: &BrokerSettings, name: &str) -> Option<bool> {
@@ -347,7 +349,7 @@ fn read_store(broker: &BrokerSettings) -> Result<Option<StoreSettings>, ConfigEr
         (None, Some(true)) if is_aiven => aiven_url(broker)?,
         _ => return Ok(None),
     };
-    let encryption = "rsm.config.encryption.enabled";
+    let encryption = declared!(StorePlugin, "rsm.config.encryption.enabled");
     if flag(broker, encryption) == Some(true) {
         return Err(ConfigError::invalid(encryption, "true", "kq does not encrypt objects")
             .hint("turn on the bucket's server-side encryption, and remove this line"));
@@ -356,38 +358,41 @@ fn read_store(broker: &BrokerSettings) -> Result<Option<StoreSettings>, ConfigEr
     let names = broker.static_values.iter().map(|(name, _)| name).chain(AIVEN.iter().map(|(_, own)| *own));
     let option = |name: &str| Some((name.strip_prefix(OPTION_PREFIX)?.to_owned(), text(name)?));
     let mut options: BTreeMap<String, String> = names.filter_map(option).collect_map();
-    if kind == StoreKind::S3 && flag(broker, "rsm.config.storage.aws.certificate.check.enabled") == Some(false) {
+    if kind == StoreKind::S3
+        && flag(broker, declared!(StorePlugin, "rsm.config.storage.aws.certificate.check.enabled")) == Some(false)
+    {
         options.entry("allow_invalid_certificates".to_owned()).or_insert_with(|| "true".to_owned());
     }
     if let Some(class) = options.get("storage_class").filter(|_| kind == StoreKind::S3) {
         check_storage_class(class)?;
     }
-    let endpoint = text("remote.log.storage.endpoint");
+    let endpoint = text(declared!(Broker, "remote.log.storage.endpoint"));
     check_endpoint(endpoint.as_deref())?;
-    let access_key_id = text("remote.log.storage.access.key.id");
-    let secret_access_key = text("remote.log.storage.secret.access.key");
+    let access_key_id = text(declared!(Broker, "remote.log.storage.access.key.id"));
+    let secret_access_key = text(declared!(Broker, "remote.log.storage.secret.access.key"));
     if kind == StoreKind::S3 && access_key_id.is_some() != secret_access_key.is_some() {
         let message = "remote.log.storage.access.key.id and remote.log.storage.secret.access.key must be set together";
         return Err(ConfigError::new(message).hint("set both, or neither to use the machine's credentials"));
     }
     let data_dir = broker.log_dirs.first().map_or("kq-data", |dir| dir.trim_end_matches('/'));
-    let size = |name: &str| number(broker, name).unsigned_abs();
+    let size = |key| number(broker, key).unsigned_abs();
     let mut store = StoreSettings {
         kind,
         bucket,
         prefix,
-        path_style: flag(broker, "remote.log.storage.path.style").unwrap_or(endpoint.is_some()),
+        path_style: flag(broker, declared!(Broker, "remote.log.storage.path.style")).unwrap_or(endpoint.is_some()),
         endpoint,
-        region: text("remote.log.storage.region"),
+        region: text(declared!(Broker, "remote.log.storage.region")),
         access_key_id,
         secret_access_key,
         options,
         part_bytes: part_bytes(broker, kind)?,
-        request_timeout_ms: number(broker, "remote.log.storage.request.timeout.ms"),
-        cache_dir: text("remote.log.cache.dir").unwrap_or_else(|| format!("{data_dir}/{REMOTE_CACHE_DIR}")),
-        cache_bytes: u64::try_from(number(broker, "remote.log.cache.bytes")).unwrap_or(u64::MAX),
-        chunk_bytes: size("remote.log.cache.chunk.bytes"),
-        read_ahead_bytes: size("remote.log.cache.read.ahead.bytes"),
+        request_timeout_ms: number(broker, key!("remote.log.storage.request.timeout.ms")),
+        cache_dir: text(declared!(Broker, "remote.log.cache.dir"))
+            .unwrap_or_else(|| format!("{data_dir}/{REMOTE_CACHE_DIR}")),
+        cache_bytes: u64::try_from(number(broker, key!("remote.log.cache.bytes"))).unwrap_or(u64::MAX),
+        chunk_bytes: size(key!("remote.log.cache.chunk.bytes")),
+        read_ahead_bytes: size(key!("remote.log.cache.read.ahead.bytes")),
     };
     if let Some(connection) = store.options.remove("connection_string").filter(|_| kind == StoreKind::Azure) {
         store.apply_connection_string(&connection)?;
@@ -401,7 +406,7 @@ fn check_endpoint(endpoint: Option<&str>) -> Result<(), ConfigError> {
         return Ok(());
     }
     let why = "Expected http://HOST[:PORT] or https://HOST[:PORT], without credentials";
-    Err(ConfigError::invalid("remote.log.storage.endpoint", "[hidden]", why))
+    Err(ConfigError::invalid(declared!(Broker, "remote.log.storage.endpoint"), "[hidden]", why))
 }
 
 /// Unknown names pass, because compatible stores have classes of their own.
@@ -417,10 +422,10 @@ fn check_storage_class(class: &str) -> Result<(), ConfigError> {
 
 /// The plugin's sizes for Azure and GCS are not plain synonyms, because they may be below kq's minimum.
 fn part_bytes(broker: &BrokerSettings, kind: StoreKind) -> Result<u64, ConfigError> {
-    let own = number(broker, PART_BYTES).unsigned_abs();
+    let own = number(broker, key!(PART_BYTES)).unsigned_abs();
     let name = match kind {
-        StoreKind::Azure => "rsm.config.storage.azure.upload.block.size",
-        StoreKind::Gcs => "rsm.config.storage.gcs.resumable.upload.chunk.size",
+        StoreKind::Azure => declared!(StorePlugin, "rsm.config.storage.azure.upload.block.size"),
+        StoreKind::Gcs => declared!(StorePlugin, "rsm.config.storage.gcs.resumable.upload.chunk.size"),
         _ => return Ok(own),
     };
     let (None, Some(text)) = (configured(broker, PART_BYTES), configured(broker, name)) else { return Ok(own) };
@@ -459,17 +464,17 @@ fn parse_url(url: &str) -> Result<(StoreKind, String, String), ConfigError> {
 fn aiven_url(broker: &BrokerSettings) -> Result<String, ConfigError> {
     let class = configured(broker, BACKEND).unwrap_or_default();
     let (scheme, name) = match class.rsplit('.').next() {
-        Some("S3Storage") => ("s3", "rsm.config.storage.s3.bucket.name"),
-        Some("GcsStorage") => ("gs", "rsm.config.storage.gcs.bucket.name"),
-        Some("AzureBlobStorage") => ("az", "rsm.config.storage.azure.container.name"),
-        Some("FileSystemStorage") => ("file", "rsm.config.storage.root"),
+        Some("S3Storage") => ("s3", declared!(StorePlugin, "rsm.config.storage.s3.bucket.name")),
+        Some("GcsStorage") => ("gs", declared!(StorePlugin, "rsm.config.storage.gcs.bucket.name")),
+        Some("AzureBlobStorage") => ("az", declared!(StorePlugin, "rsm.config.storage.azure.container.name")),
+        Some("FileSystemStorage") => ("file", declared!(StorePlugin, "rsm.config.storage.root")),
         _ => {
             let why = "Expected a class that ends in S3Storage, GcsStorage, AzureBlobStorage or FileSystemStorage";
             return Err(ConfigError::invalid(BACKEND, class, why).hint(format!("or set {URL}")));
         }
     };
     let bucket = configured(broker, name).ok_or_else(|| ConfigError::new(format!("{BACKEND} needs {name}")))?;
-    let prefix = configured(broker, "rsm.config.key.prefix").unwrap_or_default();
+    let prefix = configured(broker, declared!(StorePlugin, "rsm.config.key.prefix")).unwrap_or_default();
     Ok(format!("{scheme}://{}/{}", bucket.trim_end_matches('/'), prefix.trim_matches('/')))
 }
 

@@ -4,16 +4,17 @@
 use super::broker::addresses_of;
 use super::cluster::{Addresses, ClusterSettings};
 use super::error::ConfigError;
+use super::key::declared;
 use super::listener::{Listener, is_loopback, split_host_port};
 use super::parse::Entry;
 use super::setting::list;
 use super::values::Values;
 use std::net::IpAddr;
 
-const ADVERTISED: &str = "advertised.listeners";
-const ROLES: &str = "process.roles";
-const VOTERS: &str = "controller.quorum.voters";
-const SERVERS: &str = "controller.quorum.bootstrap.servers";
+const ADVERTISED: &str = declared!(Broker, "advertised.listeners");
+const ROLES: &str = declared!(Broker, "process.roles");
+const VOTERS: &str = declared!(Broker, "controller.quorum.voters");
+const SERVERS: &str = declared!(Broker, "controller.quorum.bootstrap.servers");
 
 /// The roles of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +85,7 @@ pub fn advertise_hostname(entries: &mut Vec<Entry>, hostname: &str) {
         entry.value = value;
         return;
     }
-    let line = entries.iter().rfind(|entry| entry.key == "listeners").map_or(0, |entry| entry.line);
+    let line = entries.iter().rfind(|entry| entry.key == declared!(Broker, "listeners")).map_or(0, |entry| entry.line);
     entries.push(Entry { line, key: ADVERTISED.to_owned(), value });
 }
 
@@ -108,7 +109,8 @@ impl ClusterSettings {
         addresses: &Addresses,
     ) -> Result<(), ConfigError> {
         let listed = self.voters.iter().find(|voter| voter.id == node_id);
-        let (listeners, names) = (raw("listeners"), raw("controller.listener.names"));
+        let listeners = raw(declared!(Broker, "listeners"));
+        let names = raw(declared!(Broker, "controller.listener.names"));
         if !self.roles.controller {
             return self.check_broker_only(raw, node_id, addresses);
         }
@@ -116,7 +118,7 @@ impl ClusterSettings {
             && let Some(client) = addresses.listeners.first()
         {
             let why = format!("{} is a client listener, but {ROLES} is controller", client.url());
-            return Err(ConfigError::invalid("listeners", listeners, why)
+            return Err(ConfigError::invalid(declared!(Broker, "listeners"), listeners, why)
                 .hint(format!("keep only the listeners of controller.listener.names ({names})")));
         }
         if let Some(own) = listed {
@@ -135,7 +137,7 @@ impl ClusterSettings {
             let name = list(names).next().unwrap_or("CONTROLLER");
             let port = addresses.controllers.first().map_or(9093, |listener: &Listener| listener.port);
             let why = "Other controllers cannot reach this node because its controller address is unknown";
-            return Err(ConfigError::invalid("listeners", listeners, why).hint(format!(
+            return Err(ConfigError::invalid(declared!(Broker, "listeners"), listeners, why).hint(format!(
                 "write {name}://HOST:{port} with a hostname or address that they can reach, or set {ROLES}=broker"
             )));
         }
@@ -156,7 +158,7 @@ impl ClusterSettings {
         let refuse = |name: &str, why: String| Err(ConfigError::invalid(name, raw(name), why));
         if let Some(controller) = addresses.controllers.first() {
             let why = format!("{} is a controller listener, but {ROLES} is broker", controller.url());
-            return refuse("listeners", why).map_err(|e: ConfigError| e.hint("remove it"));
+            return refuse(declared!(Broker, "listeners"), why).map_err(|e: ConfigError| e.hint("remove it"));
         }
         if self.voters.iter().any(|voter| voter.id == node_id) {
             let why = format!("node.id is {node_id}, which is among the voters, but {ROLES} is broker");

@@ -1,5 +1,6 @@
 //! Generates the sample files in `config/` from the setting tables.
 
+use super::key::declared;
 use super::setting::{Dynamic, Kind, Setting, Use, list};
 use super::{client, table};
 
@@ -48,20 +49,20 @@ pub fn server_toml() -> String {
 /// `config/producer.properties`: the settings of `kq console-producer` and kq's other producers.
 pub fn producer_properties() -> String {
     const NAMES: [&str; 14] = [
-        "bootstrap.servers",
-        "client.id",
-        "acks",
-        "enable.idempotence",
-        "compression.type",
-        "linger.ms",
-        "batch.size",
-        "max.request.size",
-        "max.in.flight.requests.per.connection",
-        "buffer.memory",
-        "request.timeout.ms",
-        "delivery.timeout.ms",
-        "retries",
-        "retry.backoff.ms",
+        declared!(Client, "bootstrap.servers"),
+        declared!(Client, "client.id"),
+        declared!(Client, "acks"),
+        declared!(Client, "enable.idempotence"),
+        declared!(Client, "compression.type"),
+        declared!(Client, "linger.ms"),
+        declared!(Client, "batch.size"),
+        declared!(Client, "max.request.size"),
+        declared!(Client, "max.in.flight.requests.per.connection"),
+        declared!(Client, "buffer.memory"),
+        declared!(Client, "request.timeout.ms"),
+        declared!(Client, "delivery.timeout.ms"),
+        declared!(Client, "retries"),
+        declared!(Client, "retry.backoff.ms"),
     ];
     client_properties("kq console-producer --command-config producer.properties", &NAMES)
 }
@@ -69,15 +70,15 @@ pub fn producer_properties() -> String {
 /// `config/consumer.properties`: the settings of `kq console-consumer` and kq's other consumers.
 pub fn consumer_properties() -> String {
     const NAMES: [&str; 9] = [
-        "bootstrap.servers",
-        "client.id",
-        "auto.offset.reset",
-        "isolation.level",
-        "fetch.min.bytes",
-        "fetch.max.wait.ms",
-        "fetch.max.bytes",
-        "max.partition.fetch.bytes",
-        "request.timeout.ms",
+        declared!(Client, "bootstrap.servers"),
+        declared!(Client, "client.id"),
+        declared!(Client, "auto.offset.reset"),
+        declared!(Client, "isolation.level"),
+        declared!(Client, "fetch.min.bytes"),
+        declared!(Client, "fetch.max.wait.ms"),
+        declared!(Client, "fetch.max.bytes"),
+        declared!(Client, "max.partition.fetch.bytes"),
+        declared!(Client, "request.timeout.ms"),
     ];
     client_properties("kq console-consumer --command-config consumer.properties", &NAMES)
 }

@@ -3,16 +3,17 @@
 use super::broker::BrokerSettings;
 use super::duration::by_duration_ms;
 use super::error::ConfigError;
-use super::setting::parse_bool;
+use super::key::{Key, Table, declared, read};
 use super::share_waits::{ORDERING, WaitTimes};
 use crate::types::Millis;
 use std::collections::BTreeMap;
-use std::str::FromStr;
 
 /// The group config that names the dead-letter topic.
-pub(crate) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+pub(crate) const DEAD_LETTER_TOPIC: &str = declared!(Group, "errors.deadletterqueue.topic.name");
 /// The topic config that allows share groups to write dead letters to the topic.
-pub(crate) const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
+pub(crate) const DEAD_LETTERS_ENABLE: &str = declared!(Topic, "errors.deadletterqueue.group.enable");
+const MAX_SIZE: &str = declared!(Broker, "group.share.max.size");
+const MAX_SESSIONS: &str = declared!(Broker, "group.share.max.share.sessions");
 
 /// A broker's default for a group config, and the inclusive range in which a group may override it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,54 +113,69 @@ pub struct ShareGroupSettings {
     pub orders_by_key: bool,
 }
 
+/// The keys of `group.share.SUFFIX`, of its minimum and of its maximum.
+macro_rules! with_bounds {
+    ($suffix:literal) => {
+        const {
+            [
+                Key::of(Table::Broker, concat!("group.share.", $suffix)),
+                Key::of(Table::Broker, concat!("group.share.min.", $suffix)),
+                Key::of(Table::Broker, concat!("group.share.max.", $suffix)),
+            ]
+        }
+    };
+}
+
 impl ShareSettings {
     /// Reads the settings and checks them against each other, as Kafka does. `raw` returns the text of a setting.
     pub(super) fn read<'v>(raw: impl Fn(&str) -> &'v str) -> Result<ShareSettings, ConfigError> {
-        fn number<T: FromStr>(name: &str, text: &str) -> Result<T, ConfigError> {
-            text.trim().parse().map_err(|_| ConfigError::invalid(name, text, "Not a number in range"))
-        }
-        let int = |name: &str| number::<i32>(name, raw(name));
-        let millis = |name: &str| int(name).map(Millis::from);
         let require = |holds: bool, name: &str, relation: &str, other: &str| {
             let why = || format!("It must be {relation} {other}, which is {}", raw(other));
             if holds { Ok(()) } else { Err(ConfigError::invalid(name, raw(name), why())) }
         };
-        let bounded = |suffix: &str| -> Result<Bounded, ConfigError> {
-            let [name, min, max] = ["", "min.", "max."].map(|bound| format!("group.share.{bound}{suffix}"));
-            let value = Bounded { default: int(&name)?, min: int(&min)?, max: int(&max)? };
-            require(value.default >= value.min, &name, "greater than or equal to", &min)?;
-            require(value.default <= value.max, &name, "less than or equal to", &max)?;
+        let bounded = |[name, min, max]: [Key<i32>; 3]| -> Result<Bounded, ConfigError> {
+            let value = Bounded { default: name.read(&raw)?, min: min.read(&raw)?, max: max.read(&raw)? };
+            require(value.default >= value.min, name.name(), "greater than or equal to", min.name())?;
+            require(value.default <= value.max, name.name(), "less than or equal to", max.name())?;
             Ok(value)
         };
-        let factor = "share.coordinator.state.topic.replication.factor";
-        let codec = "share.coordinator.state.topic.compression.codec";
-        let (size, sessions) = ("group.share.max.size", "group.share.max.share.sessions");
         let settings = ShareSettings {
-            max_size: int(size)?,
-            max_share_sessions: int(sessions)?,
-            initialize_retry_interval_ms: millis("group.share.initialize.retry.interval.ms")?,
-            state_topic_num_partitions: int("share.coordinator.state.topic.num.partitions")?,
-            state_topic_replication_factor: number(factor, raw(factor))?,
-            state_topic_min_isr: int("share.coordinator.state.topic.min.isr")?,
-            state_topic_segment_bytes: int("share.coordinator.state.topic.segment.bytes")?,
-            state_topic_codec: number(codec, raw(codec))?,
-            prune_interval_ms: millis("share.coordinator.state.topic.prune.interval.ms")?,
-            cold_snapshot_interval_ms: millis("share.coordinator.cold.partition.snapshot.interval.ms")?,
-            updates_per_snapshot: int("share.coordinator.snapshot.update.records.per.snapshot")?,
-            load_buffer_bytes: int("share.coordinator.load.buffer.size")?,
-            write_timeout_ms: millis("share.coordinator.write.timeout.ms")?,
-            dead_letter_auto_create: parse_bool(raw("errors.deadletterqueue.auto.create.topics.enable")) == Some(true),
-            dead_letter_prefix: raw("errors.deadletterqueue.topic.name.prefix").to_owned(),
-            session_timeout_ms: bounded("session.timeout.ms")?,
-            heartbeat_interval_ms: bounded("heartbeat.interval.ms")?,
-            assignment_interval_ms: bounded("assignment.interval.ms")?,
-            record_lock_duration_ms: bounded("record.lock.duration.ms")?,
-            delivery_count_limit: bounded("delivery.count.limit")?,
-            partition_max_record_locks: bounded("partition.max.record.locks")?,
+            max_size: read!(raw, Broker, MAX_SIZE)?,
+            max_share_sessions: read!(raw, Broker, MAX_SESSIONS)?,
+            initialize_retry_interval_ms: read!(raw, Broker, "group.share.initialize.retry.interval.ms", i32)?.into(),
+            state_topic_num_partitions: read!(raw, Broker, "share.coordinator.state.topic.num.partitions")?,
+            state_topic_replication_factor: read!(raw, Broker, "share.coordinator.state.topic.replication.factor")?,
+            state_topic_min_isr: read!(raw, Broker, "share.coordinator.state.topic.min.isr")?,
+            state_topic_segment_bytes: read!(raw, Broker, "share.coordinator.state.topic.segment.bytes")?,
+            state_topic_codec: read!(raw, Broker, "share.coordinator.state.topic.compression.codec")?,
+            prune_interval_ms: read!(raw, Broker, "share.coordinator.state.topic.prune.interval.ms", i32)?.into(),
+            cold_snapshot_interval_ms: read!(
+                raw,
+                Broker,
+                "share.coordinator.cold.partition.snapshot.interval.ms",
+                i32
+            )?
+            .into(),
+            updates_per_snapshot: read!(raw, Broker, "share.coordinator.snapshot.update.records.per.snapshot")?,
+            load_buffer_bytes: read!(raw, Broker, "share.coordinator.load.buffer.size")?,
+            write_timeout_ms: read!(raw, Broker, "share.coordinator.write.timeout.ms", i32)?.into(),
+            dead_letter_auto_create: read!(raw, Broker, "errors.deadletterqueue.auto.create.topics.enable")?,
+            dead_letter_prefix: raw(declared!(Broker, "errors.deadletterqueue.topic.name.prefix")).to_owned(),
+            session_timeout_ms: bounded(with_bounds!("session.timeout.ms"))?,
+            heartbeat_interval_ms: bounded(with_bounds!("heartbeat.interval.ms"))?,
+            assignment_interval_ms: bounded(with_bounds!("assignment.interval.ms"))?,
+            record_lock_duration_ms: bounded(with_bounds!("record.lock.duration.ms"))?,
+            delivery_count_limit: bounded(with_bounds!("delivery.count.limit"))?,
+            partition_max_record_locks: bounded(with_bounds!("partition.max.record.locks"))?,
         };
         let is_frequent = settings.heartbeat_interval_ms.default < settings.session_timeout_ms.default;
-        require(is_frequent, "group.share.heartbeat.interval.ms", "less than", "group.share.session.timeout.ms")?;
-        require(settings.max_share_sessions >= settings.max_size, sessions, "greater than or equal to", size)?;
+        require(
+            is_frequent,
+            declared!(Broker, "group.share.heartbeat.interval.ms"),
+            "less than",
+            declared!(Broker, "group.share.session.timeout.ms"),
+        )?;
+        require(settings.max_share_sessions >= settings.max_size, MAX_SESSIONS, "greater than or equal to", MAX_SIZE)?;
         Ok(settings)
     }
 
@@ -186,23 +202,32 @@ impl ShareGroupSettings {
         let number = |name: &str, bounded: Bounded| {
             text(name).parse::<i32>().map_or(bounded.default, |value| value.clamp(bounded.min, bounded.max))
         };
-        let delivery_count_limit = number("share.delivery.count.limit", share.delivery_count_limit);
+        let delivery_count_limit = number(declared!(Group, "share.delivery.count.limit"), share.delivery_count_limit);
         let waits = WaitTimes::read(overrides);
         ShareGroupSettings {
-            session_timeout_ms: number("share.session.timeout.ms", share.session_timeout_ms),
-            heartbeat_interval_ms: number("share.heartbeat.interval.ms", share.heartbeat_interval_ms),
-            assignment_interval_ms: number("share.assignment.interval.ms", share.assignment_interval_ms),
-            record_lock_duration_ms: number("share.record.lock.duration.ms", share.record_lock_duration_ms),
+            session_timeout_ms: number(declared!(Group, "share.session.timeout.ms"), share.session_timeout_ms),
+            heartbeat_interval_ms: number(declared!(Group, "share.heartbeat.interval.ms"), share.heartbeat_interval_ms),
+            assignment_interval_ms: number(
+                declared!(Group, "share.assignment.interval.ms"),
+                share.assignment_interval_ms,
+            ),
+            record_lock_duration_ms: number(
+                declared!(Group, "share.record.lock.duration.ms"),
+                share.record_lock_duration_ms,
+            ),
             delivery_count_limit: i16::try_from(delivery_count_limit).unwrap_or(i16::MAX),
-            partition_max_record_locks: number("share.partition.max.record.locks", share.partition_max_record_locks),
-            renew_acknowledge_enable: parse_bool(text("share.renew.acknowledge.enable")).unwrap_or(true),
-            auto_offset_reset: match text("share.auto.offset.reset") {
+            partition_max_record_locks: number(
+                declared!(Group, "share.partition.max.record.locks"),
+                share.partition_max_record_locks,
+            ),
+            renew_acknowledge_enable: read!(text, Group, "share.renew.acknowledge.enable").unwrap_or(true),
+            auto_offset_reset: match text(declared!(Group, "share.auto.offset.reset")) {
                 "earliest" => ShareOffsetReset::Earliest,
                 other => by_duration_ms(other).map_or(ShareOffsetReset::Latest, ShareOffsetReset::ByDuration),
             },
-            read_committed: text("share.isolation.level") == "read_committed",
+            read_committed: text(declared!(Group, "share.isolation.level")) == "read_committed",
             dead_letter_topic: Some(text(DEAD_LETTER_TOPIC)).filter(|name| !name.is_empty()).map(str::to_owned),
-            dead_letter_copy_record: parse_bool(text("errors.deadletterqueue.copy.record.enable")).unwrap_or(false),
+            dead_letter_copy_record: read!(text, Group, "errors.deadletterqueue.copy.record.enable").unwrap_or(false),
             retry_backoff_ms: waits.backoff,
             retry_backoff_max_ms: waits.backoff_max,
             delivery_delay_ms: waits.delay,

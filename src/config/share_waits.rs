@@ -1,13 +1,14 @@
 //! The group configs that make a share group's records wait, and their conflicts with a topic's configs.
 
+use super::key::declared;
 use super::{ConfigError, ShareGroupSettings, TimestampType, TopicSettings, excerpt, setting};
 use crate::types::Millis;
 use std::collections::BTreeMap;
 
-const BACKOFF: &str = "share.retry.backoff.ms";
-const BACKOFF_MAX: &str = "share.retry.backoff.max.ms";
-const DELAY: &str = "share.delivery.delay.ms";
-pub(super) const ORDERING: &str = "share.ordering";
+const BACKOFF: &str = declared!(Group, "share.retry.backoff.ms");
+const BACKOFF_MAX: &str = declared!(Group, "share.retry.backoff.max.ms");
+const DELAY: &str = declared!(Group, "share.delivery.delay.ms");
+pub(super) const ORDERING: &str = declared!(Group, "share.ordering");
 pub(crate) const NAMES: [&str; 4] = [BACKOFF, BACKOFF_MAX, DELAY, ORDERING];
 
 /// A year. The limit catches a point in time that is given as a duration, and keeps sums from overflowing.
@@ -88,11 +89,15 @@ impl ShareGroupSettings {
 /// the values of DescribeConfigs by name, including the defaults.
 #[doc(hidden)]
 pub fn share_wait_warnings(topic_name: &str, group: &Configs, topic: &Configs) -> Vec<String> {
-    let deletes = topic.get("cleanup.policy").is_none_or(|policy| setting::list(policy).any(|item| item == "delete"));
+    let deletes = topic
+        .get(declared!(Topic, "cleanup.policy"))
+        .is_none_or(|policy| setting::list(policy).any(|item| item == "delete"));
     let limit = |name| number(topic, name).unwrap_or(-1);
-    let retention = deletes.then(|| (limit("retention.ms"), limit("retention.bytes")));
-    let is_create_time = topic.get("message.timestamp.type").is_some_and(|kind| kind.trim() == "CreateTime");
-    let deliveries = number(group, "share.delivery.count.limit").unwrap_or(5);
+    let retention =
+        deletes.then(|| (limit(declared!(Topic, "retention.ms")), limit(declared!(Topic, "retention.bytes"))));
+    let is_create_time =
+        topic.get(declared!(Topic, "message.timestamp.type")).is_some_and(|kind| kind.trim() == "CreateTime");
+    let deliveries = number(group, declared!(Group, "share.delivery.count.limit")).unwrap_or(5);
     WaitTimes::read(group).warnings(deliveries, topic_name, retention, is_create_time)
 }
 

@@ -2,7 +2,7 @@
 
 use super::broker::BrokerSettings;
 use super::group_config::{bounded, value};
-use super::key::setting;
+use super::key::{declared, setting};
 use super::setting::list;
 use crate::types::Millis;
 use std::collections::BTreeMap;
@@ -36,16 +36,16 @@ impl StreamsSettings {
         let long = |name: &str| bounded(broker, overrides, name);
         let int = |name: &str| i32::try_from(long(name)).unwrap_or(i32::MAX);
         let max_size: u64 = setting!(broker, "group.streams.max.size");
-        let tags = value(broker, overrides, "streams.rack.aware.assignment.tags");
+        let tags = value(broker, overrides, declared!(Group, "streams.rack.aware.assignment.tags"));
         StreamsSettings {
             max_size: usize::try_from(max_size).unwrap_or(usize::MAX),
-            session_timeout_ms: long("streams.session.timeout.ms"),
-            heartbeat_interval_ms: int("streams.heartbeat.interval.ms"),
-            assignment_interval_ms: long("streams.assignment.interval.ms"),
-            initial_rebalance_delay_ms: long("streams.initial.rebalance.delay.ms"),
-            num_standby_replicas: int("streams.num.standby.replicas"),
-            task_offset_interval_ms: int("streams.task.offset.interval.ms"),
-            acceptable_recovery_lag: long("streams.acceptable.recovery.lag"),
+            session_timeout_ms: long(declared!(Group, "streams.session.timeout.ms")),
+            heartbeat_interval_ms: int(declared!(Group, "streams.heartbeat.interval.ms")),
+            assignment_interval_ms: long(declared!(Group, "streams.assignment.interval.ms")),
+            initial_rebalance_delay_ms: long(declared!(Group, "streams.initial.rebalance.delay.ms")),
+            num_standby_replicas: int(declared!(Group, "streams.num.standby.replicas")),
+            task_offset_interval_ms: int(declared!(Group, "streams.task.offset.interval.ms")),
+            acceptable_recovery_lag: long(declared!(Group, "streams.acceptable.recovery.lag")),
             required_tags: list(&tags).map(str::to_owned).collect(),
         }
     }

@@ -2,8 +2,9 @@
 
 use super::broker::BrokerSettings;
 use super::error::ConfigError;
+use super::key::{declared, read};
 use super::remote::TopicRemoteSettings;
-use super::setting::{Setting, list, parse_bool};
+use super::setting::{Setting, list};
 use super::share::DEAD_LETTERS_ENABLE;
 use super::table::topic::TOPIC;
 use super::table::{self, row};
@@ -128,51 +129,56 @@ impl TopicSettings {
 
     /// Reads all values through `value`, which must handle every topic config name.
     pub(super) fn read(value: impl Fn(&'static str) -> String) -> Result<TopicSettings, ConfigError> {
-        let policy = value("cleanup.policy");
+        let policy = value(declared!(Topic, "cleanup.policy"));
         let has = |word: &str| list(&policy).any(|item| item == word);
-        let level = |name| number::<i32>(&value, name);
         Ok(TopicSettings {
-            segment_bytes: match value("internal.segment.bytes").trim() {
-                "" => number(&value, "segment.bytes")?,
-                _ => number(&value, "internal.segment.bytes")?,
+            segment_bytes: match value(declared!(Topic, "internal.segment.bytes")).trim() {
+                "" => read!(value, Topic, "segment.bytes")?,
+                _ => read!(value, Topic, "internal.segment.bytes")?,
             },
-            segment_ms: number(&value, "segment.ms")?,
-            segment_jitter_ms: number(&value, "segment.jitter.ms")?,
-            segment_index_bytes: number(&value, "segment.index.bytes")?,
-            index_interval_bytes: number(&value, "index.interval.bytes")?,
-            retention_ms: number(&value, "retention.ms")?,
-            retention_bytes: number::<i64>(&value, "retention.bytes")?.max(-1),
+            segment_ms: read!(value, Topic, "segment.ms")?,
+            segment_jitter_ms: read!(value, Topic, "segment.jitter.ms")?,
+            segment_index_bytes: read!(value, Topic, "segment.index.bytes")?,
+            index_interval_bytes: read!(value, Topic, "index.interval.bytes")?,
+            retention_ms: read!(value, Topic, "retention.ms")?,
+            retention_bytes: read!(value, Topic, "retention.bytes", i64)?.max(-1),
             delete: has("delete"),
             compact: has("compact"),
-            min_compaction_lag_ms: number(&value, "min.compaction.lag.ms")?,
-            max_compaction_lag_ms: number(&value, "max.compaction.lag.ms")?,
-            delete_retention_ms: number(&value, "delete.retention.ms")?,
-            min_cleanable_dirty_ratio: number(&value, "min.cleanable.dirty.ratio")?,
-            file_delete_delay_ms: number(&value, "file.delete.delay.ms")?,
-            preallocate: parse_bool(&value("preallocate")).unwrap_or(false),
-            compression: match value("compression.type").trim() {
-                "gzip" => CompressionType::Gzip { level: level("compression.gzip.level")? },
-                "lz4" => CompressionType::Lz4 { level: level("compression.lz4.level")? },
-                "zstd" => CompressionType::Zstd { level: level("compression.zstd.level")? },
+            min_compaction_lag_ms: read!(value, Topic, "min.compaction.lag.ms")?,
+            max_compaction_lag_ms: read!(value, Topic, "max.compaction.lag.ms")?,
+            delete_retention_ms: read!(value, Topic, "delete.retention.ms")?,
+            min_cleanable_dirty_ratio: read!(value, Topic, "min.cleanable.dirty.ratio")?,
+            file_delete_delay_ms: read!(value, Topic, "file.delete.delay.ms")?,
+            preallocate: read!(value, Topic, "preallocate").unwrap_or(false),
+            compression: match value(declared!(Topic, "compression.type")).trim() {
+                "gzip" => CompressionType::Gzip { level: read!(value, Topic, "compression.gzip.level")? },
+                "lz4" => CompressionType::Lz4 { level: read!(value, Topic, "compression.lz4.level")? },
+                "zstd" => CompressionType::Zstd { level: read!(value, Topic, "compression.zstd.level")? },
                 "snappy" => CompressionType::Snappy,
                 "uncompressed" => CompressionType::Uncompressed,
                 _ => CompressionType::Producer,
             },
-            max_message_bytes: number(&value, "max.message.bytes")?,
-            min_insync_replicas: number(&value, "min.insync.replicas")?,
-            timestamp_type: match value("message.timestamp.type").trim() {
+            max_message_bytes: read!(value, Topic, "max.message.bytes")?,
+            min_insync_replicas: read!(value, Topic, "min.insync.replicas")?,
+            timestamp_type: match value(declared!(Topic, "message.timestamp.type")).trim() {
                 "LogAppendTime" => TimestampType::LogAppendTime,
                 _ => TimestampType::CreateTime,
             },
-            message_timestamp_before_max_ms: number(&value, "message.timestamp.before.max.ms")?,
-            message_timestamp_after_max_ms: number(&value, "message.timestamp.after.max.ms")?,
-            flush_messages: number(&value, "flush.messages")?,
-            flush_ms: number(&value, "flush.ms")?,
-            unclean_leader_election_enable: parse_bool(&value("unclean.leader.election.enable")).unwrap_or(false),
-            validate_compressed_batches: parse_bool(&value("validate.compressed.batches")).unwrap_or(true),
-            accepts_dead_letters: parse_bool(&value(DEAD_LETTERS_ENABLE)).unwrap_or(false),
-            leader_throttled: ThrottledReplicas::read(&value("leader.replication.throttled.replicas")),
-            follower_throttled: ThrottledReplicas::read(&value("follower.replication.throttled.replicas")),
+            message_timestamp_before_max_ms: read!(value, Topic, "message.timestamp.before.max.ms")?,
+            message_timestamp_after_max_ms: read!(value, Topic, "message.timestamp.after.max.ms")?,
+            flush_messages: read!(value, Topic, "flush.messages")?,
+            flush_ms: read!(value, Topic, "flush.ms")?,
+            unclean_leader_election_enable: read!(value, Topic, "unclean.leader.election.enable").unwrap_or(false),
+            validate_compressed_batches: read!(value, Topic, "validate.compressed.batches").unwrap_or(true),
+            accepts_dead_letters: read!(value, Topic, DEAD_LETTERS_ENABLE).unwrap_or(false),
+            leader_throttled: ThrottledReplicas::read(&value(declared!(
+                Topic,
+                "leader.replication.throttled.replicas"
+            ))),
+            follower_throttled: ThrottledReplicas::read(&value(declared!(
+                Topic,
+                "follower.replication.throttled.replicas"
+            ))),
         })
     }
 
@@ -209,11 +215,6 @@ pub(super) fn value(broker: &BrokerSettings, overrides: &BTreeMap<String, String
         Some(own) => own.trim().to_owned(),
         None => broker.topic_default(name),
     }
-}
-
-fn number<T: std::str::FromStr>(value: &impl Fn(&'static str) -> String, name: &'static str) -> Result<T, ConfigError> {
-    let text = value(name);
-    text.trim().parse().map_err(|_| ConfigError::invalid(name, &text, "Not a number in range"))
 }
 
 #[cfg(test)]

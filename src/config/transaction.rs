@@ -1,9 +1,8 @@
 //! The settings of transactions, typed.
 
 use super::error::ConfigError;
-use super::setting::parse_bool;
+use super::key::read;
 use crate::types::Millis;
-use std::str::FromStr;
 
 /// Settings of the transaction coordinator and of transactional writes.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,29 +39,25 @@ impl TransactionSettings {
     /// # Errors
     /// Fails on a value of the wrong type.
     pub fn read<'v>(raw: impl Fn(&str) -> &'v str) -> Result<TransactionSettings, ConfigError> {
-        fn number<T: FromStr>(name: &str, text: &str) -> Result<T, ConfigError> {
-            text.trim().parse().map_err(|_| ConfigError::invalid(name, text, "Not a number in range"))
-        }
-        let int = |name: &str| number::<i32>(name, raw(name));
-        let millis = |name: &str| int(name).map(Millis::from);
-        let flag = |name: &str| {
-            parse_bool(raw(name))
-                .ok_or_else(|| ConfigError::invalid(name, raw(name), "Expected value to be either true or false"))
-        };
-        let factor = "transaction.state.log.replication.factor";
         Ok(TransactionSettings {
-            max_timeout_ms: millis("transaction.max.timeout.ms")?,
-            id_expiration_ms: millis("transactional.id.expiration.ms")?,
-            expiration_check_interval_ms: millis("transaction.remove.expired.transaction.cleanup.interval.ms")?,
-            producer_id_check_interval_ms: millis("producer.id.expiration.check.interval.ms")?,
-            add_partitions_wait_ms: millis("add.partitions.to.txn.retry.backoff.max.ms")?,
-            partition_verification: flag("transaction.partition.verification.enable")?,
-            load_buffer_bytes: int("transaction.state.log.load.buffer.size")?,
-            state_log_num_partitions: int("transaction.state.log.num.partitions")?,
-            state_log_replication_factor: number(factor, raw(factor))?,
-            state_log_min_isr: int("transaction.state.log.min.isr")?,
-            state_log_segment_bytes: int("transaction.state.log.segment.bytes")?,
-            unstable_api_versions: flag("unstable.api.versions.enable")?,
+            max_timeout_ms: read!(raw, Broker, "transaction.max.timeout.ms", i32)?.into(),
+            id_expiration_ms: read!(raw, Broker, "transactional.id.expiration.ms", i32)?.into(),
+            expiration_check_interval_ms: read!(
+                raw,
+                Broker,
+                "transaction.remove.expired.transaction.cleanup.interval.ms",
+                i32
+            )?
+            .into(),
+            producer_id_check_interval_ms: read!(raw, Broker, "producer.id.expiration.check.interval.ms", i32)?.into(),
+            add_partitions_wait_ms: read!(raw, Broker, "add.partitions.to.txn.retry.backoff.max.ms", i32)?.into(),
+            partition_verification: read!(raw, Broker, "transaction.partition.verification.enable")?,
+            load_buffer_bytes: read!(raw, Broker, "transaction.state.log.load.buffer.size")?,
+            state_log_num_partitions: read!(raw, Broker, "transaction.state.log.num.partitions")?,
+            state_log_replication_factor: read!(raw, Broker, "transaction.state.log.replication.factor")?,
+            state_log_min_isr: read!(raw, Broker, "transaction.state.log.min.isr")?,
+            state_log_segment_bytes: read!(raw, Broker, "transaction.state.log.segment.bytes")?,
+            unstable_api_versions: read!(raw, Broker, "unstable.api.versions.enable")?,
         })
     }
 }

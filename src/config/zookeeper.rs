@@ -1,9 +1,10 @@
 //! Settings for storing metadata in ZooKeeper: `zookeeper.connect` and its timeouts.
 
 use super::error::ConfigError;
+use super::key::{declared, read};
 use super::listener::split_host_port;
 
-const CONNECT: &str = "zookeeper.connect";
+const CONNECT: &str = declared!(Broker, "zookeeper.connect");
 /// ZooKeeper's default client port.
 const PORT: u16 = 2181;
 
@@ -46,14 +47,10 @@ impl ZooKeeperSettings {
             (!host.is_empty() && port != 0).then(|| format!("{host}:{port}"))
         };
         let servers: Option<Vec<String>> = servers.trim_end_matches(',').split(',').map(server).collect();
-        let number = |name: &str| {
-            let text = raw(name).trim();
-            text.parse::<i64>().map_err(|_| ConfigError::invalid(name, text, "Not a number in range"))
-        };
-        let session_timeout_ms = number("zookeeper.session.timeout.ms")?;
-        let connection_timeout_ms = match raw("zookeeper.connection.timeout.ms") {
+        let session_timeout_ms = read!(raw, Broker, "zookeeper.session.timeout.ms")?;
+        let connection_timeout_ms = match raw(declared!(Broker, "zookeeper.connection.timeout.ms")) {
             "" => session_timeout_ms,
-            _ => number("zookeeper.connection.timeout.ms")?,
+            _ => read!(raw, Broker, "zookeeper.connection.timeout.ms")?,
         };
         Ok(Some(ZooKeeperSettings {
             servers: servers.ok_or_else(|| bad("Expected host:port,host:port/chroot".into()))?,

@@ -8,6 +8,7 @@ use super::kind::Kind;
 use super::rows::TableRow;
 use super::security::SecurityChange;
 use crate::collections::CollectMap;
+use crate::config::key::declared;
 use crate::config::remote::{TopicRemoteSettings, check_disabling};
 use crate::config::{BrokerSettings, ConfigError, TopicSettings};
 use crate::record::transactions::Cut;
@@ -20,7 +21,9 @@ const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state",
 
 /// Checks a topic's new configs against its old ones, which a new topic does not have.
 pub(crate) fn check_tiering(topic: &str, before: &Overrides, after: &Overrides) -> Result<(), ConfigError> {
-    let is_tiered = after.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+    let is_tiered = after
+        .get(declared!(Topic, "remote.storage.enable"))
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
     if is_tiered && INTERNAL_TOPICS.contains(&topic) {
         return Err(ConfigError::new(format!("Remote log storage is not supported for the internal topic {topic}.")));
     }
@@ -32,9 +35,9 @@ pub(crate) fn retention_configs(settings: &TopicSettings) -> Overrides {
     let policies = [(settings.compact, "compact"), (settings.delete, "delete")];
     let policies: Vec<&str> = policies.into_iter().filter_map(|(is_set, name)| is_set.then_some(name)).collect();
     Overrides::from([
-        ("cleanup.policy".to_owned(), policies.join(",")),
-        ("retention.bytes".to_owned(), settings.retention_bytes.to_string()),
-        ("retention.ms".to_owned(), settings.retention_ms.to_string()),
+        (declared!(Topic, "cleanup.policy").to_owned(), policies.join(",")),
+        (declared!(Topic, "retention.bytes").to_owned(), settings.retention_bytes.to_string()),
+        (declared!(Topic, "retention.ms").to_owned(), settings.retention_ms.to_string()),
     ])
 }
 

@@ -6,6 +6,7 @@ use super::codec::fields::{Text, row};
 use super::image::{Image, Overrides};
 use super::rows::TableRow;
 use crate::config::BrokerSettings;
+use crate::config::key::declared;
 use crate::types::{Millis, NodeId, TopicId, Uuid};
 use std::collections::BTreeSet;
 
@@ -93,7 +94,7 @@ pub(crate) fn keep_longer(kept: &mut Overrides, other: &Overrides) {
     let limit = |value: &str| value.parse::<u64>().unwrap_or(u64::MAX);
     for (name, value) in kept {
         let Some(other) = other.get(name) else { continue };
-        if name == "cleanup.policy" {
+        if name == declared!(Topic, "cleanup.policy") {
             *value = value.split(',').filter(|policy| other.contains(policy)).collect::<Vec<_>>().join(",");
         } else if limit(other) > limit(value) {
             value.clone_from(other);
@@ -158,7 +159,7 @@ impl Image {
         let is_only_broker = own.cluster.roles.broker && self.brokers().count() <= 1;
         let mut defaults = retention_configs(&own.topic);
         for (name, value) in defaults.iter_mut().filter(|_| !is_only_broker) {
-            let unlimited = if name == "cleanup.policy" { "delete" } else { "-1" };
+            let unlimited = if name == declared!(Topic, "cleanup.policy") { "delete" } else { "-1" };
             *value = self.backup_state().defaults.get(name).map_or(unlimited, String::as_str).to_owned();
         }
         defaults

@@ -5,7 +5,7 @@ use super::{Image, Overrides, Refusal, ResourceType};
 use crate::config::guard_rails::{
     LIMITS, PROTECTION, TopicLimits, is_protected, is_retention_default, protection_message,
 };
-use crate::config::key::setting;
+use crate::config::key::{declared, setting};
 use crate::config::{BrokerSettings, Reload, TopicSettings};
 use crate::error::ErrorCode;
 use crate::security::authorizer::SAVED_TOPIC_SUFFIX;
@@ -109,7 +109,7 @@ impl Image {
 
     /// The lowest `min.insync.replicas` that a broker applies to a topic with these overrides.
     pub(crate) fn lowest_min_isr(&self, settings: &BrokerSettings, own: &Overrides) -> usize {
-        const NAME: &str = "min.insync.replicas";
+        const NAME: &str = declared!(Topic, "min.insync.replicas");
         let is_from_files = !own.contains_key(NAME) && !self.overrides(ResourceType::Broker, "").contains_key(NAME);
         let in_files = self.brokers().filter(|_| is_from_files).filter_map(super::controller::static_min_isr).min();
         in_files.unwrap_or_else(|| TopicSettings::in_force(settings, own).min_insync_replicas as usize)

@@ -7,6 +7,7 @@ use super::security::SecurityImage;
 use super::tables::Tables;
 use super::topic_usage::USAGE_FEATURE;
 use super::{MetadataRecord, NO_LEADER};
+use crate::config::key::declared;
 use crate::config::security::Mechanism;
 use crate::security::authorizer::Acls;
 use crate::security::quota_config::QuotaConfigs;
@@ -350,7 +351,7 @@ impl Image {
                 let Some(resource) = ResourceType::from_code(r.resource_type) else { return };
                 let key = (resource, r.resource_name.to_string());
                 if resource == ResourceType::Topic
-                    && r.name == "min.insync.replicas"
+                    && r.name == declared!(Topic, "min.insync.replicas")
                     && let Some(topic) = self.names.get(&key.1).and_then(|id| self.topics.get(id))
                 {
                     let min_isr = r.value.as_ref().and_then(|value| value.trim().parse().ok());

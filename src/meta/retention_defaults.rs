@@ -10,6 +10,7 @@ use crate::config::BrokerSettings;
 use crate::config::guard_rails::{
     Configs, PROTECTION, check_retention, is_retention_default, keeps_fewer, retention_in_file, retention_of,
 };
+use crate::config::key::declared;
 use crate::removal::Retention;
 use crate::types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -171,10 +172,10 @@ fn shortened(topic: &str, before: &Configs, after: Configs) -> impl Iterator<Ite
 }
 
 fn limits_of(configs: &Configs) -> Retention {
-    let deletes = configs.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
+    let deletes = configs.get(declared!(Topic, "cleanup.policy")).is_some_and(|policy| policy.contains("delete"));
     let limit = |name: &str| configs.get(name).and_then(|value| value.trim().parse().ok()).unwrap_or(-1_i64).max(-1);
     if deletes {
-        Retention { ms: limit("retention.ms"), bytes: limit("retention.bytes") }
+        Retention { ms: limit(declared!(Topic, "retention.ms")), bytes: limit(declared!(Topic, "retention.bytes")) }
     } else {
         Retention::UNLIMITED
     }

@@ -1,6 +1,7 @@
 //! Which of a source's topics and topic settings are copied.
 
 use crate::api::describe_configs::DescribeConfigsResourceResult;
+use crate::config::key::declared;
 use crate::config::{Source, excerpt, topic};
 use crate::group::OFFSETS_TOPIC;
 use crate::meta::METADATA_TOPIC;
@@ -11,7 +12,8 @@ use std::collections::BTreeMap;
 
 /// Before Kafka 4.0, this applies in place of each of [`TIMESTAMP_LIMITS`] that is absent or unlimited.
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
-const TIMESTAMP_LIMITS: [&str; 2] = ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"];
+const TIMESTAMP_LIMITS: [&str; 2] =
+    [declared!(Topic, "message.timestamp.after.max.ms"), declared!(Topic, "message.timestamp.before.max.ms")];
 
 /// The result of [`copied_settings`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,7 +64,11 @@ pub fn copied_settings(described: &[DescribeConfigsResourceResult<'_>]) -> Copie
 
 /// Old brokers take any negative `retention.ms` as unlimited. If it were skipped, the default would delete records.
 fn current_spelling<'a>(name: &str, value: &'a str) -> &'a str {
-    if name == "retention.ms" && value.parse::<i64>().is_ok_and(i64::is_negative) { "-1" } else { value }
+    if name == declared!(Topic, "retention.ms") && value.parse::<i64>().is_ok_and(i64::is_negative) {
+        "-1"
+    } else {
+        value
+    }
 }
 
 /// Whether a topic holds a cluster's own state, and is never mirrored. Old brokers do not mark all of them.

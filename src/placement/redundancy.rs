@@ -1,15 +1,17 @@
 //! How many replicas a topic needs to survive the loss of a broker. Health checks and the CLI share these rules.
 
+use crate::config::key::declared;
+
 /// The fewest replicas with which a write reaches two brokers even while one is down.
 pub const REPLICAS_RECOMMENDED: usize = 3;
 
 /// Each internal topic, with the broker setting for its replication factor.
 pub fn internal_topics(registry_topic: &str) -> [(&str, &'static str); 4] {
     [
-        ("__consumer_offsets", "offsets.topic.replication.factor"),
-        ("__transaction_state", "transaction.state.log.replication.factor"),
-        ("__share_group_state", "share.coordinator.state.topic.replication.factor"),
-        (registry_topic, "offsets.topic.replication.factor"),
+        ("__consumer_offsets", declared!(Broker, "offsets.topic.replication.factor")),
+        ("__transaction_state", declared!(Broker, "transaction.state.log.replication.factor")),
+        ("__share_group_state", declared!(Broker, "share.coordinator.state.topic.replication.factor")),
+        (registry_topic, declared!(Broker, "offsets.topic.replication.factor")),
     ]
 }
 

@@ -4,6 +4,7 @@ use super::StorageManager;
 use super::compaction::CleanRequest;
 use super::context::cx;
 use crate::change_log::Change;
+use crate::config::key::declared;
 use crate::event::Tombstones;
 use crate::log::{Disk, DiskResult, Log};
 use crate::removal::{Cleanup, Retention, Trim};
@@ -62,8 +63,8 @@ impl<D: Disk> StorageManager<D> {
                 "they are below the local log start offset"
             }
             _ if start == old_start => "they are below the log start offset",
-            Ok(limit) if bytes >= limit => "retention.bytes",
-            _ => "retention.ms",
+            Ok(limit) if bytes >= limit => declared!(Topic, "retention.bytes"),
+            _ => declared!(Topic, "retention.ms"),
         };
         if start > old_start {
             let applied = Retention { ms: open.config().retention_ms, bytes: open.config().retention_bytes };

@@ -9,6 +9,7 @@ mod files;
 mod layers;
 mod released;
 mod removal;
+mod settings;
 mod text;
 mod tree;
 

@@ -126,7 +126,7 @@ fn create(
         let warning = client::warning(&entry.key);
         if client::is_known(&entry.key) {
             profile.set(&entry.key, &entry.value);
-        } else if client::suggestion(&entry.key) == Some("security.protocol") {
+        } else if client::suggestion(&entry.key) == Some(kq::declared!(Client, "security.protocol")) {
             // Without this setting, the profile would connect in plaintext.
             return Err(Failure::usage(warning.unwrap_or_default()));
         }
@@ -138,7 +138,7 @@ fn create(
         client::warning(key).iter().for_each(|warning| ui.warn(warning));
         profile.set(key, value);
     }
-    let configured = profile.settings.remove("bootstrap.servers");
+    let configured = profile.settings.remove(kq::declared!(Client, "bootstrap.servers"));
     profile.bootstrap_server = servers.or(configured);
     if let Some(servers) = &profile.bootstrap_server {
         parse_seeds(servers)?;

@@ -9,8 +9,8 @@ use kq::config::security::Secret;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
-const PROTOCOL: &str = "security.protocol";
-const TRUST_STORE: &str = "ssl.truststore.location";
+const PROTOCOL: &str = kq::declared!(Client, "security.protocol");
+const TRUST_STORE: &str = kq::declared!(Client, "ssl.truststore.location");
 
 /// How clients reach a cluster, according to its topology file.
 pub struct Connection {
@@ -94,11 +94,21 @@ impl Connection {
             }
             Login::Admin { trust_store, password } if !profile.settings.contains_key(PROTOCOL) => {
                 profile.set(PROTOCOL, "SASL_SSL");
-                if !has_any(profile, &[TRUST_STORE, "ssl.truststore.certificates", "ssl.ca.location"]) {
+                if !has_any(
+                    profile,
+                    &[
+                        TRUST_STORE,
+                        kq::declared!(Client, "ssl.truststore.certificates"),
+                        kq::declared!(Client, "ssl.ca.location"),
+                    ],
+                ) {
                     profile.set(TRUST_STORE, trust_store);
                 }
-                if !has_any(profile, &["sasl.mechanism", "sasl.mechanisms"]) {
-                    profile.set("sasl.mechanism", ADMIN_MECHANISM.name());
+                if !has_any(
+                    profile,
+                    &[kq::declared!(Client, "sasl.mechanism"), kq::declared!(Client, "sasl.mechanisms")],
+                ) {
+                    profile.set(kq::declared!(Client, "sasl.mechanism"), ADMIN_MECHANISM.name());
                     profile.set_scram_login(ADMIN, password);
                 }
             }

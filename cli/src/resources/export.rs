@@ -73,7 +73,8 @@ fn topics(reporter: &dyn Reporter, kafka: &mut Kafka, is_selected: &dyn Fn(&str)
     if kafka.topic(PROBE).is_err_and(|failure| failure.code == ErrorCode::TopicAuthorizationFailed.name()) {
         reporter.warn("the export has only the topics that this user may describe");
     }
-    let registry_topic = unless_denied(snapshot::broker_setting(kafka, "schema.registry.topic"))?;
+    let registry_topic =
+        unless_denied(snapshot::broker_setting(kafka, kq::declared!(Broker, "schema.registry.topic")))?;
     let registry_topic = registry_topic.as_deref().unwrap_or("_schemas");
     let mut text = String::new();
     for (name, topic) in snapshot::topics(kafka, |name| name != registry_topic && is_selected(name))? {

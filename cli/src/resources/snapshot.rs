@@ -20,14 +20,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The settings whose effective values a plan needs. Of the others, only overrides are kept.
 const EFFECTIVE: [&str; 8] = [
-    "cleanup.policy",
-    "delete.retention.ms",
-    "min.compaction.lag.ms",
-    "min.insync.replicas",
-    "remote.backup.enable",
-    "remote.storage.enable",
-    "retention.bytes",
-    "retention.ms",
+    kq::declared!(Topic, "cleanup.policy"),
+    kq::declared!(Topic, "delete.retention.ms"),
+    kq::declared!(Topic, "min.compaction.lag.ms"),
+    kq::declared!(Topic, "min.insync.replicas"),
+    kq::declared!(Topic, "remote.backup.enable"),
+    kq::declared!(Topic, "remote.storage.enable"),
+    kq::declared!(Topic, "retention.bytes"),
+    kq::declared!(Topic, "retention.ms"),
 ];
 
 /// The settings of a topic or group.
@@ -239,7 +239,11 @@ pub fn default_retention_ms(kafka: &mut Kafka) -> Option<i64> {
     kafka.reset_deadline();
     let brokers: Vec<Entity> = kafka.cluster.brokers.keys().map(|id| Entity::Broker(*id)).collect();
     let of_broker = |settings: Vec<Setting>| {
-        let units = [("log.retention.ms", 1), ("log.retention.minutes", 60_000), ("log.retention.hours", 3_600_000)];
+        let units = [
+            (kq::declared!(Broker, "log.retention.ms"), 1),
+            (kq::declared!(Broker, "log.retention.minutes"), 60_000),
+            (kq::declared!(Broker, "log.retention.hours"), 3_600_000),
+        ];
         units.into_iter().find_map(|(name, unit_ms)| {
             let value: i64 = settings.iter().find(|setting| setting.name == name)?.value.as_ref()?.parse().ok()?;
             Some(value.saturating_mul(unit_ms).max(-1))

@@ -27,7 +27,9 @@ const INTERRUPTED: u8 = 130;
 const TERMINATED: u8 = 143;
 
 /// Settings that only the consumer script implements, so kq's table of client settings does not list them.
-const SCRIPT_SETTINGS: [&str; 2] = ["allow.auto.create.topics", "exclude.internal.topics"];
+const SCRIPT_SETTINGS: [&str; 2] = [AUTO_CREATE, EXCLUDE_INTERNAL];
+const AUTO_CREATE: &str = "allow.auto.create.topics";
+const EXCLUDE_INTERNAL: &str = "exclude.internal.topics";
 
 /// The options that configure the client.
 #[derive(Args, Debug)]
@@ -67,8 +69,13 @@ pub fn client_settings(ui: &Ui, connect: &ConnectArgs, properties: &[String]) ->
             ui.warn(warning);
         }
     }
-    refuse_setting(&settings, "interceptor.classes", "kq cannot load Java classes", str::is_empty)?;
-    let Some(servers) = settings.get("bootstrap.servers") else {
+    refuse_setting(
+        &settings,
+        kq::declared!(Client, "interceptor.classes"),
+        "kq cannot load Java classes",
+        str::is_empty,
+    )?;
+    let Some(servers) = settings.get(kq::declared!(Client, "bootstrap.servers")) else {
         return Err(Failure::usage("--bootstrap-server must be specified"));
     };
     // Kafka's clients wait for a broker that is down, but not for a hostname that does not resolve.
@@ -88,7 +95,8 @@ pub fn partition_counts(
     selects: &dyn Fn(&str) -> bool,
 ) -> Result<BTreeMap<String, usize>, Failure> {
     let is_disabled = |name: &str| kafka.settings().get(name).is_some_and(|value| value.eq_ignore_ascii_case("false"));
-    let (creates, reads_internal) = (!is_disabled("allow.auto.create.topics"), is_disabled("exclude.internal.topics"));
+    let creates = !is_disabled(AUTO_CREATE);
+    let reads_internal = is_disabled(EXCLUDE_INTERNAL);
     if let Some(name) = topic {
         if creates {
             kafka.refresh_creating(&[name])?;

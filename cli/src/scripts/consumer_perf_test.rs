@@ -125,7 +125,7 @@ fn run(ui: &mut Ui, signals: &Signals, options: &Options) -> Result<(), Failure>
         format!("auto.offset.reset={}", if options.from_latest { "latest" } else { "earliest" }),
     ];
     let mut settings = options.client.settings(ui, options.consumer_config.as_deref(), &overrides)?;
-    settings.set_default("client.id", "perf-consumer-client");
+    settings.set_default(kq::declared!(Client, "client.id"), "perf-consumer-client");
     print_header(ui, options)?;
 
     let mut kafka = Kafka::new(settings);
@@ -198,7 +198,7 @@ impl Test<'_> {
         let from = if options.from_latest { Point::End } else { Point::Start };
         let limits = Limits::from_settings(settings, Some(timeout))?;
         let limits = Limits { retry_forever: true, out_of_range: OutOfRange::Reset(from), ..limits };
-        let group = settings.get("group.id").unwrap_or_default();
+        let group = settings.get(kq::declared!(Client, "group.id")).unwrap_or_default();
         GroupConsumer::new(group, settings, limits, Range { from, to: None }, topics, &self.signals.stop).map(Some)
     }
 

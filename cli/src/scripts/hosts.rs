@@ -17,7 +17,11 @@ pub const HELP: &str = "The hosts come from the first of: --hosts or -N; a topol
 /// The environment variable that lists the hosts, in the syntax of `-N`.
 const HOSTS_VARIABLE: &str = "KQ_HOSTS";
 /// The settings that name other machines, in order of preference.
-const SETTINGS: [&str; 3] = ["zookeeper.connect", "controller.quorum.voters", "controller.quorum.bootstrap.servers"];
+const SETTINGS: [&str; 3] = [
+    kq::declared!(Broker, "zookeeper.connect"),
+    kq::declared!(Broker, "controller.quorum.voters"),
+    kq::declared!(Broker, "controller.quorum.bootstrap.servers"),
+];
 
 /// What a script does on the hosts.
 #[derive(Clone, Copy, PartialEq, Eq)]

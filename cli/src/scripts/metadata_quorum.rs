@@ -225,7 +225,8 @@ fn add(ui: &mut Ui, mut cluster: ClusterOptions, bootstrap: Bootstrap, dry_run: 
     }
     // The file also holds the client's settings. A broker's compression.type has other values than a client's.
     let entries = read_client_config(&path)?;
-    let is_for_client = |entry: &&Entry| client::is_known(&entry.key) && entry.key != "compression.type";
+    let is_for_client =
+        |entry: &&Entry| client::is_known(&entry.key) && entry.key != kq::declared!(Client, "compression.type");
     let properties: Vec<(&str, &str)> =
         entries.iter().filter(is_for_client).map(|entry| (entry.key.as_str(), entry.value.as_str())).collect();
     let settings = Settings::resolve_with(&cluster.connect_args()?.sources(), &properties, None, &Profiles::default())?;

@@ -96,13 +96,13 @@ fn run(ui: &mut Ui, signals: &Signals, options: &Options) -> Result<(), Failure>
     plan.set_batch(&settings, &values, None, None)?;
     if let Some(rate) = plan.rate {
         // A throttled producer sends the records that accumulate within `linger.ms`, not a full batch.
-        let linger = settings.millis("linger.ms", LINGER_MIN)?.max(LINGER_MIN);
+        let linger = settings.millis(kq::declared!(Client, "linger.ms"), LINGER_MIN)?.max(LINGER_MIN);
         plan.records_per_batch = plan.records_per_batch.min((rate * linger.as_secs_f64()).ceil() as u64).max(1);
     }
     let idempotent = is_idempotent(&settings, &plan)?;
     print_notices(ui, options)?;
 
-    let max_block = settings.millis("max.block.ms", MAX_BLOCK_DEFAULT)?;
+    let max_block = settings.millis(kq::declared!(Client, "max.block.ms"), MAX_BLOCK_DEFAULT)?;
     let mut kafka = Kafka::new(settings);
     let targets = retry(ui, signals, Instant::now().checked_add(max_block), || {
         kafka.reset_deadline();
@@ -144,8 +144,9 @@ fn settings(ui: &Ui, options: &Options) -> Result<Settings, Failure> {
         key_value("--command-property", property)?;
     }
     let mut settings = client_settings(ui, &connect, &properties)?;
-    settings.set_default("client.id", "perf-producer-client");
-    let transactional_id = options.transactional_id.as_deref().or(settings.get("transactional.id"));
+    settings.set_default(kq::declared!(Client, "client.id"), "perf-producer-client");
+    let transactional_id =
+        options.transactional_id.as_deref().or(settings.get(kq::declared!(Client, "transactional.id")));
     if transactional_id.is_some() || options.transaction_duration_ms.is_some() {
         return Err(Failure::usage("this script does not support transactions")
             .hint("remove --transactional-id, --transaction-duration-ms and transactional.id"));
@@ -168,7 +169,7 @@ fn values(ui: &mut Ui, options: &Options) -> Result<Values, Failure> {
 /// As in Kafka, the producer is idempotent by default if its other settings allow it.
 fn is_idempotent(settings: &Settings, plan: &Plan) -> Result<bool, Failure> {
     let is_possible = plan.fixed.acks == -1 && plan.in_flight <= IDEMPOTENT_IN_FLIGHT_MAX;
-    match settings.get("enable.idempotence") {
+    match settings.get(kq::declared!(Client, "enable.idempotence")) {
         Some("false") => Ok(false),
         Some(_) if !is_possible => Err(Failure::usage(format!(
             "enable.idempotence requires acks=all and at most {IDEMPOTENT_IN_FLIGHT_MAX} requests in flight"

@@ -10,7 +10,7 @@ use crate::report::Reporter;
 use crate::shell::quoted;
 use std::time::Duration;
 
-const BOOTSTRAP_SETTING: &str = "bootstrap.servers";
+const BOOTSTRAP_SETTING: &str = kq::declared!(Client, "bootstrap.servers");
 
 /// The client settings that the flags, the environment and the profiles select.
 ///

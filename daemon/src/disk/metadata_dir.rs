@@ -15,7 +15,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// The setting's name.
-pub const METADATA_LOG_DIR: &str = "metadata.log.dir";
+pub const METADATA_LOG_DIR: &str = kq::declared!(Broker, "metadata.log.dir");
 /// The file in which a node's other directories record where the metadata log is.
 pub const LOCATION_FILE: &str = ".kq_metadata_dir";
 

@@ -180,7 +180,7 @@ impl Topic {
         let resource = DescribeConfigsResource {
             resource_type: TOPIC_RESOURCE,
             resource_name: name.as_str().into(),
-            configuration_keys: Some(vec!["cleanup.policy".into()]),
+            configuration_keys: Some(vec![kq::declared!(Topic, "cleanup.policy").into()]),
         };
         let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
         let answer = self.call::<DescribeConfigs>(&leader.address, &request)?;
@@ -209,11 +209,11 @@ impl Topic {
 
     fn create(&mut self, replication_factor: i16, validate_only: bool) -> Result<(ErrorCode, Option<String>), Failure> {
         let configs = [
-            ("cleanup.policy", "compact"),
-            ("flush.messages", "1"),
-            ("max.message.bytes", BATCH_BYTES_MAX),
-            ("min.insync.replicas", if replication_factor > 2 { "2" } else { "1" }),
-            ("unclean.leader.election.enable", "false"),
+            (kq::declared!(Topic, "cleanup.policy"), "compact"),
+            (kq::declared!(Topic, "flush.messages"), "1"),
+            (kq::declared!(Topic, "max.message.bytes"), BATCH_BYTES_MAX),
+            (kq::declared!(Topic, "min.insync.replicas"), if replication_factor > 2 { "2" } else { "1" }),
+            (kq::declared!(Topic, "unclean.leader.election.enable"), "false"),
         ];
         let config = |(name, value): (&'static str, &'static str)| CreatableTopicConfig {
             name: name.into(),

@@ -2,6 +2,7 @@
 
 use super::REQUESTS_MAX;
 use super::points::stored;
+use crate::config::key::declared;
 use crate::meta::TOPIC_PARTITIONS_MAX;
 use crate::meta::backup::TopicBackup;
 use crate::record::transactions::Cut;
@@ -113,10 +114,11 @@ pub(super) fn config<'a>(topic: &'a TopicBackup, name: &str) -> &'a str {
 
 /// The end of the segments that the topic's retention would delete now.
 fn retained_from(topic: &TopicBackup, segments: &[RemoteSegment], now: Millis) -> Offset {
-    let deletes = config(topic, "cleanup.policy").contains("delete");
+    let deletes = config(topic, declared!(Topic, "cleanup.policy")).contains("delete");
     let limit = |name: &str| config(topic, name).parse::<u64>().ok().filter(|_| deletes).unwrap_or(u64::MAX);
-    let (ms, bytes, mut later_bytes) =
-        (limit("retention.ms"), limit("retention.bytes"), segments.iter().map(|segment| segment.bytes).sum::<u64>());
+    let ms = limit(declared!(Topic, "retention.ms"));
+    let bytes = limit(declared!(Topic, "retention.bytes"));
+    let mut later_bytes = segments.iter().map(|segment| segment.bytes).sum::<u64>();
     let expired = segments.iter().take_while(|segment| {
         later_bytes -= segment.bytes;
         later_bytes >= bytes || u64::try_from(now.saturating_sub(segment.retention_time)).is_ok_and(|age| age > ms)
@@ -157,7 +159,7 @@ pub(super) fn warnings(topic: &TopicBackup, partitions: &[PartitionPlan], cuts: 
         (partitions.iter().map(|part| part.expired).sum(), expiry),
     ];
     all.extend(counts.into_iter().filter(|(count, _)| *count > 0).map(|(count, text)| format!("{count} {text}")));
-    if config(topic, "remote.backup.enable").eq_ignore_ascii_case("false") {
+    if config(topic, declared!(Topic, "remote.backup.enable")).eq_ignore_ascii_case("false") {
         all.push("it has remote.backup.enable=false, so its newest records do not come back".to_owned());
     }
     all

@@ -13,6 +13,7 @@ use super::restore::{self, RestoreEnd, RestoreRequest, TopicPlan};
 use super::{Decided, Parts, REQUESTS_MAX, accepted, refusal_of};
 use crate::broker::{Callback, Cx, Pool};
 use crate::collections::CollectMap;
+use crate::config::key::declared;
 use crate::error::ErrorCode;
 use crate::meta::backup::{RestoredTopic, TopicBackup};
 use crate::meta::backup_state::keep_longer;
@@ -130,7 +131,7 @@ impl TopicRestorer {
             // Release 0.3.0 recorded the defaults of the controller, which may be shorter than the brokers' were.
             keep_longer(
                 &mut source.defaults,
-                &own_defaults.into_iter().filter(|(name, _)| name != "cleanup.policy").collect_map(),
+                &own_defaults.into_iter().filter(|(name, _)| name != declared!(Topic, "cleanup.policy")).collect_map(),
             );
         }
         let (read_source, backup_id) = (source.clone(), request.backup_id);
@@ -251,7 +252,7 @@ impl TopicRestorer {
             (false, false) => RestoreMethod::Replace,
         };
         let point = uses_point.then(|| point.point.as_ref().map_or(0, |point| point.number));
-        let is_replaceable = is_copy && config(&source, "cleanup.policy").contains("compact");
+        let is_replaceable = is_copy && config(&source, declared!(Topic, "cleanup.policy")).contains("compact");
         let manifests = (0..).zip(&found).filter_map(|(index, found)| Some((index, &found.as_ref()?.0)));
         // A rebuilt manifest has no owner, and no version of its own.
         let manifests = manifests.filter(|(_, manifest)| is_replaceable && !manifest.cluster_id.is_empty());

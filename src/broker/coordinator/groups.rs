@@ -9,6 +9,7 @@ use crate::broker::{
     Access, Caller, Cx, ReplicaManager, TxnProducer, VerificationGuard, create_internal_topic, random_uuid,
 };
 use crate::change_log::Change;
+use crate::config::key::declared;
 use crate::config::{BrokerSettings, group_config};
 use crate::error::ErrorCode;
 use crate::event::QueryResult;
@@ -204,9 +205,12 @@ impl GroupCoordinator {
             partitions: settings.offsets_topic_num_partitions,
             replication_factor: settings.offsets_topic_replication_factor,
             configs: vec![
-                config("cleanup.policy", "compact".to_owned()),
-                config("compression.type", "producer".to_owned()),
-                config("segment.bytes", settings.offsets_topic_segment_bytes.max(SEGMENT_BYTES_MIN).to_string()),
+                config(declared!(Topic, "cleanup.policy"), "compact".to_owned()),
+                config(declared!(Topic, "compression.type"), "producer".to_owned()),
+                config(
+                    declared!(Topic, "segment.bytes"),
+                    settings.offsets_topic_segment_bytes.max(SEGMENT_BYTES_MIN).to_string(),
+                ),
             ],
             ..NewTopic::default()
         };

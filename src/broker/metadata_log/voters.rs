@@ -5,7 +5,7 @@ use super::MetadataLog;
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, Token, Waiting};
 use crate::collections::CollectMap;
-use crate::config::key::setting;
+use crate::config::key::{declared, setting};
 use crate::config::listener::parse_protocol_map;
 use crate::config::setting::list;
 use crate::config::{BrokerSettings, SecurityProtocol};
@@ -253,7 +253,7 @@ pub fn bootstrap_servers(settings: &BrokerSettings) -> BTreeMap<NodeId, (String,
 
 /// Whether the listeners in `controller.listener.names` differ in their security protocol.
 fn has_mixed_protocols(settings: &BrokerSettings) -> bool {
-    const MAP: &str = "listener.security.protocol.map";
+    const MAP: &str = declared!(Broker, "listener.security.protocol.map");
     let map = parse_protocol_map(MAP, setting!(settings, MAP)).unwrap_or_default();
     let mut protocols = list(setting!(settings, "controller.listener.names")).map(|name| {
         let mapped = map.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, protocol)| *protocol);

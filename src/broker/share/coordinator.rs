@@ -7,6 +7,7 @@ use crate::broker::coordinator::{CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, map};
 use crate::broker::{Cx, ReplicaManager, create_internal_topic};
 use crate::config::BrokerSettings;
+use crate::config::key::declared;
 use crate::error::ErrorCode;
 use crate::event::{Level, QueryResult};
 use crate::group::{Loaded, partition_of};
@@ -385,15 +386,15 @@ fn finish_preparing(cx: &mut Cx<'_, '_>, needs_topic: bool, operation: Callback<
         replication_factor: settings.state_topic_replication_factor,
         configs: vec![
             // Only the coordinator knows which records are redundant, so there is neither compaction nor retention.
-            config("cleanup.policy", &"delete"),
-            config("compression.type", &"producer"),
+            config(declared!(Topic, "cleanup.policy"), &"delete"),
+            config(declared!(Topic, "compression.type"), &"producer"),
             // An acknowledgement must survive a power failure even if the data is acknowledged from the page cache.
-            config("flush.messages", &1),
-            config("min.insync.replicas", &settings.state_topic_min_isr),
-            config("retention.bytes", &-1),
-            config("retention.ms", &-1),
-            config("segment.bytes", &settings.state_topic_segment_bytes.max(SEGMENT_BYTES_MIN)),
-            config("unclean.leader.election.enable", &false),
+            config(declared!(Topic, "flush.messages"), &1),
+            config(declared!(Topic, "min.insync.replicas"), &settings.state_topic_min_isr),
+            config(declared!(Topic, "retention.bytes"), &-1),
+            config(declared!(Topic, "retention.ms"), &-1),
+            config(declared!(Topic, "segment.bytes"), &settings.state_topic_segment_bytes.max(SEGMENT_BYTES_MIN)),
+            config(declared!(Topic, "unclean.leader.election.enable"), &false),
         ],
         ..NewTopic::default()
     };

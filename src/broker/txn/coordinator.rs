@@ -8,6 +8,7 @@ use crate::broker::coordinator::{CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
 use crate::broker::{Cx, ReplicaManager, create_internal_topic};
 use crate::config::BrokerSettings;
+use crate::config::key::declared;
 use crate::error::ErrorCode;
 use crate::event::{Level, QueryResult};
 use crate::group::{Loaded, partition_of};
@@ -180,13 +181,13 @@ impl TxnCoordinator {
             partitions: settings.state_log_num_partitions,
             replication_factor: settings.state_log_replication_factor,
             configs: vec![
-                config("cleanup.policy", &"compact"),
-                config("compression.type", &"uncompressed"),
+                config(declared!(Topic, "cleanup.policy"), &"compact"),
+                config(declared!(Topic, "compression.type"), &"uncompressed"),
                 // A decision must survive a power failure even if the data is acknowledged from the page cache.
-                config("flush.messages", &1),
-                config("min.insync.replicas", &settings.state_log_min_isr),
-                config("segment.bytes", &settings.state_log_segment_bytes.max(SEGMENT_BYTES_MIN)),
-                config("unclean.leader.election.enable", &false),
+                config(declared!(Topic, "flush.messages"), &1),
+                config(declared!(Topic, "min.insync.replicas"), &settings.state_log_min_isr),
+                config(declared!(Topic, "segment.bytes"), &settings.state_log_segment_bytes.max(SEGMENT_BYTES_MIN)),
+                config(declared!(Topic, "unclean.leader.election.enable"), &false),
             ],
             ..NewTopic::default()
         };

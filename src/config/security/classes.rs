@@ -3,20 +3,24 @@
 
 use super::lookup::Lookup;
 use crate::config::error::ConfigError;
+use crate::config::key::declared;
 
 const PACKAGE: &str = "org.apache.kafka.common.security.";
 
 /// A setting, and the classes within [`PACKAGE`] that it may name.
 type ClassSetting = (&'static str, &'static [&'static str]);
 
-pub(super) const PRINCIPAL_BUILDER: &[ClassSetting] =
-    &[("principal.builder.class", &["authenticator.DefaultKafkaPrincipalBuilder", "auth.DefaultPrincipalBuilder"])];
+pub(super) const PRINCIPAL_BUILDER: &[ClassSetting] = &[(
+    declared!(Broker, "principal.builder.class"),
+    &["authenticator.DefaultKafkaPrincipalBuilder", "auth.DefaultPrincipalBuilder"],
+)];
 
-pub(super) const TLS: &[ClassSetting] = &[("ssl.engine.factory.class", &["ssl.DefaultSslEngineFactory"])];
+pub(super) const TLS: &[ClassSetting] =
+    &[(declared!(Broker, "ssl.engine.factory.class"), &["ssl.DefaultSslEngineFactory"])];
 
 pub(super) const SASL_SERVER: &[ClassSetting] = &[
     (
-        "sasl.server.callback.handler.class",
+        declared!(Broker, "sasl.server.callback.handler.class"),
         &[
             "authenticator.SaslServerCallbackHandler",
             "plain.internals.PlainServerCallbackHandler",
@@ -25,12 +29,15 @@ pub(super) const SASL_SERVER: &[ClassSetting] = &[
             "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
         ],
     ),
-    ("sasl.oauthbearer.jwt.validator.class", &["oauthbearer.DefaultJwtValidator", "oauthbearer.BrokerJwtValidator"]),
+    (
+        declared!(Broker, "sasl.oauthbearer.jwt.validator.class"),
+        &["oauthbearer.DefaultJwtValidator", "oauthbearer.BrokerJwtValidator"],
+    ),
 ];
 
 pub(super) const SASL_LOGIN: &[ClassSetting] = &[
     (
-        "sasl.client.callback.handler.class",
+        declared!(Broker, "sasl.client.callback.handler.class"),
         &[
             "authenticator.SaslClientCallbackHandler",
             "kerberos.KerberosClientCallbackHandler",
@@ -38,15 +45,15 @@ pub(super) const SASL_LOGIN: &[ClassSetting] = &[
         ],
     ),
     (
-        "sasl.login.callback.handler.class",
+        declared!(Broker, "sasl.login.callback.handler.class"),
         &["oauthbearer.OAuthBearerLoginCallbackHandler", "oauthbearer.secured.OAuthBearerLoginCallbackHandler"],
     ),
     (
-        "sasl.login.class",
+        declared!(Broker, "sasl.login.class"),
         &["authenticator.DefaultLogin", "kerberos.KerberosLogin", "oauthbearer.internals.OAuthBearerRefreshingLogin"],
     ),
     (
-        "sasl.oauthbearer.jwt.retriever.class",
+        declared!(Broker, "sasl.oauthbearer.jwt.retriever.class"),
         &[
             "oauthbearer.DefaultJwtRetriever",
             "oauthbearer.ClientCredentialsJwtRetriever",

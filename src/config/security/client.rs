@@ -8,6 +8,7 @@ use super::{
 };
 use crate::config::error::ConfigError;
 use crate::config::jaas;
+use crate::config::key::declared;
 use crate::config::listener::SecurityProtocol;
 use crate::config::parse::Entry;
 use crate::config::provider::Environment;
@@ -15,19 +16,25 @@ use crate::config::setting::list;
 use crate::config::values::Values;
 use std::path::Path;
 
-const PROTOCOL: &str = "security.protocol";
-const MECHANISM: &str = "sasl.mechanism";
-const USERNAME: &str = "sasl.username";
+const PROTOCOL: &str = declared!(Client, "security.protocol");
+const MECHANISM: &str = declared!(Client, "sasl.mechanism");
+const USERNAME: &str = declared!(Client, "sasl.username");
 
 /// librdkafka's names, each with the Java client's name for the same setting.
 const ALIASES: [(&str, &str); 7] = [
-    ("sasl.mechanisms", MECHANISM),
-    ("sasl.oauthbearer.client.id", "sasl.oauthbearer.client.credentials.client.id"),
-    ("sasl.oauthbearer.client.secret", "sasl.oauthbearer.client.credentials.client.secret"),
-    ("ssl.ca.location", "ssl.truststore.location"),
-    ("ssl.ca.pem", "ssl.truststore.certificates"),
-    ("ssl.certificate.pem", "ssl.keystore.certificate.chain"),
-    ("ssl.key.pem", "ssl.keystore.key"),
+    (declared!(Client, "sasl.mechanisms"), MECHANISM),
+    (
+        declared!(Client, "sasl.oauthbearer.client.id"),
+        declared!(Client, "sasl.oauthbearer.client.credentials.client.id"),
+    ),
+    (
+        declared!(Client, "sasl.oauthbearer.client.secret"),
+        declared!(Client, "sasl.oauthbearer.client.credentials.client.secret"),
+    ),
+    (declared!(Client, "ssl.ca.location"), declared!(Client, "ssl.truststore.location")),
+    (declared!(Client, "ssl.ca.pem"), declared!(Client, "ssl.truststore.certificates")),
+    (declared!(Client, "ssl.certificate.pem"), declared!(Client, "ssl.keystore.certificate.chain")),
+    (declared!(Client, "ssl.key.pem"), declared!(Client, "ssl.keystore.key")),
 ];
 
 impl ClientSecurity {
@@ -116,7 +123,7 @@ fn read<T>(entries: &[Entry], parse: fn(&Lookup<'_>) -> Result<T, ConfigError>) 
     let mut values = Values::default();
     for entry in entries {
         // With `probe`, librdkafka looks for the certificates of the operating system.
-        let is_probe = entry.key == "ssl.ca.location" && entry.value.trim() == "probe";
+        let is_probe = entry.key == declared!(Client, "ssl.ca.location") && entry.value.trim() == "probe";
         values.insert(java_name(&entry.key), if is_probe { "" } else { entry.value.as_str() });
     }
     let source = Source::new(&values);
@@ -143,14 +150,15 @@ fn client_and_options(lookup: &Lookup<'_>) -> Result<(ClientSecurity, EndpointOp
     let is_oauth = matches!(security.sasl, Some(Credentials::OAuth(_)));
     let mut options = if is_oauth { endpoint::token_options(lookup)? } else { EndpointOptions::default() };
     // Retries end with the command's time limit.
-    if let Ok(limit_ms) = lookup.number::<u64>("default.api.timeout.ms") {
+    if let Ok(limit_ms) = lookup.number::<u64>(declared!(Client, "default.api.timeout.ms")) {
         options.retry_backoff_max_ms = options.retry_backoff_max_ms.min(limit_ms);
     }
     Ok((security, options))
 }
 
 fn tls_settings(lookup: &Lookup<'_>) -> Result<TlsSettings, ConfigError> {
-    let (key, chain, revoked) = ("ssl.key.location", "ssl.certificate.location", "ssl.crl.location");
+    let (key, chain, revoked) =
+        (declared!(Client, "ssl.key.location"), declared!(Client, "ssl.certificate.location"), "ssl.crl.location");
     if let Some(path) = lookup.optional(revoked) {
         return Err(ConfigError::invalid(revoked, path, "kq does not check certificate revocation"));
     }
@@ -159,7 +167,11 @@ fn tls_settings(lookup: &Lookup<'_>) -> Result<TlsSettings, ConfigError> {
         (None, None) => Ok(settings),
         (Some(key_path), Some(chain_path)) if settings.keystore.is_none() => {
             let (key_path, chain_path) = (key_path.to_owned(), chain_path.to_owned());
-            let keystore = KeyStore::PemFiles { key_path, chain_path, key_password: lookup.secret("ssl.key.password") };
+            let keystore = KeyStore::PemFiles {
+                key_path,
+                chain_path,
+                key_password: lookup.secret(declared!(Client, "ssl.key.password")),
+            };
             Ok(TlsSettings { keystore: Some(keystore), ..settings })
         }
         _ => Err(lookup.missing(format!("{key} and {chain} must be set together, and without another keystore"))),
@@ -170,13 +182,13 @@ fn credentials(lookup: &Lookup<'_>) -> Result<Credentials, ConfigError> {
     let mechanism = sasl::mechanism(lookup, MECHANISM, lookup.optional(MECHANISM).unwrap_or("GSSAPI"))?;
     if let Some(username) = lookup.optional(USERNAME).filter(|_| mechanism == Mechanism::Plain || mechanism.is_scram())
     {
-        let password = lookup.secret("sasl.password");
+        let password = lookup.secret(declared!(Client, "sasl.password"));
         let password = password.ok_or_else(|| lookup.missing(format!("{USERNAME} is set and sasl.password is not")))?;
         return Ok(Credentials::Password { mechanism, username: username.to_owned(), password });
     }
     let mut credentials = sasl::credentials(lookup, mechanism)?;
     if let Credentials::OAuth(client) = &mut credentials {
-        let name = "sasl.oauthbearer.extensions";
+        let name = declared!(Client, "sasl.oauthbearer.extensions");
         for pair in list(lookup.text(name)) {
             let (key, value) = pair.split_once('=').ok_or_else(|| lookup.invalid(name, "Expected key=value pairs"))?;
             client.extensions.push((key.to_owned(), value.to_owned()));

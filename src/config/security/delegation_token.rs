@@ -3,6 +3,7 @@
 use super::Secret;
 use super::lookup::{Lookup, Source};
 use crate::config::broker::BrokerSettings;
+use crate::config::key::declared;
 use crate::types::Millis;
 
 /// The settings for delegation tokens. They need a restart.
@@ -26,12 +27,13 @@ impl TokenSettings {
 
     /// Loading the configuration has reported any invalid number.
     pub(super) fn read(lookup: &Lookup<'_>) -> Option<TokenSettings> {
-        let names = ["delegation.token.secret.key", "delegation.token.master.key"];
+        let names =
+            [declared!(Broker, "delegation.token.secret.key"), declared!(Broker, "delegation.token.master.key")];
         Some(TokenSettings {
             secret_key: names.into_iter().find_map(|name| lookup.secret(name))?,
-            lifetime_ms_max: lookup.number("delegation.token.max.lifetime.ms").ok()?,
-            renewal_ms_max: lookup.number("delegation.token.expiry.time.ms").ok()?,
-            check_interval_ms: lookup.number("delegation.token.expiry.check.interval.ms").ok()?,
+            lifetime_ms_max: lookup.number(declared!(Broker, "delegation.token.max.lifetime.ms")).ok()?,
+            renewal_ms_max: lookup.number(declared!(Broker, "delegation.token.expiry.time.ms")).ok()?,
+            check_interval_ms: lookup.number(declared!(Broker, "delegation.token.expiry.check.interval.ms")).ok()?,
         })
     }
 }

@@ -3,6 +3,7 @@
 use super::lookup::{Lookup, Source};
 use super::{Mechanism, TlsSettings, sasl, tls};
 use crate::config::error::ConfigError;
+use crate::config::key::declared;
 use crate::config::values::Values;
 
 /// How an endpoint of an OAuth provider is called. The defaults are Kafka's.
@@ -46,11 +47,11 @@ pub(super) fn token_options(lookup: &Lookup<'_>) -> Result<EndpointOptions, Conf
     };
     Ok(EndpointOptions {
         tls: stores(&lookup, sasl::TOKEN_URL)?,
-        connect_timeout_ms: timeout("sasl.login.connect.timeout.ms")?,
-        read_timeout_ms: timeout("sasl.login.read.timeout.ms")?,
-        retry_backoff_ms: lookup.number("sasl.login.retry.backoff.ms")?,
-        retry_backoff_max_ms: lookup.number("sasl.login.retry.backoff.max.ms")?,
-        urlencode_header: lookup.boolean("sasl.oauthbearer.header.urlencode")?,
+        connect_timeout_ms: timeout(declared!(Broker, "sasl.login.connect.timeout.ms"))?,
+        read_timeout_ms: timeout(declared!(Broker, "sasl.login.read.timeout.ms"))?,
+        retry_backoff_ms: lookup.number(declared!(Broker, "sasl.login.retry.backoff.ms"))?,
+        retry_backoff_max_ms: lookup.number(declared!(Broker, "sasl.login.retry.backoff.max.ms"))?,
+        urlencode_header: lookup.boolean(declared!(Broker, "sasl.oauthbearer.header.urlencode"))?,
     })
 }
 
@@ -59,8 +60,9 @@ pub(super) fn jwks_options(lookup: &Lookup<'_>) -> Result<EndpointOptions, Confi
     let lookup = lookup.for_mechanism(Mechanism::OAuthBearer);
     Ok(EndpointOptions {
         tls: stores(&lookup, sasl::JWKS_URL)?,
-        retry_backoff_ms: lookup.number("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")?,
-        retry_backoff_max_ms: lookup.number("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")?,
+        retry_backoff_ms: lookup.number(declared!(Broker, "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"))?,
+        retry_backoff_max_ms: lookup
+            .number(declared!(Broker, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"))?,
         ..EndpointOptions::default()
     })
 }

@@ -5,9 +5,10 @@ use super::sasl::{self, JAAS_CONFIG, option};
 use super::{KerberosRules, Mechanism, Secret};
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::jaas::{self, LoginModule};
+use crate::config::key::declared;
 
 pub(super) const MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
-const SERVICE_NAME: &str = "sasl.kerberos.service.name";
+const SERVICE_NAME: &str = declared!(Broker, "sasl.kerberos.service.name");
 
 /// The source of a keytab, a ticket cache or `krb5.conf`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,7 +78,7 @@ pub(super) fn listener(lookup: &Lookup<'_>, name: &str) -> Result<KerberosListen
     };
     let module = find_module(&modules).filter(|module| option(module, "principal").is_some()).ok_or_else(missing)?;
     let KerberosLogin { principal, keytab, krb5_conf, .. } = login(&lookup, std::slice::from_ref(module))?;
-    let rules = "sasl.kerberos.principal.to.local.rules";
+    let rules = declared!(Broker, "sasl.kerberos.principal.to.local.rules");
     let rules = KerberosRules::parse(lookup.text(rules)).map_err(|why| lookup.invalid(rules, why))?;
     Ok(KerberosListener { principal, keytab: keytab.ok_or_else(missing)?, krb5_conf, rules })
 }
@@ -96,14 +97,18 @@ pub(super) fn login(lookup: &Lookup<'_>, modules: &[LoginModule]) -> Result<Kerb
         return from_module(lookup, module, service_name);
     }
     // GSSAPI is the default mechanism, so other credentials suggest that the setting was forgotten.
-    if lookup.listener.is_some() || !modules.is_empty() || lookup.optional("sasl.username").is_some() {
+    if lookup.listener.is_some() || !modules.is_empty() || lookup.optional(declared!(Client, "sasl.username")).is_some()
+    {
         let error = lookup.missing("No Krb5LoginModule is configured for logging in with Kerberos (GSSAPI)".to_owned());
         return Err(error.hint(format!("{}, or set another SASL mechanism", example(lookup))));
     }
     // These are librdkafka's names. It too uses the principal only with a keytab.
-    let keytab = lookup.optional("sasl.kerberos.keytab").map(|path| file(Some(path)));
+    let keytab = lookup.optional(declared!(Client, "sasl.kerberos.keytab")).map(|path| file(Some(path)));
     Ok(KerberosLogin {
-        principal: lookup.optional("sasl.kerberos.principal").filter(|_| keytab.is_some()).map(str::to_owned),
+        principal: lookup
+            .optional(declared!(Client, "sasl.kerberos.principal"))
+            .filter(|_| keytab.is_some())
+            .map(str::to_owned),
         ticket_cache: keytab.is_none().then_some(KerberosFile::Default),
         keytab,
         krb5_conf: file(lookup.optional(jaas::KRB5_CONF)),
@@ -142,7 +147,7 @@ fn file(path: Option<&str>) -> KerberosFile {
 }
 
 fn renewal_percent(lookup: &Lookup<'_>) -> Result<u8, ConfigError> {
-    let factor: f64 = lookup.number("sasl.kerberos.ticket.renew.window.factor")?;
+    let factor: f64 = lookup.number(declared!(Broker, "sasl.kerberos.ticket.renew.window.factor"))?;
     Ok((factor.clamp(0.0, 1.0) * 100.0).round() as u8)
 }
 

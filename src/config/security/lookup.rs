@@ -2,6 +2,7 @@
 
 use super::{Mechanism, Secret};
 use crate::config::error::ConfigError;
+use crate::config::key::declared;
 use crate::config::setting::parse_bool;
 use crate::config::table::{self, LISTENER_PREFIX};
 use crate::config::values::Values;
@@ -120,7 +121,11 @@ impl<'a> Lookup<'a> {
 
     /// An error about settings that are needed and not set, located at the setting that makes them necessary.
     pub fn missing(&self, message: String) -> ConfigError {
-        let cause = if self.listener.is_some() { "listeners" } else { "security.protocol" };
+        let cause = if self.listener.is_some() {
+            declared!(Broker, "listeners")
+        } else {
+            declared!(Client, "security.protocol")
+        };
         ConfigError { name: Some(cause.to_owned()), ..ConfigError::new(message) }
     }
 

@@ -14,6 +14,7 @@ use crate::config::change::Layer;
 use crate::config::cluster::ClusterSettings;
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::jaas;
+use crate::config::key::declared;
 use crate::config::listener::{Listener, SecurityProtocol, parse_protocol_map};
 use crate::config::setting::{Use, list};
 use crate::config::table::{self, CONNECTION_RATE, LISTENER_PREFIX};
@@ -21,10 +22,10 @@ use crate::config::values::Values;
 use crate::types::Millis;
 use std::collections::BTreeSet;
 
-const PROTOCOL_MAP: &str = "listener.security.protocol.map";
-const CONTROLLER_NAMES: &str = "controller.listener.names";
-const CONTROLLER_MECHANISM: &str = "sasl.mechanism.controller.protocol";
-const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+const PROTOCOL_MAP: &str = declared!(Broker, "listener.security.protocol.map");
+const CONTROLLER_NAMES: &str = declared!(Broker, "controller.listener.names");
+const CONTROLLER_MECHANISM: &str = declared!(Broker, "sasl.mechanism.controller.protocol");
+const INTER_BROKER_MECHANISM: &str = declared!(Broker, "sasl.mechanism.inter.broker.protocol");
 /// Kafka's ACL authorizers for KRaft, for ZooKeeper, and for ZooKeeper before 2.4. They all have the same rules.
 const AUTHORIZERS: [&str; 3] = [
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -32,8 +33,12 @@ const AUTHORIZERS: [&str; 3] = [
     "kafka.security.auth.SimpleAclAuthorizer",
 ];
 /// Setting one of these to its present value is Kafka's way to reload a store, so scripts do it after each renewal.
-const STORE_SETTINGS: [&str; 4] =
-    ["ssl.keystore.location", "ssl.keystore.type", "ssl.truststore.location", "ssl.truststore.type"];
+const STORE_SETTINGS: [&str; 4] = [
+    declared!(Broker, "ssl.keystore.location"),
+    declared!(Broker, "ssl.keystore.type"),
+    declared!(Broker, "ssl.truststore.location"),
+    declared!(Broker, "ssl.truststore.type"),
+];
 
 impl SecuritySettings {
     /// Reads the settings from the values of the configuration file. `listeners` are the client listeners.
@@ -74,19 +79,20 @@ fn read_node(
         inter_broker.clone().unwrap_or_default()
     };
     let seconds = |name: &str| lookup.number::<i32>(name).map(|seconds| Millis::from(seconds) * 1000);
-    let users = "sasl.scram.initial.users";
+    let users = declared!(Broker, "sasl.scram.initial.users");
     Ok(SecuritySettings {
         listeners: secured,
         inter_broker: inter_broker.unwrap_or_else(|| controller.clone()),
         controller,
         authorizer: authorizer(lookup)?,
         initial_users: initial_users::parse(lookup.text(users)).map_err(|why| lookup.invalid(users, why))?,
-        failed_authentication_delay_ms: lookup.number("connection.failed.authentication.delay.ms")?,
-        authentication_timeout_ms: lookup.number("connection.authentication.timeout.ms")?,
-        quota_window_count: lookup.number("quota.window.num")?,
-        quota_window_ms: seconds("quota.window.size.seconds")?,
-        controller_quota_window_count: lookup.number("controller.quota.window.num")?,
-        controller_quota_window_ms: seconds("controller.quota.window.size.seconds")?,
+        failed_authentication_delay_ms: lookup
+            .number(declared!(Broker, "connection.failed.authentication.delay.ms"))?,
+        authentication_timeout_ms: lookup.number(declared!(Broker, "connection.authentication.timeout.ms"))?,
+        quota_window_count: lookup.number(declared!(Broker, "quota.window.num"))?,
+        quota_window_ms: seconds(declared!(Broker, "quota.window.size.seconds"))?,
+        controller_quota_window_count: lookup.number(declared!(Broker, "controller.quota.window.num"))?,
+        controller_quota_window_ms: seconds(declared!(Broker, "controller.quota.window.size.seconds"))?,
         max_connection_creation_rate: lookup.number(CONNECTION_RATE)?,
         zookeeper: if cluster.zookeeper.is_some() { zookeeper::read(lookup)? } else { ZooKeeperSecurity::default() },
     })
@@ -95,7 +101,7 @@ fn read_node(
 fn listener_security(lookup: &Lookup<'_>, listener: &Listener) -> Result<ListenerSecurity, ConfigError> {
     let lookup = lookup.for_listener(&listener.name);
     classes::check(&lookup, classes::PRINCIPAL_BUILDER)?;
-    let rules = "ssl.principal.mapping.rules";
+    let rules = declared!(Broker, "ssl.principal.mapping.rules");
     Ok(ListenerSecurity {
         tls: listener.protocol.has_tls().then(|| tls::server(&lookup, listener)).transpose()?,
         principal_rules: match listener.protocol {
@@ -133,7 +139,7 @@ fn node_credentials(
     }
     if own.and_then(|own| own.sasl.as_ref()).is_some_and(|own| !own.mechanisms.contains(&mechanism)) {
         let error = lookup.invalid(setting, "The listener does not enable this mechanism");
-        return Err(error.hint(format!("add it to {}", lookup.key("sasl.enabled.mechanisms"))));
+        return Err(error.hint(format!("add it to {}", lookup.key(declared!(Broker, "sasl.enabled.mechanisms")))));
     }
     sasl::credentials(lookup, mechanism)
 }
@@ -168,7 +174,8 @@ fn controller_listener(lookup: &Lookup<'_>, all: &[&Listener]) -> Result<(String
 }
 
 fn authorizer(lookup: &Lookup<'_>) -> Result<Option<AuthorizerSettings>, ConfigError> {
-    let (name, users) = ("authorizer.class.name", "super.users");
+    let name = declared!(Broker, "authorizer.class.name");
+    let users = declared!(Broker, "super.users");
     let Some(class) = lookup.optional(name) else { return Ok(None) };
     if !AUTHORIZERS.contains(&class) {
         let error = lookup.invalid(name, "kq cannot load Java classes, and would allow every request");
@@ -180,7 +187,10 @@ fn authorizer(lookup: &Lookup<'_>) -> Result<Option<AuthorizerSettings>, ConfigE
         let error = ConfigError::invalid(users, principal, "Expected a principal in the form Type:name");
         return Err(error.hint("write User:alice;User:bob"));
     }
-    Ok(Some(AuthorizerSettings { super_users, allow_if_no_acl: lookup.boolean("allow.everyone.if.no.acl.found")? }))
+    Ok(Some(AuthorizerSettings {
+        super_users,
+        allow_if_no_acl: lookup.boolean(declared!(Broker, "allow.everyone.if.no.acl.found"))?,
+    }))
 }
 
 impl BrokerSettings {
@@ -237,7 +247,8 @@ impl BrokerSettings {
         }
         // Reading the settings marks them as used.
         super::TokenSettings::read(&source.lookup());
-        let read_by_other_modules = ["security.inter.broker.protocol", jaas::FILE, jaas::SECTIONS, jaas::KRB5_CONF];
+        let read_by_other_modules =
+            [declared!(Broker, "security.inter.broker.protocol"), jaas::FILE, jaas::SECTIONS, jaas::KRB5_CONF];
         let unused = self.static_values.iter().filter(|&(key, value)| {
             let plain = || table::security_setting(key).filter(|setting| setting.default != Some(value));
             let setting = table::listener_setting(key).map(|(_, setting)| setting).or_else(plain);

@@ -5,17 +5,18 @@ use super::{Credentials, Mechanism, OAuthClient, OAuthSettings, SaslSettings, Se
 use crate::collections::{CollectMap, SharedSort};
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::jaas::{self, LoginModule};
+use crate::config::key::declared;
 use crate::config::setting::list;
 use crate::types::Millis;
 use std::collections::BTreeMap;
 
-pub(super) const JAAS_CONFIG: &str = "sasl.jaas.config";
-pub(super) const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
-pub(super) const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+pub(super) const JAAS_CONFIG: &str = declared!(Broker, "sasl.jaas.config");
+pub(super) const TOKEN_URL: &str = declared!(Broker, "sasl.oauthbearer.token.endpoint.url");
+pub(super) const JWKS_URL: &str = declared!(Broker, "sasl.oauthbearer.jwks.endpoint.url");
 pub(super) const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 const OAUTH_MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
-const ENABLED: &str = "sasl.enabled.mechanisms";
+const ENABLED: &str = declared!(Broker, "sasl.enabled.mechanisms");
 const MECHANISMS_HINT: &str = "the mechanisms are GSSAPI, PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
 
 /// The SASL settings of the listener with this name.
@@ -25,7 +26,7 @@ pub(super) fn server(lookup: &Lookup<'_>, listener: &str) -> Result<SaslSettings
         plain_users: BTreeMap::new(),
         oauth: None,
         reauth_ms: BTreeMap::new(),
-        max_receive_bytes: lookup.number("sasl.server.max.receive.size")?,
+        max_receive_bytes: lookup.number(declared!(Broker, "sasl.server.max.receive.size"))?,
     };
     for item in list(lookup.text(ENABLED)).filter(|item| !item.is_empty()) {
         let mechanism = mechanism(lookup, ENABLED, item)?;
@@ -42,7 +43,7 @@ pub(super) fn server(lookup: &Lookup<'_>, listener: &str) -> Result<SaslSettings
             Mechanism::OAuthBearer => settings.oauth = Some(oauth_server(&lookup, listener)?),
             Mechanism::Gssapi => drop(kerberos::listener(&lookup, listener)?),
         }
-        let reauth_ms: Millis = lookup.number("connections.max.reauth.ms")?;
+        let reauth_ms: Millis = lookup.number(declared!(Broker, "connections.max.reauth.ms"))?;
         if reauth_ms > 0 {
             settings.reauth_ms.insert(mechanism, reauth_ms);
         }
@@ -178,25 +179,32 @@ fn oauth_server(lookup: &Lookup<'_>, listener: &str) -> Result<OAuthSettings, Co
     let jwks_url =
         url(lookup, JWKS_URL)?.ok_or_else(|| missing(JWKS_URL).hint("kq does not accept unsigned tokens"))?;
     endpoint::jwks_options(lookup)?;
-    let expected = |claim: &str| -> Result<Vec<String>, ConfigError> {
-        let name = format!("sasl.oauthbearer.expected.{claim}");
-        let opt_out = format!("sasl.oauthbearer.allow.unverified.{claim}");
+    let expected = |claim: &str, name: &str, opt_out: &str| -> Result<Vec<String>, ConfigError> {
         // An issuer is one value, even if it contains a comma.
-        let values = lookup.text(&name).split(|c: char| c == ',' && claim == "audience").map(str::trim);
+        let values = lookup.text(name).split(|c: char| c == ',' && claim == "audience").map(str::trim);
         let values: Vec<String> = values.filter(|value| !value.is_empty()).map(str::to_owned).collect();
-        if values.is_empty() && !lookup.boolean(&opt_out)? {
-            return Err(missing(&name).hint(format!("set it, or accept any {claim} with {opt_out}=true")));
+        if values.is_empty() && !lookup.boolean(opt_out)? {
+            return Err(missing(name).hint(format!("set it, or accept any {claim} with {opt_out}=true")));
         }
         Ok(values)
     };
-    let sub_claim = "sasl.oauthbearer.sub.claim.name";
+    let sub_claim = declared!(Broker, "sasl.oauthbearer.sub.claim.name");
     Ok(OAuthSettings {
         jwks_url,
-        refresh_ms: lookup.number("sasl.oauthbearer.jwks.endpoint.refresh.ms")?,
-        issuer: expected("issuer")?.pop(),
-        audiences: expected("audience")?,
+        refresh_ms: lookup.number(declared!(Broker, "sasl.oauthbearer.jwks.endpoint.refresh.ms"))?,
+        issuer: expected(
+            "issuer",
+            declared!(Broker, "sasl.oauthbearer.expected.issuer"),
+            declared!(Broker, "sasl.oauthbearer.allow.unverified.issuer"),
+        )?
+        .pop(),
+        audiences: expected(
+            "audience",
+            declared!(Broker, "sasl.oauthbearer.expected.audience"),
+            declared!(Broker, "sasl.oauthbearer.allow.unverified.audience"),
+        )?,
         sub_claim: lookup.optional(sub_claim).unwrap_or("sub").to_owned(),
-        clock_skew_seconds: lookup.number("sasl.oauthbearer.clock.skew.seconds")?,
+        clock_skew_seconds: lookup.number(declared!(Broker, "sasl.oauthbearer.clock.skew.seconds"))?,
     })
 }
 
@@ -214,13 +222,14 @@ fn oauth_client(lookup: &Lookup<'_>, module: Option<&LoginModule>) -> Result<OAu
         None if token_endpoint_url.starts_with("file:") => Ok(String::new()),
         None => Err(missing(name).hint(format!("set it, or the option {jaas_option} in {JAAS_CONFIG}"))),
     };
-    let client_id = required("sasl.oauthbearer.client.credentials.client.id", "clientId")?;
-    let client_secret = Secret::new(required("sasl.oauthbearer.client.credentials.client.secret", "clientSecret")?);
+    let client_id = required(declared!(Broker, "sasl.oauthbearer.client.credentials.client.id"), "clientId")?;
+    let client_secret =
+        Secret::new(required(declared!(Broker, "sasl.oauthbearer.client.credentials.client.secret"), "clientSecret")?);
     let options = module.into_iter().flat_map(|module| &module.options);
     let extensions = options
         .filter_map(|(name, value)| Some((name.strip_prefix("extension_")?.to_owned(), value.expose().to_owned())))
         .collect();
-    let scope = configured("sasl.oauthbearer.scope", "scope");
+    let scope = configured(declared!(Broker, "sasl.oauthbearer.scope"), "scope");
     Ok(OAuthClient { token_endpoint_url, client_id, client_secret, scope, extensions })
 }
 

@@ -3,12 +3,13 @@
 use super::lookup::Lookup;
 use super::{ClientAuth, KeyStore, Secret, TlsSettings, TrustStore, classes};
 use crate::config::error::ConfigError;
+use crate::config::key::declared;
 use crate::config::listener::{Listener, SecurityProtocol};
 use crate::config::setting::list;
 
-const KEY: &str = "ssl.keystore.key";
-const CHAIN: &str = "ssl.keystore.certificate.chain";
-const CERTIFICATES: &str = "ssl.truststore.certificates";
+const KEY: &str = declared!(Broker, "ssl.keystore.key");
+const CHAIN: &str = declared!(Broker, "ssl.keystore.certificate.chain");
+const CERTIFICATES: &str = declared!(Broker, "ssl.truststore.certificates");
 const STORE_TYPES: [&str; 3] = ["JKS", "PKCS12", "PEM"];
 /// The length of a base64 line in PEM (RFC 7468).
 const PEM_LINE_CHARS: usize = 64;
@@ -21,7 +22,7 @@ pub(super) fn server(lookup: &Lookup<'_>, listener: &Listener) -> Result<TlsSett
         return Err(lookup.missing(message).hint(format!("set ssl.keystore.location, or {KEY} and {CHAIN}")));
     }
     // SASL_SSL ignores the plain name (KIP-684).
-    let name = "ssl.client.auth";
+    let name = declared!(Broker, "ssl.client.auth");
     let mode = if listener.protocol == SecurityProtocol::Ssl { lookup.optional(name) } else { lookup.specific(name) };
     let client_auth = match mode.unwrap_or("none").to_ascii_lowercase().as_str() {
         "none" => ClientAuth::None,
@@ -31,8 +32,8 @@ pub(super) fn server(lookup: &Lookup<'_>, listener: &Listener) -> Result<TlsSett
     };
     Ok(TlsSettings {
         client_auth,
-        allow_dn_changes: lookup.boolean("ssl.allow.dn.changes")?,
-        allow_san_changes: lookup.boolean("ssl.allow.san.changes")?,
+        allow_dn_changes: lookup.boolean(declared!(Broker, "ssl.allow.dn.changes"))?,
+        allow_san_changes: lookup.boolean(declared!(Broker, "ssl.allow.san.changes"))?,
         ..settings
     })
 }
@@ -41,21 +42,21 @@ pub(super) fn server(lookup: &Lookup<'_>, listener: &Listener) -> Result<TlsSett
 pub(super) fn client(lookup: &Lookup<'_>) -> Result<TlsSettings, ConfigError> {
     classes::check(lookup, classes::TLS)?;
     let mut settings = TlsSettings::default();
-    let name = "ssl.enabled.protocols";
+    let name = declared!(Broker, "ssl.enabled.protocols");
     if let Some(enabled) = lookup.optional(name) {
         settings.protocols.retain(|supported| list(enabled).any(|item| item == supported.as_str()));
         if settings.protocols.is_empty() {
             return Err(lookup.invalid(name, "kq supports only TLSv1.2 and TLSv1.3"));
         }
     }
-    let name = "ssl.endpoint.identification.algorithm";
+    let name = declared!(Broker, "ssl.endpoint.identification.algorithm");
     let verify_hostname = match lookup.text(name).to_ascii_lowercase().as_str() {
         "https" => true,
         // librdkafka writes `none`.
         "" | "none" => false,
         _ => return Err(lookup.invalid(name, "Expected https, or an empty value to skip hostname verification")),
     };
-    let suites = list(lookup.text("ssl.cipher.suites")).filter(|suite| !suite.is_empty());
+    let suites = list(lookup.text(declared!(Broker, "ssl.cipher.suites"))).filter(|suite| !suite.is_empty());
     Ok(TlsSettings {
         keystore: keystore(lookup)?,
         truststore: truststore(lookup)?,
@@ -66,10 +67,12 @@ pub(super) fn client(lookup: &Lookup<'_>) -> Result<TlsSettings, ConfigError> {
 }
 
 fn keystore(lookup: &Lookup<'_>) -> Result<Option<KeyStore>, ConfigError> {
-    let (location, store_password) = ("ssl.keystore.location", "ssl.keystore.password");
+    let location = declared!(Broker, "ssl.keystore.location");
+    let store_password = declared!(Broker, "ssl.keystore.password");
     let (key, chain) = (pem(lookup, KEY)?, pem(lookup, CHAIN)?);
-    let is_pem = is_pem_type(lookup, "ssl.keystore.type")? || key.is_some();
-    let (mut password, mut key_password) = (lookup.secret(store_password), lookup.secret("ssl.key.password"));
+    let is_pem = is_pem_type(lookup, declared!(Broker, "ssl.keystore.type"))? || key.is_some();
+    let (mut password, mut key_password) =
+        (lookup.secret(store_password), lookup.secret(declared!(Broker, "ssl.key.password")));
     if is_pem && lookup.is_for_zookeeper() {
         // ZooKeeper has one password setting, which it uses for the key of a PEM file.
         key_password = password.take();
@@ -88,9 +91,10 @@ fn keystore(lookup: &Lookup<'_>) -> Result<Option<KeyStore>, ConfigError> {
 }
 
 fn truststore(lookup: &Lookup<'_>) -> Result<Option<TrustStore>, ConfigError> {
-    let (location, store_password) = ("ssl.truststore.location", "ssl.truststore.password");
+    let location = declared!(Broker, "ssl.truststore.location");
+    let store_password = declared!(Broker, "ssl.truststore.password");
     let certificates = pem(lookup, CERTIFICATES)?;
-    let is_pem = is_pem_type(lookup, "ssl.truststore.type")? || certificates.is_some();
+    let is_pem = is_pem_type(lookup, declared!(Broker, "ssl.truststore.type"))? || certificates.is_some();
     let password = lookup.secret(store_password).filter(|_| !(is_pem && lookup.is_for_zookeeper()));
     if is_pem && password.is_some() {
         return Err(lookup.invalid(store_password, "A PEM truststore has no password").hint("remove the line"));

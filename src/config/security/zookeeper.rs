@@ -5,12 +5,13 @@ use super::sasl::{self, PLAIN_MODULE};
 use super::{KerberosLogin, Secret, TlsSettings, ZooKeeperSecurity, kerberos, tls};
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::jaas::{self, LoginModule};
+use crate::config::key::declared;
 
 const DIGEST_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
-const SET_ACL: &str = "zookeeper.set.acl";
-const SECTION: &str = "zookeeper.sasl.clientconfig";
-pub(super) const SERVICE_NAME: &str = "zookeeper.sasl.client.username";
-pub(super) const SERVER_PRINCIPAL: &str = "zookeeper.server.principal";
+const SET_ACL: &str = declared!(Broker, "zookeeper.set.acl");
+const SECTION: &str = declared!(Broker, "zookeeper.sasl.clientconfig");
+pub(super) const SERVICE_NAME: &str = declared!(Broker, "zookeeper.sasl.client.username");
+pub(super) const SERVER_PRINCIPAL: &str = declared!(Broker, "zookeeper.server.principal");
 
 pub(super) fn read(lookup: &Lookup<'_>) -> Result<ZooKeeperSecurity, ConfigError> {
     let (tls, digest, set_acl) = (tls_settings(lookup)?, digest(lookup)?, lookup.boolean(SET_ACL)?);
@@ -27,10 +28,10 @@ pub(super) fn read(lookup: &Lookup<'_>) -> Result<ZooKeeperSecurity, ConfigError
 }
 
 fn tls_settings(lookup: &Lookup<'_>) -> Result<Option<TlsSettings>, ConfigError> {
-    if !lookup.boolean("zookeeper.ssl.client.enable")? {
+    if !lookup.boolean(declared!(Broker, "zookeeper.ssl.client.enable"))? {
         return Ok(None);
     }
-    for name in ["zookeeper.ssl.crl.enable", "zookeeper.ssl.ocsp.enable"] {
+    for name in [declared!(Broker, "zookeeper.ssl.crl.enable"), declared!(Broker, "zookeeper.ssl.ocsp.enable")] {
         if lookup.boolean(name)? {
             return Err(lookup.invalid(name, "kq does not check certificate revocation").hint("remove the line"));
         }
@@ -39,7 +40,7 @@ fn tls_settings(lookup: &Lookup<'_>) -> Result<Option<TlsSettings>, ConfigError>
 }
 
 fn login_modules(lookup: &Lookup<'_>) -> Result<Vec<LoginModule>, ConfigError> {
-    if !lookup.boolean("zookeeper.sasl.client")? {
+    if !lookup.boolean(declared!(Broker, "zookeeper.sasl.client"))? {
         return Ok(Vec::new());
     }
     sasl::file_section(lookup, &[lookup.text(SECTION)])

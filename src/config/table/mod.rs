@@ -18,6 +18,7 @@ mod share;
 pub mod topic;
 
 use super::error::ConfigError;
+use super::key::declared;
 use super::nearest::nearest;
 use super::setting::{Kind, Setting};
 pub use crate::compat::renamed::config::table::*;
@@ -25,11 +26,11 @@ use std::sync::LazyLock;
 
 /// The start of `listener.name.<listener>.[<mechanism>.]<setting>`.
 pub(super) const LISTENER_PREFIX: &str = "listener.name.";
-pub(super) const CONNECTION_RATE: &str = "max.connection.creation.rate";
+pub(super) const CONNECTION_RATE: &str = declared!(Broker, "max.connection.creation.rate");
 
 type Category = (&'static str, &'static [Setting]);
 
-const CATEGORIES: [Category; 10] = [
+pub(super) const CATEGORIES: [Category; 10] = [
     ("Connections, threads, topics", node::ROWS),
     ("Node, quorum, replication", cluster::ROWS),
     ("Log storage", log::ROWS),
@@ -90,29 +91,6 @@ pub fn find(name: &str) -> Option<&'static Setting> {
     });
     let at = BY_NAME.binary_search_by(|row| row.name.cmp(name)).ok()?;
     BY_NAME.get(at).copied()
-}
-
-/// Like [`find`], for constants: an unknown name fails the build.
-pub(crate) const fn declared(name: &str) -> &'static Setting {
-    let mut categories: &'static [Category] = &CATEGORIES;
-    while let [(_, rows), later @ ..] = categories {
-        let mut rows = *rows;
-        while let [row, rest @ ..] = rows {
-            if is_same(row.name.as_bytes(), name.as_bytes()) {
-                return row;
-            }
-            rows = rest;
-        }
-        categories = later;
-    }
-    panic!("no broker setting has this name")
-}
-
-const fn is_same(one: &[u8], other: &[u8]) -> bool {
-    match (one, other) {
-        ([a, one @ ..], [b, other @ ..]) => *a == *b && is_same(one, other),
-        _ => one.is_empty() && other.is_empty(),
-    }
 }
 
 /// Looks up a definition in `rows`, which must be sorted by name.
@@ -218,6 +196,13 @@ mod tests {
             for (broker, _) in topic::synonyms(topic.name) {
                 assert_eq!(find(broker).and_then(|row| row.topic), Some(topic.name));
             }
+        }
+        for (name, least, most) in group::BOUNDS {
+            assert!(super::row(group::GROUP, name).is_some(), "{name}");
+            assert!(least.iter().chain(most).all(|bound| find(bound).is_some()), "the bounds of {name}");
+        }
+        for (name, _) in super::remote::AIVEN {
+            assert!(super::remote::unlisted(name).is_some(), "the synonym of {name}");
         }
         assert_eq!(family("log.retention.hours").map(<[_]>::len), Some(3));
         assert_eq!(family("num.partitions"), None);

@@ -85,7 +85,7 @@ pub(in crate::config) const AIVEN: &[(&str, &str)] = &[
 ];
 
 /// The plugin's other settings that kq reads.
-const AIVEN_ONLY: [&str; 10] = [
+pub(in crate::config) const AIVEN_ONLY: [&str; 10] = [
     "rsm.config.encryption.enabled",
     "rsm.config.key.prefix",
     "rsm.config.storage.aws.certificate.check.enabled",

@@ -8,6 +8,7 @@ use super::{ConfigChange, Controller, Reply};
 use crate::collections::CollectMap;
 use crate::config::describe_topic;
 use crate::config::guard_rails::{PROTECTION, check_retention, is_protected, keeps_fewer};
+use crate::config::key::declared;
 use crate::meta::MetadataRecord;
 use crate::meta::feature::HANDOVER_FEATURE;
 use crate::meta::image::{Image, Overrides, ResourceType};
@@ -16,20 +17,25 @@ use crate::types::Millis;
 use std::collections::BTreeSet;
 
 /// These are copied even if they come from the source's broker defaults, which would otherwise be replaced by kq's.
-pub(crate) const EFFECTIVE: [&str; 5] =
-    ["cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms"];
+pub(crate) const EFFECTIVE: [&str; 5] = [
+    declared!(Topic, "cleanup.policy"),
+    declared!(Topic, "delete.retention.ms"),
+    declared!(Topic, "min.compaction.lag.ms"),
+    declared!(Topic, "retention.bytes"),
+    declared!(Topic, "retention.ms"),
+];
 /// Applications notice these, so the source's broker defaults become overrides where this cluster's differ.
 const NOTICED: [&str; 10] = [
-    "compression.gzip.level",
-    "compression.lz4.level",
-    "compression.type",
-    "compression.zstd.level",
-    "max.compaction.lag.ms",
-    "max.message.bytes",
-    "message.timestamp.after.max.ms",
-    "message.timestamp.before.max.ms",
-    "message.timestamp.type",
-    "min.cleanable.dirty.ratio",
+    declared!(Topic, "compression.gzip.level"),
+    declared!(Topic, "compression.lz4.level"),
+    declared!(Topic, "compression.type"),
+    declared!(Topic, "compression.zstd.level"),
+    declared!(Topic, "max.compaction.lag.ms"),
+    declared!(Topic, "max.message.bytes"),
+    declared!(Topic, "message.timestamp.after.max.ms"),
+    declared!(Topic, "message.timestamp.before.max.ms"),
+    declared!(Topic, "message.timestamp.type"),
+    declared!(Topic, "min.cleanable.dirty.ratio"),
 ];
 /// Settings that begin so concern the source's brokers, or would weaken this cluster's durability.
 const LOCAL_PREFIXES: [&str; 7] = [
@@ -42,7 +48,8 @@ const LOCAL_PREFIXES: [&str; 7] = [
     "unclean.",
 ];
 /// These decide where a log starts.
-const RETENTION: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+const RETENTION: [&str; 3] =
+    [declared!(Topic, "cleanup.policy"), declared!(Topic, "retention.bytes"), declared!(Topic, "retention.ms")];
 
 /// Whether no mirror ever copies this topic setting.
 pub(crate) fn is_local_setting(name: &str) -> bool {
@@ -126,7 +133,7 @@ impl Controller {
         }
         if self.is_reverse_mirror(mirror) {
             // The standby's default limits must not delete what the primary's would keep.
-            for name in source.default_settings.iter().filter(|name| *name != "cleanup.policy") {
+            for name in source.default_settings.iter().filter(|name| *name != declared!(Topic, "cleanup.policy")) {
                 if shortens(name, &defaults, &followed) {
                     followed.insert(name.clone(), defaults[name].clone());
                 }
@@ -202,7 +209,8 @@ impl Controller {
                 continue;
             }
             // If a user has turned compaction on, the primary's old policy would delete the last values of keys.
-            let takes_policy = is_primary && name == "cleanup.policy" && items(old).contains("delete");
+            let takes_policy =
+                is_primary && name == declared!(Topic, "cleanup.policy") && items(old).contains("delete");
             if keeps_fewer(name, old, new) && !takes_policy {
                 row.own_settings.push(name.to_owned());
                 row.held_settings.extend(is_recorded.then(|| name.to_owned()));

@@ -64,6 +64,7 @@ use super::image::{BrokerImage, Image, ResourceType};
 use super::security::InitialCredential;
 use super::{InitialFeatures, MetadataRecord, NO_LEADER};
 use crate::collections::SmallMap;
+use crate::config::key::declared;
 use crate::config::security::TokenSettings;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
@@ -76,6 +77,9 @@ use elect::Elections;
 use observer::Observer;
 use security::Entropy;
 use std::sync::Arc;
+
+const MIN_INSYNC_REPLICAS: &str = declared!(Topic, "min.insync.replicas");
+const UNCLEAN_LEADER_ELECTION_ENABLE: &str = declared!(Topic, "unclean.leader.election.enable");
 
 /// Number of producer ids in a block allocated to a broker.
 pub const PRODUCER_ID_BLOCK: i64 = 1000;
@@ -372,14 +376,14 @@ impl Controller {
                 match key.as_str() {
                     // The ELR was computed under the old value (KIP-966). With a lower one, a smaller ISR can
                     // acknowledge records that ELR members lack.
-                    "min.insync.replicas" => {
+                    MIN_INSYNC_REPLICAS => {
                         let topic = if resource == ResourceType::Topic { name.as_str() } else { "" };
                         let wanted = value.as_deref().and_then(|value| value.trim().parse::<usize>().ok());
                         let falls =
                             wanted.is_none_or(|wanted| wanted < self.replication_policy(topic).min_isr_for(NO_LEADER));
                         records.extend((falls && self.has_elr(topic)).then(|| MetadataRecord::clear_elr(topic)));
                     }
-                    "unclean.leader.election.enable" => self.elections.retry_unclean(now),
+                    UNCLEAN_LEADER_ELECTION_ENABLE => self.elections.retry_unclean(now),
                     _ => {}
                 }
                 records.push(MetadataRecord::config(resource, &name, key, value));

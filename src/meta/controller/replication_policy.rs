@@ -8,6 +8,7 @@
 use super::Controller;
 use super::command::{ConfigChange, Refusal};
 use super::elect::{BrokerLogs, LeaderRanks};
+use crate::config::key::declared;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::meta::NO_LEADER;
@@ -18,13 +19,13 @@ use crate::types::NodeId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-const MIN_ISR: &str = "min.insync.replicas";
+const MIN_ISR: &str = declared!(Topic, "min.insync.replicas");
 const MIN_ISR_FEATURE: &str = "kq.min.insync.replicas";
 const FLUSH_BEFORE_ACK_FEATURE: &str = "kq.acknowledged.on.disk";
 /// The `flush.messages` value at which records are flushed before they are acknowledged.
 const FLUSH_EVERY_MESSAGE: i64 = 1;
 /// The topic-level and broker-level names of that setting.
-const FLUSH: [&str; 2] = ["flush.messages", "log.flush.interval.messages"];
+const FLUSH: [&str; 2] = [declared!(Topic, "flush.messages"), declared!(Broker, "log.flush.interval.messages")];
 
 type Features = [(String, i16, i16)];
 

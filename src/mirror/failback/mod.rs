@@ -31,6 +31,7 @@ use crate::api::manage_switch::{ABORT, END, LIFT_FENCE, PROMOTE};
 use crate::api::produce::{Produce, ProduceRequest};
 use crate::client::Response;
 use crate::collections::CollectMap;
+use crate::config::key::declared;
 use crate::config::mirror::{MirrorSettings, SELECTION};
 use crate::error::ErrorCode;
 use crate::types::{Millis, NodeId, Offset, Partition};
@@ -301,11 +302,19 @@ impl Failback {
         let mut settings = BTreeMap::new();
         if survey.primary.phase == Phase::Absent {
             settings = survey.standby.settings.clone();
-            settings.retain(|name, _| !["bootstrap.servers", "replication.factor"].contains(&name.as_str()));
+            settings.retain(|name, _| {
+                ![declared!(Mirror, "bootstrap.servers"), declared!(Mirror, "replication.factor")]
+                    .contains(&name.as_str())
+            });
             // A shorter retention on the standby must not delete the primary's older records.
-            settings.insert("follow.log.start".to_owned(), "false".to_owned());
+            settings.insert(declared!(Mirror, "follow.log.start").to_owned(), "false".to_owned());
         }
-        settings.extend(self.options.standby_servers.clone().map(|servers| ("bootstrap.servers".to_owned(), servers)));
+        settings.extend(
+            self.options
+                .standby_servers
+                .clone()
+                .map(|servers| (declared!(Mirror, "bootstrap.servers").to_owned(), servers)),
+        );
         let source_settings = self.options.standby_security.clone().map(|all| all.into_iter().map(setting).collect());
         let mut settings: BTreeMap<_, _> = settings.into_iter().map(|(name, value)| (name, Some(value))).collect_map();
         settings.extend(SELECTION.map(|name| (name.to_owned(), survey.standby.settings.get(name).cloned())));

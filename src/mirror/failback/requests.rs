@@ -12,6 +12,7 @@ use crate::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsReq
 use crate::api::list_transactions::{ListTransactions, ListTransactionsRequest};
 use crate::api::produce::{CONDITIONAL_ACKS, PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use crate::client::Topic;
+use crate::config::key::declared;
 use crate::error::ErrorCode;
 use crate::meta::ResourceType;
 use crate::record::aborted::AbortedBatches;
@@ -192,11 +193,11 @@ pub(super) fn alter_mirror(
 }
 
 pub(super) fn is_compacted(clusters: &mut impl Clusters, side: Side, topic: &str) -> Result<bool, Error> {
-    Ok(setting(clusters, side, topic, "cleanup.policy")?.contains("compact"))
+    Ok(setting(clusters, side, topic, declared!(Topic, "cleanup.policy"))?.contains("compact"))
 }
 
 pub(super) fn is_tiered(clusters: &mut impl Clusters, side: Side, topic: &str) -> Result<bool, Error> {
-    Ok(setting(clusters, side, topic, "remote.storage.enable")?.trim().eq_ignore_ascii_case("true"))
+    Ok(setting(clusters, side, topic, declared!(Topic, "remote.storage.enable"))?.trim().eq_ignore_ascii_case("true"))
 }
 
 fn setting(clusters: &mut impl Clusters, side: Side, topic: &str, name: &str) -> Result<String, Error> {

@@ -7,6 +7,7 @@ use super::{Clusters, Entry, Error};
 use crate::api::create_topics::{CreatableTopic, CreatableTopicConfig};
 use crate::client::{FRAME_BYTES_MAX, Topic};
 use crate::collections::CollectMap;
+use crate::config::key::declared;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
 use crate::record::{BatchHeader, Builder, Codec, Record, decode};
 use crate::security::authorizer::SAVED_TOPIC_SUFFIX as SUFFIX;
@@ -21,13 +22,13 @@ const ORIGIN_HEADER: &[u8] = b"kq.origin";
 const BATCH_BYTES: usize = 512 << 10;
 /// The topic takes every record as it is, and keeps it, whatever the brokers' defaults are.
 const SETTINGS: [(&str, &str); 7] = [
-    ("cleanup.policy", "delete"),
-    ("max.message.bytes", "104857600"),
-    ("message.timestamp.after.max.ms", "9223372036854775807"),
-    ("message.timestamp.before.max.ms", "9223372036854775807"),
-    ("message.timestamp.type", "CreateTime"),
-    ("retention.bytes", "-1"),
-    ("retention.ms", "-1"),
+    (declared!(Topic, "cleanup.policy"), "delete"),
+    (declared!(Topic, "max.message.bytes"), "104857600"),
+    (declared!(Topic, "message.timestamp.after.max.ms"), "9223372036854775807"),
+    (declared!(Topic, "message.timestamp.before.max.ms"), "9223372036854775807"),
+    (declared!(Topic, "message.timestamp.type"), "CreateTime"),
+    (declared!(Topic, "retention.bytes"), "-1"),
+    (declared!(Topic, "retention.ms"), "-1"),
 ];
 
 /// The name of the topic that gets the unreplicated records of `topic`.

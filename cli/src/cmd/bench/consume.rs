@@ -130,7 +130,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 fn plan(args: &Args, kafka: &Kafka) -> Result<Plan, Failure> {
     let settings = kafka.settings();
-    let answer_bytes_max = settings.number("fetch.max.bytes")?.unwrap_or(50 << 20);
+    let answer_bytes_max = settings.number(kq::declared!(Client, "fetch.max.bytes"))?.unwrap_or(50 << 20);
     Ok(Plan {
         topic: args.topic.clone(),
         client_id: settings.client_id().into(),

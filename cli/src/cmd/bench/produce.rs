@@ -116,7 +116,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     plan.set_batch(kafka.settings(), &values, args.batch_size, args.records_per_batch)?;
     args.topic.ensure(ui, &mut kafka)?;
     let mut broker_targets = args.dial.targets(ui, &kafka, &args.topic.topic)?;
-    let idempotent = args.idempotent || kafka.settings().get("enable.idempotence") == Some("true");
+    let idempotent =
+        args.idempotent || kafka.settings().get(kq::declared!(Client, "enable.idempotence")) == Some("true");
     if idempotent && plan.fixed.acks != -1 {
         return Err(Failure::usage("--idempotent requires --acks all"));
     }

@@ -97,7 +97,7 @@ enum Template {
     MultiRack,
 }
 
-const SELF_HEALING: &str = "self.healing.enable";
+const SELF_HEALING: &str = kq::declared!(Broker, "self.healing.enable");
 /// The racks of the multi-rack template.
 const RACKS: [&str; 3] = ["a", "b", "c"];
 

@@ -41,9 +41,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
     if let Some(group) = &args.queue {
         return run_queue(ui, &mut kafka, args, group);
     }
-    let group = args.group(kafka.settings().get("group.id"))?;
+    let group = args.group(kafka.settings().get(kq::declared!(Client, "group.id")))?;
     let settings = kafka.settings();
-    let range = args.range(settings.get("auto.offset.reset"))?;
+    let range = args.range(settings.get(kq::declared!(Client, "auto.offset.reset")))?;
     let output = args.output()?;
     let mut decoder = args.decoder(settings, &output)?;
     let limits = limits(args, &kafka)?;

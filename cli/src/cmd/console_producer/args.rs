@@ -253,19 +253,25 @@ impl ProducerArgs {
         let setting = |name: &str, parse: fn(&str) -> Result<i16, String>| {
             settings.get(name).map(parse).transpose().map_err(|why| Failure::usage(format!("{name}: {why}")))
         };
-        let compression = match (self.compression_codec, settings.get("compression.type")) {
+        let compression = match (self.compression_codec, settings.get(kq::declared!(Client, "compression.type"))) {
             (Some(compression), _) => compression,
             (None, Some(text)) => {
                 let Compression { codec, level } =
                     text.parse().map_err(|why| Failure::usage(format!("compression.type={text}: {why}")))?;
+                let set = match codec {
+                    Codec::Gzip => settings.get(kq::declared!(Client, "compression.gzip.level")),
+                    Codec::Lz4 => settings.get(kq::declared!(Client, "compression.lz4.level")),
+                    Codec::Zstd => settings.get(kq::declared!(Client, "compression.zstd.level")),
+                    Codec::None | Codec::Snappy => None,
+                };
+                let set = set.and_then(|level| level.parse().ok());
                 // -1 is gzip's default level.
-                let set = settings.get(&format!("compression.{codec}.level")).and_then(|level| level.parse().ok());
                 Compression { codec, level: level.or(set.filter(|level| codec != Codec::Gzip || *level != -1)) }
             }
             (None, None) => Compression { codec: Codec::None, level: None },
         };
-        let acks = self.acks.or(setting("acks", acks)?).unwrap_or(-1);
-        let wants_idempotence = settings.get("enable.idempotence");
+        let acks = self.acks.or(setting(kq::declared!(Client, "acks"), acks)?).unwrap_or(-1);
+        let wants_idempotence = settings.get(kq::declared!(Client, "enable.idempotence"));
         if wants_idempotence == Some("true") && acks != -1 {
             return Err(Failure::usage("enable.idempotence=true requires --acks all"));
         }
@@ -277,32 +283,38 @@ impl ProducerArgs {
         let bytes = |name: &str, default: usize| -> Result<usize, Failure> {
             Ok(settings.number(name)?.map_or(default, |n| usize::try_from(n).unwrap_or(usize::MAX)))
         };
-        let request_bytes_max = bytes("max.request.size", 1 << 20)?;
+        let request_bytes_max = bytes(kq::declared!(Client, "max.request.size"), 1 << 20)?;
         let batch_bytes = match self.batch_size.or(self.max_partition_memory_bytes) {
             Some(bytes) => bytes,
-            None => bytes("batch.size", BATCH_BYTES_DEFAULT)?,
+            None => bytes(kq::declared!(Client, "batch.size"), BATCH_BYTES_DEFAULT)?,
         };
         Ok(ProducerConfig {
             compression,
             acks,
             idempotent,
             batch_bytes: batch_bytes.min(request_bytes_max),
-            linger: self.timeout.map_or(settings.millis("linger.ms", LINGER_DEFAULT)?, Duration::from_millis),
-            retries: self.message_send_max_retries.or(settings.number("retries")?).unwrap_or(u64::MAX),
+            linger: self
+                .timeout
+                .map_or(settings.millis(kq::declared!(Client, "linger.ms"), LINGER_DEFAULT)?, Duration::from_millis),
+            retries: self
+                .message_send_max_retries
+                .or(settings.number(kq::declared!(Client, "retries"))?)
+                .unwrap_or(u64::MAX),
             backoff: match self.retry_backoff_ms {
                 Some(ms) => Duration::from_millis(ms),
-                None => settings.millis("retry.backoff.ms", Duration::from_millis(100))?,
+                None => settings.millis(kq::declared!(Client, "retry.backoff.ms"), Duration::from_millis(100))?,
             },
-            delivery_timeout: settings.millis("delivery.timeout.ms", DELIVERY_DEFAULT)?,
-            in_flight_max: bytes("max.in.flight.requests.per.connection", 5)?.clamp(1, 5),
-            memory_bytes: self.max_memory_bytes.unwrap_or(bytes("buffer.memory", 32 << 20)?),
+            delivery_timeout: settings.millis(kq::declared!(Client, "delivery.timeout.ms"), DELIVERY_DEFAULT)?,
+            in_flight_max: bytes(kq::declared!(Client, "max.in.flight.requests.per.connection"), 5)?.clamp(1, 5),
+            memory_bytes: self.max_memory_bytes.unwrap_or(bytes(kq::declared!(Client, "buffer.memory"), 32 << 20)?),
             request_bytes_max,
             transaction,
         })
     }
 
     fn transaction_config(&self, settings: &Settings) -> Result<Option<TransactionConfig>, Failure> {
-        let Some(id) = self.transactional_id.as_deref().or(settings.get("transactional.id")) else {
+        let Some(id) = self.transactional_id.as_deref().or(settings.get(kq::declared!(Client, "transactional.id")))
+        else {
             return match self.transaction_timeout {
                 Some(_) => Err(Failure::usage("--transaction-timeout requires --transactional-id")),
                 None => Ok(None),
@@ -313,7 +325,7 @@ impl ProducerArgs {
         }
         let timeout = match self.transaction_timeout {
             Some(timeout) => timeout,
-            None => settings.millis("transaction.timeout.ms", TRANSACTION_TIMEOUT_DEFAULT)?,
+            None => settings.millis(kq::declared!(Client, "transaction.timeout.ms"), TRANSACTION_TIMEOUT_DEFAULT)?,
         };
         let timeout_ms = i32::try_from(timeout.as_millis()).ok().filter(|ms| *ms > 0);
         let timeout_ms = timeout_ms

@@ -54,14 +54,14 @@ impl SettingArgs {
             values.insert(name.to_owned(), value.to_owned());
         }
         let flags = [
-            ("bootstrap.servers", from.map(str::to_owned)),
-            ("topics.include", self.topics.clone()),
-            ("topics.exclude", self.exclude_topics.clone()),
-            ("groups.include", self.groups.clone()),
-            ("groups.exclude", self.exclude_groups.clone()),
-            ("acls.enable", self.acls.map(|on| on.to_string())),
-            ("users.enable", self.users.map(|on| on.to_string())),
-            ("max.bytes.per.second", self.max_rate.map(|rate| rate.to_string())),
+            (kq::declared!(Mirror, "bootstrap.servers"), from.map(str::to_owned)),
+            (kq::declared!(Mirror, "topics.include"), self.topics.clone()),
+            (kq::declared!(Mirror, "topics.exclude"), self.exclude_topics.clone()),
+            (kq::declared!(Mirror, "groups.include"), self.groups.clone()),
+            (kq::declared!(Mirror, "groups.exclude"), self.exclude_groups.clone()),
+            (kq::declared!(Mirror, "acls.enable"), self.acls.map(|on| on.to_string())),
+            (kq::declared!(Mirror, "users.enable"), self.users.map(|on| on.to_string())),
+            (kq::declared!(Mirror, "max.bytes.per.second"), self.max_rate.map(|rate| rate.to_string())),
         ];
         values.extend(flags.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
         Ok(values)

@@ -25,8 +25,11 @@ const BROKERS_MAX: i64 = 9;
 const PROFILE: &str = "playground";
 /// With `--tiered`, records reach the store and leave the disk within seconds, so that one can watch it happen.
 const TIERED_BROKER: [&str; 2] = ["remote.log.manager.task.interval.ms=500", "remote.log.backup.max.age.ms=5000"];
-const TIERED_TOPIC: [(&str, &str); 3] =
-    [("remote.storage.enable", "true"), ("segment.bytes", "1048576"), ("local.retention.ms", "5000")];
+const TIERED_TOPIC: [(&str, &str); 3] = [
+    (kq::declared!(Topic, "remote.storage.enable"), "true"),
+    (kq::declared!(Topic, "segment.bytes"), "1048576"),
+    (kq::declared!(Topic, "local.retention.ms"), "5000"),
+];
 
 /// Start local test brokers with a schema registry on 127.0.0.1; Ctrl-C stops them
 #[derive(clap::Args, Debug)]

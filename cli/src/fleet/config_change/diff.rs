@@ -51,7 +51,10 @@ pub fn diff(old: &str, new: &str) -> Vec<SettingChange> {
 /// Whether a kqd that runs with the file `old` needs neither a reload nor a restart for `new`. Added, removed and
 /// replaced voters do not count, because a running node gets the voters from the metadata log.
 pub fn is_equivalent(old: &str, new: &str) -> bool {
-    old == new || diff(old, new).iter().all(|change| change.name == "controller.quorum.voters" && !change.needs_restart)
+    old == new
+        || diff(old, new)
+            .iter()
+            .all(|change| change.name == kq::declared!(Broker, "controller.quorum.voters") && !change.needs_restart)
 }
 
 /// Hides the secrets in a unified diff of two `server.properties` files. A line that does not begin with a known

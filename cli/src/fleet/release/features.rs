@@ -98,7 +98,7 @@ pub fn missing_features(dir: &Path) -> Result<Vec<StoredFeature>, Failure> {
 
 /// Whether the kqd of the release in `dir` has self-healing. False if it cannot be read.
 pub fn has_self_healing(dir: &Path) -> bool {
-    fs::read(dir.join("bin/kqd")).is_ok_and(|program| contains(&program, "self.healing.enable"))
+    fs::read(dir.join("bin/kqd")).is_ok_and(|program| contains(&program, kq::declared!(Broker, "self.healing.enable")))
 }
 
 pub(super) fn contains(program: &[u8], text: &str) -> bool {

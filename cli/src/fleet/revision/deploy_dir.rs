@@ -44,6 +44,6 @@ pub(super) fn refusal(topology: &Topology, agent: &mut Agent, wanted: &Deploymen
 
 fn log_dirs(config: &str) -> Vec<PathBuf> {
     let entries = parse_properties(config).unwrap_or_default();
-    let dirs = entries.iter().rfind(|entry| entry.key == "log.dirs");
+    let dirs = entries.iter().rfind(|entry| entry.key == kq::declared!(Broker, "log.dirs"));
     dirs.into_iter().flat_map(|dirs| setting::list(&dirs.value)).map(PathBuf::from).collect()
 }

@@ -21,7 +21,7 @@ const CERTIFICATE_DAYS: &str = "certificate_days";
 /// The table and name of each key that leaves no trace in `server.properties`, and is compared with the revision.
 const UNRENDERED: [(&str, &str); 4] =
     [("cluster", VERSION), ("global", USER), ("global", SERVICE), ("security", CERTIFICATE_DAYS)];
-const ROLES: &str = "process.roles";
+const ROLES: &str = kq::declared!(Broker, "process.roles");
 
 /// The edits of a topology file.
 pub struct Edits<'a> {

@@ -36,7 +36,7 @@ pub const KEY_STORE_FILE: &str = "node.pem";
 
 const AUTHORITY_KEY_FILE: &str = "ca.key";
 const ADMIN_FILE: &str = "admin.properties";
-const TRUST_SETTING: &str = "ssl.truststore.certificates";
+const TRUST_SETTING: &str = kq::declared!(Client, "ssl.truststore.certificates");
 const AUTHORITY_DAYS: u32 = 20 * 365;
 const DAY: Duration = Duration::from_secs(86_400);
 

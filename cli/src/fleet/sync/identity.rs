@@ -9,6 +9,8 @@ use kqd::internal::{METADATA_LOG_DIR, has_metadata_log};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
+const LOG_DIR: &str = kq::declared!(Broker, "log.dir");
+
 /// The settings as they are written. Missing ones are `None` or empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
@@ -37,20 +39,28 @@ impl Identity {
             _ => return None,
         };
         let has_other_setting =
-            entries.iter().any(|entry| entry.key != "log.dir" && kq::config::table::find(&entry.key).is_some());
+            entries.iter().any(|entry| entry.key != LOG_DIR && kq::config::table::find(&entry.key).is_some());
         let is_brokers = |entry: &Entry| match entry.key.as_str() {
             // Other programs have a `log.dir` too.
-            "log.dir" => has_other_setting || is_data_dir(Path::new(entry.value.trim())),
-            key => ["node.id", "broker.id", "log.dirs"].contains(&key),
+            LOG_DIR => has_other_setting || is_data_dir(Path::new(entry.value.trim())),
+            key => [
+                kq::declared!(Broker, "node.id"),
+                kq::declared!(Broker, "broker.id"),
+                kq::declared!(Broker, "log.dirs"),
+            ]
+            .contains(&key),
         };
         entries.iter().any(is_brokers).then(|| Identity::of(&entries))
     }
 
     pub fn of(entries: &[Entry]) -> Identity {
         let value = |name: &str| Some(entries.iter().rfind(|entry| entry.key == name)?.value.trim());
-        let dirs = value("log.dirs").or(value("log.dir")).unwrap_or_default().split(',').map(str::trim);
+        let dirs =
+            value(kq::declared!(Broker, "log.dirs")).or(value(LOG_DIR)).unwrap_or_default().split(',').map(str::trim);
         Identity {
-            node_id: value("node.id").or(value("broker.id")).map(str::to_owned),
+            node_id: value(kq::declared!(Broker, "node.id"))
+                .or(value(kq::declared!(Broker, "broker.id")))
+                .map(str::to_owned),
             log_dirs: dirs.filter(|dir| !dir.is_empty()).map(str::to_owned).collect(),
             metadata_dir: value(METADATA_LOG_DIR).filter(|dir| !dir.is_empty()).map(str::to_owned),
         }
@@ -90,7 +100,7 @@ impl Identity {
     }
 
     fn dirs(&self) -> impl Iterator<Item = &str> {
-        let default = kq::config::table::find("log.dir").and_then(|setting| setting.default);
+        let default = kq::config::table::find(LOG_DIR).and_then(|setting| setting.default);
         let listed = self.log_dirs.iter().map(String::as_str).chain(default.filter(|_| self.log_dirs.is_empty()));
         let has_metadata = listed.clone().any(|dir| has_metadata_log(Path::new(dir)));
         listed.chain(self.metadata_dir.as_deref().filter(|_| !has_metadata))

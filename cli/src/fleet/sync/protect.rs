@@ -16,7 +16,9 @@ pub fn stored_node_id(dir: &Path) -> Option<String> {
     let meta = Some(dir.join(META_PROPERTIES)).filter(|meta| meta.is_file())?;
     let mut entries = kq_connect::input::read_properties(&meta).ok()?.into_iter();
     entries
-        .find(|entry| ["node.id", "broker.id"].contains(&entry.key.as_str()))
+        .find(|entry| {
+            [kq::declared!(Broker, "node.id"), kq::declared!(Broker, "broker.id")].contains(&entry.key.as_str())
+        })
         .map(|entry| entry.value.trim().to_owned())
 }
 

@@ -232,7 +232,7 @@ fn change_host(document: &mut DocumentMut, node: &Node, host: &str, address: Opt
     if let Some(listeners) = table.get_mut("listeners").and_then(Item::as_array_mut) {
         listeners.iter_mut().for_each(move_endpoint);
     }
-    for setting in ["http.listener", "schema.registry.listener"] {
+    for setting in [kq::declared!(Broker, "http.listener"), kq::declared!(Broker, "schema.registry.listener")] {
         let server = table.get_mut("server").and_then(Item::as_table_like_mut);
         if let Some(listener) = server.and_then(|server| server.get_mut(setting)?.as_value_mut()) {
             move_endpoint(listener);

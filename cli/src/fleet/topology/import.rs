@@ -10,22 +10,22 @@ use std::path::Path;
 
 /// Settings that become fields of the topology or are derived from it, and so are not copied to `[server]`.
 const REPLACED: [&str; 16] = [
-    "advertised.host.name",
-    "advertised.listeners",
-    "advertised.port",
-    "broker.id",
-    "broker.rack",
-    "controller.listener.names",
-    "controller.quorum.bootstrap.servers",
-    "controller.quorum.voters",
-    "host.name",
-    "listeners",
-    "log.dir",
-    "log.dirs",
-    "node.id",
-    "port",
-    "process.roles",
-    "server.log.dir",
+    kq::declared!(Broker, "advertised.host.name"),
+    kq::declared!(Broker, "advertised.listeners"),
+    kq::declared!(Broker, "advertised.port"),
+    kq::declared!(Broker, "broker.id"),
+    kq::declared!(Broker, "broker.rack"),
+    kq::declared!(Broker, "controller.listener.names"),
+    kq::declared!(Broker, "controller.quorum.bootstrap.servers"),
+    kq::declared!(Broker, "controller.quorum.voters"),
+    kq::declared!(Broker, "host.name"),
+    kq::declared!(Broker, "listeners"),
+    kq::declared!(Broker, "log.dir"),
+    kq::declared!(Broker, "log.dirs"),
+    kq::declared!(Broker, "node.id"),
+    kq::declared!(Broker, "port"),
+    kq::declared!(Broker, "process.roles"),
+    kq::declared!(Broker, "server.log.dir"),
 ];
 /// Maximum number of errors shown after the first.
 const MORE_ERRORS_MAX: usize = 10;
@@ -119,12 +119,19 @@ impl Import {
     fn check_roles(&mut self) -> Result<(), ConfigError> {
         let roles = self.settings.cluster.roles;
         if !roles.broker {
-            let problem = self.problem(&["process.roles"], "this file is for a controller that is not a broker");
+            let problem = self.problem(
+                &[kq::declared!(Broker, "process.roles")],
+                "this file is for a controller that is not a broker",
+            );
             return Err(problem.hint("import a broker's file, then add the controllers to the topology"));
         }
         if !roles.controller && self.settings.cluster.zookeeper.is_none() {
             let hint = "for dedicated controllers, add them to the topology and set `roles` on every node";
-            self.warn(&["process.roles"], "every node will be both a broker and a controller", hint);
+            self.warn(
+                &[kq::declared!(Broker, "process.roles")],
+                "every node will be both a broker and a controller",
+                hint,
+            );
         }
         Ok(())
     }
@@ -133,19 +140,26 @@ impl Import {
         let first = self.settings.node_id;
         for (offset, node) in (0..).zip(&mut starter.nodes) {
             node.id = first.checked_add(offset).ok_or_else(|| {
-                self.problem(&["node.id", "broker.id"], format!("the ids after {first} exceed {}", i32::MAX))
-                    .hint("use a lower id")
+                self.problem(
+                    &[kq::declared!(Broker, "node.id"), kq::declared!(Broker, "broker.id")],
+                    format!("the ids after {first} exceed {}", i32::MAX),
+                )
+                .hint("use a lower id")
             })?;
             node.rack.clone_from(&self.settings.rack);
         }
         if self.settings.rack.is_some() && starter.nodes.len() > 1 {
-            self.warn(&["broker.rack"], "every node gets this rack", "correct `rack` for the nodes in other racks");
+            self.warn(
+                &[kq::declared!(Broker, "broker.rack")],
+                "every node gets this rack",
+                "correct `rack` for the nodes in other racks",
+            );
         }
         Ok(())
     }
 
     fn copy_directories(&self, starter: &mut Starter) -> Result<(), ConfigError> {
-        const DATA: [&str; 2] = ["log.dirs", "log.dir"];
+        const DATA: [&str; 2] = [kq::declared!(Broker, "log.dirs"), kq::declared!(Broker, "log.dir")];
         let absolute = |names: &[&str], dir: &String| match Path::new(dir).is_absolute() {
             true => Ok(dir.clone()),
             false => Err(self
@@ -157,7 +171,7 @@ impl Import {
             starter.data_dirs = dirs.collect::<Result<_, _>>()?;
         }
         if let Some(dir) = &self.settings.server_log_dir {
-            starter.log_dir = absolute(&["server.log.dir"], dir)?;
+            starter.log_dir = absolute(&[kq::declared!(Broker, "server.log.dir")], dir)?;
         }
         Ok(())
     }
@@ -165,8 +179,12 @@ impl Import {
     /// Copies the names and ports of the listeners. A hostname belongs to one machine: if it is one of the hosts, each
     /// node binds its own name instead, and otherwise all interfaces.
     fn copy_listeners(&mut self, starter: &mut Starter) {
-        const BOUND: [&str; 2] = ["listeners", "host.name"];
-        const ADVERTISED: [&str; 3] = ["advertised.listeners", "advertised.host.name", "advertised.port"];
+        const BOUND: [&str; 2] = [kq::declared!(Broker, "listeners"), kq::declared!(Broker, "host.name")];
+        const ADVERTISED: [&str; 3] = [
+            kq::declared!(Broker, "advertised.listeners"),
+            kq::declared!(Broker, "advertised.host.name"),
+            kq::declared!(Broker, "advertised.port"),
+        ];
         let names: Vec<String> = starter.nodes.iter().map(|node| plain_name(&node.host)).collect();
         let is_foreign = |host: &String| {
             !(host.is_empty() || names.contains(host) || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()))

@@ -42,7 +42,7 @@ const CLIENT_PORT: u16 = 9092;
 /// The default port of the metadata quorum.
 const CONTROLLER_PORT: u16 = 9093;
 /// The setting that selects ZooKeeper as the metadata store.
-pub const ZOOKEEPER_CONNECT: &str = "zookeeper.connect";
+pub const ZOOKEEPER_CONNECT: &str = kq::declared!(Broker, "zookeeper.connect");
 
 /// A parsed topology file.
 #[derive(Clone, Debug)]

@@ -15,7 +15,7 @@ use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 use toml::{Spanned, Value};
 
-const HTTP_LISTENER: &str = "http.listener";
+const HTTP_LISTENER: &str = kq::declared!(Broker, "http.listener");
 
 type Settings = BTreeMap<String, Spanned<Value>>;
 
@@ -168,7 +168,7 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
     let mut shared = entries(&source, &file.server)?;
     let http_ports = [
         ("metrics_port", HTTP_LISTENER, 9644, global.metrics_port),
-        ("schema_registry_port", "schema.registry.listener", 8081, global.schema_registry_port),
+        ("schema_registry_port", kq::declared!(Broker, "schema.registry.listener"), 8081, global.schema_registry_port),
     ];
     let http_ports = http_ports.map(|(key, setting, usual, port)| Some(HttpPort { key, setting, usual, port: port? }));
     for port in http_ports.iter().flatten() {
@@ -405,15 +405,15 @@ pub fn without_brackets(host: &str) -> &str {
 fn entries(source: &Source<'_>, settings: &Settings) -> Result<Vec<Entry>, Failure> {
     /// Settings that are derived from the topology, each with the fields that determine it.
     const DECIDED: [(&str, &str); 9] = [
-        ("node.id", "id"),
-        ("broker.id", "id"),
-        ("process.roles", "roles"),
-        ("listeners", "address and port"),
-        ("advertised.listeners", "address and port"),
-        ("controller.quorum.voters", "the nodes' roles"),
-        ("broker.rack", "rack"),
-        ("log.dirs", "data_dirs"),
-        ("server.log.dir", "log_dir"),
+        (kq::declared!(Broker, "node.id"), "id"),
+        (kq::declared!(Broker, "broker.id"), "id"),
+        (kq::declared!(Broker, "process.roles"), "roles"),
+        (kq::declared!(Broker, "listeners"), "address and port"),
+        (kq::declared!(Broker, "advertised.listeners"), "address and port"),
+        (kq::declared!(Broker, "controller.quorum.voters"), "the nodes' roles"),
+        (kq::declared!(Broker, "broker.rack"), "rack"),
+        (kq::declared!(Broker, "log.dirs"), "data_dirs"),
+        (kq::declared!(Broker, "server.log.dir"), "log_dir"),
     ];
     let mut entries = Vec::new();
     for (key, value) in settings {
@@ -486,12 +486,17 @@ pub(super) fn check_replication(
         let what = format!("{name} = {wanted}, but there are only {brokers} brokers{consequence}");
         Some(ConfigError::new(what).at(entry.line))
     };
-    for name in ["default.replication.factor", "min.insync.replicas", "offsets.topic.replication.factor"] {
+    for name in [
+        kq::declared!(Broker, "default.replication.factor"),
+        kq::declared!(Broker, "min.insync.replicas"),
+        kq::declared!(Broker, "offsets.topic.replication.factor"),
+    ] {
         if let Some(error) = exceeds_brokers(name, "") {
             return Err(error.hint("add brokers, or lower the value"));
         }
     }
-    let (copies, in_sync) = ("default.replication.factor", "min.insync.replicas");
+    let copies = kq::declared!(Broker, "default.replication.factor");
+    let in_sync = kq::declared!(Broker, "min.insync.replicas");
     if let (Some(less), Some(more)) = (given(copies), given(in_sync))
         && count(in_sync) > count(copies)
     {
@@ -501,10 +506,16 @@ pub(super) fn check_replication(
             .hint("topics would reject acks=all: lower min.insync.replicas or raise the replication factor"));
     }
     // These are not errors, because release 0.1.0 accepted any value and only some clients depend on them.
-    let state_log = ["transaction.state.log.replication.factor", "transaction.state.log.min.isr"];
+    let state_log = [
+        kq::declared!(Broker, "transaction.state.log.replication.factor"),
+        kq::declared!(Broker, "transaction.state.log.min.isr"),
+    ];
     let consequence = ": add brokers or lower the value before you use transactions";
     let mut warnings: Vec<_> = state_log.into_iter().filter_map(|name| exceeds_brokers(name, consequence)).collect();
-    let share_state = ["share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr"];
+    let share_state = [
+        kq::declared!(Broker, "share.coordinator.state.topic.replication.factor"),
+        kq::declared!(Broker, "share.coordinator.state.topic.min.isr"),
+    ];
     let consequence = ": add brokers or lower the value before you use share groups";
     warnings.extend(share_state.into_iter().filter_map(|name| exceeds_brokers(name, consequence)));
     Ok(warnings)

@@ -6,7 +6,7 @@ use kq::config::Entry;
 use std::fmt::Write;
 use std::path::Path;
 
-const OFFSETS_REPLICATION: &str = "offsets.topic.replication.factor";
+const OFFSETS_REPLICATION: &str = kq::declared!(Broker, "offsets.topic.replication.factor");
 /// The value of [`OFFSETS_REPLICATION`] that kqd assumes with ZooKeeper, where it cannot count the brokers in advance.
 const OFFSETS_REPLICAS_DEFAULT: usize = 3;
 
@@ -35,23 +35,26 @@ impl Topology {
         let paths = |paths: &[std::path::PathBuf]| {
             paths.iter().map(|path| path.to_string_lossy().into_owned()).collect::<Vec<_>>().join(",")
         };
-        let mut entries = vec![own("node.id", node.id.to_string())];
+        let mut entries = vec![own(kq::declared!(Broker, "node.id"), node.id.to_string())];
         if self.zookeeper().is_none() {
             entries.extend([
-                own("process.roles", roles.collect::<Vec<_>>().join(",")),
-                own("controller.quorum.voters", voters.join(",")),
-                own("controller.listener.names", "CONTROLLER".to_owned()),
+                own(kq::declared!(Broker, "process.roles"), roles.collect::<Vec<_>>().join(",")),
+                own(kq::declared!(Broker, "controller.quorum.voters"), voters.join(",")),
+                own(kq::declared!(Broker, "controller.listener.names"), "CONTROLLER".to_owned()),
             ]);
         }
         entries.extend([
-            Entry { line: node.listeners.as_ref().map_or(0, |own| own.0), ..own("listeners", listeners.join(",")) },
-            own("log.dirs", paths(&node.data_dirs)),
-            own("server.log.dir", paths(std::slice::from_ref(&self.global.log_dir))),
+            Entry {
+                line: node.listeners.as_ref().map_or(0, |own| own.0),
+                ..own(kq::declared!(Broker, "listeners"), listeners.join(","))
+            },
+            own(kq::declared!(Broker, "log.dirs"), paths(&node.data_dirs)),
+            own(kq::declared!(Broker, "server.log.dir"), paths(std::slice::from_ref(&self.global.log_dir))),
         ]);
         if !advertised.is_empty() {
-            entries.push(own("advertised.listeners", advertised.join(",")));
+            entries.push(own(kq::declared!(Broker, "advertised.listeners"), advertised.join(",")));
         }
-        entries.extend(node.rack.clone().map(|rack| own("broker.rack", rack)));
+        entries.extend(node.rack.clone().map(|rack| own(kq::declared!(Broker, "broker.rack"), rack)));
         let is_small = self.zookeeper().is_some() && self.nodes.len() < OFFSETS_REPLICAS_DEFAULT;
         if is_small && !node.settings.iter().any(|entry| entry.key == OFFSETS_REPLICATION) {
             entries.push(own(OFFSETS_REPLICATION, self.nodes.len().to_string()));

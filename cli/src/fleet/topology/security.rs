@@ -30,18 +30,18 @@ const CERTIFICATE_DAYS: u32 = 730;
 const CERTIFICATE_DAYS_RANGE: RangeInclusive<u32> = 60..=3650;
 /// Starts the comment that records the stage in a generated `server.properties`.
 const STAGE_COMMENT: &str = "# Security stage: ";
-const INTER_BROKER_NAME: &str = "inter.broker.listener.name";
-const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+const INTER_BROKER_NAME: &str = kq::declared!(Broker, "inter.broker.listener.name");
+const PROTOCOL_MAP: &str = kq::declared!(Broker, "listener.security.protocol.map");
 /// Prefixes of the settings that the section determines.
 const RESERVED: [&str; 9] = [
-    "authorizer.class.name",
-    "controller.listener.names",
-    "security.inter.broker.protocol",
-    "ssl.allow.san.changes",
-    "ssl.client.auth",
+    kq::declared!(Broker, "authorizer.class.name"),
+    kq::declared!(Broker, "controller.listener.names"),
+    kq::declared!(Broker, "security.inter.broker.protocol"),
+    kq::declared!(Broker, "ssl.allow.san.changes"),
+    kq::declared!(Broker, "ssl.client.auth"),
     "ssl.key.",
     "ssl.keystore.",
-    "ssl.principal.mapping.rules",
+    kq::declared!(Broker, "ssl.principal.mapping.rules"),
     "ssl.truststore.",
 ];
 
@@ -230,21 +230,32 @@ impl Topology {
         protocols.extend(plaintext(PROTOCOL_MAP));
         let mut super_users = vec![format!("User:CN={NODE_COMMON_NAME};User:{ADMIN}")];
         super_users.extend(is_migrating.then(|| "User:ANONYMOUS".to_owned()));
-        super_users.extend(given("super.users"));
+        super_users.extend(given(kq::declared!(Broker, "super.users")));
         let mut settings = vec![
-            ("listeners", plaintext("listeners").into_iter().chain(listeners).collect::<Vec<_>>().join(",")),
+            (
+                kq::declared!(Broker, "listeners"),
+                plaintext(kq::declared!(Broker, "listeners"))
+                    .into_iter()
+                    .chain(listeners)
+                    .collect::<Vec<_>>()
+                    .join(","),
+            ),
             (PROTOCOL_MAP, protocols.join(",")),
-            ("ssl.keystore.location", store(KEY_STORE_FILE)),
-            ("ssl.truststore.location", store(AUTHORITY_FILE)),
+            (kq::declared!(Broker, "ssl.keystore.location"), store(KEY_STORE_FILE)),
+            (kq::declared!(Broker, "ssl.truststore.location"), store(AUTHORITY_FILE)),
             // This applies only to SSL listeners, which are those between nodes.
-            ("ssl.client.auth", "required".to_owned()),
+            (kq::declared!(Broker, "ssl.client.auth"), "required".to_owned()),
             // A renewed certificate omits the addresses that the node no longer has.
-            ("ssl.allow.san.changes", "true".to_owned()),
-            ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned()),
-            ("super.users", super_users.join(";")),
+            (kq::declared!(Broker, "ssl.allow.san.changes"), "true".to_owned()),
+            (
+                kq::declared!(Broker, "authorizer.class.name"),
+                "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
+            ),
+            (kq::declared!(Broker, "super.users"), super_users.join(";")),
         ];
         if node.is(Role::Broker) {
-            let (advertised, mechanisms) = ("advertised.listeners", "sasl.enabled.mechanisms");
+            let advertised = kq::declared!(Broker, "advertised.listeners");
+            let mechanisms = kq::declared!(Broker, "sasl.enabled.mechanisms");
             let mut addresses: Vec<String> = plaintext(advertised).into_iter().collect();
             addresses.push(format!("{CLIENT_LISTENER}://{}", node.advertised_at(security.port)));
             addresses.push(format!("{BROKER_LISTENER}://{}", host_port(&node.address, security.inter_broker_port)));
@@ -259,7 +270,7 @@ impl Topology {
                 (true, true) => format!("{CONTROLLER_LISTENER},CONTROLLER"),
                 (false, _) => CONTROLLER_LISTENER.to_owned(),
             };
-            settings.push(("controller.listener.names", names));
+            settings.push((kq::declared!(Broker, "controller.listener.names"), names));
         }
         for (key, value) in settings {
             match entries.iter().position(|entry| entry.key == key) {

@@ -47,8 +47,8 @@ impl Starter {
             port: None,
             controller_port: None,
             server: vec![
-                ("default.replication.factor".to_owned(), replicas.to_string()),
-                ("min.insync.replicas".to_owned(), (replicas.max(2) - 1).to_string()),
+                (kq::declared!(Broker, "default.replication.factor").to_owned(), replicas.to_string()),
+                (kq::declared!(Broker, "min.insync.replicas").to_owned(), (replicas.max(2) - 1).to_string()),
             ],
             nodes: (1..).zip(hosts).map(node).collect(),
         }
@@ -63,11 +63,11 @@ impl Starter {
 
     /// A warning if imported settings give topics only one replica, although there are several nodes.
     pub fn single_replica_warning(&self) -> Option<String> {
-        const DEFAULT_FACTOR: &str = "default.replication.factor";
+        const DEFAULT_FACTOR: &str = kq::declared!(Broker, "default.replication.factor");
         const INTERNAL_FACTORS: [&str; 3] = [
-            "offsets.topic.replication.factor",
-            "transaction.state.log.replication.factor",
-            "share.coordinator.state.topic.replication.factor",
+            kq::declared!(Broker, "offsets.topic.replication.factor"),
+            kq::declared!(Broker, "transaction.state.log.replication.factor"),
+            kq::declared!(Broker, "share.coordinator.state.topic.replication.factor"),
         ];
         let factor = |name: &str| self.server.iter().find(|(key, _)| key == name)?.1.parse::<usize>().ok();
         let mut names = Vec::new();

@@ -59,7 +59,7 @@ fn compact(reporter: &dyn Reporter, bench: &Bench<'_>, broker: &SharedBroker, ke
     prepare_page_cache(bench, 4 * u64::from(keys) * RECORD_BYTES)?;
     let (first_kept, first_padding) = (i64::from(keys), 2 * i64::from(keys));
     let (elapsed, cpu) = measure_cpu(broker, || {
-        let policy = (Change::Set, "cleanup.policy".to_owned(), Some("compact".to_owned()));
+        let policy = (Change::Set, kq::declared!(Topic, "cleanup.policy").to_owned(), Some("compact".to_owned()));
         let began = Instant::now();
         kafka.reset_deadline();
         kafka.alter_configs(&Entity::Topic(topic.clone()), &[policy], ValidateOnly::No)?;
@@ -87,8 +87,11 @@ fn compact(reporter: &dyn Reporter, bench: &Bench<'_>, broker: &SharedBroker, ke
 /// Creates the topic without compaction. With a dirty ratio of 0, a cleaner that needs several passes makes them all.
 fn create(kafka: &mut Kafka, name: &str) -> Result<(), Failure> {
     let segment_bytes = SEGMENT_BYTES.to_string();
-    let configs = [("segment.bytes", segment_bytes.as_str()), ("min.cleanable.dirty.ratio", "0")]
-        .map(|(name, value)| CreatableTopicConfig { name: name.into(), value: Some(value.into()) });
+    let configs = [
+        (kq::declared!(Topic, "segment.bytes"), segment_bytes.as_str()),
+        (kq::declared!(Topic, "min.cleanable.dirty.ratio"), "0"),
+    ]
+    .map(|(name, value)| CreatableTopicConfig { name: name.into(), value: Some(value.into()) });
     let topic = CreatableTopic {
         name: name.into(),
         num_partitions: 1,

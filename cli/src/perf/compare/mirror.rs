@@ -67,7 +67,10 @@ impl Target {
         let mirror_maker = if kind == Kind::Kafka {
             Some(start_mirror_maker(bench, source, &broker, topic)?)
         } else {
-            let settings = [("bootstrap.servers", source.bootstrap()), ("topics.include", topic.to_owned())];
+            let settings = [
+                (kq::declared!(Mirror, "bootstrap.servers"), source.bootstrap()),
+                (kq::declared!(Mirror, "topics.include"), topic.to_owned()),
+            ];
             let settings = settings.into_iter().map(|(name, value)| (name.to_owned(), Some(value))).collect();
             let change = Change { settings, ..Change::default() };
             client.alter_mirror(MIRROR, MirrorAction::Create, &change, ValidateOnly::No)?;

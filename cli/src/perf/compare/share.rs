@@ -76,7 +76,10 @@ pub(super) fn records_for_run(bench: &Bench<'_>, plan: &ShareConsumers) -> usize
 /// the high watermark advances and its share coordinator responds.
 fn check_state_is_synced(kafka: &mut Kafka, kind: Kind) -> Result<(), Failure> {
     let settings = kafka.describe_configs(&[Entity::Topic(SHARE_STATE_TOPIC.into())], Documented::No)?.remove(0)?;
-    if settings.iter().any(|setting| setting.name == "flush.messages" && setting.value.as_deref() == Some("1")) {
+    if settings
+        .iter()
+        .any(|setting| setting.name == kq::declared!(Topic, "flush.messages") && setting.value.as_deref() == Some("1"))
+    {
         return Ok(());
     }
     let message = format!("{kind} does not sync acknowledgements: flush.messages of {SHARE_STATE_TOPIC} is not 1");
@@ -126,7 +129,7 @@ impl Consumers {
         ordered_keys: Option<usize>,
     ) -> Result<Totals, Failure> {
         let (duration, mut totals) = (Duration::from_secs_f64(seconds), Totals::default());
-        let setting = ordered_keys.map(|_| ("share.ordering", "key"));
+        let setting = ordered_keys.map(|_| (kq::declared!(Group, "share.ordering"), "key"));
         while totals.elapsed < duration {
             let (group, remaining) = (self.create_group(setting)?, duration - totals.elapsed);
             let client_id = self.kafka.settings().client_id();

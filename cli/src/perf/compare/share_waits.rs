@@ -24,7 +24,7 @@ use std::time::Duration;
 /// The time allowed for the records that pass the waiting one.
 const PASS_TIMEOUT: Duration = Duration::from_secs(300);
 /// Longer than [`PASS_TIMEOUT`], so that a second delivery is an error.
-const BACKOFF: (&str, &str) = ("share.retry.backoff.ms", "600000");
+const BACKOFF: (&str, &str) = (kq::declared!(Group, "share.retry.backoff.ms"), "600000");
 
 /// Releases the first record, and accepts at least `others` while it waits.
 ///

@@ -24,16 +24,19 @@ impl Plan {
     /// # Errors
     /// Returns a usage error for an invalid value.
     pub fn new(topic: &str, settings: &Settings, codec: Option<&str>, acks: Option<&str>) -> Result<Plan, Failure> {
-        let codec = codec.or(settings.get("compression.type")).unwrap_or("none");
+        let codec = codec.or(settings.get(kq::declared!(Client, "compression.type"))).unwrap_or("none");
         let codec = Codec::from_name(codec)
             .ok_or_else(|| Failure::usage(format!("compression {codec}: expected none, gzip, snappy, lz4 or zstd")))?;
-        let acks = match acks.or(settings.get("acks")).unwrap_or("all") {
+        let acks = match acks.or(settings.get(kq::declared!(Client, "acks"))).unwrap_or("all") {
             "all" | "-1" => -1,
             "1" => 1,
             "0" => 0,
             other => return Err(Failure::usage(format!("acks={other}: expected all, 1 or 0"))),
         };
-        let in_flight = settings.number("max.in.flight.requests.per.connection")?.unwrap_or(5).clamp(1, 1_024);
+        let in_flight = settings
+            .number(kq::declared!(Client, "max.in.flight.requests.per.connection"))?
+            .unwrap_or(5)
+            .clamp(1, 1_024);
         Ok(Plan {
             fixed: FixedFields {
                 topic: topic.into(),
@@ -85,7 +88,7 @@ impl Plan {
         let record_bytes = exact_size(&longest);
         let batch_size = match bytes {
             Some(bytes) => bytes as u64,
-            None => settings.number("batch.size")?.unwrap_or(16_384),
+            None => settings.number(kq::declared!(Client, "batch.size"))?.unwrap_or(16_384),
         };
         let room = batch_size.saturating_sub(HEADER_BYTES as u64);
         let records = records.unwrap_or((room / record_bytes).max(1));

@@ -11,7 +11,7 @@ use crate::resources::snapshot::{self, Settings};
 use kq::config::excerpt;
 use std::collections::BTreeMap;
 
-const POLICY: &str = "cleanup.policy";
+const POLICY: &str = kq::declared!(Topic, "cleanup.policy");
 
 fn field<'a>(change: &'a Change, name: &str) -> Option<&'a Field> {
     change.fields.iter().find(|field| field.name == name)

@@ -7,7 +7,7 @@ use crate::resources::snapshot::Topic;
 use kq::config::guard_rails::{Configs, RETENTION, TopicLimits, check_retention, is_protected};
 use kq::error::ErrorCode;
 
-const MIN_ISR: &str = "min.insync.replicas";
+const MIN_ISR: &str = kq::declared!(Topic, "min.insync.replicas");
 
 /// Checks the changes from index `first` on, which belong to one topic. `broker` has a broker's settings.
 pub fn check(broker: &Configs, actual: Option<&Topic>, plan: &mut Plan, first: usize) {
@@ -24,14 +24,17 @@ pub fn check(broker: &Configs, actual: Option<&Topic>, plan: &mut Plan, first: u
 }
 
 fn check_change(broker: &Configs, actual: Option<&Topic>, change: &Change) -> Result<(), String> {
-    let is_exempt = broker.get("schema.registry.topic") == Some(&change.name);
+    let is_exempt = broker.get(kq::declared!(Broker, "schema.registry.topic")) == Some(&change.name);
     let limits = TopicLimits::read(|name| broker.get(name).map(String::as_str).filter(|_| !is_exempt));
     let number = |text: Option<&str>| text.and_then(|text| text.trim().parse::<usize>().ok());
     let default = |name: &str| number(broker.get(name).map(String::as_str)).unwrap_or(1);
     match (&change.step, actual) {
         (Step::CreateTopic { partitions, replication_factor, config }, _) => {
-            limits.check_partitions(usize::try_from(*partitions).unwrap_or(default("num.partitions")))?;
-            let factor = usize::try_from(*replication_factor).unwrap_or(default("default.replication.factor"));
+            limits.check_partitions(
+                usize::try_from(*partitions).unwrap_or(default(kq::declared!(Broker, "num.partitions"))),
+            )?;
+            let factor = usize::try_from(*replication_factor)
+                .unwrap_or(default(kq::declared!(Broker, "default.replication.factor")));
             limits.check_replication_factor(factor)?;
             let own = config.iter().find(|(name, _)| name == MIN_ISR).map(|(_, value)| value.as_str());
             limits.check_min_isr(number(own).unwrap_or(default(MIN_ISR)))

@@ -21,9 +21,9 @@ fn copier(mirrors: &[Mirror], kind: Kind) -> Option<&str> {
         let is_on =
             |name: &str, default| mirror.settings.get(name).map_or(default, |it| it.eq_ignore_ascii_case("true"));
         match kind {
-            Kind::Acl => is_on("acls.enable", false),
-            Kind::User => is_on("users.enable", false),
-            Kind::Quota => is_on("quotas.enable", true),
+            Kind::Acl => is_on(kq::declared!(Mirror, "acls.enable"), false),
+            Kind::User => is_on(kq::declared!(Mirror, "users.enable"), false),
+            Kind::Quota => is_on(kq::declared!(Mirror, "quotas.enable"), true),
             Kind::Group => true,
             // A topic has its own guard, and a mirrored registry is read-only.
             Kind::Topic | Kind::Schema => false,

@@ -89,13 +89,15 @@ pub fn topics(
         *bytes = size.bytes.try_into().unwrap_or(0).max(*bytes);
     }
     let has_backup = kafka.backup_status()?.is_some();
-    let backs_up_all = has_backup && !is_false(snapshot::broker_setting(kafka, "log.remote.backup.enable")?.as_deref());
+    let backs_up_all = has_backup
+        && !is_false(snapshot::broker_setting(kafka, kq::declared!(Broker, "log.remote.backup.enable"))?.as_deref());
     for (name, topic) in undeclared {
         if let Some(why) = report.topics.get(&name).and_then(|usage| usage.why_unknown.as_ref()) {
             plan.warnings.push(format!("it is unknown whether topic {name} was used in the last hour: {why}"));
         }
-        let is_tiered = !is_false(topic.settings.effective("remote.storage.enable").or(Some("false")));
-        let own = topic.settings.effective("remote.backup.enable");
+        let is_tiered =
+            !is_false(topic.settings.effective(kq::declared!(Topic, "remote.storage.enable")).or(Some("false")));
+        let own = topic.settings.effective(kq::declared!(Topic, "remote.backup.enable"));
         let is_backed_up = has_backup && (is_tiered || own.map_or(backs_up_all, |own| !is_false(Some(own))));
         let bytes: Option<u64> = partitions(&name, &topic).iter().map(|key| largest.get(key)).sum();
         let note = format!(
@@ -116,7 +118,7 @@ fn is_false(value: Option<&str>) -> bool {
 }
 
 fn is_compacted(topic: &Topic) -> bool {
-    topic.settings.effective("cleanup.policy").is_none_or(|policy| policy.contains("compact"))
+    topic.settings.effective(kq::declared!(Topic, "cleanup.policy")).is_none_or(|policy| policy.contains("compact"))
 }
 
 /// Fails if a group or a mirror that needs one of the topics could have been missed.

@@ -14,7 +14,15 @@ use kq::config::setting::list;
 use kq::config::{self, excerpt};
 use std::collections::BTreeSet;
 
-const WAIT_SETTINGS: [&str; 2] = ["share.delivery.delay.ms", "share.ordering"];
+const CLEANUP_POLICY: &str = kq::declared!(Topic, "cleanup.policy");
+const DELETE_RETENTION_MS: &str = kq::declared!(Topic, "delete.retention.ms");
+const MIN_COMPACTION_LAG_MS: &str = kq::declared!(Topic, "min.compaction.lag.ms");
+const REMOTE_STORAGE_ENABLE: &str = kq::declared!(Topic, "remote.storage.enable");
+const RETENTION_BYTES: &str = kq::declared!(Topic, "retention.bytes");
+const RETENTION_MS: &str = kq::declared!(Topic, "retention.ms");
+
+const WAIT_SETTINGS: [&str; 2] =
+    [kq::declared!(Group, "share.delivery.delay.ms"), kq::declared!(Group, "share.ordering")];
 
 /// The overrides that differ.
 pub fn differences(wanted: &Config, actual: &Settings) -> Vec<Field> {
@@ -73,7 +81,7 @@ pub fn change(phase: Phase, kind: Kind, name: &str, at: Option<&Location>, field
 pub fn losses(actual: &Settings, fields: &[Field]) -> Vec<String> {
     let after = |name: &str| actual.after(fields, name);
     let has = |policies: &str, policy: &str| list(policies).any(|other| other == policy);
-    let will = |policy: &str| after("cleanup.policy").is_none_or(|policies| has(policies, policy));
+    let will = |policy: &str| after(CLEANUP_POLICY).is_none_or(|policies| has(policies, policy));
     // A negative limit is none.
     let limit = |text: Option<&str>| text?.trim().parse::<i64>().ok().map(|n| if n < 0 { i64::MAX } else { n });
     let is_true = |text: Option<&str>| text.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
@@ -82,12 +90,12 @@ pub fn losses(actual: &Settings, fields: &[Field]) -> Vec<String> {
         let shrinks = limit(after).unwrap_or(0) < limit(before).unwrap_or(i64::MAX);
         let is_new = |policy: &str| will(policy) && !before.is_some_and(|before| has(before, policy));
         let effect = match name.as_str() {
-            "retention.ms" | "retention.bytes" if shrinks && will("delete") => "records expire sooner",
-            "delete.retention.ms" if shrinks && will("compact") => "tombstones expire sooner",
-            "min.compaction.lag.ms" if shrinks && will("compact") => "records are compacted sooner",
-            "cleanup.policy" if is_new("compact") => "only the last record of each key stays",
-            "cleanup.policy" if is_new("delete") => "records expire",
-            "remote.storage.enable" if is_true(before) && !is_true(after) => {
+            RETENTION_MS | RETENTION_BYTES if shrinks && will("delete") => "records expire sooner",
+            DELETE_RETENTION_MS if shrinks && will("compact") => "tombstones expire sooner",
+            MIN_COMPACTION_LAG_MS if shrinks && will("compact") => "records are compacted sooner",
+            CLEANUP_POLICY if is_new("compact") => "only the last record of each key stays",
+            CLEANUP_POLICY if is_new("delete") => "records expire",
+            REMOTE_STORAGE_ENABLE if is_true(before) && !is_true(after) => {
                 return Some("without tiering, the records that are only in the remote store go".to_owned());
             }
             _ => return None,

@@ -14,8 +14,8 @@ use kq::config::guard_rails::{Configs, PROTECTION, is_protected};
 use kq::error::ErrorCode;
 use kq::placement::redundancy::cannot_spare_replica;
 
-const MIN_ISR: &str = "min.insync.replicas";
-const RETENTION: &str = "retention.ms";
+const MIN_ISR: &str = kq::declared!(Topic, "min.insync.replicas");
+const RETENTION: &str = kq::declared!(Topic, "retention.ms");
 
 /// The brokers that a topic's replicas are planned for.
 #[derive(Clone, Copy)]
@@ -114,7 +114,7 @@ fn create(is_kqd: bool, name: &str, wanted: &declared::Topic, at: &Location, pla
 fn creation_warning(name: &str, wanted: &declared::Topic, at: &Location, broker: &Configs) -> Option<String> {
     let factor: usize = match wanted.replication_factor {
         Some(factor) => factor as usize,
-        None => broker.get("default.replication.factor")?.parse().ok()?,
+        None => broker.get(kq::declared!(Broker, "default.replication.factor"))?.parse().ok()?,
     };
     let own = wanted.config.as_ref().and_then(|config| config.get(MIN_ISR)).map(|(value, _)| value);
     let min_isr = own.or(broker.get(MIN_ISR))?.trim().parse().ok()?;

@@ -59,7 +59,7 @@ pub fn plan(
         }
     }
     let brokers_use_scram = options.prunes_kind(Kind::User)
-        && snapshot::broker_setting(kafka, "sasl.mechanism.inter.broker.protocol")?
+        && snapshot::broker_setting(kafka, kq::declared!(Broker, "sasl.mechanism.inter.broker.protocol"))?
             .is_some_and(|name| name.starts_with("SCRAM"));
     let with_acls: BTreeSet<&str> = policy.acls().map(|acl| acl.principal.as_str()).collect();
     let needs_no_acls = !policy.has_authorizer() || policy.is_open() != Some(false);

@@ -127,17 +127,20 @@ impl Options {
         let mut overrides = self.consumer_property.clone();
         overrides.extend(self.isolation_level.as_ref().map(|level| format!("isolation.level={level}")));
         let mut settings = self.client.settings(ui, self.consumer_config.as_deref(), &overrides)?;
-        refuse_setting(&settings, "partition.assignment.strategy", "kq has only the range assignor", |classes| {
-            classes.split(',').any(|class| class.trim() == "org.apache.kafka.clients.consumer.RangeAssignor")
-        })?;
-        settings.set_default("client.id", "console-consumer");
+        refuse_setting(
+            &settings,
+            kq::declared!(Client, "partition.assignment.strategy"),
+            "kq has only the range assignor",
+            |classes| classes.split(',').any(|class| class.trim() == "org.apache.kafka.clients.consumer.RangeAssignor"),
+        )?;
+        settings.set_default(kq::declared!(Client, "client.id"), "console-consumer");
         if self.from_beginning {
-            set_from_option(&mut settings, "--from-beginning", "auto.offset.reset", "earliest")?;
+            set_from_option(&mut settings, "--from-beginning", kq::declared!(Client, "auto.offset.reset"), "earliest")?;
         }
         if let Some(group) = &self.group {
-            set_from_option(&mut settings, &format!("--group {group}"), "group.id", group)?;
+            set_from_option(&mut settings, &format!("--group {group}"), kq::declared!(Client, "group.id"), group)?;
         }
-        match settings.get("group.id") {
+        match settings.get(kq::declared!(Client, "group.id")) {
             Some("") => return Err(Failure::usage("the group id must not be empty")),
             Some(group) if self.partition.is_some() => {
                 return Err(Failure::usage(format!("--partition cannot be used with the consumer group {group}")));
@@ -145,8 +148,8 @@ impl Options {
             Some(_) => {}
             None => {
                 let number = RandomState::new().hash_one(std::process::id()) % GROUP_NUMBERS;
-                settings.set_default("group.id", &format!("console-consumer-{number}"));
-                settings.set_default("enable.auto.commit", "false");
+                settings.set_default(kq::declared!(Client, "group.id"), &format!("console-consumer-{number}"));
+                settings.set_default(kq::declared!(Client, "enable.auto.commit"), "false");
             }
         }
         Ok(settings)
@@ -210,7 +213,7 @@ impl Options {
 /// The value is invalid.
 pub fn offset_reset(settings: &Settings) -> Result<OutOfRange, Failure> {
     let reset_to_age = |age_ms: i64| OutOfRange::Reset(Point::Time(now_ms().saturating_sub(age_ms).max(0)));
-    match settings.get("auto.offset.reset").unwrap_or("latest") {
+    match settings.get(kq::declared!(Client, "auto.offset.reset")).unwrap_or("latest") {
         "earliest" => Ok(OutOfRange::Reset(Point::Start)),
         "latest" => Ok(OutOfRange::Reset(Point::End)),
         "none" => Ok(OutOfRange::Fail),

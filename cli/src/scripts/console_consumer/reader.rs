@@ -52,7 +52,7 @@ impl Reader {
             OutOfRange::Nearest | OutOfRange::Fail => Point::End,
         };
         let settings = kafka.settings();
-        let group = settings.get("group.id").unwrap_or_default();
+        let group = settings.get(kq::declared!(Client, "group.id")).unwrap_or_default();
         let member = GroupConsumer::new(group, settings, limits, Range { from, to: None }, topics.clone(), stop)?;
         Ok(Reader::Group(Box::new(member), topics))
     }

@@ -46,8 +46,8 @@ fn run(ui: &mut Ui, options: &Options) -> Result<u8, Failure> {
     let mut producer = Producer {
         options,
         config: ProducerArgs::default().producer_config(&settings)?,
-        max_block: settings.millis("max.block.ms", MAX_BLOCK_DEFAULT)?,
-        metadata_age: settings.millis("metadata.max.age.ms", METADATA_AGE_DEFAULT)?,
+        max_block: settings.millis(kq::declared!(Client, "max.block.ms"), MAX_BLOCK_DEFAULT)?,
+        metadata_age: settings.millis(kq::declared!(Client, "metadata.max.age.ms"), METADATA_AGE_DEFAULT)?,
         refreshed_at: Instant::now(),
         kafka: Kafka::new(settings),
         signals: Signals::install()?,

@@ -121,28 +121,39 @@ impl Options {
     pub fn settings(&self, ui: &Ui) -> Result<Settings, Failure> {
         let codec = self.compression_codec.as_deref().map(|codec| if codec.is_empty() { "gzip" } else { codec });
         let numbers = [
-            ("batch.size", self.max_partition_memory_bytes.or(self.batch_size).map(u64::from)),
-            ("linger.ms", self.timeout),
-            ("retries", self.message_send_max_retries.map(u64::from)),
-            ("retry.backoff.ms", self.retry_backoff_ms),
-            ("request.timeout.ms", self.request_timeout_ms.map(u64::from)),
-            ("max.block.ms", self.max_block_ms),
-            ("buffer.memory", self.max_memory_bytes),
-            ("metadata.max.age.ms", self.metadata_expiry_ms),
+            (kq::declared!(Client, "batch.size"), self.max_partition_memory_bytes.or(self.batch_size).map(u64::from)),
+            (kq::declared!(Client, "linger.ms"), self.timeout),
+            (kq::declared!(Client, "retries"), self.message_send_max_retries.map(u64::from)),
+            (kq::declared!(Client, "retry.backoff.ms"), self.retry_backoff_ms),
+            (kq::declared!(Client, "request.timeout.ms"), self.request_timeout_ms.map(u64::from)),
+            (kq::declared!(Client, "max.block.ms"), self.max_block_ms),
+            (kq::declared!(Client, "buffer.memory"), self.max_memory_bytes),
+            (kq::declared!(Client, "metadata.max.age.ms"), self.metadata_expiry_ms),
         ];
         let mut overrides = self.producer_property.clone();
         overrides.extend(codec.map(|codec| format!("compression.type={codec}")));
         overrides.extend(self.request_required_acks.as_ref().map(|acks| format!("acks={acks}")));
         overrides.extend(numbers.into_iter().filter_map(|(name, value)| value.map(|value| format!("{name}={value}"))));
         let mut settings = self.client.settings(ui, self.producer_config.as_deref(), &overrides)?;
-        refuse_setting(&settings, "partitioner.class", "kq cannot load Java classes", |class| {
-            class == "org.apache.kafka.clients.producer.internals.DefaultPartitioner"
-        })?;
-        refuse_setting(&settings, "partitioner.ignore.keys", "kq always partitions by key", |value| {
-            value.eq_ignore_ascii_case("false")
-        })?;
-        refuse_setting(&settings, "transactional.id", "use `kq console-producer` for transactions", |_| false)?;
-        settings.set_default("client.id", "console-producer");
+        refuse_setting(
+            &settings,
+            kq::declared!(Client, "partitioner.class"),
+            "kq cannot load Java classes",
+            |class| class == "org.apache.kafka.clients.producer.internals.DefaultPartitioner",
+        )?;
+        refuse_setting(
+            &settings,
+            kq::declared!(Client, "partitioner.ignore.keys"),
+            "kq always partitions by key",
+            |value| value.eq_ignore_ascii_case("false"),
+        )?;
+        refuse_setting(
+            &settings,
+            kq::declared!(Client, "transactional.id"),
+            "use `kq console-producer` for transactions",
+            |_| false,
+        )?;
+        settings.set_default(kq::declared!(Client, "client.id"), "console-producer");
         Ok(settings)
     }
 }

@@ -75,7 +75,7 @@ fn topic_with_id(ui: &Ui, kafka: &mut Kafka, options: &Options, id: TopicId) -> 
 }
 
 fn min_isr(entries: &[Setting]) -> usize {
-    let entry = entries.iter().find(|entry| entry.name == "min.insync.replicas");
+    let entry = entries.iter().find(|entry| entry.name == kq::declared!(Topic, "min.insync.replicas"));
     entry.and_then(|entry| entry.value.as_deref()?.parse().ok()).unwrap_or(1)
 }
 

@@ -10,6 +10,9 @@ use minijinja::{Value, context};
 use regex::Regex;
 use std::sync::LazyLock;
 
+const CLEANUP_POLICY: &str = kq::declared!(Topic, "cleanup.policy");
+const UNCLEAN_LEADER_ELECTION_ENABLE: &str = kq::declared!(Topic, "unclean.leader.election.enable");
+
 /// The HTML in Kafka's descriptions. Other text in angle brackets is a placeholder, and stays.
 static INLINE_TAG: LazyLock<Regex> = LazyLock::new(|| tags("a|b|i|em|strong|code"));
 static BLOCK_TAG: LazyLock<Regex> = LazyLock::new(|| tags("p|br|pre|ul|ol|li"));
@@ -30,7 +33,7 @@ pub fn page(request: &Request, mut settings: Vec<Setting>) -> Result<(Vec<Value>
 
 /// Whether a change of this topic setting can delete records, and therefore needs a confirmation.
 pub fn is_destructive(setting: &str) -> bool {
-    setting.contains("retention.") || matches!(setting, "cleanup.policy" | "unclean.leader.election.enable")
+    setting.contains("retention.") || matches!(setting, CLEANUP_POLICY | UNCLEAN_LEADER_ELECTION_ENABLE)
 }
 
 pub fn row(setting: &Setting) -> Value {

@@ -88,9 +88,9 @@ impl Connection {
             && let Ok(login_max) = i32::try_from(sasl.max_receive_bytes)
             && login_max < max
         {
-            return ("sasl.server.max.receive.size", login_max);
+            return (kq::declared!(Broker, "sasl.server.max.receive.size"), login_max);
         }
-        ("socket.request.max.bytes", max)
+        (kq::declared!(Broker, "socket.request.max.bytes"), max)
     }
 
     fn explain_length(&self, length: i32, setting: &str, max: i32) -> String {

@@ -7,6 +7,7 @@ use crate::broker::backup::{BackupResult, Decided, Parts, Task, heartbeat, is_du
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
 use crate::collections::SmallMap;
+use crate::config::key::declared;
 use crate::error::ErrorCode;
 use crate::meta::backup_state::{BackupField, keep_longer, set};
 use crate::meta::feature::HANDOVER_FEATURE;
@@ -191,7 +192,7 @@ fn is_in_bucket(image: &Image, topic: &str) -> bool {
     let overrides = image.overrides(ResourceType::Topic, topic);
     let is =
         |name: &str, wanted: &str| overrides.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case(wanted));
-    !is("remote.backup.enable", "false") || is("remote.storage.enable", "true")
+    !is(declared!(Topic, "remote.backup.enable"), "false") || is(declared!(Topic, "remote.storage.enable"), "true")
 }
 
 fn failure(message: String) -> Refusal {

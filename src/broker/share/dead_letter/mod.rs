@@ -13,6 +13,7 @@ use crate::broker::continuation::{ControllerCall, StorageCall};
 use crate::broker::peer_queue::{PeerCall, PeerQueue};
 use crate::broker::{Callback, Cx, PartitionStatus, ReadFailure, ReadResult, ReplicaManager, WaitFor, map};
 use crate::change_log::Change;
+use crate::config::key::declared;
 use crate::config::share::DEAD_LETTERS_ENABLE;
 use crate::error::ErrorCode;
 use crate::event::{Level, QueryResult, Read, StorageQuery};
@@ -397,8 +398,11 @@ impl DeadLetterWriter {
 
 /// The command that creates a dead-letter topic, with the broker's defaults as far as the guard rails allow them.
 fn create_topic(state: &NodeState, name: String) -> Command {
-    let configs =
-        [(DEAD_LETTERS_ENABLE, "true"), ("cleanup.policy", "delete"), ("message.timestamp.type", "CreateTime")];
+    let configs = [
+        (DEAD_LETTERS_ENABLE, "true"),
+        (declared!(Topic, "cleanup.policy"), "delete"),
+        (declared!(Topic, "message.timestamp.type"), "CreateTime"),
+    ];
     let configs = configs.map(|(config, value)| (config.to_owned(), Some(value.to_owned()))).into();
     let mut topic = NewTopic { name, partitions: -1, replication_factor: -1, assignments: Vec::new(), configs };
     let (limits, defaults) = (state.internal.topic_limits, &state.settings);
@@ -409,7 +413,9 @@ fn create_topic(state: &NodeState, name: String) -> Command {
         topic.partitions = if is_allowed { defaults.num_partitions } else { limits.max_partitions as i32 };
     }
     if limits.check_min_isr(state.image.lowest_min_isr(defaults, &Default::default())).is_err() {
-        topic.configs.push(("min.insync.replicas".to_owned(), Some(limits.min_insync_replicas.to_string())));
+        topic
+            .configs
+            .push((declared!(Topic, "min.insync.replicas").to_owned(), Some(limits.min_insync_replicas.to_string())));
     }
     Command::CreateTopics { topics: vec![topic], dry_run: DryRun::No }
 }

@@ -115,7 +115,7 @@ fn is_locked_by(dir: &Path, pid: Pid) -> bool {
 /// The data directories in the deployed configuration, beginning with that of the metadata log.
 pub(super) fn log_dirs(deployment: &Deployment) -> Vec<PathBuf> {
     let entries = kq_connect::input::read_properties(&deployment.config()).unwrap_or_default();
-    let dirs = entries.iter().rfind(|entry| entry.key == "log.dirs");
+    let dirs = entries.iter().rfind(|entry| entry.key == kq::declared!(Broker, "log.dirs"));
     let dirs: Vec<PathBuf> =
         dirs.into_iter().flat_map(|dirs| kq::config::setting::list(&dirs.value)).map(PathBuf::from).collect();
     let metadata_dir = crate::fleet::topology::metadata_dir_of(&entries).map(|dir| deployment.deploy_dir.join(dir));

@@ -87,7 +87,7 @@ fn bulk_load(cluster: &DayCluster<'_>, scale: Scale) -> Result<f64, Failure> {
 /// A quarter of the records and the active segments remain.
 fn compact(cluster: &mut DayCluster<'_>) -> Result<(), Failure> {
     let before = smallest_size(cluster, COMPACTED)?;
-    set_config(cluster, COMPACTED, "cleanup.policy", "compact")?;
+    set_config(cluster, COMPACTED, kq::declared!(Topic, "cleanup.policy"), "compact")?;
     await_size(cluster, COMPACTED, before / 2)
 }
 
@@ -118,7 +118,7 @@ fn expire_and_delete(cluster: &mut DayCluster<'_>) -> Result<(), Failure> {
     let obsolete = smallest_size(cluster, OBSOLETE)?;
     let free_before = free_bytes(cluster)?;
 
-    set_config(cluster, EXPIRING, "retention.ms", "1")?;
+    set_config(cluster, EXPIRING, kq::declared!(Topic, "retention.ms"), "1")?;
     delete_topic(cluster.admin(), OBSOLETE)?;
     await_size(cluster, EXPIRING, expiring / 4)?;
     await_size(cluster, OBSOLETE, 0)?;

@@ -119,7 +119,10 @@ fn create(kafka: &mut Kafka, job: &WriteJob, layout: Layout) -> Result<(), Failu
     let mut configs = Vec::new();
     if layout == Layout::Segmented {
         let bytes = (u64::from(job.batches_per_partition / SEGMENTS) * BATCH_BYTES).max(SEGMENT_BYTES_MIN);
-        configs.push(CreatableTopicConfig { name: "segment.bytes".into(), value: Some(bytes.to_string().into()) });
+        configs.push(CreatableTopicConfig {
+            name: kq::declared!(Topic, "segment.bytes").into(),
+            value: Some(bytes.to_string().into()),
+        });
     }
 
     let name = job.topic;
