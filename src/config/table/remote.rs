@@ -51,7 +51,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("remote.log.storage.request.timeout.ms", Kind::Long, Some("30000"), Rule::AtLeast(1), "Timeout for a request to the remote store that makes no progress."),
     Setting::new("remote.log.storage.secret.access.key", Kind::Password, None, Rule::Any, "Secret access key for S3, or the account key for Azure."),
     Setting::new("remote.log.storage.system.enable", Kind::Boolean, Some("false"), Rule::Any, "Whether the remote store is used. If this is not set, remote.log.storage.url turns it on."),
-    Setting::new("remote.log.storage.url", Kind::String, None, Rule::Any, "The remote store for tiered storage and backups: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///PATH."),
+    Setting::new("remote.log.storage.url", Kind::String, None, Rule::Any, "The remote store for tiered storage and backups: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///PATH. Cloud stores (Amazon S3, Google Cloud Storage and Azure) are a preview."),
 ];
 
 /// The start of the names that are passed to the store's client as options.
