@@ -1,8 +1,8 @@
 //! Flags shared between commands. They come in small sets to flatten, so that `-o` can mean output in one command and
 //! offset in another.
 
-use crate::client::SettingSources;
-use crate::client::registry::URL_SETTING;
+pub use crate::client::connection::key_value;
+use crate::client::connection::{SettingSources, URL_SETTING};
 use crate::failure::Failure;
 use crate::output::{Color, Format, Settings, Ui, Verbosity};
 use crate::time;
@@ -10,8 +10,6 @@ use crate::units::setting_value;
 use clap::Args;
 use std::path::PathBuf;
 use std::time::Duration;
-
-pub use crate::client::key_value;
 
 /// Selects the cluster and the client settings.
 #[derive(Args, Clone, Debug, Default)]

@@ -1,6 +1,6 @@
 //! In `src` and `daemon/src`, imports only go down, and nothing uses `compat`. The layers are read from the table in
 //! each `lib.rs`, so that it stays true.
-//! In `cli/src`, front ends import libraries, and libraries know no terminal.
+//! In `cli/src`, front ends import libraries, and libraries know no terminal. The client has layers of its own.
 
 use crate::none;
 use crate::tree::{File, code, root, rust};
@@ -41,6 +41,9 @@ const CLI_IMPORTS: [(&str, &str); 14] = [
     ("cmd", "args client fleet input output perf playground push resources target web"),
     ("scripts", "args client cmd fleet input output perf target"),
 ];
+
+/// The layers of `cli/src/client`, from the lowest.
+const CLIENT_LAYERS: [&str; 4] = ["connection", "records", "admin", "procedures"];
 
 /// Code that uses the terminal or parses the command line. A module that may not import `output` has none.
 const TERMINAL: [&str; 9] =
@@ -216,7 +219,7 @@ fn the_cli_keeps_its_layers() {
 
 #[test]
 fn broken_cli_layers_are_found() {
-    assert_eq!(module("cli/src/", "cli/src/client/share/mod.rs"), Some("client"));
+    assert_eq!(module("cli/src/", "cli/src/client/admin/mod.rs"), Some("client"));
     for (module, code, expected) in [
         ("client", "use crate::{client::Kafka, failure::Failure};", ""),
         ("client", "use crate::output::Ui; eprintln!();", "client imports output; client uses println!"),
@@ -227,6 +230,65 @@ fn broken_cli_layers_are_found() {
         ("other", "", "the module other is not in tests/tidy/layers.rs"),
     ] {
         assert_eq!(cli_violations(module, code).join("; "), expected);
+    }
+}
+
+/// Whether a line opens an `impl` block of `Kafka`, with or without a trait.
+fn implements_kafka(line: &str) -> bool {
+    let header = line.split('{').next().unwrap_or_default().trim();
+    let is_impl = header.starts_with("impl ") || header.starts_with("impl<");
+    is_impl && header.rsplit([' ', ':']).next() == Some("Kafka")
+}
+
+/// The rules of the client's layers that `code` breaks in a file of `cli/src`.
+fn client_violations(path: &str, code: &str) -> Vec<String> {
+    let layer = module("client/", path);
+    let mut wrong = Vec::new();
+    if layer != Some("connection") && code.lines().any(implements_kafka) {
+        wrong.push("implements Kafka outside the connection layer".to_owned());
+    }
+
+    let Some(layer) = layer else { return wrong };
+    match CLIENT_LAYERS.iter().position(|name| *name == layer) {
+        Some(rank) => {
+            // `named` finds the layers once their parent is spelled as the root.
+            let relative = code.replace("crate::", "").replace("super::super::", "client::");
+            let parent = relative.replace("client::super::", "client::").replace("super::", "client::");
+            let imports = named(&parent.replace("client::", "crate::"));
+            let higher = CLIENT_LAYERS[rank + 1..].iter().filter(|other| imports.contains(**other));
+            wrong.extend(higher.map(|other| format!("{layer} imports {other}")));
+        }
+        None if layer != "mod" => wrong.push(format!("{layer} is in no layer")),
+        None if code.contains("use ") => wrong.push("an import here hides the layer of an item".to_owned()),
+        None => {}
+    }
+    wrong
+}
+
+#[test]
+fn the_client_keeps_its_layers() {
+    let mut wrong = Vec::new();
+    for file in rust() {
+        let Some(path) = file.path.strip_prefix("cli/src/") else { continue };
+        wrong.extend(client_violations(path, &code(&file.text)).iter().map(|rule| format!("{}: {rule}", file.path)));
+    }
+    none(&wrong, "write a function that takes the client, in a layer that may import all that it needs");
+}
+
+#[test]
+fn broken_client_layers_are_found() {
+    for (path, code, expected) in [
+        ("client/admin/a.rs", "use crate::client::{admin::A, records::B}; kq::client::procedures::f();", ""),
+        ("client/admin/a.rs", "use crate::client::{records::A, procedures::B};", "admin imports procedures"),
+        ("client/connection/mod.rs", "use super::records::A;", "connection imports records"),
+        ("client/records/a/b.rs", "super::super::super::admin::f();", "records imports admin"),
+        ("client/connection/a.rs", "impl Kafka {", ""),
+        ("client/admin/a.rs", "impl Kafka {", "implements Kafka outside the connection layer"),
+        ("cmd/a.rs", "impl A for connection::Kafka {}", "implements Kafka outside the connection layer"),
+        ("client/a.rs", "", "a is in no layer"),
+        ("client/mod.rs", "pub use admin::A;", "an import here hides the layer of an item"),
+    ] {
+        assert_eq!(client_violations(path, code).join("; "), expected);
     }
 }
 

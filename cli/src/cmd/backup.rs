@@ -2,11 +2,14 @@
 
 use super::{Ctx, perform};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::Kafka;
-use crate::client::backup::{Gap, Status};
-use crate::client::health::fetch_health;
-use crate::client::offsets::LATEST;
-use crate::client::restore::{self, select};
+use crate::client::admin::backup::{
+    Gap, Status, alter_backup, back_up_now, backup_status, inspect_backup, verify_partition,
+};
+use crate::client::admin::remote_logs::{describe_remote_logs, remote_store_error};
+use crate::client::connection::Kafka;
+use crate::client::procedures::health::fetch_health;
+use crate::client::procedures::restore::{self, select};
+use crate::client::records::offsets::{LATEST, list_offsets};
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Ui, section};
 use crate::report::Reporter;
@@ -99,7 +102,7 @@ impl Verb {
 
 fn connect(ui: &mut Ui, ctx: &Ctx, common: &CommonArgs) -> Result<(Kafka, Status), Failure> {
     let mut kafka = ctx.kafka(ui, &common.connect, common.timeout.get())?;
-    let status = kafka.backup_status()?.ok_or_else(no_store)?;
+    let status = backup_status(&mut kafka)?.ok_or_else(no_store)?;
     Ok((kafka, status))
 }
 
@@ -115,9 +118,9 @@ fn status(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (mut kafka, status) = connect(ui, ctx, &args.common)?;
     let problems = fetch_health(&mut kafka)?.remote_problems;
     let names: Vec<String> = kafka.cluster.topics.keys().filter(|name| !name.starts_with("__")).cloned().collect();
-    let (logs, failures) = kafka.remote_logs(&names)?;
+    let (logs, failures) = describe_remote_logs(&mut kafka, &names)?;
     failures.iter().for_each(|failure| ui.warn(&failure.message));
-    let ends: BTreeMap<_, _> = kafka.list_offsets(&logs.keys().cloned().collect::<Vec<_>>(), LATEST)?;
+    let ends: BTreeMap<_, _> = list_offsets(&mut kafka, &logs.keys().cloned().collect::<Vec<_>>(), LATEST)?;
     let missing = |name: &String| {
         let keys = (0..kafka.cluster.topics.get(name)?.partitions.len() as i32).map(|index| (name.clone(), index));
         keys.map(|key| {
@@ -138,7 +141,7 @@ fn now(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(POINT, &[]);
     }
-    let status = connect(ui, ctx, &args.common)?.0.back_up_now()?.ok_or_else(no_store)?;
+    let status = back_up_now(&mut connect(ui, ctx, &args.common)?.0)?.ok_or_else(no_store)?;
     ui.rows(POINT, &[Status { obstacle: None, ..status }])
 }
 
@@ -148,7 +151,7 @@ fn verify(ui: &mut Ui, ctx: &Ctx, args: &VerifyArgs) -> Result<(), Failure> {
     }
     let (mut kafka, _) = connect(ui, ctx, &args.common)?;
     let all = restore::list(&mut kafka)?;
-    if let Some(error) = kafka.remote_store_error() {
+    if let Some(error) = remote_store_error(&mut kafka) {
         ui.warn(error);
     }
     let mut backups = select::backups(&all, args.from.as_deref())?;
@@ -158,7 +161,7 @@ fn verify(ui: &mut Ui, ctx: &Ctx, args: &VerifyArgs) -> Result<(), Failure> {
     }
     let (mut gaps, mut partitions) = (Vec::new(), Vec::new());
     for backup in backups {
-        let findings = kafka.inspect_backup(backup.id)?;
+        let findings = inspect_backup(&mut kafka, backup.id)?;
         if findings.point_at.is_none() {
             let reason = format!("backup {} has no restore point", backup.id.to_text());
             gaps.push(Gap { topic: String::new(), partition: -1, offsets: None, reason });
@@ -171,7 +174,7 @@ fn verify(ui: &mut Ui, ctx: &Ctx, args: &VerifyArgs) -> Result<(), Failure> {
     let progress = Reporter::progress(&*ui, "checking partitions", partitions.len() as u64);
     for (done, (topic, index)) in (1..).zip(&partitions) {
         kafka.reset_deadline();
-        gaps.extend(kafka.verify_partition(topic, *index, args.deep)?);
+        gaps.extend(verify_partition(&mut kafka, topic, *index, args.deep)?);
         progress(done);
     }
     drop(progress);
@@ -199,7 +202,7 @@ fn reset(ui: &mut Ui, ctx: &Ctx, args: &ResetArgs) -> Result<(), Failure> {
     if !args.change.dry_run {
         args.change.confirm(ui, "use the configured store?")?;
         kafka.reset_deadline();
-        kafka.alter_backup(&AlterBackupRequest { reset_store: true, ..Default::default() })?;
+        alter_backup(&mut kafka, &AlterBackupRequest { reset_store: true, ..Default::default() })?;
         ui.note("next: kq backup now");
     }
     ui.rows(POINT, &[status])

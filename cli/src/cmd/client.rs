@@ -2,7 +2,7 @@
 
 use super::{Ctx, perform};
 use crate::args::CommonArgs;
-use crate::client::applications::{Application, Clients, Refused, Selection};
+use crate::client::admin::applications::{Application, Clients, Refused, Selection, list_clients};
 use crate::failure::Failure;
 use crate::output::{Column, Ui, section};
 use crate::time::{format_time, now_ms};
@@ -81,7 +81,7 @@ fn list(ui: &mut Ui, ctx: &Ctx, args: &ListArgs) -> Result<(), Failure> {
         kafka.refresh(&args.topics)?;
         args.topics.iter().try_for_each(|name| kafka.topic(name).map(drop))?;
         let topics = (!args.topics.is_empty()).then_some(args.topics.as_slice());
-        clients = kafka.clients(Selection { topics, user: args.user.as_deref(), broker: args.broker })?;
+        clients = list_clients(&mut kafka, Selection { topics, user: args.user.as_deref(), broker: args.broker })?;
     }
     let mut sections = vec![section("clients", CLIENTS, &clients.applications)];
     if !clients.refused.is_empty() || !ui.is_for_people() {

@@ -1,7 +1,7 @@
 //! `kq doctor`: checks connectivity from this machine to the cluster, step by step, or collects a diagnostic bundle.
 
 use crate::args::CommonArgs;
-use crate::client::doctor::{Outcome, Row, diagnose};
+use crate::client::procedures::doctor::{Outcome, Row, diagnose};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::fleet::bundle::{self, Item, Sources};

@@ -4,7 +4,7 @@
 //! are verified against their log segment. Mismatches are reported on stderr and result in exit code 1.
 
 use crate::args::VerbosityArgs;
-use crate::client::console::decoder::Decoder;
+use crate::client::records::console::decoder::Decoder;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;

@@ -2,8 +2,8 @@
 
 use super::{Ctx, perform};
 use crate::args::{ChangeArgs, CommonArgs, key_value};
-use crate::client::Kafka;
-use crate::client::features::{Row, SAFE_DOWNGRADE, UPGRADE, fetch_features, update_features};
+use crate::client::admin::features::{Row, SAFE_DOWNGRADE, UPGRADE, fetch_features, update_features};
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use clap::Subcommand;

@@ -53,7 +53,7 @@ mod version;
 pub mod xcall;
 
 use crate::args::ConnectArgs;
-use crate::client::{Kafka, known_settings};
+use crate::client::connection::{Kafka, known_settings};
 use crate::failure::Failure;
 use crate::output::{Format, Settings as UiSettings, Ui};
 use crate::target;

@@ -2,8 +2,8 @@
 
 use super::{Ctx, perform};
 use crate::args::{ConnectArgs, OutputArgs, key_value};
-use crate::client::profile::{Profile, Profiles, path, shown_value};
-use crate::client::{Settings, check_name, known_settings, parse_seeds, read_client_config};
+use crate::client::connection::profile::{Profile, Profiles, path, shown_value};
+use crate::client::connection::{Settings, check_name, known_settings, parse_seeds, read_client_config};
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use clap::Subcommand;

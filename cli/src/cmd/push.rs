@@ -1,8 +1,11 @@
 //! `kq push`: delivers the records of a topic to an HTTP receiver.
 
 use crate::args::{ConnectArgs, RegistryArgs, VerbosityArgs};
-use crate::client::registry::{Decoder, Part, Registry};
-use crate::client::share::{Attempts, ShareConsumer, ShareGroup, WaitOptions, prepare_group};
+use crate::client::admin::share::group::ShareGroup;
+use crate::client::admin::share::start::prepare_group;
+use crate::client::admin::share::wait_settings::WaitOptions;
+use crate::client::records::registry::{Decoder, Part, Registry};
+use crate::client::records::share::{Attempts, ShareConsumer};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;

@@ -1,6 +1,6 @@
 //! Shows the progress of a plan of reassignments, and stops it on Ctrl-C or `--timeout`.
 
-use crate::client::rebalance::{Progress, RebalancePlan};
+use crate::client::procedures::rebalance::{Progress, RebalancePlan};
 use crate::failure::{Failure, Kind};
 use crate::output::Ui;
 use crate::signal::stop_flag;

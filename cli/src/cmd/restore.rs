@@ -1,8 +1,10 @@
 //! `kq restore`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::Kafka;
-use crate::client::restore::{self, Backup, GroupOutcome, Options, Outcome, Topic, preflight, select};
+use crate::client::admin::backup::{Topic, backup_status};
+use crate::client::admin::remote_logs::remote_store_error;
+use crate::client::connection::Kafka;
+use crate::client::procedures::restore::{self, Backup, GroupOutcome, Options, Outcome, preflight, select};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui, section};
@@ -146,7 +148,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     for (id, error) in backups.iter().filter_map(|backup| Some((backup.id, backup.error.as_ref()?))) {
         ui.warn(format!("backup {} cannot be read: {error}", id.to_text()));
     }
-    if let Some(error) = kafka.remote_store_error() {
+    if let Some(error) = remote_store_error(&mut kafka) {
         ui.warn(format!("backups may be missing or incomplete: {error}"));
     }
     if args.list {
@@ -249,7 +251,7 @@ fn command(cluster: Option<&Backup>, topics: &[Topic], options: &Options) -> Str
 }
 
 fn abandon(ui: &mut Ui, kafka: &mut Kafka, args: &Args) -> Result<(), Failure> {
-    let commands = kafka.backup_status()?.map(|status| status.unfinished_restores).unwrap_or_default();
+    let commands = backup_status(kafka)?.map(|status| status.unfinished_restores).unwrap_or_default();
     commands.iter().for_each(|command| ui.note(format!("give up `{command}`")));
     if commands.is_empty() {
         ui.note("no restore is unfinished");

@@ -2,8 +2,8 @@
 
 use super::{Ctx, perform};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::set_aside::copy::{Summary, copy};
-use crate::client::set_aside::{self, Entry};
+use crate::client::procedures::set_aside::copy::{Summary, copy};
+use crate::client::procedures::set_aside::{self, Entry};
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::time::format_time;

@@ -2,7 +2,7 @@
 //! works with any cluster. Broker metrics are added if kq can reach the hosts.
 
 use crate::args::{ConnectArgs, OutputArgs};
-use crate::client::activity::{Sample, Sampler};
+use crate::client::procedures::activity::{Sample, Sampler};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::gauges::Gauges;

@@ -1,7 +1,7 @@
 //! `kq ui`: the web console.
 
 use crate::args::{ConnectArgs, RegistryArgs, VerbosityArgs};
-use crate::client::registry::Registry;
+use crate::client::records::registry::Registry;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;

@@ -4,7 +4,7 @@
 use super::profile_values::ProfileValues;
 use super::revision::Revision;
 use super::topology::Topology;
-use crate::client::profile::{config_home, write_private};
+use crate::client::connection::profile::{config_home, write_private};
 use crate::failure::Failure;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

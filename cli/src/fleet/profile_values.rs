@@ -2,8 +2,8 @@
 //! replace those later and keep the user's.
 
 use super::secrets::{ADMIN, ADMIN_MECHANISM};
-use crate::client::profile::Profile;
-use crate::client::registry::URL_SETTING;
+use crate::client::connection::URL_SETTING;
+use crate::client::connection::profile::Profile;
 use aws_lc_rs::digest::{SHA256, digest};
 use kq::config::security::Secret;
 use serde::{Deserialize, Serialize};

@@ -1,8 +1,8 @@
 //! Reads standard input or a file, splits it into records, and reports whether more input is available.
 
-use crate::client::producer::csv;
-use crate::client::producer::message::find;
-use crate::client::producer::sender::Sender;
+use crate::client::records::producer::csv;
+use crate::client::records::producer::message::find;
+use crate::client::records::producer::sender::Sender;
 use crate::failure::Failure;
 use csv_core::ReadFieldResult;
 use kq::config::text::{Utf16, strip_bom};

@@ -1,6 +1,6 @@
 //! Decodes cluster metadata records to JSON, using the field names, types and versions in their schema declarations.
 
-use crate::client::console::base64;
+use crate::client::records::console::base64;
 use kq::meta::has_secret_value;
 use kq::meta::quorum::{JournalRecord, Voter, node_of};
 use kq::meta::record::{

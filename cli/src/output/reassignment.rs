@@ -1,7 +1,7 @@
 //! The table of the commands that reassign partitions.
 
 use super::Column;
-use crate::client::reassignment::Row;
+use crate::client::procedures::reassignment::Row;
 use serde_json::json;
 
 pub const COLUMNS: &[Column<Row>] = &[

@@ -4,7 +4,7 @@
 //! between threads.
 
 use super::outbox::Outbox;
-use crate::client::Stream;
+use crate::client::connection::Stream;
 use crate::failure::Failure;
 use kq::client::{Login, LoginStep, frame_length};
 use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};

@@ -154,7 +154,7 @@ pub fn error_at(topic: &str, version: i16) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::PRODUCE_VERSION_MAX;
+    use crate::client::connection::PRODUCE_VERSION_MAX;
     use kq::api::produce::{PartitionProduceResponse, ProduceResponse, TopicProduceResponse};
     use kq::record::{Builder, Codec, batch::check_produced};
     use kq::wire::header::encode_response;

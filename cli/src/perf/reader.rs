@@ -282,7 +282,7 @@ impl Load for ConsumeLoad {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::FETCH_VERSION_MAX;
+    use crate::client::connection::FETCH_VERSION_MAX;
     use kq::api::fetch::FetchableTopicResponse;
     use kq::record::{Builder, Codec};
     use kq::wire::{Records, header::encode_response};

@@ -1,7 +1,7 @@
 //! Assigns a benchmark's connections to the leaders of a topic.
 
-use crate::client::Kafka;
-use crate::client::offsets::{LATEST, TopicPartition};
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::client::records::offsets::{LATEST, list_offsets};
 use crate::failure::Failure;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
@@ -65,7 +65,7 @@ pub fn for_topic(
 pub fn await_leaders(kafka: &mut Kafka, topic: &str) -> Result<(), Failure> {
     let known = kafka.cluster.topics.get(topic).map_or(&[][..], |topic| &topic.partitions);
     let keys: Vec<TopicPartition> = known.iter().map(|partition| (topic.to_string(), partition.index)).collect();
-    kafka.list_offsets(&keys, LATEST).map(drop)
+    list_offsets(kafka, &keys, LATEST).map(drop)
 }
 
 #[cfg(test)]

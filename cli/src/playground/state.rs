@@ -1,7 +1,7 @@
 //! Lets `kq playground kill` and `restart` find the running playground. A directory next to the profiles holds a state
 //! file, one file per restart request, and a lock that is held while the playground runs.
 
-use crate::client::profile::config_home;
+use crate::client::connection::profile::config_home;
 use crate::failure::Failure;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};

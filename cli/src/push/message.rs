@@ -1,8 +1,8 @@
 //! A record in the form in which it is sent.
 
-use crate::client::consumer::output::{Output, OutputRecord};
-use crate::client::registry::Decoded;
-use crate::client::share::{RecordId, ShareRecord};
+use crate::client::records::consumer::output::{Output, OutputRecord};
+use crate::client::records::registry::Decoded;
+use crate::client::records::share::{RecordId, ShareRecord};
 
 #[derive(Default)]
 pub struct Message {

@@ -16,8 +16,9 @@ pub use command::{ShellCommand, parse_reject_exit_code};
 pub use endpoint::{Endpoint, extra_headers, signing_key};
 pub use scheduler::Limits;
 
-use crate::client::registry::{Decoded, Decoder};
-use crate::client::share::{AcknowledgeType, RecordId, ShareConsumer, ShareGroup, ShareRecord};
+use crate::client::admin::share::group::ShareGroup;
+use crate::client::records::registry::{Decoded, Decoder};
+use crate::client::records::share::{AcknowledgeType, RecordId, ShareConsumer, ShareRecord};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use endpoint::{Outcome, Response};

@@ -6,7 +6,7 @@
 use super::endpoint::{Outcome, Response};
 use super::history::History;
 use super::message::Message;
-use crate::client::share::RecordId;
+use crate::client::records::share::RecordId;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 

@@ -2,9 +2,9 @@
 
 use super::Kind;
 use super::declared::Location;
-use crate::client::configs::{Alteration, Entity};
-use crate::client::quotas;
-use crate::client::users::Credential;
+use crate::client::admin::configs::{Alteration, Entity};
+use crate::client::admin::quotas;
+use crate::client::admin::users::Credential;
 use crate::failure::Failure;
 use kq::config::security::Mechanism;
 use kq::meta::owners::Claim;

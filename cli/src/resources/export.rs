@@ -4,10 +4,10 @@ use super::declared::Limits;
 use super::files::acls::{resource_field, why_suspect};
 use super::snapshot::{self, Settings};
 use super::{Kind, Target};
-use crate::client::Kafka;
-use crate::client::acls::explain::Policy;
-use crate::client::acls::grant::{lower_case, parse_host};
-use crate::client::registry::{Registry, readable};
+use crate::client::admin::acls::explain::Policy;
+use crate::client::admin::acls::grant::{lower_case, parse_host};
+use crate::client::connection::{Kafka, URL_SETTING};
+use crate::client::records::registry::{Registry, readable};
 use crate::failure::{Failure, unless_denied};
 use crate::pattern::Regex;
 use crate::report::{Reporter, is_unprintable};
@@ -50,7 +50,7 @@ pub fn export(
         }
     }
     text += &access(kafka, &covers, &is_selected)?;
-    if kinds.is_none() && kafka.settings().get(crate::client::registry::URL_SETTING).is_none() {
+    if kinds.is_none() && kafka.settings().get(URL_SETTING).is_none() {
         reporter.note("schemas are left out: name a schema registry with --registry");
     } else if covers(Kind::Schema) {
         let registry = target.registry()?;

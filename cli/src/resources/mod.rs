@@ -13,8 +13,8 @@ pub mod passwords;
 pub mod plan;
 mod snapshot;
 
-use crate::client::Kafka;
-use crate::client::registry::Registry;
+use crate::client::connection::Kafka;
+use crate::client::records::registry::Registry;
 use crate::failure::Failure;
 
 pub use kq::meta::owners::OwnedKind as Kind;

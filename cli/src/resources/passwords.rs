@@ -4,7 +4,8 @@ use super::change::Step;
 use super::declared::{Declared, Password};
 use super::plan::Plan;
 use super::snapshot::Credentials;
-use crate::client::Kafka;
+use crate::client::admin::users::users_with_other_password;
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::password;
 use crate::report::Reporter;
@@ -65,7 +66,7 @@ pub fn find_changed(
         return BTreeSet::new();
     }
     kafka.reset_deadline();
-    kafka.users_with_other_password(&passwords).unwrap_or_else(|failure| {
+    users_with_other_password(kafka, &passwords).unwrap_or_else(|failure| {
         let names = excerpt(&Vec::from_iter(passwords.into_keys()).join(", "));
         warnings.push(format!(
             "the passwords of {names} are not compared, so a changed one needs --reset-password: {failure}"

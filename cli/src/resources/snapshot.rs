@@ -2,14 +2,19 @@
 
 use super::change::Field;
 use super::declared::Limits;
-use crate::client::acls::explain::broker_settings;
-use crate::client::configs::{Documented, Entity, RESOURCES_PER_REQUEST_MAX, ResourceKind, Setting};
-use crate::client::mirror::NO_MIRRORS;
-use crate::client::mirror::state::Mirror;
-use crate::client::offsets::{LATEST, select_partitions};
-use crate::client::quotas::{self, Matching};
-use crate::client::throttle::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
-use crate::client::{Kafka, To};
+use crate::client::admin::acls::explain::broker_settings;
+use crate::client::admin::configs::{
+    Documented, Entity, RESOURCES_PER_REQUEST_MAX, ResourceKind, Setting, describe_configs, describe_configs_at,
+    list_resources,
+};
+use crate::client::admin::mirror::state::Mirror;
+use crate::client::admin::mirror::{NO_MIRRORS, list_mirrors};
+use crate::client::admin::moves::moves_if_supported;
+use crate::client::admin::quotas::{self, Matching, list_quotas};
+use crate::client::admin::users::list_credentials;
+use crate::client::connection::{Kafka, To};
+use crate::client::procedures::throttle::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
+use crate::client::records::offsets::{LATEST, list_offsets, select_partitions};
 use crate::failure::{Failure, unless_denied};
 use kq::api::list_config_resources::ListConfigResources;
 use kq::config::security::Mechanism;
@@ -97,7 +102,7 @@ pub fn is_internal(kafka: &Kafka, name: &str) -> bool {
 /// Returns the existing topics that are selected and not internal.
 pub fn topics(kafka: &mut Kafka, is_selected: impl Fn(&str) -> bool) -> Result<BTreeMap<String, Topic>, Failure> {
     kafka.reset_deadline();
-    let moves = unless_denied(kafka.moves_if_supported())?;
+    let moves = unless_denied(moves_if_supported(kafka))?;
     kafka.refresh_all()?;
     let names = kafka.cluster.topics.keys().filter(|name| is_selected(name) && !is_internal(kafka, name));
     let names: Vec<String> = names.cloned().collect();
@@ -126,7 +131,7 @@ pub fn written<'a>(
     let partitions = names.map(|name| select_partitions(kafka, name, &[])).collect::<Result<Vec<_>, _>>()?.concat();
     let mut sums = BTreeMap::<String, i64>::new();
     kafka.reset_deadline();
-    for ((topic, index), end) in kafka.list_offsets(&partitions, LATEST)? {
+    for ((topic, index), end) in list_offsets(kafka, &partitions, LATEST)? {
         let (end, _) =
             end.map_err(|code| Failure::from_error_code(code, format!("topic {topic}, partition {index}"), None))?;
         let sum = sums.entry(topic).or_default();
@@ -155,7 +160,7 @@ fn settings_unless(
     for batch in names.chunks(RESOURCES_PER_REQUEST_MAX) {
         kafka.reset_deadline();
         let entities: Vec<Entity> = batch.iter().map(|name| Entity::new(kind, name)).collect();
-        let described = kafka.describe_configs_at(To::Any, &entities, Documented::No)?;
+        let described = describe_configs_at(kafka, To::Any, &entities, Documented::No)?;
         for ((name, entity), described) in batch.iter().zip(&entities).zip(described) {
             match described {
                 Err(failure) if failure.code == skipped.name() => {}
@@ -188,7 +193,7 @@ fn groups_unless(
     if !kafka.link(To::Any)?.connection().version_of::<ListConfigResources>().is_ok_and(|version| version >= 1) {
         return Ok(None);
     }
-    let mut names = kafka.list_resources(ResourceKind::Group)?;
+    let mut names = list_resources(kafka, ResourceKind::Group)?;
     names.retain(|name| is_selected(name));
     let mut groups = settings_unless(kafka, ResourceKind::Group, &names, skipped)?;
     groups.retain(|_, settings| !settings.overrides.is_empty());
@@ -198,7 +203,7 @@ fn groups_unless(
 pub fn users(kafka: &mut Kafka) -> Result<BTreeMap<String, Credentials>, Failure> {
     kafka.reset_deadline();
     let mut users: BTreeMap<String, Credentials> = BTreeMap::new();
-    for credential in kafka.list_credentials(To::Any, None)? {
+    for credential in list_credentials(kafka, To::Any, None)? {
         users.entry(credential.user).or_default().insert(credential.mechanism, credential.iterations);
     }
     Ok(users)
@@ -208,7 +213,7 @@ pub fn users(kafka: &mut Kafka) -> Result<BTreeMap<String, Credentials>, Failure
 pub fn quotas(kafka: &mut Kafka) -> Result<BTreeMap<QuotaEntity, (quotas::Entity, Limits)>, Failure> {
     kafka.reset_deadline();
     let mut all = BTreeMap::new();
-    for (entity, limits) in kafka.list_quotas(To::Any, &[], Matching::Contains)? {
+    for (entity, limits) in list_quotas(kafka, To::Any, &[], Matching::Contains)? {
         let names =
             entity.0.iter().map(|(kind, name)| (kind.as_str(), Some(name.as_str()).filter(|it| !it.is_empty())));
         let key = QuotaEntity::from_components(names).map_err(|why| {
@@ -226,7 +231,7 @@ pub fn client_entity(entity: &QuotaEntity) -> quotas::Entity {
 
 pub fn mirrors(kafka: &mut Kafka) -> Result<Vec<Mirror>, Failure> {
     kafka.reset_deadline();
-    kafka.mirrors().or_else(|failure| if failure.code == NO_MIRRORS { Ok(Vec::new()) } else { Err(failure) })
+    list_mirrors(kafka).or_else(|failure| if failure.code == NO_MIRRORS { Ok(Vec::new()) } else { Err(failure) })
 }
 
 /// A static setting of the broker with the lowest id.
@@ -249,7 +254,7 @@ pub fn default_retention_ms(kafka: &mut Kafka) -> Option<i64> {
             Some(value.saturating_mul(unit_ms).max(-1))
         })
     };
-    let described = kafka.describe_configs(&brokers, Documented::No).ok()?;
+    let described = describe_configs(kafka, &brokers, Documented::No).ok()?;
     let all: Vec<i64> = described.into_iter().map(|settings| of_broker(settings.ok()?)).collect::<Option<_>>()?;
     // As an unsigned number, -1 is the longest.
     all.into_iter().min_by_key(|ms| ms.cast_unsigned())

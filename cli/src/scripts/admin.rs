@@ -1,8 +1,8 @@
 //! The life cycle that the admin scripts share: waiting for the cluster, printing, and the exit code.
 
 use super::options::FAILED;
-use crate::client::configs::Bootstrap;
-use crate::client::{DISCONNECTED, Kafka, UNREACHABLE};
+use crate::client::admin::configs::{Bootstrap, refresh_nodes};
+use crate::client::connection::{DISCONNECTED, Kafka, UNREACHABLE};
 use crate::failure::Failure;
 use crate::output::{Settings, Ui, printable_field};
 
@@ -49,7 +49,7 @@ pub fn line(fields: &[impl AsRef<str>]) -> String {
 pub fn connect(ui: &Ui, kafka: &mut Kafka, bootstrap: Bootstrap) -> Result<(), Failure> {
     let mut retry = kafka.retry();
     let mut has_warned = false;
-    while let Err(failure) = kafka.refresh_nodes(bootstrap) {
+    while let Err(failure) = refresh_nodes(kafka, bootstrap) {
         if failure.is_authentication() {
             return Err(failure);
         }

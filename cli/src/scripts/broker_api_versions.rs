@@ -3,8 +3,8 @@
 use super::admin::{self, print, print_fields};
 use super::java_library::{DEFAULT_CAPACITY, sort_by_bucket, string_hash};
 use super::options::{self, ClusterOptions};
-use crate::client::configs::Bootstrap;
-use crate::client::{To, api_keys};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::connection::{To, api_keys};
 use crate::failure::Failure;
 use crate::output::Ui;
 use clap::Parser;

@@ -3,10 +3,10 @@
 use super::admin;
 use super::options::ClusterOptions;
 use crate::args::ConnectArgs;
-use crate::client::console::properties::name_and_value;
-use crate::client::console::transient::is_transient;
-use crate::client::profile::Profiles;
-use crate::client::{Kafka, Settings};
+use crate::client::connection::profile::Profiles;
+use crate::client::connection::transient::is_transient;
+use crate::client::connection::{Kafka, Settings};
+use crate::client::records::console::properties::name_and_value;
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::signal::{graceful_stop_flag_on, stop_flag};

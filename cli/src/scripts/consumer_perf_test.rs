@@ -6,12 +6,12 @@
 use super::admin::print;
 use super::console_shared::{ClientOptions, Signals, partition_counts, retry, run_until_signal};
 use super::options;
-use crate::client::Kafka;
-use crate::client::console::transient::is_transient;
-use crate::client::consumer::fetcher::{Fetched, Next};
-use crate::client::consumer::group_consumer::GroupConsumer;
-use crate::client::consumer::limits::{Limits, OutOfRange};
-use crate::client::consumer::range::{Point, Range};
+use crate::client::connection::Kafka;
+use crate::client::connection::transient::is_transient;
+use crate::client::records::consumer::fetcher::{Fetched, Next};
+use crate::client::records::consumer::group_consumer::GroupConsumer;
+use crate::client::records::consumer::limits::{Limits, OutOfRange};
+use crate::client::records::consumer::range::{Point, Range};
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::perf::stats::{CONSUMER_COLUMNS, CONSUMER_TIME_FORMAT, Consumed, consumer_time};

@@ -2,10 +2,10 @@
 
 use super::admin::{self, print};
 use super::options::{self, ClusterOptions};
-use crate::client::configs::Bootstrap;
-use crate::client::console::base64;
-use crate::client::tokens::Token;
-use crate::client::{Kafka, To};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::admin::tokens::{Token, create_token, expire_token, list_tokens, renew_token};
+use crate::client::connection::{Kafka, To};
+use crate::client::records::console::base64;
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::time::format_time;
@@ -75,10 +75,10 @@ fn run(ui: &mut Ui, options: &Options) -> Result<(), Failure> {
         Options { create: true, .. } => create(ui, &mut kafka, options, period_ms),
         Options { describe: true, .. } => describe(ui, &mut kafka, &options.owner_principal),
         Options { renew: true, .. } => {
-            change(ui, "renew", options, period_ms, |hmac| kafka.renew_token(hmac, period_ms))
+            change(ui, "renew", options, period_ms, |hmac| renew_token(&mut kafka, hmac, period_ms))
         }
         Options { expire: true, .. } => {
-            change(ui, "expire", options, period_ms, |hmac| kafka.expire_token(hmac, period_ms))
+            change(ui, "expire", options, period_ms, |hmac| expire_token(&mut kafka, hmac, period_ms))
         }
         _ => unreachable!("the parser requires an action"),
     }
@@ -91,7 +91,7 @@ fn create(ui: &mut Ui, kafka: &mut Kafka, options: &Options, period_ms: Millis) 
         &format!("Calling create token operation with renewers :{renewers} , max-life-time-period :{period_ms}"),
     )?;
     let owner = options.owner_principal.first().map(String::as_str);
-    let token = kafka.create_token(owner, &options.renewer_principal, period_ms)?;
+    let token = create_token(kafka, owner, &options.renewer_principal, period_ms)?;
     print(ui, &format!("Created delegation token with tokenId : {}", token.id))?;
     print_table(ui, &[token])
 }
@@ -100,7 +100,7 @@ fn create(ui: &mut Ui, kafka: &mut Kafka, options: &Options, period_ms: Millis) 
 fn describe(ui: &mut Ui, kafka: &mut Kafka, owners: &[String]) -> Result<(), Failure> {
     let subject = if owners.is_empty() { "current user.".to_owned() } else { format!("owners: {}", list(owners)) };
     print(ui, &format!("Calling describe token operation for {subject}"))?;
-    let tokens = kafka.list_tokens(To::Any, owners)?;
+    let tokens = list_tokens(kafka, To::Any, owners)?;
     ui.text(&format!("Total number of tokens : {}", tokens.len()))?;
     print_table(ui, &tokens)
 }

@@ -4,8 +4,9 @@ use super::admin::{self, print};
 use super::java_library::split;
 use super::options::{self, ClusterOptions};
 use super::topic_filter::TopicFilter;
-use crate::client::configs::Bootstrap;
-use crate::client::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, TopicPartition};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::connection::TopicPartition;
+use crate::client::records::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, list_offsets};
 use crate::failure::{Failure, explain};
 use crate::output::Ui;
 use clap::Parser;
@@ -89,7 +90,7 @@ fn run(ui: &mut Ui, options: &Options) -> Result<(), Failure> {
         return Err(Failure::new("NO_MATCH", "Could not match any topic-partitions with the specified filters")
             .hint("kafka-topics.sh --describe shows the existing partitions"));
     }
-    let mut results: Vec<_> = kafka.list_offsets(&selected, timestamp)?.into_iter().collect();
+    let mut results: Vec<_> = list_offsets(&mut kafka, &selected, timestamp)?.into_iter().collect();
     // Kafka sorts by this text, so partition 10 comes before partition 2.
     results.sort_by_cached_key(|((topic, index), _)| format!("{topic}-{index}"));
     for ((topic, index), result) in results {

@@ -6,9 +6,9 @@ use super::consumer_groups::hash_order::{JavaHash, hash_order, hash_order_with_c
 use super::java_library::{DEFAULT_CAPACITY, sort_as_hash_map, sort_by_bucket};
 use super::options::{self, ClusterOptions};
 use super::partition_lists::join;
-use crate::client::brokers::{LogDir, ReplicaLog, log_dirs};
-use crate::client::configs::Bootstrap;
-use crate::client::unknown_broker;
+use crate::client::admin::brokers::{LogDir, ReplicaLog, log_dirs};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::connection::unknown_broker;
 use crate::failure::Failure;
 use crate::output::Ui;
 use clap::Parser;

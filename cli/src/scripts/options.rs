@@ -1,9 +1,10 @@
 //! Command lines as Kafka's tools parse them, and the connection options that the tools share.
 
 use crate::args::ConnectArgs;
-use crate::client::configs::Bootstrap;
-use crate::client::profile::Profiles;
-use crate::client::{Kafka, Settings};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::connection::profile::Profiles;
+use crate::client::connection::zookeeper::bootstrap_servers;
+use crate::client::connection::{Kafka, Settings};
 use crate::failure::Failure;
 use crate::output::{printable, printable_lines};
 use clap::error::{ContextKind, ErrorKind};
@@ -109,9 +110,7 @@ impl ClusterOptions {
     pub fn connect_args(&self) -> Result<ConnectArgs, Failure> {
         let bootstrap = match (&self.bootstrap_server, &self.zookeeper) {
             (Some(servers), _) => servers.clone(),
-            (None, Some(connect)) => {
-                crate::client::zookeeper::bootstrap_servers(connect, self.zk_tls_config_file.as_deref())?
-            }
+            (None, Some(connect)) => bootstrap_servers(connect, self.zk_tls_config_file.as_deref())?,
             (None, None) => return Err(Failure::usage("--bootstrap-server must be specified")),
         };
         let command_config = self.command_config.clone();

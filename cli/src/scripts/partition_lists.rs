@@ -1,6 +1,6 @@
 //! Lists of partitions, of their brokers and of their errors, as the admin scripts print them.
 
-use crate::client::offsets::TopicPartition;
+use crate::client::connection::TopicPartition;
 use crate::failure::Failure;
 use std::collections::BTreeSet;
 

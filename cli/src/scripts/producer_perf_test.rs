@@ -4,7 +4,7 @@ use super::admin::print;
 use super::console_shared::{Signals, client_settings, retry, run_until_signal};
 use super::options::{self, ClusterOptions};
 use crate::args::{ConnectArgs, key_value};
-use crate::client::{Kafka, Settings};
+use crate::client::connection::{Kafka, Settings};
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::perf::engine::{Engine, disable_timer_slack};

@@ -1,9 +1,8 @@
 //! The cluster of the commands that connect to brokers or to a schema registry.
 
 use super::locate::nearby_topology;
-use crate::client::profile::Profiles;
-use crate::client::registry::URL_SETTING;
-use crate::client::{SettingSources, Settings, host_port};
+use crate::client::connection::profile::Profiles;
+use crate::client::connection::{SettingSources, Settings, URL_SETTING, host_port};
 use crate::failure::Failure;
 use crate::fleet::topology::Topology;
 use crate::report::Reporter;

@@ -1,6 +1,6 @@
 //! Finds the topology file that a command refers to.
 
-use crate::client::profile::{Profiles, config_home};
+use crate::client::connection::profile::{Profiles, config_home};
 use crate::failure::Failure;
 use crate::fleet::topology::{FILE, Topology};
 use std::path::{Path, PathBuf};

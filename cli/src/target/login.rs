@@ -2,9 +2,9 @@
 
 use super::brokers::is_same_cluster;
 use super::locate::known_files;
-use crate::client::profile::Profiles;
-use crate::client::users::Credential;
-use crate::client::{Settings, parse_seeds};
+use crate::client::admin::users::Credential;
+use crate::client::connection::profile::Profiles;
+use crate::client::connection::{Settings, parse_seeds};
 use crate::failure::Failure;
 use crate::fleet::secrets::{ADMIN, ADMIN_MECHANISM};
 use crate::fleet::topology::Topology;

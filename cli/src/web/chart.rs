@@ -61,7 +61,7 @@ pub fn binary_ceiling(value: f64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::throughput::Rate;
+    use crate::client::procedures::throughput::Rate;
     use std::time::Duration;
 
     #[test]

@@ -1,7 +1,7 @@
 //! A pool of Kafka clients, so that a page does not pay for new connections and logins.
 
-use crate::client::registry::Registry;
-use crate::client::{Kafka, Settings, UNREACHABLE, is_no_response};
+use crate::client::connection::{Kafka, Settings, UNREACHABLE, is_no_response};
+use crate::client::records::registry::Registry;
 use crate::failure::Failure;
 use kq::client::Broker;
 use kq::types::NodeId;

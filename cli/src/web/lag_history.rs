@@ -3,9 +3,10 @@
 use super::chart::{Chart, decimal_ceiling};
 use super::clients::Clients;
 use super::lock;
-use crate::client::Kafka;
-use crate::client::groups::lag::{first_unknown_lag, sum};
-use crate::client::groups::positions::{GroupOffsets, named_or_all, offsets_of};
+use crate::client::admin::groups::describe::describe_any_groups;
+use crate::client::admin::groups::lag::{first_unknown_lag, sum};
+use crate::client::admin::groups::positions::{GroupOffsets, named_or_all, offsets_of};
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -70,7 +71,7 @@ impl LagHistory {
         let mut names = named_or_all(kafka, &[])?;
         lock(&self.groups).retain(|group, _| names.binary_search(group).is_ok());
         names.truncate(SAMPLED_GROUPS_MAX);
-        let described = kafka.describe_any_groups(&names)?.into_values().flatten().collect();
+        let described = describe_any_groups(kafka, &names)?.into_values().flatten().collect();
         let mut failures = Vec::new();
         let groups = offsets_of(kafka, described, &mut failures)?;
         // Without its offsets, a group would appear to lag by its whole topics.

@@ -1,7 +1,7 @@
 //! Routes, their handlers and the handlers' replies.
 
 use super::request::{NOTICE, Request, encode};
-use crate::client::Kafka;
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use axum::http::Method;
 use minijinja::Value;

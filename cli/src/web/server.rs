@@ -10,7 +10,7 @@ use super::pages;
 use super::request::{NOTICE, Request};
 use super::route::Reply;
 use super::templates::{asset, environment, internal_failure, template_failure};
-use crate::client::Settings;
+use crate::client::connection::Settings;
 use crate::failure::{Failure, Kind};
 use axum::Router;
 use axum::extract::{self, ConnectInfo, DefaultBodyLimit, Form, FromRequest, Query, State};

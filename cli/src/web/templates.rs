@@ -1,7 +1,7 @@
 //! The embedded templates and assets.
 
 use super::{format, pages};
-use crate::client::Settings;
+use crate::client::connection::{Settings, host_port};
 use crate::failure::Failure;
 use minijinja::{AutoEscape, Environment, Value, context, escape_formatter};
 
@@ -43,11 +43,8 @@ pub fn environment(settings: &Settings, root: &str, read_only: bool) -> Result<E
     environment.add_filter("bytes", format::bytes);
     environment.add_filter("duration", format::duration);
     environment.add_filter("time", format::time);
-    let profile = settings
-        .all
-        .get(kq::declared!(Client, "bootstrap.servers"))
-        .and_then(|origin| origin.from.strip_prefix("profile "));
-    let address = settings.seeds.first().map(|(host, port)| crate::client::host_port(host, *port));
+    let profile = settings.all.get("bootstrap.servers").and_then(|origin| origin.from.strip_prefix("profile "));
+    let address = settings.seeds.first().map(|(host, port)| host_port(host, *port));
     environment.add_global("cluster", context! { profile, address });
     // The root has no character that needs escaping.
     environment.add_global("root", Value::from_safe_string(root.to_owned()));

@@ -2,8 +2,9 @@
 
 use super::{COLUMNS, GrantArgs, Row};
 use crate::args::CommonArgs;
-use crate::client::To;
-use crate::client::configs::Bootstrap;
+use crate::client::admin::acls::{check_principal, create_acls, list_acls};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -37,18 +38,18 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     for principal in &grant.principals {
-        if let Some(warning) = kafka.check_principal(principal)? {
+        if let Some(warning) = check_principal(&mut kafka, principal)? {
             ui.warn(warning);
         }
     }
-    let existing = kafka.list_acls(To::Any, &AclFilter::default())?;
+    let existing = list_acls(&mut kafka, To::Any, &AclFilter::default())?;
     let is_new = |acl: &Acl| existing.binary_search(acl).is_err();
     let result = if args.dry_run {
         ui.note("dry run: nothing was changed");
         "planned"
     } else {
         let new: Vec<Acl> = wanted.iter().filter(|acl| is_new(acl)).cloned().collect();
-        kafka.create_acls(Bootstrap::Brokers, &new)?;
+        create_acls(&mut kafka, Bootstrap::Brokers, &new)?;
         "added"
     };
     let row = |acl: Acl| Row { result: if is_new(&acl) { result } else { "exists" }, acl };

@@ -2,8 +2,9 @@
 
 use super::{OperationArgs, ResourceArgs};
 use crate::args::CommonArgs;
-use crate::client::acls::explain::{Explanation, Policy, Request};
-use crate::client::acls::grant::{Operations, parse_host, parse_principal, require_resource};
+use crate::client::admin::acls::check_principal;
+use crate::client::admin::acls::explain::{Explanation, Policy, Request};
+use crate::client::admin::acls::grant::{Operations, parse_host, parse_principal, require_resource};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Ui};
@@ -64,7 +65,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         }
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    if let Some(warning) = kafka.check_principal(&args.principal)? {
+    if let Some(warning) = check_principal(&mut kafka, &args.principal)? {
         ui.warn(warning);
     }
     let policy = Policy::read(&mut kafka)?;

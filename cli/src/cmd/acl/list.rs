@@ -2,8 +2,9 @@
 
 use super::{COLUMNS, ResourceArgs, Row};
 use crate::args::CommonArgs;
-use crate::client::To;
-use crate::client::acls::grant::{parse_principal, why_unmatched};
+use crate::client::admin::acls::grant::{parse_principal, why_unmatched};
+use crate::client::admin::acls::list_acls;
+use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -30,7 +31,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(columns, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mut acls = kafka.list_acls(To::Any, &AclFilter::default())?;
+    let mut acls = list_acls(&mut kafka, To::Any, &AclFilter::default())?;
     if !args.principals.is_empty() {
         acls.retain(|acl| acl.principal == WILDCARD_PRINCIPAL || args.principals.contains(&acl.principal));
     }

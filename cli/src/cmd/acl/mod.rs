@@ -6,7 +6,7 @@ mod list;
 mod remove;
 
 use super::{Ctx, perform};
-use crate::client::acls::grant::{Grant, Operations, parse_host, parse_operation, parse_principal};
+use crate::client::admin::acls::grant::{Grant, Operations, parse_host, parse_operation, parse_principal};
 use crate::output::Column;
 use clap::Subcommand;
 use kq::security::acl::{Acl, CLUSTER_NAME, Operation, Permission, ResourceKind};

@@ -2,9 +2,9 @@
 
 use super::{COLUMNS, GrantArgs, Row};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::To;
-use crate::client::acls::exactly;
-use crate::client::configs::Bootstrap;
+use crate::client::admin::acls::{delete_acls, exactly, list_acls};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -34,7 +34,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let grant = args.grant.get();
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mut acls = kafka.list_acls(To::Any, &AclFilter::default())?;
+    let mut acls = list_acls(&mut kafka, To::Any, &AclFilter::default())?;
     acls.retain(|acl| grant.selects(acl));
     if acls.is_empty() && !args.if_exists {
         return Err(Failure::new("NO_MATCH", format!("no {} ACL matches", grant.permission.name()))
@@ -50,7 +50,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         args.change.confirm(ui, &format!("remove {} ACL{plural}?", acls.len()))?;
         kafka.reset_deadline();
         // Exact filters, so that an ACL added since the listing is kept.
-        kafka.delete_acls(Bootstrap::Brokers, &acls.iter().map(exactly).collect::<Vec<_>>())?;
+        delete_acls(&mut kafka, Bootstrap::Brokers, &acls.iter().map(exactly).collect::<Vec<_>>())?;
     }
     let result = if args.change.dry_run { "planned" } else { "removed" };
     ui.rows(COLUMNS, &acls.into_iter().map(|acl| Row { acl, result }).collect::<Vec<_>>())

@@ -3,8 +3,8 @@
 use super::flags::{DialArgs, KafkaArgs, TOPIC, cpu_seconds};
 use super::interrupted;
 use crate::args::CommonArgs;
-use crate::client::offsets::{EARLIEST, LATEST, TopicPartition};
-use crate::client::{FETCH_VERSION_MAX, Kafka, Stream};
+use crate::client::connection::{FETCH_VERSION_MAX, Kafka, Stream, TopicPartition};
+use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Format, Ui};
@@ -177,8 +177,8 @@ fn partition_cursors(
         .collect();
     keys.sort_unstable();
     keys.dedup();
-    let starts = kafka.list_offsets(&keys, EARLIEST)?;
-    let ends = kafka.list_offsets(&keys, LATEST)?;
+    let starts = list_offsets(kafka, &keys, EARLIEST)?;
+    let ends = list_offsets(kafka, &keys, LATEST)?;
     let mut cursors = BTreeMap::new();
     for key in &keys {
         let what = || format!("topic {topic}, partition {}", key.1);

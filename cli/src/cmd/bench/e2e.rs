@@ -3,8 +3,8 @@
 use super::flags::{KafkaArgs, TopicArgs};
 use super::{interrupted, response_deadline};
 use crate::args::CommonArgs;
-use crate::client::offsets::{LATEST, TopicPartition};
-use crate::client::{FETCH_VERSION_MAX, Link, PRODUCE_VERSION_MAX};
+use crate::client::connection::{FETCH_VERSION_MAX, Link, PRODUCE_VERSION_MAX, TopicPartition};
+use crate::client::records::offsets::{LATEST, list_offsets};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Format, Ui};
@@ -64,7 +64,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topic = args.topic.topic.as_str();
     let leader = kafka.cluster.leader(topic, 0).map_err(|code| Failure::from_error_code(code, topic, None))?.id;
     let key: TopicPartition = (topic.to_string(), 0);
-    let end = kafka.list_offsets(std::slice::from_ref(&key), LATEST)?.remove(&key);
+    let end = list_offsets(&mut kafka, std::slice::from_ref(&key), LATEST)?.remove(&key);
     let Some(Ok((mut next, _))) = end else {
         return Err(Failure::new(
             "UNKNOWN_OFFSET",

@@ -1,7 +1,8 @@
 //! Flags shared by the benchmarks.
 
 use crate::args::{ConnectArgs, key_value};
-use crate::client::Kafka;
+use crate::client::admin::topics::create::ensure_topic;
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::output::{Ui, Verbosity};
 use crate::perf::stats::Reporter;
@@ -140,7 +141,7 @@ impl TopicArgs {
         let known = kafka.cluster.topics.get(topic);
         let missing = known.is_none_or(|known| known.error == ErrorCode::UnknownTopicOrPartition);
         if missing && (self.create_topic || topic == TOPIC) {
-            kafka.ensure_topic(topic, self.partitions, self.replication_factor)?;
+            ensure_topic(kafka, topic, self.partitions, self.replication_factor)?;
             ui.note(format!(
                 "created topic {topic} with {} partition(s); remove it with `kq topic delete {topic}`",
                 self.partitions

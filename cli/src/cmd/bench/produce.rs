@@ -4,7 +4,7 @@
 use super::flags::{DialArgs, KafkaArgs, TopicArgs, cpu_seconds};
 use super::interrupted;
 use crate::args::CommonArgs;
-use crate::client::Kafka;
+use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Format, Ui};

@@ -1,7 +1,7 @@
 //! `kq broker api-versions`.
 
 use crate::args::CommonArgs;
-use crate::client::{To, api_keys};
+use crate::client::connection::{To, api_keys};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};

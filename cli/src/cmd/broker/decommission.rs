@@ -1,15 +1,16 @@
 //! `kq broker decommission`.
 
 use crate::args::CommonArgs;
-use crate::client::decommission::{
+use crate::client::admin::moves::{Results, unregister_broker};
+use crate::client::admin::quorum;
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::client::procedures::decommission::{
     DecommissionState, await_leaders, cancel_moves, fetch_state, leaving, move_replicas, plan_remaining,
 };
-use crate::client::handover::warn_of_pending;
-use crate::client::moves::Results;
-use crate::client::offsets::TopicPartition;
-use crate::client::placement::Assignments;
-use crate::client::reassignment::{Row, format_partitions};
-use crate::client::{Kafka, quorum, throttle};
+use crate::client::procedures::handover::{await_cancellations, warn_of_pending};
+use crate::client::procedures::placement::Assignments;
+use crate::client::procedures::reassignment::{Row, format_partitions};
+use crate::client::procedures::throttle;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -117,7 +118,7 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, state: &DecommissionState
         return Ok(());
     }
     let results = cancel_moves(kafka, &origins)?;
-    let pending = kafka.await_cancellations(&results)?;
+    let pending = await_cancellations(kafka, &results)?;
     let mut topics: Vec<String> = origins.keys().map(|partition| partition.0.clone()).collect();
     topics.dedup();
     if !topics.is_empty() {
@@ -147,7 +148,7 @@ fn execute(ui: &mut Ui, kafka: &mut Kafka, args: &Args, mut state: DecommissionS
         ui.note(format!("broker {id} has no replicas left: stop it, and run `kq broker decommission {id} -y` again"));
         return Ok(());
     }
-    kafka.unregister(id)?;
+    unregister_broker(kafka, id)?;
     ui.note(format!("broker {id} was unregistered from the cluster"));
     if quorum::is_voter(kafka, id) {
         ui.warn(format!(

@@ -2,9 +2,10 @@
 
 use super::list::COLUMNS;
 use crate::args::CommonArgs;
-use crate::client::brokers::rows_with_marks;
-use crate::client::handover::warn_of_pending;
-use crate::client::reassignment::format_partitions;
+use crate::client::admin::brokers::rows_with_marks;
+use crate::client::procedures::demotion::set_demoted;
+use crate::client::procedures::handover::warn_of_pending;
+use crate::client::procedures::reassignment::format_partitions;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -45,7 +46,7 @@ fn run(ui: &mut Ui, ctx: &Ctx, common: &CommonArgs, id: i32, is_demoted: bool) -
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &common.connect, common.timeout.get())?;
-    let leadership = kafka.set_demoted(id, is_demoted)?;
+    let leadership = set_demoted(&mut kafka, id, is_demoted)?;
     let mut rows = rows_with_marks(&mut kafka)?;
     rows.retain(|row| row.broker.id == id);
     ui.rows(COLUMNS, &rows)?;

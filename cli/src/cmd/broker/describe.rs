@@ -2,8 +2,9 @@
 
 use super::{list, logdirs};
 use crate::args::CommonArgs;
-use crate::client::configs::{Documented, Entity, Setting, Source};
-use crate::client::{brokers, unknown_broker};
+use crate::client::admin::brokers;
+use crate::client::admin::configs::{Documented, Entity, Setting, Source, describe_configs};
+use crate::client::connection::unknown_broker;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui, section};
@@ -39,7 +40,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             ui.note(format!("broker {} is down: its log directories and settings are unavailable", args.id));
         } else {
             dirs = brokers::log_dirs(&mut kafka, args.id)?;
-            settings = kafka.describe_configs(&[Entity::Broker(args.id)], Documented::No)?.remove(0)?;
+            settings = describe_configs(&mut kafka, &[Entity::Broker(args.id)], Documented::No)?.remove(0)?;
             settings.retain(|setting| setting.source != Source::DEFAULT);
         }
     }

@@ -1,8 +1,8 @@
 //! `kq broker list`.
 
 use crate::args::CommonArgs;
-use crate::client::brokers::{Row, rows_with_marks};
-use crate::client::demotion::Mark;
+use crate::client::admin::brokers::{Row, rows_with_marks};
+use crate::client::admin::demotion::Mark;
 use crate::cmd::{Ctx, quorum};
 use crate::failure::Failure;
 use crate::output::{Column, Ui};

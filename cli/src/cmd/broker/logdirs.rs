@@ -1,7 +1,7 @@
 //! `kq broker logdirs`.
 
 use crate::args::CommonArgs;
-use crate::client::brokers::{LogDir, ReplicaLog, log_dirs};
+use crate::client::admin::brokers::{LogDir, ReplicaLog, log_dirs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};

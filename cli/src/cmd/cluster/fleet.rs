@@ -1,7 +1,7 @@
 //! Arguments and helpers shared by the subcommands.
 
 use crate::args::{CommonArgs, OutputArgs};
-use crate::client::Kafka;
+use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
 use crate::cmd::plan_output::run_and_print;
 use crate::failure::Failure;

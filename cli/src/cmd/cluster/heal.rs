@@ -2,7 +2,7 @@
 
 use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
-use crate::client::heal::{Move, Status, Wait};
+use crate::client::admin::heal::{Move, Status, Wait, heal};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui, section};
@@ -78,7 +78,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         Action::Pause => PAUSE,
         Action::Resume => RESUME,
     };
-    let status = kafka.heal(&HealClusterRequest { action, ..Default::default() })?;
+    let status = heal(&mut kafka, &HealClusterRequest { action, ..Default::default() })?;
     let mut sections = vec![section("summary", SUMMARY, std::slice::from_ref(&status))];
     if !status.moves.is_empty() || !ui.is_for_people() {
         sections.push(section("moves", MOVES, &status.moves));

@@ -2,8 +2,8 @@
 
 use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
-use crate::client::health::{Health, fetch_health};
-use crate::client::quorum::ZOOKEEPER_HINT;
+use crate::client::admin::quorum::ZOOKEEPER_HINT;
+use crate::client::procedures::health::{Health, fetch_health};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui, section};
@@ -230,7 +230,7 @@ fn sleep_until_next_check(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::problems::{NO_RESPONSE, Problem};
+    use crate::client::admin::problems::{NO_RESPONSE, Problem};
 
     #[test]
     fn a_problem_is_unhealthy_and_a_warning_is_not() {

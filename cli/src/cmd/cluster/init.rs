@@ -1,7 +1,7 @@
 //! `kq cluster init`.
 
 use crate::args::VerbosityArgs;
-use crate::client::zookeeper::parse_connect;
+use crate::client::connection::zookeeper::parse_connect;
 use crate::failure::Failure;
 use crate::fleet::topology::{FILE, NEW_CLUSTER_SECTION, Starter, Topology, begin_migration, import, without_brackets};
 use crate::output::{Format, Settings, Ui};

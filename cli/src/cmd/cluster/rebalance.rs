@@ -2,10 +2,10 @@
 
 use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
-use crate::client::handover::warn_of_pending;
-use crate::client::offsets::TopicPartition;
-use crate::client::rebalance::{self, BrokerChange, Goal, RebalancePlan, THROTTLE_DEFAULT};
-use crate::client::{reassignment_file, throttle};
+use crate::client::connection::TopicPartition;
+use crate::client::procedures::handover::warn_of_pending;
+use crate::client::procedures::rebalance::{self, BrokerChange, Goal, RebalancePlan, THROTTLE_DEFAULT};
+use crate::client::procedures::{reassignment_file, throttle};
 use crate::cmd::Ctx;
 use crate::cmd::reassigning::follow;
 use crate::failure::Failure;

@@ -90,7 +90,7 @@ pub fn sort_for_rolling_restart(nodes: &mut [&Node], picture: Option<&HealthRepo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::health::Health;
+    use crate::client::procedures::health::Health;
     use crate::fleet::topology::Topology;
     use std::path::Path;
 

@@ -1,7 +1,7 @@
 //! `kq cluster scale-out`, `scale-in` and `replace`.
 
 use super::fleet::{FleetArgs, WaitArgs};
-use crate::client::rebalance::THROTTLE_DEFAULT;
+use crate::client::procedures::rebalance::THROTTLE_DEFAULT;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::scale::{self, Leaving, NewHosts, Replacement, ScaleOptions};

@@ -1,8 +1,8 @@
 //! `kq cluster scrub`.
 
 use crate::args::CommonArgs;
-use crate::client::Kafka;
-use crate::client::scrub::{Finding, Scrub};
+use crate::client::connection::Kafka;
+use crate::client::procedures::scrub::{Finding, Scrub};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Ui, section};

@@ -2,7 +2,7 @@
 
 use super::health::node_id;
 use crate::args::OutputArgs;
-use crate::client::quorum::ZOOKEEPER_HINT;
+use crate::client::admin::quorum::ZOOKEEPER_HINT;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::health::{Health, HealthReport};
 use crate::fleet::agent::service::{InspectCertificate, InspectData, ServiceStatus, State, StoredData};

@@ -5,8 +5,9 @@
 
 use super::line::Line;
 use crate::args::ConnectArgs;
-use crate::client::profile::Profiles;
-use crate::client::{Kafka, Settings};
+use crate::client::admin::groups::list_groups;
+use crate::client::connection::profile::Profiles;
+use crate::client::connection::{Kafka, Settings};
 use crate::cmd::uniform;
 use crate::failure::Failure;
 use crate::report::is_unprintable;
@@ -142,7 +143,7 @@ fn list(kind: Kind, connect: &ConnectArgs) -> Result<BTreeSet<String>, Failure> 
     }
     let mut kafka = Kafka::new(Settings::resolve(&connect.sources(), Some(TIMEOUT), &profiles)?);
     if kind == Kind::Group {
-        return Ok(kafka.list_groups(&[], &[])?.into_iter().map(|listing| listing.group).collect());
+        return Ok(list_groups(&mut kafka, &[], &[])?.into_iter().map(|listing| listing.group).collect());
     }
     kafka.refresh_all()?;
     Ok(kafka.cluster.topics.values().filter(|topic| !topic.internal).map(|topic| topic.name.clone()).collect())

@@ -2,8 +2,11 @@
 
 use super::EntityArgs;
 use crate::args::{self, CommonArgs};
-use crate::client::configs::{Change, Documented, Entity, Setting, ValidateOnly};
-use crate::client::share::check_wait_settings;
+use crate::client::admin::configs::{
+    Change, Documented, Entity, Setting, ValidateOnly, alter_configs, check_names, describe_configs,
+    ineffective_settings,
+};
+use crate::client::admin::share::wait_settings::check_wait_settings;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -85,7 +88,7 @@ fn change(
         return Err(Failure::usage(format!("{entity}: no settings given")));
     }
     let mut kafka = ctx.kafka(ui, &common.connect, common.timeout.get())?;
-    let before = kafka.describe_configs(std::slice::from_ref(entity), Documented::No)?.remove(0)?;
+    let before = describe_configs(&mut kafka, std::slice::from_ref(entity), Documented::No)?.remove(0)?;
     let find = |name: &str| before.iter().find(|setting: &&Setting| setting.name == name);
     if let Some((_, name, _)) = changes.iter().find(|(_, name, _)| find(name).is_some_and(|s| s.read_only)) {
         return Err(Failure::new(
@@ -95,9 +98,9 @@ fn change(
         .hint(format!("set {name} in the broker's configuration file, then restart the broker")));
     }
     let set = changes.iter().filter(|change| change.2.is_some()).map(|change| &*change.1);
-    kafka.check_names(entity, set.clone())?;
-    kafka.alter_configs(entity, changes, validate)?;
-    for warning in kafka.ineffective_settings(entity, set) {
+    check_names(&mut kafka, entity, set.clone())?;
+    alter_configs(&mut kafka, entity, changes, validate)?;
+    for warning in ineffective_settings(&mut kafka, entity, set) {
         ui.warn(warning);
     }
     let row = |(change, name, value): &(Change, String, Option<String>)| {

@@ -2,7 +2,7 @@
 
 use super::{EntityArgs, Kind, parse_entity};
 use crate::args::CommonArgs;
-use crate::client::configs::Documented;
+use crate::client::admin::configs::{Documented, Source, describe_configs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -48,7 +48,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut sides = Vec::new();
-    for settings in kafka.describe_configs(&entities, Documented::No)? {
+    for settings in describe_configs(&mut kafka, &entities, Documented::No)? {
         sides.push(settings?);
     }
     let left: BTreeMap<_, _> = sides[0].iter().map(|s| (s.name.clone(), s.value.clone())).collect();
@@ -58,7 +58,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         None => sides[0]
             .iter()
             .map(|s| {
-                let at_default = s.source == crate::client::configs::Source::DEFAULT;
+                let at_default = s.source == Source::DEFAULT;
                 (s.name.clone(), if at_default { s.value.clone() } else { s.default.clone() })
             })
             .collect(),

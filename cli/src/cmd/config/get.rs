@@ -2,7 +2,7 @@
 
 use super::EntityArgs;
 use crate::args::CommonArgs;
-use crate::client::configs::{Documented, Setting, Source};
+use crate::client::admin::configs::{Documented, Setting, Source, describe_configs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Format, Ui};
@@ -43,7 +43,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (entity, keys) = args.entity.entity()?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let documented = if ui.format() == Format::Table { Documented::No } else { Documented::Yes };
-    let all = kafka.describe_configs(std::slice::from_ref(&entity), documented)?.remove(0)?;
+    let all = describe_configs(&mut kafka, std::slice::from_ref(&entity), documented)?.remove(0)?;
     if let Some(missing) = keys.iter().find(|key| !all.iter().any(|setting| setting.name == **key)) {
         return Err(Failure::new("UNKNOWN_CONFIG", format!("{entity} has no setting named {missing}"))
             .hint("add --all to see every setting"));

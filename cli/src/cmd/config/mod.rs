@@ -5,7 +5,7 @@ mod diff;
 mod get;
 
 use super::{Ctx, perform};
-use crate::client::configs::Entity;
+use crate::client::admin::configs::Entity;
 use crate::failure::Failure;
 use clap::{Subcommand, ValueEnum};
 

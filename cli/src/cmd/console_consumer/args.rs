@@ -1,13 +1,13 @@
 //! Flags of `kq console-consumer`: Kafka's current and deprecated long flags, plus short options.
 
 use crate::args::{ConnectArgs, RegistryArgs, VerbosityArgs};
-use crate::client::Settings;
-use crate::client::console::{Properties, Template};
-use crate::client::consumer::filter::{Condition, whole_name};
-use crate::client::consumer::output::{Output, Text};
-use crate::client::consumer::range::{Point, Range};
-use crate::client::registry::{Decoder, Registry};
-use crate::client::share::WaitOptions;
+use crate::client::admin::share::wait_settings::WaitOptions;
+use crate::client::connection::Settings;
+use crate::client::records::console::{Properties, Template};
+use crate::client::records::consumer::filter::{Condition, whole_name};
+use crate::client::records::consumer::output::{Output, Text};
+use crate::client::records::consumer::range::{Point, Range};
+use crate::client::records::registry::{Decoder, Registry};
 use crate::failure::Failure;
 use crate::pattern::Regex;
 use crate::push::parse_reject_exit_code;

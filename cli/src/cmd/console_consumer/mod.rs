@@ -8,14 +8,16 @@ mod queue;
 
 pub use args::ConsumerArgs;
 
-use crate::client::Kafka;
-use crate::client::consumer::fetcher::{Fetched, Next};
-use crate::client::consumer::group_consumer::GroupConsumer;
-use crate::client::consumer::limits::Limits;
-use crate::client::consumer::offset_resolver::TopicPartition;
-use crate::client::consumer::output::OutputRecord;
-use crate::client::consumer::standalone::StandaloneConsumer;
-use crate::client::share::{Attempts, ShareConsumer, ShareGroup, prepare_group};
+use crate::client::admin::share::group::ShareGroup;
+use crate::client::admin::share::start::prepare_group;
+use crate::client::connection::Kafka;
+use crate::client::records::consumer::fetcher::{Fetched, Next};
+use crate::client::records::consumer::group_consumer::GroupConsumer;
+use crate::client::records::consumer::limits::Limits;
+use crate::client::records::consumer::offset_resolver::TopicPartition;
+use crate::client::records::consumer::output::OutputRecord;
+use crate::client::records::consumer::standalone::StandaloneConsumer;
+use crate::client::records::share::{Attempts, ShareConsumer};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};

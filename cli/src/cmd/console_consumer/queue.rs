@@ -1,9 +1,10 @@
 //! `kq console-consumer --queue`: prints the records of a share group, or runs a command for each.
 
 use super::undecoded;
-use crate::client::consumer::output::Output;
-use crate::client::registry::{Decoded, Decoder};
-use crate::client::share::{AcknowledgeType, RecordId, ShareConsumer, ShareGroup, ShareRecord};
+use crate::client::admin::share::group::ShareGroup;
+use crate::client::records::consumer::output::Output;
+use crate::client::records::registry::{Decoded, Decoder};
+use crate::client::records::share::{AcknowledgeType, RecordId, ShareConsumer, ShareRecord};
 use crate::failure::Failure;
 use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Ui, no_reader};

@@ -1,11 +1,11 @@
 //! Flags of `kq console-producer`: Kafka's current and deprecated long flags, plus short options.
 
 use crate::args::{ConnectArgs, RegistryArgs, VerbosityArgs};
-use crate::client::Settings;
-use crate::client::console::{Properties, Template};
-use crate::client::producer::config::{Compression, ProducerConfig};
-use crate::client::producer::transaction::TransactionConfig;
-use crate::client::registry::{Encoder, Part, Registry, SchemaChoice, URL_SETTING};
+use crate::client::connection::{Settings, URL_SETTING};
+use crate::client::records::console::{Properties, Template};
+use crate::client::records::producer::config::{Compression, ProducerConfig};
+use crate::client::records::producer::transaction::TransactionConfig;
+use crate::client::records::registry::{Encoder, Part, Registry, SchemaChoice};
 use crate::failure::Failure;
 use crate::time;
 use clap::{Args, ValueEnum};

@@ -5,17 +5,15 @@
 
 pub mod args;
 
-use crate::client::producer::csv;
-use crate::client::producer::json;
-use crate::client::producer::message;
+use crate::client::connection::{Kafka, URL_SETTING};
+use crate::client::records::console::escape::unescape;
+use crate::client::records::console::template::{Field, Piece};
+use crate::client::records::producer::message::{self, LineReader, Message};
+use crate::client::records::producer::sender::Sender;
+use crate::client::records::producer::{csv, json};
+use crate::client::records::registry::{Encoder, Part};
 pub use args::ProducerArgs;
 
-use crate::client::Kafka;
-use crate::client::console::escape::unescape;
-use crate::client::console::template::{Field, Piece};
-use crate::client::producer::message::{LineReader, Message};
-use crate::client::producer::sender::Sender;
-use crate::client::registry::{Encoder, Part, URL_SETTING};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::input::records::{Delimiter, Source};

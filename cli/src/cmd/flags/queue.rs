@@ -1,6 +1,6 @@
 //! The flags of queue consumers that set a share group's back-off, delay and key order.
 
-use crate::client::share::WaitOptions;
+use crate::client::admin::share::wait_settings::WaitOptions;
 use crate::time::parse_duration;
 use std::time::Duration;
 

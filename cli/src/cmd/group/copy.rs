@@ -1,9 +1,10 @@
 //! `kq group copy`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::groups::overwrite::{commit_all, offsets_of_inactive_group, offsets_to_copy};
-use crate::client::groups::select::TopicSelection;
-use crate::client::offsets::TopicPartition;
+use crate::client::admin::groups::select::TopicSelection;
+use crate::client::connection::TopicPartition;
+use crate::client::procedures::groups::overwrite::{commit_all, offsets_of_inactive_group, offsets_to_copy};
+use crate::client::records::commits::Committed;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -70,7 +71,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         }
         results = commit_all(&mut kafka, &args.to, kind, &offsets, "copied", &mut failures)?;
     }
-    let row = |(partition, committed): (&TopicPartition, &crate::client::groups::Committed)| Row {
+    let row = |(partition, committed): (&TopicPartition, &Committed)| Row {
         partition: partition.clone(),
         before: current.get(partition).map(|committed| committed.offset),
         after: committed.offset,

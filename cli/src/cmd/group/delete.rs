@@ -1,7 +1,9 @@
 //! `kq group delete`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::groups::explain;
+use crate::client::admin::groups::delete_groups;
+use crate::client::admin::groups::describe::describe_any_groups;
+use crate::client::connection::coordinator::explain;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -49,7 +51,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let groups: Vec<String> = args.groups.iter().chain(&args.more).cloned().collect();
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let results: Vec<(String, Result<String, Failure>)> = if args.change.dry_run {
-        let mut results = kafka.describe_any_groups(&groups)?;
+        let mut results = describe_any_groups(&mut kafka, &groups)?;
         let one = |group: &String| {
             let found = results.remove(group)?;
             Some((group.clone(), found.map(|found| if found.is_inactive() { "empty" } else { "active" }.to_string())))
@@ -58,7 +60,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     } else {
         args.change.confirm_delete(ui, "group", &groups, "all offsets")?;
         kafka.reset_deadline();
-        let mut results = kafka.delete_groups(&groups)?;
+        let mut results = delete_groups(&mut kafka, &groups)?;
         let one = |group: &String| Some((group.clone(), results.remove(group)?.map(|()| "deleted".to_string())));
         groups.iter().filter_map(one).collect()
     };

@@ -1,10 +1,13 @@
 //! `kq group delete-offsets`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::groups::explain;
-use crate::client::groups::offset_deletion::{partitions_to_delete, predict_error};
-use crate::client::groups::select::TopicSelection;
-use crate::client::offsets::TopicPartition;
+use crate::client::admin::groups::describe::find_group;
+use crate::client::admin::groups::offsets::{delete_offsets, group_offsets};
+use crate::client::admin::groups::select::TopicSelection;
+use crate::client::admin::groups::share::{delete_share_offsets, share_offsets_of};
+use crate::client::connection::TopicPartition;
+use crate::client::connection::coordinator::explain;
+use crate::client::procedures::groups::offset_deletion::{partitions_to_delete, predict_error};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -55,13 +58,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("no group given"))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let not_found = || explain(ErrorCode::GroupIdNotFound, format!("group {group}"), None);
-    let described = kafka.find_group(group)?.ok_or_else(not_found)?;
+    let described = find_group(&mut kafka, group)?.ok_or_else(not_found)?;
     let kind = described.offset_kind();
     let (stored, current) = if described.is_share() {
-        let offsets = kafka.share_offsets_of(group)?;
+        let offsets = share_offsets_of(&mut kafka, group)?;
         (offsets.partitions, offsets.start_offsets)
     } else {
-        let offsets = kafka.group_offsets(group, kind)?;
+        let offsets = group_offsets(&mut kafka, group, kind)?;
         (offsets.keys().cloned().collect(), offsets)
     };
     let partitions = partitions_to_delete(group, kind, &args.topics, stored)?;
@@ -85,8 +88,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             .confirm(ui, &format!("delete the offsets of group {group} in {} partition(s)?", partitions.len()))?;
         kafka.reset_deadline();
         let results = match described.is_share() {
-            true => kafka.delete_share_offsets(group, &partitions)?,
-            false => kafka.delete_offsets(group, &partitions)?,
+            true => delete_share_offsets(&mut kafka, group, &partitions)?,
+            false => delete_offsets(&mut kafka, group, &partitions)?,
         };
         let mut rows = Vec::new();
         for (topic_partition, result) in results {

@@ -1,11 +1,12 @@
 //! `kq group describe`.
 
 use crate::args::CommonArgs;
-use crate::client::groups::lag::uncommitted_notice;
-use crate::client::groups::positions::{PartitionLag, fetch_group_offsets, named_or_all};
-use crate::client::groups::streams::{TaskRow, missing_topics_notice, task_rows};
-use crate::client::groups::{GroupDescription, Member};
-use crate::client::share::waits::{PartitionWaits, Waits};
+use crate::client::admin::groups::describe::describe_any_groups;
+use crate::client::admin::groups::lag::uncommitted_notice;
+use crate::client::admin::groups::positions::{PartitionLag, fetch_group_offsets, named_or_all};
+use crate::client::admin::groups::streams::{TaskRow, missing_topics_notice, task_rows};
+use crate::client::admin::groups::{GroupDescription, Member};
+use crate::client::admin::share::waits::{PartitionWaits, Waits};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Section, Ui, section};
@@ -178,7 +179,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             lines.extend(partitions.filter(|line| !args.only_lag || line.lag().is_some_and(|lag| lag > 0)));
         }
     } else {
-        for (_, found) in kafka.describe_any_groups(&groups)? {
+        for (_, found) in describe_any_groups(&mut kafka, &groups)? {
             match found {
                 Ok(found) => described.push(found),
                 Err(failure) => failures.push(failure),

@@ -1,10 +1,10 @@
 //! `kq group lag`.
 
 use crate::args::CommonArgs;
-use crate::client::Kafka;
-use crate::client::groups::lag::{LagSummary, by_topic, first_unknown_lag, sum, uncommitted_notice};
-use crate::client::groups::lag_time::{LagTime, add_times, retention_warnings};
-use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
+use crate::client::admin::groups::lag::{LagSummary, by_topic, first_unknown_lag, sum, uncommitted_notice};
+use crate::client::admin::groups::lag_time::{LagTime, add_times, retention_warnings};
+use crate::client::admin::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, named_or_all};
+use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, Ui};

@@ -1,7 +1,7 @@
 //! `kq group redrive`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::share::redrive::{Redrive, TopicSummary, Trust};
+use crate::client::procedures::redrive::{Redrive, TopicSummary, Trust};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};

@@ -1,12 +1,13 @@
 //! `kq group seek`: the equivalent of `kafka-consumer-groups.sh --reset-offsets`.
 
 use crate::args::CommonArgs;
-use crate::client::groups::overwrite::{commit_all, offsets_of_inactive_group};
-use crate::client::groups::reset_plan::{Reset, plan, to_csv};
-use crate::client::groups::reset_target::Target;
-use crate::client::groups::select::TopicSelection;
-use crate::client::groups::{Committed, OffsetKind, Offsets};
-use crate::client::offsets::TopicPartition;
+use crate::client::admin::groups::OffsetKind;
+use crate::client::admin::groups::select::TopicSelection;
+use crate::client::connection::TopicPartition;
+use crate::client::procedures::groups::overwrite::{commit_all, offsets_of_inactive_group};
+use crate::client::procedures::groups::reset_plan::{Reset, plan, to_csv};
+use crate::client::procedures::groups::reset_target::Target;
+use crate::client::records::commits::{Committed, Offsets};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};

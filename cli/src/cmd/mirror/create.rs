@@ -4,11 +4,11 @@ use super::cutover::show_differences;
 use super::list::MIRRORS;
 use super::settings::{SettingArgs, source_client};
 use crate::args::CommonArgs;
-use crate::client::configs::ValidateOnly;
-use crate::client::mirror::Change;
-use crate::client::mirror::plan::{Plan, PlannedTopic, plan};
-use crate::client::mirror::source::{at_source, inline_security, zookeeper_warning};
-use crate::client::{Kafka, UNREACHABLE};
+use crate::client::admin::configs::ValidateOnly;
+use crate::client::admin::mirror::{Change, alter_mirror, await_source_contact};
+use crate::client::connection::{Kafka, UNREACHABLE};
+use crate::client::procedures::mirror::plan::{Plan, PlannedTopic, plan};
+use crate::client::procedures::mirror::source::{at_source, inline_security, zookeeper_warning};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Ui, section};
@@ -93,7 +93,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         security: Some(inline_security(source.settings())?),
         ..Change::default()
     };
-    kafka.alter_mirror(name, MirrorAction::Create, &change, ValidateOnly::Yes)?;
+    alter_mirror(&mut kafka, name, MirrorAction::Create, &change, ValidateOnly::Yes)?;
     if args.dry_run {
         check_source(&kafka, &mut source)?;
     } else {
@@ -104,8 +104,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return show_plan(ui, &plan);
     }
     kafka.reset_deadline();
-    kafka.alter_mirror(name, MirrorAction::Create, &change, ValidateOnly::No)?;
-    let mirror = kafka.await_source_contact(name, CONTACT_TIMEOUT)?;
+    alter_mirror(&mut kafka, name, MirrorAction::Create, &change, ValidateOnly::No)?;
+    let mirror = await_source_contact(&mut kafka, name, CONTACT_TIMEOUT)?;
     ui.rows(MIRRORS, std::slice::from_ref(&mirror))?;
     ui.flush()?;
     if mirror.source_cluster_id.is_none() {

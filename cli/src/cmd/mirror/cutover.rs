@@ -3,15 +3,15 @@
 use super::list::seconds;
 use super::settings::{SourceArgs, source_client};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::Kafka;
-use crate::client::configs::ValidateOnly;
-use crate::client::mirror::Change;
-use crate::client::mirror::cutover::{PROMOTION_REFUSED, await_stopped, left_at_source, write_denials};
-use crate::client::mirror::differences::{after_cutover, after_cutover_of};
-use crate::client::mirror::guarantees::weakened;
-use crate::client::mirror::readers::{self, Findings};
-use crate::client::mirror::source::connect_in_time;
-use crate::client::mirror::state::{Mirror, MirrorPartition, MirrorTopic};
+use crate::client::admin::configs::ValidateOnly;
+use crate::client::admin::mirror::state::{Mirror, MirrorPartition, MirrorTopic};
+use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
+use crate::client::connection::Kafka;
+use crate::client::procedures::mirror::cutover::{PROMOTION_REFUSED, await_stopped, left_at_source, write_denials};
+use crate::client::procedures::mirror::differences::{after_cutover, after_cutover_of};
+use crate::client::procedures::mirror::guarantees::weakened;
+use crate::client::procedures::mirror::readers::{self, Findings};
+use crate::client::procedures::mirror::source::connect_in_time;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -109,7 +109,7 @@ pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let before = kafka.mirror(&args.target.name)?;
+    let before = find_mirror(&mut kafka, &args.target.name)?;
     stop(
         ui,
         &mut kafka,
@@ -126,7 +126,7 @@ pub fn failover(ui: &mut Ui, ctx: &Ctx, args: &FailoverArgs) -> Result<(), Failu
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let before = kafka.mirror(&args.target.name)?;
+    let before = find_mirror(&mut kafka, &args.target.name)?;
     let topics = before.select(&args.target.topics)?;
     let lag = topics.iter().map(|topic| topic.lag()).sum::<Option<i64>>();
     match (lag, topics.iter().filter_map(|topic| topic.contact_age_ms()).max()) {
@@ -210,7 +210,7 @@ fn stop(
     let (name, topics) = (before.name.as_str(), before.select(&target.topics)?);
     let action = if cutover == Cutover::Failover { MirrorAction::Failover } else { MirrorAction::Promote };
     let change = Change { topics: target.topics.clone(), ..Change::default() };
-    kafka.alter_mirror(name, action, &change, ValidateOnly::Yes)?;
+    alter_mirror(kafka, name, action, &change, ValidateOnly::Yes)?;
     let (timeout, effect) = if action == MirrorAction::Promote {
         (PROMOTE_SOURCE_TIMEOUT, "allow writes, now that the clients at the source have stopped")
     } else {
@@ -256,12 +256,12 @@ fn stop(
     target.change.confirm(ui, &question)?;
     kafka.reset_deadline();
     // A stopped topic does not show how recent its last contact was, and the prompt may have taken long.
-    let last = kafka.mirror(name)?;
+    let last = find_mirror(kafka, name)?;
     let mut current: BTreeSet<(String, i32)> = BTreeSet::new();
     for topic in last.topics.iter().filter(|topic| !topic.is_stopped()) {
         current.extend(topic.partitions.iter().filter(|p| !p.is_stale).map(|p| (topic.name.clone(), p.index)));
     }
-    kafka.alter_mirror(name, action, &change, ValidateOnly::No)?;
+    alter_mirror(kafka, name, action, &change, ValidateOnly::No)?;
     let mirror = await_stopped(kafka, &*ui, name, &target.topics, common.timeout.get())?;
     let topics = mirror.select(&target.topics)?;
     // The last sync may have brought more.

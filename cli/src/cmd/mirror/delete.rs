@@ -1,8 +1,8 @@
 //! `kq mirror delete`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::configs::ValidateOnly;
-use crate::client::mirror::Change;
+use crate::client::admin::configs::ValidateOnly;
+use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -33,13 +33,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    kafka.mirror(&args.name)?;
-    kafka.alter_mirror(&args.name, MirrorAction::Delete, &Change::default(), ValidateOnly::Yes)?;
+    find_mirror(&mut kafka, &args.name)?;
+    alter_mirror(&mut kafka, &args.name, MirrorAction::Delete, &Change::default(), ValidateOnly::Yes)?;
     if args.change.dry_run {
         return ui.rows(COLUMNS, &[(args.name.clone(), "planned")]);
     }
     args.change.confirm_delete(ui, "mirror", std::slice::from_ref(&args.name), "its settings and credentials")?;
     kafka.reset_deadline();
-    kafka.alter_mirror(&args.name, MirrorAction::Delete, &Change::default(), ValidateOnly::No)?;
+    alter_mirror(&mut kafka, &args.name, MirrorAction::Delete, &Change::default(), ValidateOnly::No)?;
     ui.rows(COLUMNS, &[(args.name.clone(), "deleted")])
 }

@@ -3,15 +3,15 @@
 use super::cutover::{check_groups, copied_names, show_differences};
 use super::settings::{SourceArgs, source_client};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::Kafka;
-use crate::client::host_port;
-use crate::client::mirror::NO_MIRRORS;
-use crate::client::mirror::differences::after_cutover;
-use crate::client::mirror::failback::{Pair, check_way_back};
-use crate::client::mirror::guarantees::weakened;
-use crate::client::mirror::readers;
-use crate::client::mirror::source::{at_source, connect, inline_security};
-use crate::client::mirror::state::Mirror;
+use crate::client::admin::groups::list_groups;
+use crate::client::admin::mirror::state::Mirror;
+use crate::client::admin::mirror::{NO_MIRRORS, find_mirror, list_mirrors};
+use crate::client::connection::{Kafka, host_port};
+use crate::client::procedures::mirror::differences::after_cutover;
+use crate::client::procedures::mirror::failback::{Pair, check_way_back};
+use crate::client::procedures::mirror::guarantees::weakened;
+use crate::client::procedures::mirror::readers;
+use crate::client::procedures::mirror::source::{at_source, connect, inline_security};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -106,7 +106,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
     }
     let (timeout, name, to, from) = (args.common.timeout.get(), &args.name, goal.name(), goal.other().name());
     let mut standby = ctx.kafka(ui, &args.common.connect, timeout)?;
-    let mirror = standby.mirror(name)?;
+    let mirror = find_mirror(&mut standby, name)?;
     let servers = args.source.from.as_deref().unwrap_or(mirror.source());
     let mut primary = source_client(ui, servers, args.source.from_config.as_deref(), timeout)?;
     if !args.rebuilt {
@@ -121,7 +121,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
             "the standby will copy the primary from {source}; `kq mirror update {name} --from` changes that"
         ));
     }
-    let mirrors = primary.mirrors().map_err(|failure| match failure.code == NO_MIRRORS {
+    let mirrors = list_mirrors(&mut primary).map_err(|failure| match failure.code == NO_MIRRORS {
         true => at_source(failure).hint("only a mirror between two kq clusters can be reversed"),
         false => at_source(failure),
     })?;
@@ -200,7 +200,7 @@ impl Preview<'_> {
 
     fn mirror_in(&self, kafka: &mut Kafka, state: &str) -> Result<Option<Mirror>, Failure> {
         kafka.reset_deadline();
-        Ok(kafka.mirrors()?.into_iter().find(|mirror| mirror.name == self.name && mirror.state == state))
+        Ok(list_mirrors(kafka)?.into_iter().find(|mirror| mirror.name == self.name && mirror.state == state))
     }
 
     fn show(&mut self, ui: &Ui, mut differences: Vec<String>) {
@@ -355,7 +355,7 @@ fn warn_of_missing_records(ui: &Ui, plan: &Plan, name: &str) {
 /// A running consumer keeps a position beyond the truncation, and would skip the records that take those offsets.
 fn warn_of_consumers(ui: &Ui, kafka: &mut Kafka, side: Side) {
     kafka.reset_deadline();
-    for listing in kafka.list_groups(&["Stable".to_owned()], &[]).unwrap_or_default() {
+    for listing in list_groups(kafka, &["Stable".to_owned()], &[]).unwrap_or_default() {
         ui.warn(format!(
             "group {} has members on the {}; stop them first, or they may skip records",
             listing.group,

@@ -1,7 +1,8 @@
 //! `kq mirror list`.
 
 use crate::args::CommonArgs;
-use crate::client::mirror::state::Mirror;
+use crate::client::admin::mirror::list_mirrors;
+use crate::client::admin::mirror::state::Mirror;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -51,6 +52,6 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(MIRRORS, &[]);
     }
-    let mirrors = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?.mirrors()?;
+    let mirrors = list_mirrors(&mut ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?)?;
     ui.rows(MIRRORS, &mirrors)
 }

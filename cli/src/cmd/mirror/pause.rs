@@ -1,10 +1,10 @@
 //! `kq mirror pause` and `kq mirror resume`.
 
 use crate::args::CommonArgs;
-use crate::client::Kafka;
-use crate::client::configs::ValidateOnly;
-use crate::client::mirror::state::MirrorTopic;
-use crate::client::mirror::{Change, Skip};
+use crate::client::admin::configs::ValidateOnly;
+use crate::client::admin::mirror::state::MirrorTopic;
+use crate::client::admin::mirror::{Change, Skip, alter_mirror, find_mirror};
+use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -74,7 +74,7 @@ pub fn resume(ui: &mut Ui, ctx: &Ctx, args: &ResumeArgs) -> Result<(), Failure> 
     let change = Change { topics, skips: args.skips.clone(), ..Change::default() };
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     if !args.skips.is_empty() && !args.yes {
-        kafka.alter_mirror(&args.name, MirrorAction::Resume, &change, ValidateOnly::Yes)?;
+        alter_mirror(&mut kafka, &args.name, MirrorAction::Resume, &change, ValidateOnly::Yes)?;
         ui.confirm(&format!("leave out the records before the given offset in {} partition(s)?", args.skips.len()))?;
         kafka.reset_deadline();
     }
@@ -82,8 +82,8 @@ pub fn resume(ui: &mut Ui, ctx: &Ctx, args: &ResumeArgs) -> Result<(), Failure> 
 }
 
 fn apply(ui: &mut Ui, kafka: &mut Kafka, name: &str, action: MirrorAction, change: &Change) -> Result<(), Failure> {
-    kafka.alter_mirror(name, action, change, ValidateOnly::No)?;
-    let mirror = kafka.mirror(name)?;
+    alter_mirror(kafka, name, action, change, ValidateOnly::No)?;
+    let mirror = find_mirror(kafka, name)?;
     let row = |topic: &MirrorTopic| (topic.name.clone(), topic.state.clone());
     let rows: Vec<(String, String)> = mirror.select(&change.topics)?.into_iter().map(row).collect();
     ui.rows(COLUMNS, &rows)

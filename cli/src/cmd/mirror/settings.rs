@@ -1,8 +1,8 @@
 //! The flags that several `kq mirror` commands share.
 
 use crate::args::key_value;
-use crate::client::Kafka;
-use crate::client::mirror::source;
+use crate::client::connection::Kafka;
+use crate::client::procedures::mirror::source;
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::units::parse_size;

@@ -2,9 +2,10 @@
 
 use super::list::{MIRRORS, seconds};
 use crate::args::CommonArgs;
-use crate::client::mirror::state::{Finding, Mirror, MirrorPartition, MirrorTopic, Severity};
-use crate::client::mirror::time_left::LagHistory;
-use crate::client::{Kafka, UNREACHABLE, is_no_response};
+use crate::client::admin::mirror::find_mirror;
+use crate::client::admin::mirror::state::{Finding, Mirror, MirrorPartition, MirrorTopic, Severity};
+use crate::client::connection::{Kafka, UNREACHABLE, is_no_response};
+use crate::client::procedures::mirror::time_left::LagHistory;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, Section, Ui, printable, section};
@@ -131,7 +132,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             .hint("use -o tsv, or run the command repeatedly"));
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mirror = kafka.mirror(&args.name)?;
+    let mirror = find_mirror(&mut kafka, &args.name)?;
     if args.watch {
         return watch(ui, &mut kafka, args, &mirror);
     }
@@ -176,7 +177,7 @@ fn watch(ui: &mut Ui, kafka: &mut Kafka, args: &Args, first: &Mirror) -> Result<
             return Err(Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", "stopped watching") });
         }
         kafka.reset_deadline();
-        match kafka.mirror(&args.name) {
+        match find_mirror(kafka, &args.name) {
             Ok(mirror) => draw(ui, &mirror)?,
             Err(failure) if is_no_response(&failure) || failure.code == UNREACHABLE => {
                 ui.warn(format!("{failure}; retrying"));

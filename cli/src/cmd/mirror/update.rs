@@ -4,9 +4,9 @@ use super::create::check_reachable_source;
 use super::list::MIRRORS;
 use super::settings::{SettingArgs, source_client};
 use crate::args::CommonArgs;
-use crate::client::configs::ValidateOnly;
-use crate::client::mirror::Change;
-use crate::client::mirror::source::inline_security;
+use crate::client::admin::configs::ValidateOnly;
+use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
+use crate::client::procedures::mirror::source::inline_security;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -55,7 +55,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     if let Some(path) = &args.from_config {
-        let mirror = kafka.mirror(&args.name)?;
+        let mirror = find_mirror(&mut kafka, &args.name)?;
         let mut source = source_client(ui, args.from.as_deref().unwrap_or(mirror.source()), Some(path), None)?;
         change.security = Some(inline_security(source.settings())?);
         // A new password may be stored before the source has it.
@@ -65,9 +65,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         kafka.reset_deadline();
     }
     let validate_only = if args.dry_run { ValidateOnly::Yes } else { ValidateOnly::No };
-    kafka.alter_mirror(&args.name, MirrorAction::Update, &change, validate_only)?;
+    alter_mirror(&mut kafka, &args.name, MirrorAction::Update, &change, validate_only)?;
     if args.dry_run {
         ui.note("dry run: nothing was changed");
     }
-    ui.rows(MIRRORS, &[kafka.mirror(&args.name)?])
+    ui.rows(MIRRORS, &[find_mirror(&mut kafka, &args.name)?])
 }

@@ -2,9 +2,10 @@
 
 use super::settings::{SourceArgs, source_client};
 use crate::args::CommonArgs;
-use crate::client::mirror::source::connect;
-use crate::client::mirror::state::Severity;
-use crate::client::mirror::verify::{Verified, verify};
+use crate::client::admin::mirror::find_mirror;
+use crate::client::admin::mirror::state::Severity;
+use crate::client::procedures::mirror::source::connect;
+use crate::client::procedures::mirror::verify::{Verified, verify};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Ui};
@@ -56,7 +57,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mirror = kafka.mirror(&args.name)?;
+    let mirror = find_mirror(&mut kafka, &args.name)?;
     if mirror.state == "reversed" {
         return Err(Failure::new(
             "MIRROR_REVERSED",

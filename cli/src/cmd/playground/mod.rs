@@ -3,10 +3,9 @@
 mod faults;
 
 use crate::args::VerbosityArgs;
-use crate::client::profile::{Profile, Profiles};
-use crate::client::registry::URL_SETTING;
-use crate::client::topic_admin::create::{NewTopics, create};
-use crate::client::{Kafka, Settings};
+use crate::client::admin::topics::create::{NewTopics, create};
+use crate::client::connection::profile::{Profile, Profiles};
+use crate::client::connection::{Kafka, Settings, URL_SETTING};
 use crate::cmd::perform;
 use crate::failure::Failure;
 use crate::output::{Format, Ui};

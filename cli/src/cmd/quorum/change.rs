@@ -1,8 +1,8 @@
 //! `kq quorum add`, `remove` and `transfer`.
 
 use crate::args::CommonArgs;
-use crate::client::quorum::{OBSERVER, describe, leader};
-use crate::client::voters;
+use crate::client::admin::quorum::{OBSERVER, describe, leader};
+use crate::client::admin::voters;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};

@@ -4,9 +4,8 @@ mod change;
 
 use super::{Ctx, perform};
 use crate::args::CommonArgs;
-use crate::client::Kafka;
-use crate::client::quorum;
-use crate::client::quorum::{Member, Summary};
+use crate::client::admin::quorum::{self, Member, Summary};
+use crate::client::connection::{Kafka, host_port};
 use crate::failure::Failure;
 use crate::output::{Column, Ui, section};
 use clap::Subcommand;
@@ -61,7 +60,7 @@ const MEMBERS: &[Column<Member>] = &[
         json!(m.lag)
     }),
     Column::new("address", "string or null: address of the controller listener", |m| {
-        json!(m.listener.as_ref().map(|(_, host, port)| crate::client::host_port(host, *port)))
+        json!(m.listener.as_ref().map(|(_, host, port)| host_port(host, *port)))
     }),
     Column::wide("directory", "string or null: id of the metadata log directory", |m| {
         json!((!m.directory.is_zero()).then(|| m.directory.to_text()))

@@ -2,9 +2,9 @@
 
 use super::{COLUMNS, EntityArgs, Row};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::To;
-use crate::client::configs::Bootstrap;
-use crate::client::quotas::limit_of;
+use crate::client::admin::configs::Bootstrap;
+use crate::client::admin::quotas::{alter_quotas, limit_of, quotas_of};
+use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -36,7 +36,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let entity = args.entity.require()?;
     args.quotas.iter().try_for_each(|name| entity.quota_kind(name).map(drop))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mut limits = kafka.quotas_of(To::Any, &entity)?;
+    let mut limits = quotas_of(&mut kafka, To::Any, &entity)?;
     limits.retain(|(name, _)| args.quotas.is_empty() || args.quotas.contains(name));
     limits.sort_by(|a, b| a.0.cmp(&b.0));
     let missing = args.quotas.iter().find(|name| limit_of(&limits, name).is_none());
@@ -51,7 +51,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             kafka.reset_deadline();
         }
         let changes: Vec<(&str, Option<f64>)> = names.into_iter().map(|name| (name, None)).collect();
-        kafka.alter_quotas(Bootstrap::Brokers, &entity, &changes, args.change.dry_run)?;
+        alter_quotas(&mut kafka, Bootstrap::Brokers, &entity, &changes, args.change.dry_run)?;
     }
     let result = if args.change.dry_run { "valid" } else { "deleted" };
     let rows = limits.into_iter().map(|(quota, limit)| Row { entity: entity.clone(), quota, limit, result });

@@ -2,8 +2,8 @@
 
 use super::{COLUMNS, EntityArgs, Row};
 use crate::args::CommonArgs;
-use crate::client::To;
-use crate::client::quotas::Matching;
+use crate::client::admin::quotas::{Matching, list_quotas};
+use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -28,7 +28,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let (selected, mut rows) = (args.entity.get(), Vec::new());
-    for (entity, limits) in kafka.list_quotas(To::Any, &selected.filter(), Matching::Contains)? {
+    for (entity, limits) in list_quotas(&mut kafka, To::Any, &selected.filter(), Matching::Contains)? {
         for (quota, limit) in limits {
             rows.push(Row { entity: entity.clone(), quota, limit, result: "set" });
         }

@@ -5,7 +5,7 @@ mod list;
 mod set;
 
 use super::{Ctx, perform};
-use crate::client::quotas::Entity;
+use crate::client::admin::quotas::Entity;
 use crate::failure::Failure;
 use crate::output::Column;
 use clap::Subcommand;

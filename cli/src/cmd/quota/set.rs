@@ -2,7 +2,8 @@
 
 use super::{COLUMNS, EntityArgs, Row};
 use crate::args::{CommonArgs, setting};
-use crate::client::configs::Bootstrap;
+use crate::client::admin::configs::Bootstrap;
+use crate::client::admin::quotas::alter_quotas;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -47,7 +48,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         rows.push(Row { entity: entity.clone(), quota: name.to_owned(), limit, result });
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    kafka.alter_quotas(Bootstrap::Brokers, &entity, &changes, args.dry_run)?;
+    alter_quotas(&mut kafka, Bootstrap::Brokers, &entity, &changes, args.dry_run)?;
     ui.rows(COLUMNS, &rows)
 }
 

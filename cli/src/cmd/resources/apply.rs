@@ -3,8 +3,8 @@
 use super::plan_text::{self, print_failures, print_rows, summary};
 use super::{PlanArgs, Planned};
 use crate::args::ChangeArgs;
-use crate::client::Outcomes;
-use crate::client::rebalance::THROTTLE_DEFAULT;
+use crate::client::connection::Outcomes;
+use crate::client::procedures::rebalance::THROTTLE_DEFAULT;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{LoggedProgress, Ui};

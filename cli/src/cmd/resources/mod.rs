@@ -7,9 +7,9 @@ mod plan_text;
 
 use super::Ctx;
 use crate::args::{CommonArgs, RegistryArgs};
-use crate::client::To;
-use crate::client::acls::grant::parse_principal;
-use crate::client::topic_admin::select::full_match_regex;
+use crate::client::admin::acls::grant::parse_principal;
+use crate::client::admin::topics::select::full_match_regex;
+use crate::client::connection::To;
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::pattern::Regex;

@@ -1,7 +1,7 @@
 //! `kq schema config`.
 
 use super::TargetArgs;
-use crate::client::registry::{Config, parse_level};
+use crate::client::records::registry::{Config, parse_level};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};

@@ -1,7 +1,7 @@
 //! `kq schema diff`.
 
 use super::{TargetArgs, parse_version, read_schema};
-use crate::client::registry::{Registry, difference};
+use crate::client::records::registry::{Registry, difference};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui, printable_lines};

@@ -1,7 +1,7 @@
 //! `kq schema get`.
 
 use super::{TargetArgs, parse_version};
-use crate::client::registry::readable;
+use crate::client::records::registry::readable;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui, printable_lines};

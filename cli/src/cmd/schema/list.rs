@@ -1,7 +1,7 @@
 //! `kq schema list`.
 
 use super::TargetArgs;
-use crate::client::registry::SubjectVersion;
+use crate::client::records::registry::SubjectVersion;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};

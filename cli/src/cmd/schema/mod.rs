@@ -10,7 +10,7 @@ mod register;
 
 use super::{Ctx, perform};
 use crate::args::{CommonArgs, RegistryArgs};
-use crate::client::registry::{Registry, SchemaChoice, parse_type, read_schema};
+use crate::client::records::registry::{Registry, SchemaChoice, parse_type, read_schema};
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::target;

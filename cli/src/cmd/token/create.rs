@@ -2,7 +2,8 @@
 
 use super::{COLUMNS_WITH_HMAC, parse_period};
 use crate::args::CommonArgs;
-use crate::client::acls::grant::parse_principal;
+use crate::client::admin::acls::grant::parse_principal;
+use crate::client::admin::tokens::create_token;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -32,6 +33,6 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS_WITH_HMAC, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let token = kafka.create_token(args.owner.as_deref(), &args.renewer, args.max_lifetime.unwrap_or(-1))?;
+    let token = create_token(&mut kafka, args.owner.as_deref(), &args.renewer, args.max_lifetime.unwrap_or(-1))?;
     ui.rows(COLUMNS_WITH_HMAC, &[token])
 }

@@ -2,6 +2,7 @@
 
 use super::{COLUMNS, parse_period};
 use crate::args::{ChangeArgs, CommonArgs};
+use crate::client::admin::tokens::{expire_token, find_token};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -30,13 +31,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mut token = kafka.find_token(&args.id)?;
+    let mut token = find_token(&mut kafka, &args.id)?;
     if args.change.dry_run {
         ui.note("dry run: nothing was changed");
     } else {
         args.change.confirm(ui, &format!("expire token {} of {}?", excerpt(&token.id), excerpt(&token.owner)))?;
         kafka.reset_deadline();
-        token.expires_at = kafka.expire_token(&token.hmac, args.period.unwrap_or(-1))?;
+        token.expires_at = expire_token(&mut kafka, &token.hmac, args.period.unwrap_or(-1))?;
     }
     ui.rows(COLUMNS, &[token])
 }

@@ -2,8 +2,9 @@
 
 use super::{COLUMNS, COLUMNS_WITH_HMAC};
 use crate::args::CommonArgs;
-use crate::client::To;
-use crate::client::acls::grant::parse_principal;
+use crate::client::admin::acls::grant::parse_principal;
+use crate::client::admin::tokens::list_tokens;
+use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -29,7 +30,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(columns, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let tokens = kafka.list_tokens(To::Any, &args.users)?;
+    let tokens = list_tokens(&mut kafka, To::Any, &args.users)?;
     ui.rows(columns, &tokens)?;
     if tokens.is_empty() && ui.is_for_people() {
         ui.note("no tokens found");

@@ -6,7 +6,7 @@ mod list;
 mod renew;
 
 use super::{Ctx, perform};
-use crate::client::tokens::Token;
+use crate::client::admin::tokens::Token;
 use crate::output::Column;
 use crate::time::{format_time, parse_duration};
 use clap::Subcommand;

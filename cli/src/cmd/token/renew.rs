@@ -2,6 +2,7 @@
 
 use super::{COLUMNS, parse_period};
 use crate::args::CommonArgs;
+use crate::client::admin::tokens::{find_token, renew_token};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
@@ -26,8 +27,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mut token = kafka.find_token(&args.id)?;
-    token.expires_at = kafka.renew_token(&token.hmac, args.period.unwrap_or(-1))?;
+    let mut token = find_token(&mut kafka, &args.id)?;
+    token.expires_at = renew_token(&mut kafka, &token.hmac, args.period.unwrap_or(-1))?;
     if token.expires_at == token.renewable_until {
         ui.warn("the token cannot be renewed beyond this expiry; create a new one before then");
     }

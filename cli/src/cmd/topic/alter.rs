@@ -1,15 +1,14 @@
 //! `kq topic alter`.
 
 use crate::args::{CommonArgs, setting};
-use crate::client::Kafka;
-use crate::client::configs::{Change, Entity};
-use crate::client::rebalance::THROTTLE_DEFAULT;
-use crate::client::rebalance::resize::{Factors, Resize};
-use crate::client::share::ordering_warnings;
-use crate::client::topic_admin::alter::alter;
-use crate::client::topic_admin::replication::{
-    BrokerDefaults, MIN_ISR, min_isr, registered_brokers, spare_replica_warning,
-};
+use crate::client::admin::configs::{Change, Entity, ineffective_settings};
+use crate::client::admin::share::wait_settings::ordering_warnings;
+use crate::client::admin::topics::alter::alter;
+use crate::client::admin::topics::min_isr::{MIN_ISR, registered_brokers, spare_replica_warning};
+use crate::client::connection::Kafka;
+use crate::client::procedures::rebalance::THROTTLE_DEFAULT;
+use crate::client::procedures::rebalance::resize::{Factors, Resize};
+use crate::client::procedures::topics::replication::{BrokerDefaults, min_isr};
 use crate::cmd::Ctx;
 use crate::cmd::reassigning::follow;
 use crate::failure::Failure;
@@ -144,7 +143,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         failures.extend(result.err());
     }
     let set = changes.iter().filter(|change| change.2.is_some()).map(|change| &*change.1);
-    for warning in kafka.ineffective_settings(&Entity::Topic(String::new()), set) {
+    for warning in ineffective_settings(&mut kafka, &Entity::Topic(String::new()), set) {
         ui.warn(warning);
     }
     ui.rows(COLUMNS, &rows)?;

@@ -1,8 +1,9 @@
 //! `kq topic create`.
 
 use crate::args::{CommonArgs, setting};
-use crate::client::configs::Entity;
-use crate::client::topic_admin::create::{NewTopics, Row, create};
+use crate::client::admin::configs::{Entity, ineffective_settings};
+use crate::client::admin::propagation::await_logs;
+use crate::client::admin::topics::create::{NewTopics, Row, create};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -81,7 +82,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     };
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let (rows, failures) = create(&mut kafka, &new)?;
-    for warning in kafka.ineffective_settings(&Entity::Topic(String::new()), configs.iter().map(|(name, _)| *name)) {
+    for warning in
+        ineffective_settings(&mut kafka, &Entity::Topic(String::new()), configs.iter().map(|(name, _)| *name))
+    {
         ui.warn(warning);
     }
     for warning in rows.iter().filter_map(|row| row.warning.as_deref()) {
@@ -91,7 +94,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let there = rows.iter().filter(|row| matches!(row.result.as_str(), "created" | "exists"));
         let names: Vec<String> = there.map(|row| row.topic.clone()).collect();
         kafka.await_topics(&names)?;
-        kafka.await_logs(&names);
+        await_logs(&mut kafka, &names);
     }
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, args.names.len())

@@ -1,10 +1,13 @@
 //! `kq topic delete`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::Kafka;
-use crate::client::guard_rails::protection_failure;
-use crate::client::topic_admin::delete::{Row, delete, delete_failure, is_deletion_disabled};
-use crate::client::topic_admin::select::matching;
+use crate::client::admin::backup::back_up_topics;
+use crate::client::admin::guard_rails::{protected_topics, protection_failure};
+use crate::client::admin::propagation::await_partition_counts;
+use crate::client::admin::topics::delete::{Row, delete, delete_failure, is_deletion_disabled};
+use crate::client::admin::topics::select::matching;
+use crate::client::connection::Kafka;
+use crate::client::procedures::usage::usage_before_deletion;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -64,7 +67,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         };
         ui.rows(COLUMNS, &names.iter().map(row).collect::<Vec<_>>())?;
         let is_disabled = is_deletion_disabled(&mut kafka);
-        let protected = kafka.protected_topics(&names);
+        let protected = protected_topics(&mut kafka, &names);
         let failure = |name: &String| match kafka.topic(name).is_ok() {
             _ if is_disabled => Some(delete_failure(ErrorCode::TopicDeletionDisabled, name)),
             true if protected.contains(name) => Some(protection_failure(name, "deleting it")),
@@ -73,7 +76,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         };
         return Failure::of_many(names.iter().filter_map(failure).collect(), names.len());
     }
-    if let Err(failure) = kafka.with_timeout(UPLOAD_TIMEOUT, |kafka| kafka.back_up_topics(&names)) {
+    if let Err(failure) = kafka.with_timeout(UPLOAD_TIMEOUT, |kafka| back_up_topics(kafka, &names)) {
         ui.warn(format!("`kq restore` may not bring back all records: {}", failure.message));
     }
     args.change.confirm_delete(ui, "topic", &names, "all records")?;
@@ -82,14 +85,14 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     // The deletion reaches the brokers asynchronously, and the next command should not list the topics.
     let deleted: Vec<String> = rows.iter().filter(|row| row.result == "deleted").map(|row| row.topic.clone()).collect();
     if !deleted.is_empty() {
-        kafka.await_partition_counts(&deleted, |count| count == 0);
+        await_partition_counts(&mut kafka, &deleted, |count| count == 0);
     }
     ui.rows(COLUMNS, &rows)?;
     Failure::of_many(failures, names.len())
 }
 
 fn warn_of_uses(ui: &Ui, kafka: &mut Kafka, names: &[String]) {
-    let report = kafka.usage_before_deletion(names);
+    let report = usage_before_deletion(kafka, names);
     for (name, usage) in &report.topics {
         if let Some(reasons) = usage.reasons() {
             ui.warn(format!("topic {name} is in use: {reasons}"));

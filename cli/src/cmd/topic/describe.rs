@@ -2,16 +2,16 @@
 
 use super::list::replication_factor;
 use crate::args::CommonArgs;
-use crate::client::Kafka;
-use crate::client::applications::{Clients, Identity, Selection};
-use crate::client::configs::Setting;
-use crate::client::health::down_reason;
-use crate::client::moves::Reassignments;
-use crate::client::offsets::TopicPartition;
-use crate::client::remote_logs::RemoteLog;
-use crate::client::topic_admin::describe::{
+use crate::client::admin::applications::{Clients, Identity, Selection, clients_of, list_clients};
+use crate::client::admin::configs::Setting;
+use crate::client::admin::eligible::fetch_eligible;
+use crate::client::admin::moves::{Reassignments, moves_if_supported};
+use crate::client::admin::remote_logs::{RemoteLog, describe_remote_logs};
+use crate::client::admin::topics::describe::{
     Offsets, PartitionRow, Size, TopicDescription, describe, offsets, partition_rows, sizes,
 };
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::client::procedures::health::down_reason;
 use crate::cmd::client::warn_if_incomplete;
 use crate::cmd::{Ctx, quorum};
 use crate::failure::{Failure, unless_denied};
@@ -199,9 +199,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let kafka = kafka.insert(ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?);
         described = describe(kafka, &args.names, regex, args.with_overrides)?;
         let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
-        eligible = kafka.eligible(&names)?;
+        eligible = fetch_eligible(kafka, &names)?;
         if quorum::check_leader(ui, kafka) {
-            moves = unless_denied(kafka.moves_if_supported())?;
+            moves = unless_denied(moves_if_supported(kafka))?;
         }
     }
     let mut lines = partition_rows(&described, &eligible, &moves);
@@ -250,7 +250,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             Part::Remote => {
                 let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
                 let (mut logs, unanswered) = match &mut kafka {
-                    Some(kafka) => kafka.remote_logs(&names)?,
+                    Some(kafka) => describe_remote_logs(kafka, &names)?,
                     None => Default::default(),
                 };
                 for failure in unanswered {
@@ -265,8 +265,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             Part::Clients => {
                 let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
                 let clients = match &mut kafka {
-                    Some(kafka) if args.sections.is_empty() => kafka.clients_of(&names).unwrap_or_default(),
-                    Some(kafka) => kafka.clients(Selection { topics: Some(&names), ..Selection::default() })?,
+                    Some(kafka) if args.sections.is_empty() => clients_of(kafka, &names).unwrap_or_default(),
+                    Some(kafka) => list_clients(kafka, Selection { topics: Some(&names), ..Selection::default() })?,
                     None => Clients::default(),
                 };
                 warn_if_incomplete(ui, &clients);

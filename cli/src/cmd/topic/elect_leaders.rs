@@ -1,10 +1,10 @@
 //! `kq topic elect-leaders`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::handover::{Pending, warn_of_pending};
-use crate::client::moves::Results;
-use crate::client::offsets::TopicPartition;
-use crate::client::topic_admin::elect::{Kind, elect, leader_of, predict_failures, scope};
+use crate::client::admin::moves::Results;
+use crate::client::connection::TopicPartition;
+use crate::client::procedures::handover::{Pending, warn_of_pending};
+use crate::client::procedures::topics::elect::{Kind, elect, leader_of, predict_failures, scope};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};

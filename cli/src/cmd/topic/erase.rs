@@ -1,9 +1,9 @@
 //! `kq topic erase`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::set_aside::erase::Erasure;
-use crate::client::set_aside::erased::Item;
-use crate::client::topic_admin::delete::delete;
+use crate::client::admin::topics::delete::delete;
+use crate::client::procedures::set_aside::erase::Erasure;
+use crate::client::procedures::set_aside::erased::Item;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Format, Section, Ui, fitted_table, section};

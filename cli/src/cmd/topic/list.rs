@@ -1,10 +1,10 @@
 //! `kq topic list`.
 
 use crate::args::CommonArgs;
-use crate::client::Kafka;
-use crate::client::moves::{Reassignments, under_replicated};
-use crate::client::topic_admin::select::full_match_regex;
-use crate::client::usage::{Query, Usage};
+use crate::client::admin::moves::{Reassignments, moves_if_under_replicated, under_replicated};
+use crate::client::admin::topics::select::full_match_regex;
+use crate::client::connection::Kafka;
+use crate::client::procedures::usage::{Query, Usage, topic_usage};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Format, Ui};
@@ -93,7 +93,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return list_unused(ui, &mut kafka, &names, period);
     }
     // Reassignments only affect the `under_replicated` column, which the default table omits.
-    let moves = if ui.format() == Format::Table { Reassignments::new() } else { kafka.moves_if_under_replicated() };
+    let moves = if ui.format() == Format::Table { Reassignments::new() } else { moves_if_under_replicated(&mut kafka) };
     let row = |topic: &Topic| Row { topic: topic.clone(), under_replicated: under_replicated(topic, &moves) };
     let rows: Vec<Row> = kafka.cluster.topics.values().filter(shown).map(row).collect();
     ui.rows(COLUMNS, &rows)?;
@@ -107,7 +107,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 fn list_unused(ui: &mut Ui, kafka: &mut Kafka, names: &[String], period: Duration) -> Result<(), Failure> {
     let query = Query { period, timeout: Duration::MAX, will_resume: &|_| false };
-    let report = kafka.topic_usage(names, &query)?;
+    let report = topic_usage(kafka, names, &query)?;
     let mut rows = Vec::new();
     for usage in report.topics.into_values().filter(|usage| usage.activity.is_none()) {
         match usage.reasons() {

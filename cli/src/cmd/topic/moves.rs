@@ -1,8 +1,10 @@
 //! `kq topic move`.
 
 use crate::args::CommonArgs;
-use crate::client::Kafka;
-use crate::client::topic_admin::reassign::{MoveOutcome, MoveRequest, Ongoing, PartitionAssignment, execute, ongoing};
+use crate::client::connection::Kafka;
+use crate::client::procedures::topics::reassign::{
+    MoveOutcome, MoveRequest, Ongoing, PartitionAssignment, execute, ongoing,
+};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::reassignment::COLUMNS;

@@ -1,8 +1,11 @@
 //! `kq topic offsets`.
 
 use crate::args::CommonArgs;
-use crate::client::offsets::{EARLIEST, LATEST, MAX_TIMESTAMP, OffsetAndTimestamp, TopicPartition, select_partitions};
-use crate::client::topic_admin::lookup::split;
+use crate::client::admin::topics::lookup::split;
+use crate::client::connection::TopicPartition;
+use crate::client::records::offsets::{
+    EARLIEST, LATEST, MAX_TIMESTAMP, OffsetAndTimestamp, list_offsets, select_partitions,
+};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -83,12 +86,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let wanted = select_partitions(&kafka, &args.name, &args.partitions)?;
     let mut failures = Vec::new();
     if let Some(timestamp) = timestamp {
-        let found = split(kafka.list_offsets(&wanted, timestamp)?, &mut failures);
+        let found = split(list_offsets(&mut kafka, &wanted, timestamp)?, &mut failures);
         let row = |key: &TopicPartition| OffsetAtTimeRow { partition: key.1, found: found.get(key).copied() };
         ui.rows(AT, &wanted.iter().map(row).collect::<Vec<_>>())?;
     } else {
-        let starts = split(kafka.list_offsets(&wanted, EARLIEST)?, &mut failures);
-        let ends = split(kafka.list_offsets(&wanted, LATEST)?, &mut Vec::new());
+        let starts = split(list_offsets(&mut kafka, &wanted, EARLIEST)?, &mut failures);
+        let ends = split(list_offsets(&mut kafka, &wanted, LATEST)?, &mut Vec::new());
         let row = |key: &TopicPartition| OffsetRangeRow {
             partition: key.1,
             start: starts.get(key).map(|found| found.0),

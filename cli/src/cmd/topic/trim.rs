@@ -1,8 +1,8 @@
 //! `kq topic trim`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::offsets::{LATEST, select_partitions};
-use crate::client::topic_admin::trim::{Row, delete_records, dry_run_rows, target_offsets};
+use crate::client::admin::topics::trim::{Row, delete_records, dry_run_rows, target_offsets};
+use crate::client::records::offsets::{LATEST, select_partitions};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};

@@ -1,8 +1,8 @@
 //! `kq txn abort`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::Kafka;
-use crate::client::transactions::abort::{Method, Target};
+use crate::client::admin::transactions::abort::{Method, Target};
+use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};

@@ -1,8 +1,8 @@
 //! `kq txn describe`.
 
 use crate::args::CommonArgs;
-use crate::client::transactions::Description;
-use crate::client::transactions::producers::{Producer, Scope};
+use crate::client::admin::transactions::{Description, describe_transaction};
+use crate::client::records::producers::{Producer, Scope, describe_producers};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -64,11 +64,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     if args.topic.is_some() {
         let scope = Scope { topic: args.topic.as_deref(), partition: args.partition, leader: None };
-        return ui.rows(PRODUCERS, &kafka.describe_producers(&scope)?);
+        return ui.rows(PRODUCERS, &describe_producers(&mut kafka, &scope)?);
     }
     let (mut described, mut failures) = (Vec::new(), Vec::new());
     for id in &args.ids {
-        match kafka.describe_transaction(id) {
+        match describe_transaction(&mut kafka, id) {
             Err(failure) if failure.code == ErrorCode::TransactionalIdNotFound.name() => failures.push(failure),
             result => described.push(result?),
         }

@@ -2,7 +2,8 @@
 
 use super::describe::PRODUCERS;
 use crate::args::CommonArgs;
-use crate::client::transactions::producers::Scope;
+use crate::client::admin::transactions::hanging::find_hanging;
+use crate::client::records::producers::Scope;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::Ui;
@@ -39,7 +40,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let scope = Scope { topic: args.topic.as_deref(), partition: args.partition, leader: args.broker };
-    let hanging = kafka.find_hanging(&scope, args.older_than)?;
+    let hanging = find_hanging(&mut kafka, &scope, args.older_than)?;
     ui.rows(PRODUCERS, &hanging)?;
     if hanging.is_empty() {
         if ui.is_for_people() {

@@ -1,7 +1,7 @@
 //! `kq txn list`.
 
 use crate::args::{CommonArgs, canonicalize};
-use crate::client::transactions::{Filter, Listing};
+use crate::client::admin::transactions::{Filter, Listing, list_transactions};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -49,7 +49,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         pattern: args.pattern.clone(),
     };
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let listed = kafka.list_transactions(&filter)?;
+    let listed = list_transactions(&mut kafka, &filter)?;
     ui.rows(COLUMNS, &listed)?;
     if listed.is_empty() && ui.is_for_people() {
         ui.note("no transactional ids found");

@@ -2,9 +2,9 @@
 
 use super::parse_mechanism;
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::To;
-use crate::client::configs::Bootstrap;
-use crate::client::users::unknown_user;
+use crate::client::admin::configs::Bootstrap;
+use crate::client::admin::users::{delete_credentials, list_credentials, unknown_user};
+use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -52,7 +52,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mut credentials = kafka.list_credentials(To::Any, None)?;
+    let mut credentials = list_credentials(&mut kafka, To::Any, None)?;
     credentials.retain(|credential| args.mechanism.is_none_or(|only| only == credential.mechanism));
     credentials.sort_by_key(|credential| credential.mechanism);
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
@@ -73,7 +73,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         args.change.confirm(ui, &format!("delete the {which} credentials of {}?", found.join(", ")))?;
         for row in rows.iter_mut().filter(|row| !row.mechanisms.is_empty()) {
             kafka.reset_deadline();
-            let outcome = kafka.delete_credentials(Bootstrap::Brokers, &row.user, &row.mechanisms);
+            let outcome = delete_credentials(&mut kafka, Bootstrap::Brokers, &row.user, &row.mechanisms);
             row.result = if outcome.is_ok() { "deleted" } else { "failed" };
             failures.extend(outcome.err());
         }

@@ -1,8 +1,8 @@
 //! `kq user list`.
 
 use crate::args::CommonArgs;
-use crate::client::To;
-use crate::client::users::Credential;
+use crate::client::admin::users::{Credential, list_credentials};
+use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -28,7 +28,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let mut credentials = kafka.list_credentials(To::Any, None)?;
+    let mut credentials = list_credentials(&mut kafka, To::Any, None)?;
     credentials.sort_by(|a, b| (&a.user, a.mechanism).cmp(&(&b.user, b.mechanism)));
     ui.rows(COLUMNS, &credentials)?;
     if credentials.is_empty() && ui.is_for_people() {

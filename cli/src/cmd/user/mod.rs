@@ -5,7 +5,7 @@ mod list;
 mod set_password;
 
 use super::{Ctx, perform};
-use crate::client::users::parse_mechanism;
+use crate::client::admin::users::parse_mechanism;
 use clap::Subcommand;
 
 /// Subcommands of `kq user`.

@@ -2,9 +2,9 @@
 
 use super::{parse_mechanism, parse_name};
 use crate::args::CommonArgs;
-use crate::client::configs::Bootstrap;
-use crate::client::users::{Credential, parse_iterations, unknown_user};
-use crate::client::{Kafka, To};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::admin::users::{Credential, list_credentials, parse_iterations, set_credentials, unknown_user};
+use crate::client::connection::{Kafka, To};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
@@ -89,7 +89,7 @@ pub fn create(ui: &mut Ui, ctx: &Ctx, args: &CreateArgs) -> Result<(), Failure> 
     }
     let name = &args.credential.name;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let existing = kafka.list_credentials(To::Any, Some(name))?;
+    let existing = list_credentials(&mut kafka, To::Any, Some(name))?;
     if existing.is_empty() {
         let all = SCRAM_MECHANISMS.map(|(_, mechanism)| mechanism).to_vec();
         let credentials = args.credential.credentials(all, &existing);
@@ -109,7 +109,7 @@ pub fn passwd(ui: &mut Ui, ctx: &Ctx, args: &PasswdArgs) -> Result<(), Failure> 
     }
     let name = &args.credential.name;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let existing = kafka.list_credentials(To::Any, Some(name))?;
+    let existing = list_credentials(&mut kafka, To::Any, Some(name))?;
     if existing.is_empty() {
         return Err(unknown_user(name));
     }
@@ -142,7 +142,7 @@ impl CredentialArgs {
         let password = self.password(ui)?;
         password::warn_about_spaces(ui, "the password", &password);
         kafka.reset_deadline();
-        kafka.set_credentials(Bootstrap::Brokers, credentials, &password)?;
+        set_credentials(kafka, Bootstrap::Brokers, credentials, &password)?;
         target::save_password(ui, kafka.settings(), credentials, &password);
         let generated = self.generate.then_some(password);
         ui.rows(

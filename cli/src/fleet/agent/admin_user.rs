@@ -2,7 +2,8 @@
 //! new cluster accepts.
 
 use super::{AgentRequest, Link};
-use crate::client::{Kafka, To, UNREACHABLE};
+use crate::client::admin::users::list_credentials;
+use crate::client::connection::{Kafka, To, UNREACHABLE};
 use crate::failure::{Failure, Kind};
 use crate::fleet::secrets::{ADMIN, ADMIN_MECHANISM};
 use crate::fleet::topology::BrokerAccess;
@@ -67,7 +68,7 @@ impl AgentRequest for CreateAdminUser {
 }
 
 fn exists(kafka: &mut Kafka, to: To) -> Result<bool, Failure> {
-    Ok(!kafka.list_credentials(to, Some(ADMIN))?.is_empty())
+    Ok(!list_credentials(kafka, to, Some(ADMIN))?.is_empty())
 }
 
 fn create(kafka: &mut Kafka, salt: &[u8], salted_password: &[u8]) -> Result<(), Failure> {

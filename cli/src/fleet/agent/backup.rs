@@ -1,6 +1,7 @@
 //! Brings the backup up to date from one of the cluster's hosts.
 
 use super::{AgentRequest, Link};
+use crate::client::admin::backup::back_up_now;
 use crate::failure::Failure;
 use crate::fleet::topology::BrokerAccess;
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,6 @@ impl AgentRequest for BackUpNow {
     type Response = bool;
 
     fn handle(self, _: &mut Link) -> Result<bool, Failure> {
-        Ok(self.0.client(self.1)?.back_up_now()?.is_some())
+        Ok(back_up_now(&mut self.0.client(self.1)?)?.is_some())
     }
 }

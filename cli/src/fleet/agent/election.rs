@@ -2,10 +2,12 @@
 //! reach the client ports.
 
 use super::{AgentRequest, Link};
-use crate::client::handover::Pending;
-use crate::client::offsets::TopicPartition;
-use crate::client::topic_admin::elect;
-use crate::client::{Kafka, UNREACHABLE, quorum};
+use crate::client::admin::demotion::list_demotions;
+use crate::client::admin::moves::elect_leaders;
+use crate::client::admin::quorum;
+use crate::client::connection::{Kafka, TopicPartition, UNREACHABLE};
+use crate::client::procedures::handover::{Pending, await_elections};
+use crate::client::procedures::topics::elect;
 use crate::failure::{Failure, Kind};
 use crate::fleet::topology::BrokerAccess;
 use kq::error::ErrorCode;
@@ -113,7 +115,7 @@ fn attempt(
     time_left: Duration,
 ) -> Result<Option<Tally>, Failure> {
     kafka.refresh_all()?;
-    let demoted = kafka.demotions()?;
+    let demoted = list_demotions(kafka)?;
     let candidates = candidates(kafka);
     // Replicas that appear to be offline are included, because only the controller's view is current.
     let partitions: Vec<TopicPartition> = candidates.keys().cloned().collect();
@@ -121,7 +123,7 @@ fn attempt(
     let mut started = Pending::new();
     for batch in partitions.chunks(PARTITIONS_PER_REQUEST_MAX) {
         kafka.reset_deadline();
-        for (partition, result) in kafka.elect(PREFERRED, batch)? {
+        for (partition, result) in elect_leaders(kafka, PREFERRED, batch)? {
             let Some(candidate) = candidates.get(&partition) else { continue };
             match result {
                 // An earlier attempt has waited for this handover.
@@ -148,7 +150,7 @@ fn attempt(
             }
         }
     }
-    kafka.with_timeout(time_left, |kafka| kafka.await_elections(elect::Kind::Preferred, started))?;
+    kafka.with_timeout(time_left, |kafka| await_elections(kafka, elect::Kind::Preferred, started))?;
     tally.elected = elected.iter().filter(|partition| !candidates.contains_key(*partition)).count();
     Ok(is_current.then_some(tally))
 }

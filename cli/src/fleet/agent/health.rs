@@ -2,10 +2,9 @@
 //! ports.
 
 use super::{AgentRequest, Link};
-use crate::client::Kafka;
-use crate::client::health;
-use crate::client::health::fetch_health_and_brokers;
-use crate::client::quorum::ZOOKEEPER_HINT;
+use crate::client::admin::quorum::ZOOKEEPER_HINT;
+use crate::client::connection::Kafka;
+use crate::client::procedures::health::{self, fetch_health_and_brokers};
 use crate::failure::{Failure, Kind};
 use crate::fleet::topology::BrokerAccess;
 use serde::{Deserialize, Serialize};

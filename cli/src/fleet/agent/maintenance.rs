@@ -1,6 +1,7 @@
 //! Marks a stopped broker as in maintenance, so that self-healing leaves its replicas in place.
 
 use super::{AgentRequest, Link};
+use crate::client::admin::heal::heal;
 use crate::failure::Failure;
 use crate::fleet::release::has_self_healing;
 use crate::fleet::topology::BrokerAccess;
@@ -33,7 +34,7 @@ impl AgentRequest for MarkMaintenance {
         let _ = thread::Builder::new().spawn(move || {
             // An older controller would close the connection that also carries the forwarding broker's heartbeats.
             if self.releases.iter().all(|dir| has_self_healing(dir)) {
-                let _ = self.access.client(TIMEOUT).and_then(|mut kafka| kafka.heal(&request));
+                let _ = self.access.client(TIMEOUT).and_then(|mut kafka| heal(&mut kafka, &request));
             }
         });
         Ok(())

@@ -2,8 +2,10 @@
 //! not reach the brokers.
 
 use super::{AgentRequest, Link};
-use crate::client::quorum::{self, OBSERVER};
-use crate::client::{Kafka, brokers, voters};
+use crate::client::admin::moves::unregister_broker;
+use crate::client::admin::quorum::{self, OBSERVER};
+use crate::client::admin::{brokers, voters};
+use crate::client::connection::Kafka;
 use crate::failure::{Failure, Kind};
 use crate::fleet::topology::BrokerAccess;
 use serde::{Deserialize, Serialize};
@@ -74,7 +76,7 @@ impl ChangeMembership {
             }
             match broker {
                 None => return Ok(false),
-                Some(broker) if broker.fenced => return kafka.unregister(id).map(|()| true),
+                Some(broker) if broker.fenced => return unregister_broker(kafka, id).map(|()| true),
                 Some(_) if retry.pause(format_args!("broker {id} is still running")) => {}
                 Some(_) => {
                     let failure = Failure::new("RUNNING", format!("broker {id} is still running"));

@@ -4,10 +4,10 @@
 //! A `None` frame precedes the response.
 
 use super::{AgentRequest, Link};
-use crate::client::handover::describe_pending;
-use crate::client::rebalance::resize::Resize;
-use crate::client::rebalance::{self, Goal, Progress};
-use crate::client::topic_admin::replication::BrokerDefaults;
+use crate::client::procedures::handover::describe_pending;
+use crate::client::procedures::rebalance::resize::Resize;
+use crate::client::procedures::rebalance::{self, Goal, Progress};
+use crate::client::procedures::topics::replication::BrokerDefaults;
 use crate::failure::Failure;
 use crate::fleet::host::Agent;
 use crate::fleet::topology::BrokerAccess;

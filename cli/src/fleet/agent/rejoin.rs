@@ -2,8 +2,8 @@
 //! partitions that have lost every replica.
 
 use super::{AgentRequest, Link};
-use crate::client::Kafka;
-use crate::client::quorum::{self, OBSERVER};
+use crate::client::admin::quorum::{self, OBSERVER};
+use crate::client::connection::Kafka;
 use crate::failure::{Failure, Kind};
 use crate::fleet::topology::BrokerAccess;
 use serde::{Deserialize, Serialize};

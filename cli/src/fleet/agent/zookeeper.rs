@@ -3,8 +3,9 @@
 
 use super::inspect::TryConnect;
 use super::{AgentRequest, Link};
-use crate::client::znodes::{self, Deletion, Owner};
-use crate::client::zookeeper::{parse_connect, registered_brokers};
+use crate::client::connection::host_port;
+use crate::client::connection::zookeeper::{parse_connect, registered_brokers};
+use crate::client::procedures::znodes::{self, Deletion, Owner};
 use crate::failure::{Failure, Kind};
 use crate::fleet::topology::NodeSettings;
 use kq::config::listener::split_host_port;
@@ -71,9 +72,10 @@ impl AgentRequest for InspectEnsemble {
         let servers: Vec<(String, u16)> =
             parse_connect(&connect)?.servers.iter().filter_map(|server| split_host_port(server)).collect();
         let errors = TryConnect(servers.clone()).handle(link)?;
-        let unreachable = servers.iter().zip(errors).filter_map(|((host, port), error)| {
-            Some(format!("{} ({})", crate::client::host_port(host, port), error?.reason))
-        });
+        let unreachable = servers
+            .iter()
+            .zip(errors)
+            .filter_map(|((host, port), error)| Some(format!("{} ({})", host_port(host, port), error?.reason)));
         let read = znodes::owner(&connect, &security, READ_TIMEOUT)
             .and_then(|owner| registered_brokers(&connect, &security, READ_TIMEOUT).map(|brokers| (owner, brokers)));
         let (owner, brokers) = match read {

@@ -1,10 +1,13 @@
 //! The bundle's `metadata.json`: the cluster's state as the Kafka protocol reports it. It contains no records.
 
 use super::settings::shown_value;
-use crate::client::configs::{Documented, Entity, Setting, Source};
-use crate::client::features::fetch_features;
-use crate::client::health::fetch_health;
-use crate::client::{Kafka, quorum};
+use crate::client::admin::configs::{Documented, Entity, Setting, Source, describe_configs};
+use crate::client::admin::features::fetch_features;
+use crate::client::admin::groups::list_groups;
+use crate::client::admin::moves::moves_if_supported;
+use crate::client::admin::quorum;
+use crate::client::connection::Kafka;
+use crate::client::procedures::health::fetch_health;
 use crate::failure::Failure;
 use crate::fleet::plan::HIDDEN;
 use serde_json::{Map, Value, json};
@@ -69,7 +72,7 @@ fn broker_settings(kafka: &mut Kafka) -> Result<Value, Failure> {
     let mut brokers = Map::new();
     for id in ids {
         let entity = [Entity::Broker(id)];
-        let described = kafka.with_timeout(BROKER_TIMEOUT, |kafka| kafka.describe_configs(&entity, Documented::No));
+        let described = kafka.with_timeout(BROKER_TIMEOUT, |kafka| describe_configs(kafka, &entity, Documented::No));
         let settings = match described.and_then(|mut results| results.pop().unwrap_or(Ok(Vec::new()))) {
             Ok(settings) => non_default(&settings, shown_value),
             Err(failure) => error(&failure),
@@ -82,7 +85,7 @@ fn broker_settings(kafka: &mut Kafka) -> Result<Value, Failure> {
 fn topic_settings(kafka: &mut Kafka) -> Result<Value, Failure> {
     let names: Vec<String> = kafka.cluster.topics.keys().cloned().collect();
     let entities: Vec<Entity> = names.iter().cloned().map(Entity::Topic).collect();
-    let described = kafka.describe_configs(&entities, Documented::No)?.into_iter().map(|result| match result {
+    let described = describe_configs(kafka, &entities, Documented::No)?.into_iter().map(|result| match result {
         Ok(settings) => non_default(&settings, |_, value| value),
         Err(failure) => error(&failure),
     });
@@ -121,7 +124,7 @@ fn features(kafka: &mut Kafka) -> Result<Value, Failure> {
 }
 
 fn reassignments(kafka: &mut Kafka) -> Result<Value, Failure> {
-    let reassignments = kafka.moves_if_supported()?.into_iter().map(|((topic, partition), reassignment)| {
+    let reassignments = moves_if_supported(kafka)?.into_iter().map(|((topic, partition), reassignment)| {
         json!({
             "topic": topic, "partition": partition, "replicas": reassignment.replicas,
             "adding": reassignment.adding, "removing": reassignment.removing,
@@ -131,7 +134,7 @@ fn reassignments(kafka: &mut Kafka) -> Result<Value, Failure> {
 }
 
 fn groups(kafka: &mut Kafka) -> Result<Value, Failure> {
-    let groups = kafka.list_groups(&[], &[])?.into_iter().map(|listing| {
+    let groups = list_groups(kafka, &[], &[])?.into_iter().map(|listing| {
         json!({
             "group": listing.group, "type": listing.kind, "protocol": listing.protocol,
             "state": listing.state, "coordinator": listing.coordinator,

@@ -7,7 +7,7 @@ pub mod settings;
 
 pub use archive::Item;
 
-use crate::client::Kafka;
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::fleet::agent::daemons::{Daemon, Daemons};
 use crate::fleet::agent::diagnostics::ReadDiagnostic;

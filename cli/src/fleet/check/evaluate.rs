@@ -257,7 +257,7 @@ fn median(values: impl Iterator<Item = i64>) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::znodes::Owner;
+    use crate::client::procedures::znodes::Owner;
     use crate::fleet::agent::inspect::{Disk, HostInspection};
     use crate::fleet::agent::zookeeper::EnsembleInspection;
     use crate::fleet::check::collect::ClockOffset;

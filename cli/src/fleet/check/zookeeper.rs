@@ -3,8 +3,8 @@
 use super::collect::HostFacts;
 use super::evaluate::{HostReport, Verdict};
 use super::{Category, Fix};
-use crate::client::znodes::Owner;
-use crate::client::zookeeper::TOO_OLD;
+use crate::client::connection::zookeeper::TOO_OLD;
+use crate::client::procedures::znodes::Owner;
 use crate::fleet::agent::zookeeper::OWN_CHROOT_HINT;
 use crate::fleet::topology::Node;
 use kqd::internal::ZOOKEEPER_UPGRADE_HINT;

@@ -1,7 +1,7 @@
 //! Compares what the hosts have observed.
 
 use super::View;
-use crate::client::host_port;
+use crate::client::connection::host_port;
 use crate::fleet::agent::inspect::Firewall;
 use crate::fleet::topology::{Endpoint, Node, Topology};
 use std::fmt;

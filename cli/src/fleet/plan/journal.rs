@@ -3,7 +3,7 @@
 //! the progress however kq exited.
 
 use super::redact::redact;
-use crate::client::profile::config_home;
+use crate::client::connection::profile::config_home;
 use crate::failure::{Failure, Kind};
 use crate::time::{format_time, now_ms};
 use rustix::fs::{FlockOperation, flock};

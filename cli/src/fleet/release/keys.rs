@@ -3,6 +3,7 @@
 //!
 //! In kq's configuration directory, `release.key` holds the private key and `trusted-keys` has one public key per line.
 
+use crate::client::connection::profile::config_home;
 use crate::failure::Failure;
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use kq::config::text::with_pasted_cause;
@@ -65,7 +66,7 @@ pub struct Keys {
 impl Keys {
     /// The keys in kq's configuration directory.
     pub fn own() -> Keys {
-        Keys::in_dir(crate::client::profile::config_home())
+        Keys::in_dir(config_home())
     }
 
     /// The keys in `dir`.

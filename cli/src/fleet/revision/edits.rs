@@ -2,7 +2,7 @@
 //! one that it would deploy but cannot apply. [`super::deploy_dir`] covers the key that locates the deployment.
 
 use super::Revision;
-use crate::client::zookeeper::parse_connect;
+use crate::client::connection::zookeeper::parse_connect;
 use crate::failure::Failure;
 use crate::fleet::agent::service::{Config, InspectData, InspectRunAs};
 use crate::fleet::config_change::diff;

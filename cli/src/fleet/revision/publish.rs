@@ -2,7 +2,7 @@
 
 use super::check::outdated;
 use super::{Edits, Revision};
-use crate::client::znodes::Owner;
+use crate::client::procedures::znodes::Owner;
 use crate::failure::Failure;
 use crate::fleet::agent::service::{CONFIG_CHANGED, Config, ReadRevision, WriteRevision};
 use crate::fleet::agent::zookeeper::ReadOwner;

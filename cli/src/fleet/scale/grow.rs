@@ -2,7 +2,7 @@
 
 use super::join::{Installation, check_hosts};
 use super::{ScaleOptions, affects_others, inspect, invalid_result, require_running, voters};
-use crate::client::rebalance::Goal;
+use crate::client::procedures::rebalance::Goal;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::membership::MembershipChange;

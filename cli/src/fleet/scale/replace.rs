@@ -2,6 +2,7 @@
 
 use super::join::{Installation, check_hosts};
 use super::{ScaleOptions, affects_others, inspect, invalid_result};
+use crate::client::admin::quorum::ZOOKEEPER_HINT;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::agent::inspect::TryConnect;
@@ -112,7 +113,7 @@ fn require_controller(topology: &Topology, report: &HealthReport) -> Result<(), 
         return Ok(());
     }
     let hint = match topology.zookeeper() {
-        Some(_) => crate::client::quorum::ZOOKEEPER_HINT,
+        Some(_) => ZOOKEEPER_HINT,
         None => "run `kq cluster start`, or `kq cluster recover` if a majority of the voters is lost",
     };
     Err(Failure::refusal(

@@ -6,7 +6,7 @@ mod trust;
 
 pub use trust::Trust;
 
-use crate::client::profile::{JAAS_SETTING, scram_jaas_config, write_private};
+use crate::client::connection::profile::{JAAS_SETTING, scram_jaas_config, write_private};
 use crate::failure::{Failure, Kind};
 use crate::password;
 use crate::time::now_ms;

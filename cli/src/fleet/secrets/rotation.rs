@@ -1,7 +1,7 @@
 //! The changes to the secrets directory that replace its CA. Each can be repeated, and none needs the old CA's key.
 
 use super::{AUTHORITY_FILE, AUTHORITY_KEY_FILE, Secrets, TRUST_SETTING, Trust, new_authority, trust_setting};
-use crate::client::profile::Profiles;
+use crate::client::connection::profile::Profiles;
 use crate::failure::Failure;
 use crate::time::{format_time, now_ms};
 use std::fs;

@@ -1,7 +1,7 @@
 //! Preflight steps that run before anything is deployed or started on a host.
 
 use super::PushConfig;
-use crate::client::znodes::Owner;
+use crate::client::procedures::znodes::Owner;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::service::Ports;
 use crate::fleet::agent::zookeeper::{OWN_CHROOT_HINT, ReadOwner};

@@ -1,6 +1,6 @@
 //! Step: move leadership back to the preferred replicas. A restarted broker leads no partitions until then.
 
-use crate::client::handover::describe_pending;
+use crate::client::procedures::handover::describe_pending;
 use crate::failure::Failure;
 use crate::fleet::agent::election::{Elect, Election, Tally};
 use crate::fleet::plan::{HostContext, Step};

@@ -1,6 +1,6 @@
 //! Steps that copy replicas onto new brokers or off leaving ones.
 
-use crate::client::rebalance::Goal;
+use crate::client::procedures::rebalance::Goal;
 use crate::failure::Failure;
 use crate::fleet::agent::AgentRequest;
 use crate::fleet::agent::rebalance::{Moved, RaiseInternalTopics, Rebalance, call_with_progress};

@@ -1,6 +1,6 @@
 //! Steps: remove the cluster from a host, and from ZooKeeper.
 
-use crate::client::znodes::Owner;
+use crate::client::procedures::znodes::Owner;
 use crate::failure::Failure;
 use crate::fleet::agent::service;
 use crate::fleet::agent::zookeeper::{DeleteZnodes, ZnodesDeleted};

@@ -1,7 +1,7 @@
 //! The addresses and credentials with which an agent connects to the brokers and to ZooKeeper: those of a node.
 
 use super::{Node, Role, Topology};
-use crate::client::{Kafka, host_port};
+use crate::client::connection::{Kafka, host_port};
 use crate::failure::Failure;
 use kq::config::{BrokerSettings, Entry, SecurityProtocol, provider};
 use serde::{Deserialize, Serialize};

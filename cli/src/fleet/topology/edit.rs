@@ -3,7 +3,7 @@
 use super::read::{plain_name, without_brackets};
 use super::security::MIGRATION_SECTION;
 use super::{Node, Role, Topology};
-use crate::client::host_port;
+use crate::client::connection::host_port;
 use crate::failure::Failure;
 use kq::config::listener::split_host_port;
 use std::fs;

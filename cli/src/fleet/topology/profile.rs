@@ -1,7 +1,7 @@
 //! The profile of a cluster. It has the cluster's name, with a number if that profile belongs to another cluster.
 
 use super::{Node, SecurityStage, Topology};
-use crate::client::profile::{Profile, Profiles};
+use crate::client::connection::profile::{Profile, Profiles};
 use crate::failure::Failure;
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::profile_values::{Connection, Login};

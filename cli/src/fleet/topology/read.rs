@@ -4,7 +4,7 @@ use super::remote_storage::RemoteStorageTable;
 use super::security::SecurityTable;
 use super::shared::is_placeholder;
 use super::{Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
-use crate::client::host_port;
+use crate::client::connection::host_port;
 use crate::failure::Failure;
 use kq::config::security::Secret;
 use kq::config::text::{LineIndex, with_pasted_cause};

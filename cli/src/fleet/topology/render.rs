@@ -1,7 +1,7 @@
 //! Generates the `server.properties` of a [`Node`].
 
 use super::{Node, Role, Topology};
-use crate::client::host_port;
+use crate::client::connection::host_port;
 use kq::config::Entry;
 use std::fmt::Write;
 use std::path::Path;

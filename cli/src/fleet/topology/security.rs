@@ -4,7 +4,7 @@
 //! is denied until an ACL allows it. No generated setting contains a secret.
 
 use super::{Node, Role, Topology};
-use crate::client::host_port;
+use crate::client::connection::host_port;
 use crate::fleet::secrets::{ADMIN, AUTHORITY_FILE, KEY_STORE_FILE, NODE_COMMON_NAME, Secrets};
 use kq::config::listener::split_host_port;
 use kq::config::{ConfigError, Entry};

@@ -1,6 +1,6 @@
 //! Prints the batches and records of `.log` and `.checkpoint` files.
 
-use crate::client::console::decoder::Decoder;
+use crate::client::records::console::decoder::Decoder;
 use crate::failure::Failure;
 use crate::log_files::segment::{Batches, control_fields, is_in_metadata_log};
 use crate::log_files::{BATCH_BYTES_MAX, base_offset, metadata, share_state, transaction_state};

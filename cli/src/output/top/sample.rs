@@ -1,6 +1,6 @@
 //! The columns and sort orders of a sample.
 
-use crate::client::activity::{Broker, Group, Sample, Topic};
+use crate::client::procedures::activity::{Broker, Group, Sample, Topic};
 use crate::output::Column;
 use serde_json::{Value, json};
 

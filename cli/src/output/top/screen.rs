@@ -1,7 +1,7 @@
 //! The live terminal view. A background thread samples the cluster, so that key presses are handled immediately.
 
 use super::sample::{BROKERS, GROUPS, Sort, TOPICS};
-use crate::client::activity::Sample;
+use crate::client::procedures::activity::Sample;
 use crate::failure::Failure;
 use crate::output::{Section, printable_field, section};
 use ratatui::Frame;
@@ -187,7 +187,7 @@ fn short(value: f64, step: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::activity::{Broker, Group, Topic};
+    use crate::client::procedures::activity::{Broker, Group, Topic};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
 

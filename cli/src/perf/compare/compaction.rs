@@ -12,10 +12,11 @@ use super::readiness::{client, delete_topic, end_offsets, temporary_topic_name, 
 use super::shared::SharedBroker;
 use super::target::Sample;
 use super::throughput::prepare_page_cache;
-use crate::client::Kafka;
-use crate::client::configs::{Change, Entity, ValidateOnly};
-use crate::client::consumer::fetcher::{Fetched, Fetcher, Next};
-use crate::client::consumer::limits::{Limits, OutOfRange};
+use crate::client::admin::configs::{Change, Entity, ValidateOnly, alter_configs};
+use crate::client::admin::topics::create::create_topic;
+use crate::client::connection::Kafka;
+use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
+use crate::client::records::consumer::limits::{Limits, OutOfRange};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use crate::time::now_ms;
@@ -62,7 +63,7 @@ fn compact(reporter: &dyn Reporter, bench: &Bench<'_>, broker: &SharedBroker, ke
         let policy = (Change::Set, kq::declared!(Topic, "cleanup.policy").to_owned(), Some("compact".to_owned()));
         let began = Instant::now();
         kafka.reset_deadline();
-        kafka.alter_configs(&Entity::Topic(topic.clone()), &[policy], ValidateOnly::No)?;
+        alter_configs(&mut kafka, &Entity::Topic(topic.clone()), &[policy], ValidateOnly::No)?;
         while first_offset_from(reporter, &mut kafka, &topic, first_padding)? == first_padding {
             if began.elapsed() > COMPACTION_TIMEOUT {
                 let message = format!("{kind} did not compact {keys} keys within {COMPACTION_TIMEOUT:?}");
@@ -99,7 +100,7 @@ fn create(kafka: &mut Kafka, name: &str) -> Result<(), Failure> {
         configs: configs.to_vec(),
         ..Default::default()
     };
-    if let Some(error) = kafka.create_topic(&topic)? {
+    if let Some(error) = create_topic(kafka, &topic)? {
         return Err(Failure::from_error_code(error.code, format!("topic {name}"), Some(error.message.as_str())));
     }
     end_offsets(kafka, name).map(drop)

@@ -11,7 +11,7 @@ use super::shared::SharedBroker;
 use super::target::{Sample, median};
 use super::warm_up::{measure_warm, warm_up};
 use super::work::ReusedSetups;
-use crate::client::{Link, OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX};
+use crate::client::connection::{Link, OFFSET_COMMIT_VERSION_MAX, OFFSET_FETCH_VERSION_MAX};
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::histogram::Histogram;

@@ -16,9 +16,9 @@ use super::shared::SharedBroker;
 use super::target::Sample;
 use super::throughput::prepare_page_cache;
 use super::warm_up::warm_up;
-use crate::client::Kafka;
-use crate::client::configs::ValidateOnly;
-use crate::client::mirror::Change;
+use crate::client::admin::configs::ValidateOnly;
+use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::perf::histogram::Histogram;
 use crate::time::now_ms;
@@ -73,7 +73,7 @@ impl Target {
             ];
             let settings = settings.into_iter().map(|(name, value)| (name.to_owned(), Some(value))).collect();
             let change = Change { settings, ..Change::default() };
-            client.alter_mirror(MIRROR, MirrorAction::Create, &change, ValidateOnly::No)?;
+            alter_mirror(&mut client, MIRROR, MirrorAction::Create, &change, ValidateOnly::No)?;
             None
         };
         Ok(Target { mirror_maker, client, broker, topic: topic.to_owned(), _setup: setup })
@@ -231,7 +231,7 @@ fn measure_idle(bench: &Bench<'_>, source: &SharedBroker, partitions: u32) -> Re
     let deadline = Instant::now() + COPY_TIMEOUT;
     loop {
         target.client.reset_deadline();
-        let mirror = target.client.mirror(MIRROR)?;
+        let mirror = find_mirror(&mut target.client, MIRROR)?;
         if !mirror.topics.is_empty() && mirror.lag() == Some(0) && mirror.problem_count() == 0 {
             break;
         }

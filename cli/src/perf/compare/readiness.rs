@@ -2,10 +2,11 @@
 
 use super::child::check_interrupt;
 use super::load::LoadTarget;
-use crate::client::SettingSources;
-use crate::client::offsets::{LATEST, select_partitions};
-use crate::client::profile::Profiles;
-use crate::client::{Kafka, PRODUCE_VERSION_MAX, Settings, To};
+use crate::client::admin::topics::create::ensure_topic;
+use crate::client::admin::topics::delete::delete_topics;
+use crate::client::connection::profile::Profiles;
+use crate::client::connection::{Kafka, PRODUCE_VERSION_MAX, SettingSources, Settings, To};
+use crate::client::records::offsets::{LATEST, list_offsets, select_partitions};
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::time::now_ms;
@@ -61,7 +62,7 @@ pub fn make_topic(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), 
 /// # Errors
 /// Fails if the broker rejects the request.
 pub fn create(kafka: &mut Kafka, name: &str, partitions: u32) -> Result<(), Failure> {
-    kafka.ensure_topic(name, i32::try_from(partitions).unwrap_or(i32::MAX), None)
+    ensure_topic(kafka, name, i32::try_from(partitions).unwrap_or(i32::MAX), None)
 }
 
 /// Waits until every partition of the topic serves requests, and returns their end offsets in order.
@@ -73,7 +74,7 @@ pub fn end_offsets(kafka: &mut Kafka, topic: &str) -> Result<Vec<i64>, Failure> 
     kafka.await_topics(&[topic])?;
     let partitions = select_partitions(kafka, topic, &[])?;
     let mut ends = Vec::new();
-    for ((_, index), result) in kafka.list_offsets(&partitions, LATEST)? {
+    for ((_, index), result) in list_offsets(kafka, &partitions, LATEST)? {
         let (end, _) = result.map_err(|code| Failure::from_error_code(code, format!("{topic}-{index}"), None))?;
         ends.push(end);
     }
@@ -90,7 +91,7 @@ pub fn temporary_topic_name() -> String {
 /// Fails if the broker rejects the request.
 pub fn delete_topic(kafka: &mut Kafka, name: &str) -> Result<(), Failure> {
     kafka.reset_deadline();
-    match kafka.delete_topics(&[name.to_owned()])? {
+    match delete_topics(kafka, &[name.to_owned()])? {
         Some(error) => Err(Failure::from_error_code(error.code, format!("topic {name}"), Some(error.message.as_str()))),
         None => Ok(()),
     }

@@ -15,9 +15,10 @@ use super::rows::ONE;
 use super::shared::SharedBroker;
 use super::target::Sample;
 use super::warm_up::{measure_warm, warm_up};
-use crate::client::configs::{Change, Documented, Entity, ValidateOnly};
-use crate::client::groups::{Committed, Offsets};
-use crate::client::{Kafka, To};
+use crate::client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
+use crate::client::admin::groups::share::set_start_offsets;
+use crate::client::connection::{Kafka, To};
+use crate::client::records::commits::{Committed, Offsets};
 use crate::failure::Failure;
 use crate::perf::engine::Engine;
 use crate::perf::share::{FilledPartition, ShareLoad, Totals};
@@ -75,11 +76,8 @@ pub(super) fn records_for_run(bench: &Bench<'_>, plan: &ShareConsumers) -> usize
 /// The state topic inherits the broker's flush setting. With `flush.messages=1`, Kafka syncs within the append, before
 /// the high watermark advances and its share coordinator responds.
 fn check_state_is_synced(kafka: &mut Kafka, kind: Kind) -> Result<(), Failure> {
-    let settings = kafka.describe_configs(&[Entity::Topic(SHARE_STATE_TOPIC.into())], Documented::No)?.remove(0)?;
-    if settings
-        .iter()
-        .any(|setting| setting.name == kq::declared!(Topic, "flush.messages") && setting.value.as_deref() == Some("1"))
-    {
+    let settings = describe_configs(kafka, &[Entity::Topic(SHARE_STATE_TOPIC.into())], Documented::No)?.remove(0)?;
+    if settings.iter().any(|setting| setting.name == "flush.messages" && setting.value.as_deref() == Some("1")) {
         return Ok(());
     }
     let message = format!("{kind} does not sync acknowledgements: flush.messages of {SHARE_STATE_TOPIC} is not 1");
@@ -114,9 +112,9 @@ impl Consumers {
         self.kafka.reset_deadline();
         if let Some((name, value)) = setting {
             let change = (Change::Set, name.to_owned(), Some(value.to_owned()));
-            self.kafka.alter_configs(&Entity::Group(group.clone()), &[change], ValidateOnly::No)?;
+            alter_configs(&mut self.kafka, &Entity::Group(group.clone()), &[change], ValidateOnly::No)?;
         }
-        self.kafka.set_start_offsets(&group, &offsets)?.into_values().collect::<Result<(), Failure>>()?;
+        set_start_offsets(&mut self.kafka, &group, &offsets)?.into_values().collect::<Result<(), Failure>>()?;
         Ok(group)
     }
 

@@ -12,7 +12,7 @@ use super::rows::ONE;
 use super::share::{Consumers, TOPIC, records_for_run};
 use super::target::Sample;
 use super::warm_up::warm_up;
-use crate::client::Kafka;
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::perf::payload::text;
 use crate::perf::share::{ShareLoad, Totals, key_of};

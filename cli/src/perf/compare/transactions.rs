@@ -11,10 +11,11 @@ use super::shared::SharedBroker;
 use super::target::Sample;
 use super::throughput::prepare_page_cache;
 use super::warm_up::{measure_warm, warm_up};
-use crate::client::consumer::fetcher::{Fetched, Fetcher, Next};
-use crate::client::consumer::limits::{Limits, OutOfRange};
-use crate::client::offsets::{LATEST, select_partitions};
-use crate::client::{Kafka, To};
+use crate::client::connection::{Kafka, To};
+use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
+use crate::client::records::consumer::limits::{Limits, OutOfRange};
+use crate::client::records::offsets::{LATEST, list_offsets, select_partitions};
+use crate::client::records::transactions::init_transactional_id;
 use crate::failure::Failure;
 use crate::perf::engine::Engine;
 use crate::perf::transactions::{TRANSACTION_TIMEOUT_MS, TransactionLoad, TransactionalProducer, is_supported};
@@ -87,7 +88,7 @@ fn connect(
     let (mut producers, mut streams) = (Vec::new(), Vec::new());
     for index in 0..plan.producers {
         let id = format!("compare-{index}");
-        let id_and_epoch = kafka.init_transactional_id(&id, TRANSACTION_TIMEOUT_MS)?;
+        let id_and_epoch = init_transactional_id(kafka, &id, TRANSACTION_TIMEOUT_MS)?;
         producers.push(TransactionalProducer::new(id, id_and_epoch));
         streams.push(kafka.open(leader)?.into_stream());
     }
@@ -132,7 +133,7 @@ fn count_committed(
     kafka.reset_deadline();
     let partitions = select_partitions(kafka, topic, &[])?;
     let (mut from, mut to) = (BTreeMap::new(), BTreeMap::new());
-    for (partition, result) in kafka.list_offsets(&partitions, LATEST)? {
+    for (partition, result) in list_offsets(kafka, &partitions, LATEST)? {
         let (end, _) =
             result.map_err(|code| Failure::from_error_code(code, format!("{topic}-{}", partition.1), None))?;
         from.insert(partition.clone(), 0);

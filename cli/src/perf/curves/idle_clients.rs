@@ -2,7 +2,7 @@
 
 use super::super::frame::{FixedFields, Producer, Template, error_at};
 use super::super::outbox::Outbox;
-use crate::client::PRODUCE_VERSION_MAX;
+use crate::client::connection::PRODUCE_VERSION_MAX;
 use crate::failure::Failure;
 use kq::api::Api;
 use kq::api::api_versions::ApiVersionsV5;

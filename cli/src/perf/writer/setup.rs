@@ -1,7 +1,7 @@
 //! Prepares the produce workload: its plan from the client settings, and its connections.
 
 use super::{Plan, ProducerConnection};
-use crate::client::{Kafka, Link, PRODUCE_VERSION_MAX, Settings, Stream};
+use crate::client::connection::{Kafka, Link, PRODUCE_VERSION_MAX, Settings, Stream};
 use crate::failure::Failure;
 use crate::perf::frame::FixedFields;
 use crate::perf::payload::Values;

@@ -1,7 +1,7 @@
 //! Tests of the produce workload against canned responses: record accounting and open-loop latency.
 
 use super::*;
-use crate::client::PRODUCE_VERSION_MAX;
+use crate::client::connection::PRODUCE_VERSION_MAX;
 use kq::api::produce::{PartitionProduceResponse, ProduceRequest, TopicProduceResponse};
 use kq::record::check;
 use kq::wire::header::encode_response;

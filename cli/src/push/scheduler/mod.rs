@@ -7,7 +7,7 @@ use super::concurrency::ConcurrencyLimit;
 use super::endpoint::{Outcome, Response};
 use super::message::Message;
 use super::rule::{Cause, Failures, Group, Rule, Verdict};
-use crate::client::share::RecordId;
+use crate::client::records::share::RecordId;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 

@@ -8,8 +8,9 @@ use super::declared::Declared;
 use super::passwords::Passwords;
 use super::plan::{self, Options, Plan};
 use super::{Kind, Target};
-use crate::client::Outcomes;
-use crate::client::share::{check_wait_settings, ordering_warnings};
+use crate::client::admin::caller::is_allowed_on_cluster;
+use crate::client::admin::share::wait_settings::{check_wait_settings, ordering_warnings};
+use crate::client::connection::Outcomes;
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::error::ErrorCode;
@@ -30,7 +31,9 @@ pub fn validate(reporter: &dyn Reporter, target: &mut Target, plan: &Plan) -> Re
     let mut failures = Vec::new();
     let needs_alter = |it: &Change| matches!(it.kind, Kind::Acl | Kind::User) || it.phase == Phase::Replicas;
     target.kafka.reset_deadline();
-    if plan.changes.iter().any(needs_alter) && target.kafka.is_allowed_on_cluster(Operation::Alter)? == Some(false) {
+    if plan.changes.iter().any(needs_alter)
+        && is_allowed_on_cluster(&mut target.kafka, Operation::Alter)? == Some(false)
+    {
         let what = "changes to ACLs, users and replicas need Alter on the cluster";
         failures.push(Failure::from_error_code(ErrorCode::ClusterAuthorizationFailed, what, None));
     }

@@ -1,8 +1,10 @@
 //! Changes replication factors by throttled reassignments, and finishes those of an interrupted run.
 
-use crate::client::rebalance::Progress;
-use crate::client::rebalance::resize::{Factors, Resize};
-use crate::client::{Kafka, throttle};
+use crate::client::admin::moves::list_moves;
+use crate::client::connection::Kafka;
+use crate::client::procedures::rebalance::Progress;
+use crate::client::procedures::rebalance::resize::{Factors, Resize};
+use crate::client::procedures::throttle;
 use crate::failure::{Failure, unless_denied};
 use crate::report::Reporter;
 use crate::resources::change::Step;
@@ -34,7 +36,7 @@ fn reassign<'a>(
     rate: Option<u64>,
 ) -> Result<(), Failure> {
     kafka.reset_deadline();
-    for ((topic, _), moving) in kafka.moves()? {
+    for ((topic, _), moving) in list_moves(kafka)? {
         if let Some(name) = resizing.iter().find(|name| **name == topic) {
             factors.insert(name.as_str(), moving.target().len());
         }

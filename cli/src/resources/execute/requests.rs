@@ -1,8 +1,16 @@
 //! Groups changes into requests, and sends them. Each request gets the whole timeout.
 
-use crate::client::acls::{ITEMS_PER_REQUEST_MAX, exactly};
-use crate::client::configs::{Bootstrap, ValidateOnly};
-use crate::client::{Kafka, Outcomes};
+use crate::client::admin::acls::{ITEMS_PER_REQUEST_MAX, create_acls, delete_acls, exactly};
+use crate::client::admin::backup::back_up_topics;
+use crate::client::admin::configs::{Bootstrap, ValidateOnly, alter_many_configs};
+use crate::client::admin::owners::alter_claims;
+use crate::client::admin::propagation::await_partition_counts;
+use crate::client::admin::quotas::alter_many_quotas;
+use crate::client::admin::topics::alter::create_many_partitions;
+use crate::client::admin::topics::create::create_many_topics;
+use crate::client::admin::topics::delete::delete_topics_by_id;
+use crate::client::admin::users::{delete_credentials, set_credentials};
+use crate::client::connection::{Kafka, Outcomes};
 use crate::failure::Failure;
 use crate::resources::change::{Change, Step};
 use crate::resources::passwords::Passwords;
@@ -65,30 +73,30 @@ fn send_validatable(kafka: &mut Kafka, batch: &[&Change], validate_only: bool) -
                     configs: configs.collect(),
                 })
             });
-            kafka.create_many_topics(&topics, validate_only)?
+            create_many_topics(kafka, &topics, validate_only)?
         }
         Step::AddPartitions(_) => {
             let topics = items(batch, |name, step| {
                 let Step::AddPartitions(count) = step else { return None };
                 Some(CreatePartitionsTopic { name: name.into(), count: *count, assignments: None })
             });
-            kafka.create_many_partitions(&topics, validate_only)?
+            create_many_partitions(kafka, &topics, validate_only)?
         }
         Step::AlterConfig(..) => {
             let entities = items(batch, |_, step| {
                 let Step::AlterConfig(entity, changes) = step else { return None };
                 Some((entity, changes.as_slice()))
             });
-            kafka.alter_many_configs(Bootstrap::Brokers, &entities, ValidateOnly::from(validate_only))?
+            alter_many_configs(kafka, Bootstrap::Brokers, &entities, ValidateOnly::from(validate_only))?
         }
         Step::AlterQuotas(..) => {
             let entities = items(batch, |_, step| {
                 let Step::AlterQuotas(entity, changes) = step else { return None };
                 Some((entity, changes.iter().map(|(name, limit)| (name.as_str(), *limit)).collect()))
             });
-            kafka.alter_many_quotas(Bootstrap::Brokers, &entities, validate_only)?
+            alter_many_quotas(kafka, Bootstrap::Brokers, &entities, validate_only)?
         }
-        Step::AlterClaims(ref changes) => vec![kafka.alter_claims(changes, validate_only)],
+        Step::AlterClaims(ref changes) => vec![alter_claims(kafka, changes, validate_only)],
         _ => return Ok(None),
     };
     // A lost response or another client causes this. The final comparison shows whether the topic is as declared.
@@ -100,7 +108,7 @@ fn send_validatable(kafka: &mut Kafka, batch: &[&Change], validate_only: bool) -
     if let Some(last) = outcomes.iter().rposition(Result::is_ok).map(|index| batch[index]).filter(|_| !validate_only)
         && let Step::CreateTopic { partitions, .. } | Step::AddPartitions(partitions) = last.step
     {
-        kafka.await_partition_counts(std::slice::from_ref(&last.name), |count| count >= partitions.max(1) as usize);
+        await_partition_counts(kafka, std::slice::from_ref(&last.name), |count| count >= partitions.max(1) as usize);
     }
     Ok(Some(outcomes))
 }
@@ -123,14 +131,16 @@ impl Sender<'_> {
         };
         let outcome = match step {
             Step::DeleteTopic { .. } => return delete_topics(kafka, batch),
-            Step::AddAcl(_) => Ok(kafka.create_acls(Bootstrap::Brokers, &Vec::from_iter(acls().into_iter().cloned()))?),
+            Step::AddAcl(_) => {
+                Ok(create_acls(kafka, Bootstrap::Brokers, &Vec::from_iter(acls().into_iter().cloned()))?)
+            }
             Step::RemoveAcl(_) => {
-                Ok(kafka.delete_acls(Bootstrap::Brokers, &Vec::from_iter(acls().into_iter().map(exactly)))?)
+                Ok(delete_acls(kafka, Bootstrap::Brokers, &Vec::from_iter(acls().into_iter().map(exactly)))?)
             }
             Step::SetCredentials(credentials) => {
-                kafka.set_credentials(Bootstrap::Brokers, credentials, &self.passwords[name])
+                set_credentials(kafka, Bootstrap::Brokers, credentials, &self.passwords[name])
             }
-            Step::DeleteCredentials(mechanisms) => kafka.delete_credentials(Bootstrap::Brokers, name, mechanisms),
+            Step::DeleteCredentials(mechanisms) => delete_credentials(kafka, Bootstrap::Brokers, name, mechanisms),
             Step::SetSchemaSettings { subject, level, normalize } => {
                 self.target.registry()?.set_config(subject.as_deref(), level.map(Level::name), *normalize)
             }
@@ -155,7 +165,7 @@ fn delete_topics(kafka: &mut Kafka, batch: &[&Change]) -> Result<Outcomes, Failu
     let names: Vec<String> = backed_up.map(|change| change.name.clone()).collect();
     if !names.is_empty() {
         // The plan has promised a backup.
-        kafka.back_up_topics(&names).map_err(|failure| {
+        back_up_topics(kafka, &names).map_err(|failure| {
             let message = format!("no topic is deleted while its backup is incomplete: {failure}");
             Failure { message, ..failure }.hint("see `kq backup status`, or use `kq topic delete`")
         })?;
@@ -169,9 +179,9 @@ fn delete_topics(kafka: &mut Kafka, batch: &[&Change]) -> Result<Outcomes, Failu
     }
     let topics =
         items(batch, |name, step| if let Step::DeleteTopic { id, .. } = step { Some((name, *id)) } else { None });
-    let outcomes = kafka.delete_topics_by_id(&topics)?;
+    let outcomes = delete_topics_by_id(kafka, &topics)?;
     if let Some(last) = outcomes.iter().rposition(Result::is_ok) {
-        kafka.await_partition_counts(std::slice::from_ref(&batch[last].name), |count| count == 0);
+        await_partition_counts(kafka, std::slice::from_ref(&batch[last].name), |count| count == 0);
     }
     Ok(outcomes)
 }

@@ -2,7 +2,9 @@
 
 use super::node::Node;
 use super::values;
-use crate::client::acls::grant::{Operations, lower_case, parse_host, parse_operation, parse_principal, why_unmatched};
+use crate::client::admin::acls::grant::{
+    Operations, lower_case, parse_host, parse_operation, parse_principal, why_unmatched,
+};
 use crate::failure::Failure;
 use crate::resources::declared::{Declared, declare};
 use kq::security::acl::{Acl, CLUSTER_NAME, Operation, PatternType, Permission, ResourceKind, WILDCARD};

@@ -2,8 +2,8 @@
 
 use super::node::{Node, Value};
 use super::{Reader, acls, schemas, values};
-use crate::client::acls::grant::parse_principal;
-use crate::client::users::{parse_iterations, parse_mechanism};
+use crate::client::admin::acls::grant::parse_principal;
+use crate::client::admin::users::{parse_iterations, parse_mechanism};
 use crate::failure::Failure;
 use crate::resources::declared::{Declared, Limits, Password, User, declare};
 use crate::resources::plan::parse_owner;

@@ -2,7 +2,7 @@
 
 use super::node::Node;
 use super::{Reader, values};
-use crate::client::registry::{guess_type, parse_level, parse_type, read_schema};
+use crate::client::records::registry::{guess_type, parse_level, parse_type, read_schema};
 use crate::failure::Failure;
 use crate::resources::declared::{LATEST, Subject, Version, declare};
 use kq_registry::{Reference, Schema};

@@ -4,7 +4,7 @@ use super::acls::{add_to_count, why_suspect};
 use super::native::declare_quotas;
 use super::node::Node;
 use super::values;
-use crate::client::acls::grant::{parse_host, parse_operation};
+use crate::client::admin::acls::grant::{parse_host, parse_operation};
 use crate::failure::Failure;
 use crate::resources::declared::{Declared, Limits, Located, Password, Topic, User, declare};
 use base64::prelude::{BASE64_STANDARD, Engine};

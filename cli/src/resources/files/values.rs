@@ -1,7 +1,7 @@
 //! The values that both formats have: numbers, names, settings and quotas.
 
 use super::node::{Node, Value};
-use crate::client::throttle::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
+use crate::client::procedures::throttle::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 use crate::failure::Failure;
 use crate::resources::declared::{Config, Declared, Location, Topic, declare};
 use crate::units::{find_setting, setting_value};

@@ -3,8 +3,9 @@
 use super::lockout::{self, Caller};
 use super::owners::acl_item;
 use super::{Options, Plan, users};
-use crate::client::Kafka;
-use crate::client::acls::explain::Policy;
+use crate::client::admin::acls::check_principal;
+use crate::client::admin::acls::explain::Policy;
+use crate::client::connection::Kafka;
 use kq::config::excerpt;
 use kq::security::quota_config::QuotaEntity;
 
@@ -54,7 +55,7 @@ fn plan_acls(
     for (principal, (acls, list_at)) in &declared.acls {
         let mut missing = acls.iter().filter(|(acl, _)| !existing.contains(acl)).peekable();
         if missing.peek().is_some() {
-            plan.warnings.extend(kafka.check_principal(principal).map_err(|failure| list_at.locate(failure))?);
+            plan.warnings.extend(check_principal(kafka, principal).map_err(|failure| list_at.locate(failure))?);
         }
         for (acl, at) in missing {
             let phase = match acl.permission {

@@ -1,9 +1,9 @@
 //! Refuses a plan that leaves a share group with a dead-letter topic that takes no records, which stops its partitions.
 
 use super::Plan;
-use crate::client::Kafka;
-use crate::client::configs::ResourceKind;
-use crate::client::share::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE, creates_dead_letter_topics};
+use crate::client::admin::configs::ResourceKind;
+use crate::client::admin::share::group::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE, creates_dead_letter_topics};
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field};

@@ -1,9 +1,10 @@
 //! Runs the authorizer on the ACLs before and after a plan, to find lost rights and access that no ALLOW shows.
 
 use super::Plan;
-use crate::client::acls::explain::{Policy, Request};
-use crate::client::acls::grant::parse_host;
-use crate::client::{Kafka, To};
+use crate::client::admin::acls::explain::{Policy, Request};
+use crate::client::admin::acls::grant::parse_host;
+use crate::client::admin::caller::own_principal;
+use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use crate::resources::change::Step;
 use crate::resources::declared::Declared;
@@ -21,7 +22,7 @@ pub struct Caller {
 impl Caller {
     pub fn find(kafka: &mut Kafka, policy: &Policy, given: Option<&str>) -> Result<Caller, Failure> {
         let host = kafka.link(To::Any)?.local_ip().and_then(|ip| parse_host(&ip.to_string()).ok());
-        let principal = kafka.own_principal(policy);
+        let principal = own_principal(kafka, policy);
         if let Some((own, given)) = principal.as_deref().zip(given).filter(|(own, given)| own != given) {
             return Err(Failure::usage(format!("--principal {given}: this login is {own}")).hint("omit the flag"));
         }

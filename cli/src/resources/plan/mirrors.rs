@@ -1,8 +1,8 @@
 //! Guards for the resources that mirrors copy. Brokers identify mirrored topics, but not the other copied resources.
 
 use super::{Options, Plan};
-use crate::client::mirror::Selection;
-use crate::client::mirror::state::Mirror;
+use crate::client::admin::mirror::Selection;
+use crate::client::admin::mirror::state::Mirror;
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::Action;

@@ -8,8 +8,8 @@
 
 use super::settings::is_equal;
 use super::{Options, Plan};
-use crate::client::Kafka;
-use crate::client::owners::{Claims, WORKER_FLAGS};
+use crate::client::admin::owners::{Claims, WORKER_FLAGS, list_claims};
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field, Phase, Step};
@@ -82,7 +82,7 @@ fn shortened(value: &str) -> String {
 
 impl Owners {
     pub fn read(kafka: &mut Kafka, declared: &Declared, options: &Options) -> Result<Owners, Failure> {
-        let (mut others, is_recorded) = kafka.claims(&Kind::ALL)?;
+        let (mut others, is_recorded) = list_claims(kafka, &Kind::ALL)?;
         let owner = options.owner.as_deref().unwrap_or_default();
         let is_needed = options.owner.is_some() || !options.take_over.is_empty();
         let wanted = if is_needed { wanted_claims(declared, owner) } else { Claims::new() };

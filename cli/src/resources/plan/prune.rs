@@ -2,13 +2,13 @@
 
 use super::owners::WHOLE;
 use super::{Options, Plan};
-use crate::client::Kafka;
-use crate::client::mirror::state::Mirror;
-use crate::client::offsets::TopicPartition;
-use crate::client::share::DEAD_LETTER_TOPIC;
-use crate::client::topic_admin::delete::{delete_failure, is_deletion_disabled};
-use crate::client::topic_admin::describe::sizes;
-use crate::client::usage::{Query, RECENT, UsageReport};
+use crate::client::admin::backup::backup_status;
+use crate::client::admin::mirror::state::Mirror;
+use crate::client::admin::share::group::DEAD_LETTER_TOPIC;
+use crate::client::admin::topics::delete::{delete_failure, is_deletion_disabled};
+use crate::client::admin::topics::describe::sizes;
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::client::procedures::usage::{Query, RECENT, UsageReport, topic_usage};
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Phase, Step};
@@ -88,9 +88,8 @@ pub fn topics(
         let bytes = largest.entry(size.key).or_default();
         *bytes = size.bytes.try_into().unwrap_or(0).max(*bytes);
     }
-    let has_backup = kafka.backup_status()?.is_some();
-    let backs_up_all = has_backup
-        && !is_false(snapshot::broker_setting(kafka, kq::declared!(Broker, "log.remote.backup.enable"))?.as_deref());
+    let has_backup = backup_status(kafka)?.is_some();
+    let backs_up_all = has_backup && !is_false(snapshot::broker_setting(kafka, "log.remote.backup.enable")?.as_deref());
     for (name, topic) in undeclared {
         if let Some(why) = report.topics.get(&name).and_then(|usage| usage.why_unknown.as_ref()) {
             plan.warnings.push(format!("it is unknown whether topic {name} was used in the last hour: {why}"));
@@ -131,7 +130,7 @@ fn complete_usage(
     let is_declared =
         |group: &str| declared.groups.contains_key(group) || plan.owners.other_owner(Kind::Group, group).is_some();
     let query = Query { period: RECENT, timeout: Duration::MAX, will_resume: &is_declared };
-    let report = kafka.topic_usage(names, &query)?;
+    let report = topic_usage(kafka, names, &query)?;
     if let Some(failure) = report.failures.first() {
         return Err(failure.clone());
     }

@@ -3,7 +3,7 @@
 //! A registry numbers versions itself, so a reference to a declared version holds that version's index in the graph, as
 //! a negative number, until the registry's number is known.
 
-use crate::client::registry::{Registry, optional};
+use crate::client::records::registry::{Registry, optional};
 use crate::failure::Failure;
 use crate::resources::declared::{Declared, LATEST, Location};
 use kq::config::excerpt;

@@ -3,7 +3,7 @@
 use super::owners::{COMPATIBILITY, NORMALIZE, WHOLE};
 use super::schema_graph::Graph;
 use super::{Options, Plan};
-use crate::client::registry::{Registry, SubjectVersion, optional};
+use crate::client::records::registry::{Registry, SubjectVersion, optional};
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field, Phase, Step};

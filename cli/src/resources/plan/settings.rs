@@ -1,8 +1,9 @@
 //! Compares the overrides of topics and groups, and finds the changes that delete records.
 
 use super::{Options, Plan};
-use crate::client::Kafka;
-use crate::client::configs::{self, Entity, ResourceKind};
+use crate::client::admin::configs::{self, Entity, ResourceKind};
+use crate::client::admin::groups::list_groups;
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field, Phase, Step};
@@ -125,7 +126,7 @@ pub fn plan_groups(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
     if options.prunes_kind(Kind::Group) {
         let groups = snapshot::groups(kafka, |name| options.prunes(Kind::Group, name))?
             .ok_or_else(|| Failure::usage("--prune groups needs Kafka 4.1 or later"))?;
-        let active = kafka.list_groups(&[], &[])?.into_iter().filter(|listed| listed.state != "Empty");
+        let active = list_groups(kafka, &[], &[])?.into_iter().filter(|listed| listed.state != "Empty");
         let active: BTreeSet<String> = active.map(|listed| listed.group).collect();
         for (name, actual) in groups {
             if declared.groups.contains_key(&name) || plan.keeps_foreign(Kind::Group, &name) {

@@ -2,8 +2,9 @@
 
 use super::owners::{PARTITIONS, REPLICATION_FACTOR};
 use super::{Options, Plan, guard_rails, mirrors, prune, settings};
-use crate::client::Kafka;
-use crate::client::mirror::state::Mirror;
+use crate::client::admin::guard_rails::broker_values;
+use crate::client::admin::mirror::state::Mirror;
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field, Phase, Step};
@@ -42,7 +43,7 @@ pub fn plan(
     kafka.refresh(&unlisted)?;
     let mirrored = mirrors::topics(mirrors);
     let (is_kqd, mut default_retention) = (kafka.is_kqd(), None);
-    let broker = if is_kqd { kafka.broker_values() } else { Default::default() };
+    let broker = if is_kqd { broker_values(kafka) } else { Default::default() };
     for (name, (wanted, at)) in declared.topics.iter().filter(|(_, (topic, _))| !topic.is_paused) {
         if snapshot::is_internal(kafka, name) {
             plan.warnings.push(format!("{at}: the internal topic {name} is left to the brokers"));

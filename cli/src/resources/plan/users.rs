@@ -2,9 +2,9 @@
 
 use super::access::Guard;
 use super::{Options, Plan};
-use crate::client::Kafka;
-use crate::client::acls::explain::Policy;
-use crate::client::users::Credential;
+use crate::client::admin::acls::explain::Policy;
+use crate::client::admin::users::Credential;
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::resources::change::{Action, Change, Field, Phase, Step};
 use crate::resources::declared::{Declared, Location, User};

@@ -1,6 +1,6 @@
 //! The command line of `kafka-acls.sh`: the resources, and the entries for each.
 
-use crate::client::acls::grant::{Operations, parse_operation};
+use crate::client::admin::acls::grant::{Operations, parse_operation};
 use crate::failure::Failure;
 use crate::scripts::options::{ClusterOptions, ControllerOptions};
 use clap::{ArgGroup, Parser};

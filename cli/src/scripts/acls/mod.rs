@@ -6,8 +6,9 @@ mod arguments;
 use super::admin::{self, print, print_fields};
 use super::java_library::{DEFAULT_CAPACITY, sort_by_bucket, string_hash};
 use super::options;
-use crate::client::configs::Bootstrap;
-use crate::client::{Kafka, To};
+use crate::client::admin::acls::{create_acls, delete_acls, list_acls};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::target;
@@ -69,7 +70,7 @@ impl Session<'_> {
         }
         let mut acls: BTreeSet<Acl> = BTreeSet::new();
         for filter in &filters {
-            acls.extend(self.kafka.list_acls(To::Any, filter)?);
+            acls.extend(list_acls(&mut self.kafka, To::Any, filter)?);
         }
         if options.principal.is_empty() {
             return self.print_acls(&acls.iter().collect::<Vec<_>>());
@@ -99,7 +100,7 @@ impl Session<'_> {
 
     fn add(&mut self, resource: &Resource, pattern: PatternType, entries: &BTreeSet<Entry>) -> Result<(), Failure> {
         let existing: BTreeSet<Entry> =
-            self.kafka.list_acls(To::Any, &resource.filter())?.iter().map(Entry::of).collect();
+            list_acls(&mut self.kafka, To::Any, &resource.filter())?.iter().map(Entry::of).collect();
         for entry in entries.intersection(&existing) {
             print(self.ui, &format!("Acl (pattern={resource}, entry={entry}) already exists."))?;
         }
@@ -113,7 +114,7 @@ impl Session<'_> {
             let (kind, name) = (resource.kind, resource.name.clone());
             Acl { kind, pattern, name, principal, host, operation, permission }
         });
-        self.kafka.create_acls(self.bootstrap, &acls.collect::<Vec<_>>())
+        create_acls(&mut self.kafka, self.bootstrap, &acls.collect::<Vec<_>>())
     }
 
     fn remove(&mut self, resource: &Resource, entries: &BTreeSet<Entry>) -> Result<(), Failure> {
@@ -125,7 +126,7 @@ impl Session<'_> {
             ..resource.filter()
         });
         let filters: Vec<AclFilter<'_>> = if entries.is_empty() { vec![resource.filter()] } else { filters.collect() };
-        self.kafka.delete_acls(self.bootstrap, &filters)
+        delete_acls(&mut self.kafka, self.bootstrap, &filters)
     }
 
     /// Asks on stdout. Like Kafka's tool, it takes the answer only from a terminal.

@@ -1,7 +1,7 @@
 //! The command line of `kafka-configs.sh`: the entity, and the changes to its configs.
 
 use super::clients::Component;
-use crate::client::configs::{ConfigChanges, ResourceKind};
+use crate::client::admin::configs::{ConfigChanges, ResourceKind};
 use crate::failure::Failure;
 use crate::scripts::options::{ClusterOptions, ControllerOptions};
 use clap::{ArgGroup, Parser};

@@ -1,10 +1,10 @@
 //! `kafka-configs.sh` for users, clients and ips, whose configs are quotas and SCRAM credentials.
 
 use super::Session;
-use crate::client::To;
-use crate::client::configs::ConfigChanges;
-use crate::client::quotas::{Entity, Matching, limit_of};
-use crate::client::users::Credential;
+use crate::client::admin::configs::ConfigChanges;
+use crate::client::admin::quotas::{self, Entity, Matching, limit_of, list_quotas, quotas_of};
+use crate::client::admin::users::{Credential, delete_credentials, list_credentials, set_credentials};
+use crate::client::connection::To;
 use crate::failure::Failure;
 use crate::scripts::admin::print;
 use crate::scripts::java_library::{double_to_string, sort_as_hash_map, sort_by_bucket, string_hash};
@@ -17,7 +17,7 @@ pub type Component<'a> = (&'a str, Option<&'a str>);
 
 impl Session<'_> {
     pub(super) fn describe_clients(&mut self, filter: &[Component<'_>]) -> Result<(), Failure> {
-        let mut listed = self.kafka.list_quotas(To::Any, filter, Matching::Strict)?;
+        let mut listed = list_quotas(&mut self.kafka, To::Any, filter, Matching::Strict)?;
         let capacity = listed.len();
         sort_by_bucket(&mut listed, capacity, |(entity, _)| entity_hash(entity));
         for (entity, mut limits) in listed {
@@ -31,7 +31,7 @@ impl Session<'_> {
             [(USER, user)] if user != Some("") => user,
             _ => return Ok(()),
         };
-        let credentials = self.kafka.list_credentials(To::Any, user)?;
+        let credentials = list_credentials(&mut self.kafka, To::Any, user)?;
         for own in credentials.chunk_by(|a, b| a.user == b.user) {
             let text = |one: &Credential| format!("{}=iterations={}", one.mechanism.name(), one.iterations);
             let (user, list) = (&own[0].user, own.iter().map(text).collect::<Vec<_>>().join(", "));
@@ -70,7 +70,7 @@ impl Session<'_> {
         let owned =
             |&(entity_type, name): &Component<'_>| (entity_type.to_owned(), name.unwrap_or_default().to_owned());
         let entity = Entity(components.iter().map(owned).collect());
-        let current = self.kafka.quotas_of(To::Any, &entity)?;
+        let current = quotas_of(&mut self.kafka, To::Any, &entity)?;
         let mut quotas = Vec::new();
         for (name, value) in &changes.set {
             entity.quota_kind(name)?;
@@ -85,12 +85,12 @@ impl Session<'_> {
             }
             quotas.push((name.as_str(), None));
         }
-        self.kafka.alter_quotas(self.bootstrap, &entity, &quotas, false)
+        quotas::alter_quotas(&mut self.kafka, self.bootstrap, &entity, &quotas, false)
     }
 
     fn alter_credential(&mut self, user: &str, mechanism: Mechanism, changes: &ConfigChanges) -> Result<(), Failure> {
         let Some(value) = changes.set.get(mechanism.name()) else {
-            return self.kafka.delete_credentials(self.bootstrap, user, &[mechanism]);
+            return delete_credentials(&mut self.kafka, self.bootstrap, user, &[mechanism]);
         };
         // The message does not quote the value, which contains the password.
         let (iterations, password) = parse_credential(value).ok_or_else(|| {
@@ -99,7 +99,7 @@ impl Session<'_> {
                 .hint(format!("write [password=PASSWORD] or [iterations=N,password=PASSWORD], with N from {range}"))
         })?;
         let credential = Credential { user: user.to_owned(), mechanism, iterations };
-        self.kafka.set_credentials(self.bootstrap, &[credential], &password)
+        set_credentials(&mut self.kafka, self.bootstrap, &[credential], &password)
     }
 }
 

@@ -7,8 +7,12 @@ mod clients;
 use super::admin::{self, print};
 use super::java_library::{DEFAULT_CAPACITY, sort_as_hash_map};
 use super::options;
-use crate::client::Kafka;
-use crate::client::configs::{Bootstrap, ConfigChanges, Documented, Entity, ResourceKind, Setting, ValidateOnly};
+use crate::client::admin::configs::{
+    Bootstrap, ConfigChanges, Documented, Entity, ResourceKind, Setting, ValidateOnly, alter_configs_through,
+    describe_configs_at, ineffective_settings, list_resources,
+};
+use crate::client::admin::groups::list_groups;
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::output::Ui;
 use arguments::{Options, Target};
@@ -58,8 +62,8 @@ struct Session<'a> {
 impl Session<'_> {
     fn alter(&mut self, kind: ResourceKind, name: &str, changes: &ConfigChanges) -> Result<(), Failure> {
         let (entity, noun) = (Entity::new(kind, name), kind.noun());
-        self.kafka.alter_configs_through(self.bootstrap, &entity, &changes.alterations(), ValidateOnly::No)?;
-        for warning in self.kafka.ineffective_settings(&entity, changes.set.keys().map(String::as_str)) {
+        alter_configs_through(&mut self.kafka, self.bootstrap, &entity, &changes.alterations(), ValidateOnly::No)?;
+        for warning in ineffective_settings(&mut self.kafka, &entity, changes.set.keys().map(String::as_str)) {
             self.ui.warn(warning);
         }
         let line = match name {
@@ -97,7 +101,7 @@ impl Session<'_> {
         };
         print(self.ui, &heading)?;
         let (to, source) = (entity.described_by(self.bootstrap), entity.source());
-        let mut settings = self.kafka.describe_configs_at(to, &[entity], Documented::No)?.remove(0)?;
+        let mut settings = describe_configs_at(&mut self.kafka, to, &[entity], Documented::No)?.remove(0)?;
         settings.retain(|setting| shown == Shown::All || setting.source == source);
         settings.sort_by(|a, b| a.name.cmp(&b.name));
         settings.iter().try_for_each(|setting| print(self.ui, &setting_line(setting)))
@@ -120,11 +124,11 @@ impl Session<'_> {
                 sort_as_hash_map(&mut names, DEFAULT_CAPACITY, String::as_str);
                 Ok(names)
             }
-            ResourceKind::ClientMetrics => kafka.list_resources(kind),
+            ResourceKind::ClientMetrics => list_resources(kafka, kind),
             // A group can have configs before it exists.
             ResourceKind::Group => {
-                let mut names: BTreeSet<String> = kafka.list_resources(kind)?.into_iter().collect();
-                names.extend(kafka.list_groups(&[], &[])?.into_iter().map(|listing| listing.group));
+                let mut names: BTreeSet<String> = list_resources(kafka, kind)?.into_iter().collect();
+                names.extend(list_groups(kafka, &[], &[])?.into_iter().map(|listing| listing.group));
                 Ok(names.into_iter().collect())
             }
         }

@@ -8,10 +8,10 @@ mod reader;
 
 use super::console_shared::{Signals, retry};
 use super::options::{FAILED, parse};
-use crate::client::Kafka;
-use crate::client::consumer::fetcher::{Fetched, Next};
-use crate::client::consumer::limits::Limits;
-use crate::client::consumer::output::{Output, OutputRecord};
+use crate::client::connection::Kafka;
+use crate::client::records::consumer::fetcher::{Fetched, Next};
+use crate::client::records::consumer::limits::Limits;
+use crate::client::records::consumer::output::{Output, OutputRecord};
 use crate::failure::Failure;
 use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Settings as UiSettings, Ui, no_reader};

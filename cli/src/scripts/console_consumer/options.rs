@@ -1,11 +1,11 @@
 //! The options of `kafka-console-consumer.sh`.
 
-use crate::client::Settings;
-use crate::client::console::Properties;
-use crate::client::consumer::limits::OutOfRange;
-use crate::client::consumer::offset_commits::CommitFormat;
-use crate::client::consumer::output::{Output, Text};
-use crate::client::consumer::range::Point;
+use crate::client::connection::Settings;
+use crate::client::records::console::Properties;
+use crate::client::records::consumer::limits::OutOfRange;
+use crate::client::records::consumer::offset_commits::CommitFormat;
+use crate::client::records::consumer::output::{Output, Text};
+use crate::client::records::consumer::range::Point;
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::scripts::console_shared::{ClientOptions, refuse_setting};

@@ -1,12 +1,12 @@
 //! Finds the topics of `kafka-console-consumer.sh`, and reads one partition or a group's assignment.
 
 use super::options::Options;
-use crate::client::Kafka;
-use crate::client::consumer::fetcher::{Fetched, Fetcher, Next};
-use crate::client::consumer::group_consumer::GroupConsumer;
-use crate::client::consumer::limits::{Limits, OutOfRange};
-use crate::client::consumer::offset_resolver::OffsetResolver;
-use crate::client::consumer::range::{Point, Range};
+use crate::client::connection::Kafka;
+use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
+use crate::client::records::consumer::group_consumer::GroupConsumer;
+use crate::client::records::consumer::limits::{Limits, OutOfRange};
+use crate::client::records::consumer::offset_resolver::OffsetResolver;
+use crate::client::records::consumer::range::{Point, Range};
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::scripts::console_shared::partition_counts;

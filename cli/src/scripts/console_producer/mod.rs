@@ -6,10 +6,10 @@ mod options;
 
 use super::console_shared::{Signals, retry};
 use super::options::{FAILED, parse};
-use crate::client::Kafka;
-use crate::client::producer::config::ProducerConfig;
-use crate::client::producer::message::{LineReader, Message};
-use crate::client::producer::sender::Sender;
+use crate::client::connection::Kafka;
+use crate::client::records::producer::config::ProducerConfig;
+use crate::client::records::producer::message::{LineReader, Message};
+use crate::client::records::producer::sender::Sender;
 use crate::cmd::console_producer::args::ProducerArgs;
 use crate::failure::Failure;
 use crate::input::records::{Delimiter, Source};

@@ -1,8 +1,8 @@
 //! The options of `kafka-console-producer.sh`.
 
-use crate::client::Settings;
-use crate::client::console::Properties;
-use crate::client::producer::message::LineReader;
+use crate::client::connection::Settings;
+use crate::client::records::console::Properties;
+use crate::client::records::producer::message::LineReader;
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::scripts::console_shared::{ClientOptions, refuse_setting};

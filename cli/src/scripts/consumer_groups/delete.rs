@@ -7,8 +7,9 @@ use super::list::selected_ids;
 use super::stdout::Width::{AtLeast, Fixed};
 use super::stdout::{cell, print, print_error, print_paragraph, table};
 use super::topics::{self, Selection};
-use crate::client::Kafka;
-use crate::client::offsets::TopicPartition;
+use crate::client::admin::groups::delete_groups;
+use crate::client::admin::groups::offsets::delete_offsets;
+use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ const NO_PARTITION: i32 = -1;
 
 pub fn groups(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     let ids = selected_ids(kafka, arguments)?;
-    let errors = errors_by_key(&ids, kafka.delete_groups(&ids), "deleteConsumerGroups(api=FIND_COORDINATOR)");
+    let errors = errors_by_key(&ids, delete_groups(kafka, &ids), "deleteConsumerGroups(api=FIND_COORDINATOR)");
     let (failed, deleted): (Vec<String>, Vec<String>) = ids.into_iter().partition(|id| errors.contains_key(id));
     let deleted = hash_order(deleted).iter().map(|id| format!("'{id}'")).collect::<Vec<_>>().join(", ");
     if failed.is_empty() {
@@ -50,7 +51,7 @@ pub fn offsets(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     partitions.dedup();
 
     let call = "offsetDelete(api=FIND_COORDINATOR)";
-    let (errors, first_error) = match kafka.delete_offsets(group, &partitions) {
+    let (errors, first_error) = match delete_offsets(kafka, group, &partitions) {
         Ok(results) => {
             let errors = errors_by_key(&partitions, Ok(results), call);
             let first = hash_order(partitions.clone()).iter().find_map(|partition| errors.get(partition).cloned());

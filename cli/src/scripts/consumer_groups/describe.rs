@@ -6,9 +6,10 @@ use super::hash_order::hash_order_with_capacity;
 use super::list::{is_consumer_protocol, selected_ids};
 use super::stdout::Width::{AtLeast, Fixed};
 use super::stdout::{MISSING, cell, print_error, print_paragraph, table};
-use crate::client::Kafka;
-use crate::client::groups::positions::{PartitionLag, assigned_or_committed};
-use crate::client::groups::{GroupDescription, Member};
+use crate::client::admin::groups::describe::describe_groups;
+use crate::client::admin::groups::positions::{PartitionLag, assigned_or_committed};
+use crate::client::admin::groups::{GroupDescription, Member};
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::output::printable;
 use kq::error::ErrorCode;
@@ -45,7 +46,7 @@ pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
 
 /// Describes groups, in the order in which Kafka's tool processes them. Any but a consumer group is an error.
 pub fn descriptions(kafka: &mut Kafka, ids: &[String]) -> Result<Descriptions, Exception> {
-    let mut found = kafka.describe_groups(ids).map_err(|failure| Exception::of(&failure, CALL))?;
+    let mut found = describe_groups(kafka, ids).map_err(|failure| Exception::of(&failure, CALL))?;
     let convert = |id: &str, result: Result<GroupDescription, Failure>| match result {
         Ok(group) if is_consumer_protocol(&group.protocol_type) => Ok(group),
         Ok(group) => Err(Exception {

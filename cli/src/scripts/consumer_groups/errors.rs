@@ -1,6 +1,6 @@
 //! Errors as Kafka's tool prints them. Its output contains the names and messages of Java exceptions.
 
-use crate::client::{UNREACHABLE, is_no_response};
+use crate::client::connection::{UNREACHABLE, is_no_response};
 use crate::failure::Failure;
 use crate::output::printable;
 use kq::error::ErrorCode;

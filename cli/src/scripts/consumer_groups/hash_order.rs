@@ -1,6 +1,6 @@
 //! The iteration order of Java's `HashMap`, in which Kafka's tool prints groups and partitions.
 
-use crate::client::offsets::TopicPartition;
+use crate::client::connection::TopicPartition;
 use crate::scripts::java_library::{DEFAULT_CAPACITY, sort_by_bucket, string_hash};
 use std::collections::BTreeSet;
 

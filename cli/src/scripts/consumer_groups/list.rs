@@ -5,8 +5,8 @@ use super::errors::{Abort, Exception};
 use super::hash_order::hash_order;
 use super::stdout::Width::Fixed;
 use super::stdout::{length, print, table};
-use crate::client::Kafka;
-use crate::client::groups::GroupListing;
+use crate::client::admin::groups::{GroupListing, list_groups_unsorted};
+use crate::client::connection::Kafka;
 use kq::error::ErrorCode;
 use kq::wire::consumer_protocol::PROTOCOL_TYPE;
 use std::collections::BTreeMap;
@@ -49,7 +49,7 @@ fn all_ids(kafka: &mut Kafka) -> Result<Vec<String>, Abort> {
 }
 
 fn consumer_groups(kafka: &mut Kafka, states: &[String], types: &[String]) -> Result<Vec<GroupListing>, Exception> {
-    let mut groups = kafka.list_groups_unsorted(states, types).map_err(|failure| {
+    let mut groups = list_groups_unsorted(kafka, states, types).map_err(|failure| {
         let exception = Exception::of(&failure, "listGroups");
         if exception.code != ErrorCode::RequestTimedOut || !kafka.cluster.brokers.is_empty() {
             return exception;

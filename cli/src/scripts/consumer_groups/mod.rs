@@ -16,7 +16,7 @@ mod timestamp;
 mod topics;
 
 use super::options::{self, ClusterOptions};
-use crate::client::{Kafka, To, UNREACHABLE};
+use crate::client::connection::{Kafka, To, UNREACHABLE};
 use crate::output::printable;
 use arguments::Arguments;
 use errors::{Abort, print_cause};

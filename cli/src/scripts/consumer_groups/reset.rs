@@ -9,11 +9,12 @@ use super::stdout::Width::{AtLeast, Fixed};
 use super::stdout::{length, print_csv, print_error, print_paragraph, table};
 use super::timestamp;
 use super::topics::{self, Selection};
-use crate::client::Kafka;
-use crate::client::groups::reset_plan::{Plan, Plans, Reset, read_csv_groups, resolve};
-use crate::client::groups::reset_target::Target;
-use crate::client::groups::{Committed, Offsets};
-use crate::client::offsets::TopicPartition;
+use crate::client::admin::groups::offsets::fetch_committed;
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::client::procedures::groups::reset_plan::{Plan, Plans, Reset, read_csv_groups, resolve};
+use crate::client::procedures::groups::reset_target::Target;
+use crate::client::procedures::plan_file::read_plan;
+use crate::client::records::commits::{Committed, Offsets, commit_offsets};
 use crate::output::printable;
 use crate::time::now_ms;
 use kq::error::ErrorCode;
@@ -187,7 +188,7 @@ fn target(arguments: &Arguments) -> Result<Target, Abort> {
 }
 
 fn read_file(path: &str, default_group: Option<&str>) -> Result<Plans, Abort> {
-    let text = crate::client::read_plan(Path::new(path)).map_err(|error| {
+    let text = read_plan(Path::new(path)).map_err(|error| {
         eprintln!("ERROR {}: {error}", printable(path));
         Abort::Failed(format!("java.io.IOException: Unable to read file {path}"))
     })?;
@@ -235,7 +236,7 @@ fn resolve_and_warn(
 }
 
 fn committed(kafka: &mut Kafka, group: &str) -> Result<Offsets, Abort> {
-    let found = kafka.committed(&[group.to_string()]);
+    let found = fetch_committed(kafka, &[group.to_string()]);
     let offsets = found.and_then(|mut found| found.remove(group).unwrap_or_else(|| Ok(Offsets::new())));
     offsets.map_err(|failure| Exception::of(&failure, "offsetFetch(api=FIND_COORDINATOR)").abort_wrapped())
 }
@@ -243,8 +244,7 @@ fn committed(kafka: &mut Kafka, group: &str) -> Result<Offsets, Abort> {
 fn commit(kafka: &mut Kafka, group: &str, offsets: &[(TopicPartition, i64)]) -> Result<(), Abort> {
     let request: Offsets =
         offsets.iter().map(|(partition, offset)| (partition.clone(), Committed::at(*offset))).collect();
-    let results = kafka
-        .commit(group, &request)
+    let results = commit_offsets(kafka, group, &request)
         .map_err(|failure| Exception::of(&failure, "offsetCommit(api=FIND_COORDINATOR)").abort_plain())?;
     let mut failed = Vec::new();
     for (partition, _) in offsets {

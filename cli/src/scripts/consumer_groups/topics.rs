@@ -1,8 +1,7 @@
 //! The values of `--topic`, and the partitions that they select.
 
 use super::errors::{Abort, Exception};
-use crate::client::Kafka;
-use crate::client::offsets::TopicPartition;
+use crate::client::connection::{Kafka, TopicPartition};
 use kq::error::ErrorCode;
 
 /// The values of `--topic`, split by form.

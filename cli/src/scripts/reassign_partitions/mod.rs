@@ -7,14 +7,15 @@ use super::admin::{self, print};
 use super::consumer_groups::hash_order::hash_order;
 use super::options;
 use super::partition_lists::{join, partition_name, reason, topics_of};
-use crate::client::configs::Bootstrap;
-use crate::client::handover::warn_of_pending;
-use crate::client::log_dir_moves::{self, Replica, ReplicaDirs, brokers_of, locate};
-use crate::client::moves::{Reassignments, ReplicationFactorPolicy, Results};
-use crate::client::placement::{Assignments, Storage};
-use crate::client::reassignment_file::{self, Plan};
-use crate::client::topic_admin::reassign;
-use crate::client::{Kafka, json_files, reassignment, throttle};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::admin::log_dir_moves::{self, Replica, ReplicaDirs, brokers_of, locate};
+use crate::client::admin::moves::{Reassignments, ReplicationFactorPolicy, Results, alter_reassignments, list_moves};
+use crate::client::connection::Kafka;
+use crate::client::procedures::handover::{await_cancellations, warn_of_pending};
+use crate::client::procedures::placement::{Assignments, Storage};
+use crate::client::procedures::reassignment_file::{self, Plan};
+use crate::client::procedures::topics::reassign;
+use crate::client::procedures::{json_files, reassignment, throttle};
 use crate::failure::{ALREADY_REPORTED, Failure, Kind};
 use crate::output::Ui;
 use arguments::Options;
@@ -102,7 +103,7 @@ fn check_results(ui: &mut Ui, results: &Results, heading: impl Fn(usize) -> Stri
 }
 
 fn list(ui: &mut Ui, kafka: &mut Kafka) -> Result<(), Failure> {
-    let moves = kafka.moves()?;
+    let moves = list_moves(kafka)?;
     print(ui, if moves.is_empty() { "No partition reassignments found." } else { "Current partition reassignments:" })?;
     for (partition, moving) in &moves {
         let lists = [("replicas", &moving.replicas), ("adding", &moving.adding), ("removing", &moving.removing)];
@@ -147,7 +148,7 @@ fn generate(ui: &mut Ui, kafka: &mut Kafka, options: &Options, topics: &Path) ->
 }
 
 fn execute(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan) -> Result<(), Failure> {
-    let moves = kafka.moves()?;
+    let moves = list_moves(kafka)?;
     if !options.additional && !moves.is_empty() {
         return fail(ui, IN_PROGRESS);
     }
@@ -214,7 +215,7 @@ fn move_logs(ui: &mut Ui, kafka: &mut Kafka, wanted: &ReplicaDirs, timeout_ms: i
 }
 
 fn verify(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan) -> Result<(), Failure> {
-    let moves = kafka.moves()?;
+    let moves = list_moves(kafka)?;
     kafka.refresh(&topics_of(plan.replicas.keys()))?;
     print(ui, "Status of partition reassignment:")?;
     for (partition, target) in &plan.replicas {
@@ -265,14 +266,14 @@ fn log_dir_state(replica: &Replica, target: &str, current: Option<&String>, futu
 }
 
 fn cancel(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan, bootstrap: Bootstrap) -> Result<(), Failure> {
-    let active = kafka.moves()?.into_keys().filter(|partition| plan.replicas.contains_key(partition));
+    let active = list_moves(kafka)?.into_keys().filter(|partition| plan.replicas.contains_key(partition));
     let reassignments: BTreeMap<_, _> = active.map(|partition| (partition, None)).collect();
     if reassignments.is_empty() {
         print(ui, "None of the specified partition reassignments are active.")?;
     } else {
-        let results = kafka.reassign(&reassignments, ReplicationFactorPolicy::MayChange)?;
+        let results = alter_reassignments(kafka, &reassignments, ReplicationFactorPolicy::MayChange)?;
         check_results(ui, &results, |count| format!("Error cancelling partition reassignment{} for:", plural(count)))?;
-        let pending = kafka.await_cancellations(&results)?;
+        let pending = await_cancellations(kafka, &results)?;
         warn_of_pending(&*ui, &pending);
         let cancelled: Vec<_> = reassignments.into_keys().filter(|partition| !pending.contains(partition)).collect();
         if !cancelled.is_empty() {

@@ -1,10 +1,10 @@
 //! `kafka-topics.sh --describe`: one line per topic and one per partition, with tab-separated fields.
 
 use super::{Options, names, required_topics, values};
-use crate::client::configs::{Bootstrap, Documented, Entity, Setting, Source};
-use crate::client::eligible::Eligible;
-use crate::client::moves::{Reassignment, is_under_replicated};
-use crate::client::{Kafka, To};
+use crate::client::admin::configs::{Bootstrap, Documented, Entity, Setting, Source, describe_configs_at};
+use crate::client::admin::eligible::{Eligible, fetch_eligible};
+use crate::client::admin::moves::{Reassignment, is_under_replicated, moves_if_supported};
+use crate::client::connection::{Kafka, To};
 use crate::failure::{Failure, unless_denied};
 use crate::output::Ui;
 use crate::scripts::admin::{self, print_fields};
@@ -22,13 +22,13 @@ pub(super) fn run(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(
         None => required_topics(ui, kafka, options)?,
     };
     // Kafka looks a topic id up with a Metadata request, which does not report eligible leader replicas.
-    let eligible = if id.is_some() { BTreeMap::new() } else { kafka.eligible(&names(&topics))? };
+    let eligible = if id.is_some() { BTreeMap::new() } else { fetch_eligible(kafka, &names(&topics))? };
     let capacity = topics.len();
     sort_as_hash_map(&mut topics, capacity, |topic| topic.name.as_str());
     let entities: Vec<Entity> = names(&topics).into_iter().map(Entity::Topic).collect();
-    let configs = kafka.describe_configs_at(To::Any, &entities, Documented::No)?;
+    let configs = describe_configs_at(kafka, To::Any, &entities, Documented::No)?;
     let configs = configs.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let reassignments = unless_denied(kafka.moves_if_supported())?;
+    let reassignments = unless_denied(moves_if_supported(kafka))?;
     let has_partition_filter = options.under_replicated_partitions
         || options.unavailable_partitions
         || options.under_min_isr_partitions

@@ -6,9 +6,15 @@ mod values;
 use super::admin::{self, print};
 use super::options::{self, ClusterOptions};
 use super::topic_filter::TopicFilter;
-use crate::client::Kafka;
-use crate::client::configs::{Bootstrap, ConfigChanges, Entity, ValidateOnly};
-use crate::client::share::ordering_warnings;
+use crate::client::admin::configs::{
+    Bootstrap, ConfigChanges, Entity, ValidateOnly, alter_configs, ineffective_settings,
+};
+use crate::client::admin::propagation::await_partition_counts;
+use crate::client::admin::share::wait_settings::ordering_warnings;
+use crate::client::admin::topics::alter::create_partitions;
+use crate::client::admin::topics::create::create_topic_and_warn;
+use crate::client::admin::topics::delete::delete_topics;
+use crate::client::connection::Kafka;
 use crate::failure::{Failure, explain};
 use crate::output::Ui;
 use clap::{ArgGroup, Parser};
@@ -199,13 +205,13 @@ fn create(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(), Failu
             .collect(),
     };
     admin::connect(ui, kafka, Bootstrap::Brokers)?;
-    match kafka.create_topic_and_warn(&*ui, &topic)? {
+    match create_topic_and_warn(kafka, &*ui, &topic)? {
         Some(error) if error.code == ErrorCode::TopicAlreadyExists && options.if_not_exists => return Ok(()),
         Some(error) => return Err(rejected(error)),
         None => {}
     }
     warn_ineffective(ui, kafka, &configs);
-    kafka.await_partition_counts(&[name.to_owned()], |count| count > 0);
+    await_partition_counts(kafka, &[name.to_owned()], |count| count > 0);
     print(ui, &format!("Created topic {name}."))
 }
 
@@ -218,7 +224,7 @@ fn alter(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(), Failur
     if changes != ConfigChanges::default() {
         for topic in &topics {
             kafka.reset_deadline();
-            kafka.alter_configs(&Entity::Topic(topic.name.clone()), &changes.alterations(), ValidateOnly::No)?;
+            alter_configs(kafka, &Entity::Topic(topic.name.clone()), &changes.alterations(), ValidateOnly::No)?;
             print(ui, &format!("Updated config for topic {}.", topic.name))?;
         }
         warn_ineffective(ui, kafka, &changes.set);
@@ -233,26 +239,26 @@ fn alter(ui: &mut Ui, kafka: &mut Kafka, options: &Options) -> Result<(), Failur
         let assignments = if assignment.is_empty() { None } else { Some(added.collect()) };
         increases.push(CreatePartitionsTopic { name: topic.name.as_str().into(), count, assignments });
     }
-    if let Some(error) = kafka.create_partitions(&increases, false)? {
+    if let Some(error) = create_partitions(kafka, &increases, false)? {
         return Err(rejected(error));
     }
     let expected = usize::try_from(count).unwrap_or(0);
-    kafka.await_partition_counts(&names(&topics), |count| count >= expected);
+    await_partition_counts(kafka, &names(&topics), |count| count >= expected);
     Ok(())
 }
 
 fn warn_ineffective(ui: &Ui, kafka: &mut Kafka, configs: &BTreeMap<String, String>) {
-    for warning in kafka.ineffective_settings(&Entity::Topic(String::new()), configs.keys().map(String::as_str)) {
+    for warning in ineffective_settings(kafka, &Entity::Topic(String::new()), configs.keys().map(String::as_str)) {
         ui.warn(warning);
     }
 }
 
 fn delete(ui: &Ui, kafka: &mut Kafka, options: &Options) -> Result<(), Failure> {
     let topics = names(&required_topics(ui, kafka, options)?);
-    if let Some(error) = kafka.delete_topics(&topics)? {
+    if let Some(error) = delete_topics(kafka, &topics)? {
         return Err(rejected(error));
     }
-    kafka.await_partition_counts(&topics, |count| count == 0);
+    await_partition_counts(kafka, &topics, |count| count == 0);
     Ok(())
 }
 

@@ -11,10 +11,10 @@ use super::pages::topic_counts;
 use super::paging::sort;
 use super::request::Request;
 use super::route::{Reply, Route};
-use crate::client::Kafka;
-use crate::client::health::Health;
-use crate::client::problems::NO_RESPONSE;
-use crate::client::throughput::Rate;
+use crate::client::admin::problems::NO_RESPONSE;
+use crate::client::connection::{Kafka, host_port};
+use crate::client::procedures::health::Health;
+use crate::client::procedures::throughput::Rate;
 use crate::failure::Failure;
 use minijinja::{Value, context};
 use monitor::Snapshot;
@@ -75,7 +75,7 @@ fn brokers(request: &Request, snapshot: &Snapshot) -> Vec<Value> {
             id,
             state,
             is_controller => controller == Some(id),
-            address => crate::client::host_port(&row.broker.host, row.broker.port),
+            address => host_port(&row.broker.host, row.broker.port),
             rack => row.broker.rack,
             leaders => row.leaders,
             replicas => row.replicas,

@@ -1,9 +1,9 @@
 //! Samples the cluster in the background, so that the overview renders at once and its charts have a history.
 
-use crate::client::Kafka;
-use crate::client::brokers::{self, Row};
-use crate::client::health::{Health, fetch_health_and_brokers};
-use crate::client::throughput::{Meter, Rate, Rates, Reading};
+use crate::client::admin::brokers::{self, Row};
+use crate::client::connection::Kafka;
+use crate::client::procedures::health::{Health, fetch_health_and_brokers};
+use crate::client::procedures::throughput::{Meter, Rate, Rates, Reading};
 use crate::failure::Failure;
 use crate::web::clients::{Clients, is_broker_lost};
 use crate::web::lock;

@@ -1,10 +1,10 @@
 //! Lists, adds and removes ACLs.
 
 use super::matches_search;
-use crate::client::acls::exactly;
-use crate::client::acls::grant::{Grant, Operations, parse_host, parse_operation, parse_principal};
-use crate::client::configs::Bootstrap;
-use crate::client::{Kafka, To};
+use crate::client::admin::acls::grant::{Grant, Operations, parse_host, parse_operation, parse_principal};
+use crate::client::admin::acls::{check_principal, create_acls, delete_acls, exactly, list_acls};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::{Request, encode};
@@ -31,7 +31,7 @@ fn find(request: &Request, kafka: &mut Kafka) -> Result<Acl, Failure> {
         operation: variant(request, "operation", Operation::from_name)?,
         permission: variant(request, "permission", Permission::from_name)?,
     };
-    let found = kafka.list_acls(To::Any, &exactly(&acl))?.pop();
+    let found = list_acls(kafka, To::Any, &exactly(&acl))?.pop();
     found.ok_or_else(|| Failure::new(ErrorCode::ResourceNotFound.name(), format!("no such ACL: {acl}")))
 }
 
@@ -51,7 +51,7 @@ fn row(acl: &Acl) -> Value {
 }
 
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let mut acls = match kafka.list_acls(To::Any, &AclFilter::default()) {
+    let mut acls = match list_acls(kafka, To::Any, &AclFilter::default()) {
         Err(failure) if failure.code == ErrorCode::SecurityDisabled.name() => {
             return Ok(Reply::page("acls.html", context! { is_disabled => true }));
         }
@@ -95,8 +95,8 @@ pub fn add(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     };
     // The hints name flags of `kq acl add`.
     let acls: Vec<Acl> = grant.acls().map_err(|failure| Failure { hint: None, ..failure })?.into_iter().collect();
-    let warning = kafka.check_principal(&principal)?.map(|warning| format!(" Note that {warning}."));
-    kafka.create_acls(Bootstrap::Brokers, &acls)?;
+    let warning = check_principal(kafka, &principal)?.map(|warning| format!(" Note that {warning}."));
+    create_acls(kafka, Bootstrap::Brokers, &acls)?;
     let notice = if acls.len() == 1 { "Added the ACL.".to_owned() } else { format!("Added {} ACLs.", acls.len()) };
     let notice = notice + warning.as_deref().unwrap_or_default();
     Ok(Reply::redirect("acls", &[("q", principal.as_str())], &notice))
@@ -105,6 +105,6 @@ pub fn add(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 pub fn remove(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     request.confirm(request.require("principal")?)?;
     let acl = find(request, kafka)?;
-    kafka.delete_acls(Bootstrap::Brokers, &[exactly(&acl)])?;
+    delete_acls(kafka, Bootstrap::Brokers, &[exactly(&acl)])?;
     Ok(Reply::redirect("acls", &[], "Removed the ACL."))
 }

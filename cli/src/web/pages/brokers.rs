@@ -1,9 +1,9 @@
 //! A broker's disks, replicas and settings.
 
 use super::{DETAILS_TIMEOUT, matches_search, settings};
-use crate::client::Kafka;
-use crate::client::brokers::{self, LogDir, ReplicaLog};
-use crate::client::configs::{Documented, Entity};
+use crate::client::admin::brokers::{self, LogDir, ReplicaLog};
+use crate::client::admin::configs::{Documented, Entity, describe_configs};
+use crate::client::connection::{Kafka, host_port};
 use crate::failure::Failure;
 use crate::web::overview::replica_state;
 use crate::web::paging::{sort, table};
@@ -75,7 +75,7 @@ pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         pager,
         disks,
         warning,
-        address => crate::client::host_port(&found.broker.host, found.broker.port),
+        address => host_port(&found.broker.host, found.broker.port),
         rack => found.broker.rack,
         fenced => found.fenced,
         leaders => found.leaders,
@@ -89,8 +89,8 @@ pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 pub fn list_settings(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let id = requested_id(request)?;
     let broker = kafka.cluster.brokers.get(&id).ok_or_else(|| not_found(id))?.clone();
-    let described = kafka.describe_configs(&[Entity::Broker(id)], Documented::Yes)?.pop();
+    let described = describe_configs(kafka, &[Entity::Broker(id)], Documented::Yes)?.pop();
     let (rows, pager) = settings::page(request, described.transpose()?.unwrap_or_default())?;
-    let address = crate::client::host_port(&broker.host, broker.port);
+    let address = host_port(&broker.host, broker.port);
     Ok(Reply::page("broker_settings.html", context! { id, address, rows, pager, rack => broker.rack }))
 }

@@ -1,8 +1,10 @@
 //! The connected applications and the refused clients, of the cluster or of one topic.
 
 use super::matches_search;
-use crate::client::Kafka;
-use crate::client::applications::{Application, Clients, Identity, NOT_SUPPORTED, Refused, Selection};
+use crate::client::admin::applications::{
+    Application, Clients, Identity, NOT_SUPPORTED, Refused, Selection, list_clients,
+};
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::Request;
@@ -28,7 +30,8 @@ pub fn of_topic(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> 
 
 fn page(request: &Request, kafka: &mut Kafka, name: Option<&str>) -> Result<Reply, Failure> {
     let topics = name.map(|name| [name.to_owned()]);
-    let listed = kafka.clients(Selection { topics: topics.as_ref().map(|names| &names[..]), ..Selection::default() });
+    let listed =
+        list_clients(kafka, Selection { topics: topics.as_ref().map(|names| &names[..]), ..Selection::default() });
     let is_unsupported = listed.as_ref().is_err_and(|failure| failure.code == NOT_SUPPORTED);
     let Clients { mut applications, mut refused, mut failures } =
         if is_unsupported { Clients::default() } else { listed? };

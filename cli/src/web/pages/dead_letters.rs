@@ -2,13 +2,12 @@
 
 use super::groups::{describe, heading};
 use super::payload::{Field, Payload, Style};
-use crate::client::Kafka;
-use crate::client::consumer::fetcher::Fetched;
-use crate::client::consumer::range::Point;
-use crate::client::consumer::scan::{Cursor, Mark, Scan};
-use crate::client::groups::Offsets;
-use crate::client::offsets::TopicPartition;
-use crate::client::share::redrive::{DEAD_LETTER, NO_DEAD_LETTER_TOPIC, Redrive, TopicSummary};
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::client::procedures::redrive::{DEAD_LETTER, NO_DEAD_LETTER_TOPIC, Redrive, TopicSummary};
+use crate::client::records::commits::Offsets;
+use crate::client::records::consumer::fetcher::Fetched;
+use crate::client::records::consumer::range::Point;
+use crate::client::records::consumer::scan::{Cursor, Mark, Scan};
 use crate::failure::Failure;
 use crate::output::printable;
 use crate::web::paging::sort;

@@ -1,12 +1,14 @@
 //! Resets a group's offsets. The preview's form carries the new offsets, so exactly those are committed.
 
 use super::groups::{describe, heading};
-use crate::client::Kafka;
-use crate::client::groups::overwrite::{commit_all, offsets_of_inactive_group};
-use crate::client::groups::reset_plan::{plan, read_csv_rows, to_csv};
-use crate::client::groups::reset_target::Target;
-use crate::client::groups::select::TopicSelection;
-use crate::client::groups::{Committed, Offsets, explain};
+use crate::client::admin::groups::offsets::group_offsets;
+use crate::client::admin::groups::select::TopicSelection;
+use crate::client::connection::Kafka;
+use crate::client::connection::coordinator::explain;
+use crate::client::procedures::groups::overwrite::{commit_all, offsets_of_inactive_group};
+use crate::client::procedures::groups::reset_plan::{plan, read_csv_rows, to_csv};
+use crate::client::procedures::groups::reset_target::Target;
+use crate::client::records::commits::{Committed, Offsets};
 use crate::failure::Failure;
 use crate::time::{now_ms, parse_time};
 use crate::web::paging::table;
@@ -39,7 +41,7 @@ pub fn preview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let target = parse_target(request, to)?;
     let selection = request.get("topic").map(|text| text.trim().parse::<TopicSelection>());
     let selection = selection.transpose().map_err(Failure::usage)?;
-    let current = kafka.group_offsets(name, described.offset_kind())?;
+    let current = group_offsets(kafka, name, described.offset_kind())?;
     let planned = plan(kafka, name, &current, &target, selection.as_slice())?.plan;
     let (mut replayed, mut skipped) = (0_i64, 0_i64);
     let mut changes = Vec::new();

@@ -1,13 +1,15 @@
 //! The list of groups, and a group's lag, members and tasks.
 
 use super::{DETAILS_TIMEOUT, SORTING_TIMEOUT, matches_search};
-use crate::client::Kafka;
-use crate::client::groups::lag::{LagSummary, sum, uncommitted_notice};
-use crate::client::groups::lag_time::{add_times, retention_warnings};
-use crate::client::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, offsets_of};
-use crate::client::groups::streams::{missing_topics_notice, task_rows};
-use crate::client::groups::{GroupDescription, GroupListing, Member, explain};
-use crate::client::share::waits::{PartitionWaits, Waits};
+use crate::client::admin::groups::describe::find_group;
+use crate::client::admin::groups::lag::{LagSummary, sum, uncommitted_notice};
+use crate::client::admin::groups::lag_time::{add_times, retention_warnings};
+use crate::client::admin::groups::positions::{GroupOffsets, PartitionLag, fetch_group_offsets, offsets_of};
+use crate::client::admin::groups::streams::{missing_topics_notice, task_rows};
+use crate::client::admin::groups::{GroupDescription, GroupListing, Member, delete_groups, list_groups};
+use crate::client::admin::share::waits::{PartitionWaits, Waits};
+use crate::client::connection::Kafka;
+use crate::client::connection::coordinator::explain;
 use crate::failure::Failure;
 use crate::web::lag_history::total_lag;
 use crate::web::paging::{is_sorted_by, paginate, sort, table};
@@ -29,7 +31,7 @@ const RETENTION_WARNINGS_MAX: usize = 5;
 /// # Errors
 /// If the group does not exist or its coordinator is unreachable.
 pub fn describe(kafka: &mut Kafka, name: &str) -> Result<GroupDescription, Failure> {
-    kafka.find_group(name)?.ok_or_else(|| explain(ErrorCode::GroupIdNotFound, format!("group {name}"), None))
+    find_group(kafka, name)?.ok_or_else(|| explain(ErrorCode::GroupIdNotFound, format!("group {name}"), None))
 }
 
 /// The argument of the `group_heading` macro.
@@ -99,7 +101,7 @@ impl Details {
 }
 
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let mut groups = kafka.list_groups(&[], &[])?;
+    let mut groups = list_groups(kafka, &[], &[])?;
     groups.retain(|group| matches_search(request, &group.group));
     let group_count = groups.len();
     let needs_all = is_sorted_by(request, &["members", "partitions", "lag"]);
@@ -222,6 +224,6 @@ pub fn tasks(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 pub fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     request.confirm(name)?;
-    kafka.delete_groups(&[name.to_owned()])?.remove(name).transpose()?;
+    delete_groups(kafka, &[name.to_owned()])?.remove(name).transpose()?;
     Ok(Reply::redirect("groups", &[], &format!("Deleted group {name}.")))
 }

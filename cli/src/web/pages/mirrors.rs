@@ -1,10 +1,10 @@
 //! Lists mirrors, shows their progress, and pauses and resumes them.
 
 use super::matches_search;
-use crate::client::Kafka;
-use crate::client::configs::ValidateOnly;
-use crate::client::mirror::state::{Finding, Mirror, MirrorTopic};
-use crate::client::mirror::{Change, NO_MIRRORS};
+use crate::client::admin::configs::ValidateOnly;
+use crate::client::admin::mirror::state::{Finding, Mirror, MirrorTopic};
+use crate::client::admin::mirror::{Change, NO_MIRRORS, alter_mirror, find_mirror, list_mirrors};
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::Request;
@@ -40,7 +40,7 @@ fn summary(mirror: &Mirror) -> Value {
 }
 
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let mirrors = match kafka.mirrors() {
+    let mirrors = match list_mirrors(kafka) {
         Err(failure) if failure.code == NO_MIRRORS => {
             return Ok(Reply::page("mirrors.html", context! { unsupported => true }));
         }
@@ -51,7 +51,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 }
 
 pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let mirror = kafka.mirror(request.require("name")?)?;
+    let mirror = find_mirror(kafka, request.require("name")?)?;
     let topics: Vec<&MirrorTopic> = mirror.topics.iter().filter(|t| matches_search(request, &t.name)).collect();
     let row = |topic: &&MirrorTopic| {
         context! {
@@ -84,6 +84,6 @@ pub fn resume(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 
 fn alter(request: &Request, kafka: &mut Kafka, action: MirrorAction, notice: &str) -> Result<Reply, Failure> {
     let name = request.require("name")?;
-    kafka.alter_mirror(name, action, &Change::default(), ValidateOnly::No)?;
+    alter_mirror(kafka, name, action, &Change::default(), ValidateOnly::No)?;
     Ok(Reply::redirect("mirror", &[("name", name)], notice))
 }

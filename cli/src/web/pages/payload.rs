@@ -1,6 +1,6 @@
 //! Presents a key, a value or a header as JSON, as text or as a hex dump.
 
-use crate::client::consumer::output::hex_line;
+use crate::client::records::consumer::output::hex_line;
 use crate::output::{printable, printable_lines};
 use serde::Serialize;
 use serde::de::IgnoredAny;

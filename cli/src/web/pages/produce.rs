@@ -3,10 +3,10 @@
 use super::record_decoding::Decoding;
 use super::records::Selection;
 use super::schemas::required_registry;
-use crate::client::Kafka;
-use crate::client::producer::message::{Message, Text};
-use crate::client::producer::single::produce_one;
-use crate::client::registry::{Encoder, Part, Registry, is_not_found};
+use crate::client::connection::Kafka;
+use crate::client::records::producer::message::{Message, Text};
+use crate::client::records::producer::single::produce_one;
+use crate::client::records::registry::{Encoder, Part, Registry, is_not_found};
 use crate::failure::Failure;
 use crate::web::clients::registry;
 use crate::web::request::Request;

@@ -1,7 +1,7 @@
 //! The metadata quorum and its members.
 
-use crate::client::Kafka;
-use crate::client::quorum::{Member, NO_CONTROLLER, describe_with_short_timeout};
+use crate::client::admin::quorum::{Member, NO_CONTROLLER, describe_with_short_timeout};
+use crate::client::connection::{Kafka, host_port};
 use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::Request;
@@ -13,7 +13,7 @@ fn row(member: &Member) -> Value {
         id => member.id,
         role => member.role,
         is_up => member.is_up,
-        address => member.listener.as_ref().map(|(_, host, port)| crate::client::host_port(host, *port)),
+        address => member.listener.as_ref().map(|(_, host, port)| host_port(host, *port)),
         end => member.end,
         lag => member.lag,
         silent_ms => member.silent_ms,

@@ -1,9 +1,9 @@
 //! Lists, sets and removes client quotas.
 
 use super::matches_search;
-use crate::client::configs::Bootstrap;
-use crate::client::quotas::{Entity, Matching};
-use crate::client::{Kafka, To};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::admin::quotas::{Entity, Matching, alter_quotas, list_quotas};
+use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use crate::units::setting_value;
 use crate::web::format::readable_setting;
@@ -36,7 +36,7 @@ fn row((entity, quota, limit): &(Entity, String, f64)) -> Value {
 
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut quotas = Vec::new();
-    for (entity, limits) in kafka.list_quotas(To::Any, &[], Matching::Contains)? {
+    for (entity, limits) in list_quotas(kafka, To::Any, &[], Matching::Contains)? {
         quotas.extend(limits.into_iter().map(|(quota, limit)| (entity.clone(), quota, limit)));
     }
     quotas.retain(|(entity, ..)| entity.0.iter().any(|(_, name)| matches_search(request, name)));
@@ -75,13 +75,13 @@ pub fn set(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let text = setting_value(kind.name(), request.require("limit")?.trim())?;
     let limit: f64 = text.parse().map_err(|_| Failure::usage(format!("limit: {} is not a number", excerpt(&text))))?;
     kind.check(limit).map_err(Failure::usage)?;
-    kafka.alter_quotas(Bootstrap::Brokers, &entity, &[(kind.name(), Some(limit))], false)?;
+    alter_quotas(kafka, Bootstrap::Brokers, &entity, &[(kind.name(), Some(limit))], false)?;
     Ok(Reply::redirect("quotas", &[], &format!("Set {} of {entity}.", kind.name())))
 }
 
 pub fn remove(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let (entity, quota) = (listed_entity(request)?, request.require("quota")?);
-    kafka.alter_quotas(Bootstrap::Brokers, &entity, &[(quota, None)], false)?;
+    alter_quotas(kafka, Bootstrap::Brokers, &entity, &[(quota, None)], false)?;
     Ok(Reply::redirect("quotas", &[], &format!("Removed {quota} of {entity}.")))
 }
 

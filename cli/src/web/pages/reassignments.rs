@@ -1,10 +1,9 @@
 //! The partition reassignments in progress.
 
 use super::{DETAILS_TIMEOUT, matches_search};
-use crate::client::Kafka;
-use crate::client::offsets::TopicPartition;
-use crate::client::topic_admin::describe;
-use crate::client::topic_admin::reassign::{Ongoing, ongoing};
+use crate::client::admin::topics::describe;
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::client::procedures::topics::reassign::{Ongoing, ongoing};
 use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::Request;

@@ -1,8 +1,8 @@
 //! Decodes the keys and values of a page's records: with the schema registry, or as the type that the user chose.
 
 use super::payload::Style;
-use crate::client::console::decoder::Decoder as Deserializer;
-use crate::client::registry::{Decoder, Part, Registry};
+use crate::client::records::console::decoder::Decoder as Deserializer;
+use crate::client::records::registry::{Decoder, Part, Registry};
 use crate::failure::Failure;
 use kq::config::excerpt;
 use kq::record::Record;

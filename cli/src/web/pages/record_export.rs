@@ -1,9 +1,9 @@
 //! Exports the selected records as JSON lines or CSV.
 
 use super::records::{Match, Selection, unread_offsets};
-use crate::client::Kafka;
-use crate::client::consumer::output::{Output, OutputRecord};
-use crate::client::registry::Decoded;
+use crate::client::connection::Kafka;
+use crate::client::records::consumer::output::{Output, OutputRecord};
+use crate::client::records::registry::Decoded;
 use crate::failure::Failure;
 use crate::time::format_time;
 use crate::web::request::Request;

@@ -2,13 +2,13 @@
 
 use super::payload::{Field, Payload, Style};
 use super::record_decoding::{Decoding, Reading, decoder_options};
-use crate::client::Kafka;
-use crate::client::consumer::fetcher::Fetched;
-use crate::client::consumer::field_test::FieldTest;
-use crate::client::consumer::filter::Condition;
-use crate::client::consumer::range::Point;
-use crate::client::consumer::scan::{Cursor, Mark, Scan, Scanned};
-use crate::client::offsets::{TopicPartition, select_partitions};
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::client::records::consumer::fetcher::Fetched;
+use crate::client::records::consumer::field_test::FieldTest;
+use crate::client::records::consumer::filter::Condition;
+use crate::client::records::consumer::range::Point;
+use crate::client::records::consumer::scan::{Cursor, Mark, Scan, Scanned};
+use crate::client::records::offsets::select_partitions;
 use crate::failure::Failure;
 use crate::output::printable;
 use crate::time::{now_ms, parse_time};

@@ -1,8 +1,8 @@
 //! Registers schemas, and sets the compatibility level of a subject.
 
 use super::schemas::required_registry;
-use crate::client::Kafka;
-use crate::client::registry::SchemaChoice;
+use crate::client::connection::Kafka;
+use crate::client::records::registry::SchemaChoice;
 use crate::failure::Failure;
 use crate::web::request::Request;
 use crate::web::route::Reply;

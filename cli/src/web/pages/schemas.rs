@@ -2,8 +2,8 @@
 
 use super::matches_search;
 use super::payload::{Field, Payload, Style};
-use crate::client::Kafka;
-use crate::client::registry::{Registry, difference, is_not_found};
+use crate::client::connection::Kafka;
+use crate::client::records::registry::{Registry, difference, is_not_found};
 use crate::failure::Failure;
 use crate::output::printable;
 use crate::web::clients::registry;

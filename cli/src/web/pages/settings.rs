@@ -1,7 +1,7 @@
 //! The table of a topic's or a broker's settings.
 
 use super::matches_search;
-use crate::client::configs::{Setting, Source};
+use crate::client::admin::configs::{Setting, Source};
 use crate::failure::Failure;
 use crate::web::format::readable_setting;
 use crate::web::paging::{Pager, table};

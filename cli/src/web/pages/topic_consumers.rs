@@ -1,10 +1,10 @@
 //! The groups that read a topic.
 
-use crate::client::Kafka;
-use crate::client::groups::Member;
-use crate::client::groups::lag::sum;
-use crate::client::groups::lag_time::add_times;
-use crate::client::groups::positions::{GroupOffsets, fetch_group_offsets, named_or_all};
+use crate::client::admin::groups::Member;
+use crate::client::admin::groups::lag::sum;
+use crate::client::admin::groups::lag_time::add_times;
+use crate::client::admin::groups::positions::{GroupOffsets, fetch_group_offsets, named_or_all};
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::web::lag_history::total_lag;
 use crate::web::paging::table;

@@ -1,9 +1,10 @@
 //! Shows and changes a topic's settings.
 
 use super::settings::{self, is_destructive};
-use crate::client::Kafka;
-use crate::client::configs::{Change, Documented, Entity, ValidateOnly};
-use crate::client::guard_rails::values;
+use crate::client::admin::configs::{Change, Documented, Entity, ValidateOnly, alter_configs, describe_configs};
+use crate::client::admin::guard_rails::values;
+use crate::client::connection::Kafka;
+use crate::client::procedures::usage::usage_before_deletion;
 use crate::failure::Failure;
 use crate::time::format_age;
 use crate::web::request::Request;
@@ -13,7 +14,7 @@ use minijinja::{Value, context};
 
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
-    let described = kafka.describe_configs(&[Entity::Topic(name.to_owned())], Documented::Yes)?.pop();
+    let described = describe_configs(kafka, &[Entity::Topic(name.to_owned())], Documented::Yes)?.pop();
     let all = described.transpose()?.unwrap_or_default();
     let edited = all.iter().find(|setting| request.get("edit") == Some(setting.name.as_str())).map(settings::row);
     let (is_protected, can_protect) = (is_protected(&values(&all)), kafka.is_kqd());
@@ -28,7 +29,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 /// The uses that the form for deleting the topic shows. `None` if the caller may not look them up.
 fn usage_context(kafka: &mut Kafka, name: &str) -> Result<Option<Value>, Failure> {
     kafka.refresh(&[name])?;
-    let report = kafka.usage_before_deletion(&[name.to_owned()]);
+    let report = usage_before_deletion(kafka, &[name.to_owned()]);
     Ok(report.topics.get(name).map(|usage| {
         let age = usage.used_ms_ago.map(format_age);
         context! { reasons => usage.reasons(), age, why_unknown => usage.why_unknown }
@@ -47,6 +48,6 @@ pub fn change(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
             (Change::Set, Some(crate::units::setting_value(setting, value)?), format!("Changed {setting}."))
         }
     };
-    kafka.alter_configs(&Entity::Topic(name.to_owned()), &[(change, setting.to_owned(), value)], ValidateOnly::No)?;
+    alter_configs(kafka, &Entity::Topic(name.to_owned()), &[(change, setting.to_owned(), value)], ValidateOnly::No)?;
     Ok(Reply::redirect("topic-settings", &[("name", name)], &notice))
 }

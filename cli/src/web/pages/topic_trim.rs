@@ -1,8 +1,8 @@
 //! Deletes the oldest records of a topic, as `kq topic trim` does.
 
-use crate::client::Kafka;
-use crate::client::offsets::{LATEST, select_partitions};
-use crate::client::topic_admin::trim::{delete_records, target_offsets};
+use crate::client::admin::topics::trim::{delete_records, target_offsets};
+use crate::client::connection::Kafka;
+use crate::client::records::offsets::{LATEST, select_partitions};
 use crate::failure::Failure;
 use crate::time::{now_ms, parse_time};
 use crate::web::request::Request;

@@ -1,12 +1,13 @@
 //! The list of topics, a topic's partitions, and the creation and deletion of topics.
 
 use super::{DETAILS_TIMEOUT, SORTING_TIMEOUT, matches_search};
-use crate::client::Kafka;
-use crate::client::moves::under_replicated;
-use crate::client::offsets::TopicPartition;
-use crate::client::remote_logs::RemoteLog;
-use crate::client::topic_admin::create::NewTopics;
-use crate::client::topic_admin::{self, describe};
+use crate::client::admin::guard_rails::broker_values;
+use crate::client::admin::moves::{moves_if_under_replicated, under_replicated};
+use crate::client::admin::propagation::await_partition_counts;
+use crate::client::admin::remote_logs::{RemoteLog, describe_remote_logs};
+use crate::client::admin::topics::create::{self, NewTopics};
+use crate::client::admin::topics::{alter, delete, describe};
+use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
 use crate::web::paging::{is_sorted_by, paginate, sort};
 use crate::web::request::Request;
@@ -52,7 +53,7 @@ impl Measurements {
         }
         let mut topics: Vec<String> = keys.iter().map(|key| key.0.clone()).collect();
         topics.dedup();
-        let (remote, unanswered) = kafka.remote_logs(&topics)?;
+        let (remote, unanswered) = describe_remote_logs(kafka, &topics)?;
         self.remote = remote;
         failures.into_iter().chain(unanswered).next().map_or(Ok(()), Err)
     }
@@ -107,7 +108,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let counts = topic_counts(matching.clone());
     let with_internal = request.get("internal").is_some();
     let mut topics: Vec<Topic> = matching.filter(|topic| with_internal || !topic.internal).cloned().collect();
-    let moves = kafka.with_timeout(DETAILS_TIMEOUT, Kafka::moves_if_under_replicated);
+    let moves = kafka.with_timeout(DETAILS_TIMEOUT, moves_if_under_replicated);
     let row = |topic: &Topic, found: &Measurements| {
         let (records, bytes) = found.totals(topic);
         let (offline, under_replicated) = (offline_count(topic), under_replicated(topic, &moves));
@@ -170,7 +171,7 @@ pub fn partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure
     let name = request.require("name")?;
     let described = describe::describe(kafka, &[name.to_owned()], None, false)?;
     let topic = kafka.topic(name)?.clone();
-    let moves = kafka.with_timeout(DETAILS_TIMEOUT, Kafka::moves_if_under_replicated);
+    let moves = kafka.with_timeout(DETAILS_TIMEOUT, moves_if_under_replicated);
     let mut partitions = describe::partition_rows(&described, &BTreeMap::new(), &moves);
     let is_small = topic.partitions.len() <= MEASURED_PARTITIONS_MAX;
     let needs_all = is_small || is_sorted_by(request, MEASURED_COLUMNS);
@@ -207,7 +208,7 @@ pub fn partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure
 }
 
 pub fn creation_form(_: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let values = kafka.broker_values();
+    let values = broker_values(kafka);
     let set = kq::config::guard_rails::LIMITS
         .into_iter()
         .filter_map(|name| Some((name, values.get(name).filter(|value| *value != "0")?)));
@@ -234,7 +235,7 @@ pub fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         if_not_exists: false,
         dry_run: false,
     };
-    let (rows, mut failures) = topic_admin::create::create(kafka, &new)?;
+    let (rows, mut failures) = create::create(kafka, &new)?;
     if let Some(failure) = failures.pop() {
         // The hint names a flag of `kq topic create`.
         return Err(if failure.code == "TOPIC_ALREADY_EXISTS" { failure.hint("choose another name") } else { failure });
@@ -253,7 +254,7 @@ pub fn add_partitions(request: &Request, kafka: &mut Kafka) -> Result<Reply, Fai
     let name = request.require("name")?;
     let count = request.number::<i32>("partitions")?.ok_or_else(|| Failure::usage("partitions is required"))?;
     request.confirm(name)?;
-    topic_admin::alter::alter(kafka, name, &[], Some(count), None, false)?;
+    alter::alter(kafka, name, &[], Some(count), None, false)?;
     Ok(Reply::redirect("topic", &[("name", name)], &format!("The topic now has {count} partitions.")))
 }
 
@@ -263,8 +264,8 @@ pub fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let names = std::slice::from_ref(&name);
     kafka.refresh(names)?;
     kafka.topic(&name)?;
-    Failure::of_many(topic_admin::delete::delete(kafka, names, false)?.1, 1)?;
+    Failure::of_many(delete::delete(kafka, names, false)?.1, 1)?;
     // The deletion reaches the brokers asynchronously, and the next page should not list the topic.
-    kafka.await_partition_counts(names, |count| count == 0);
+    await_partition_counts(kafka, names, |count| count == 0);
     Ok(Reply::redirect("topics", &[], &format!("Deleted topic {name}.")))
 }

@@ -1,9 +1,9 @@
 //! Lists and describes transactional ids, and aborts an ongoing transaction.
 
 use super::matches_search;
-use crate::client::Kafka;
-use crate::client::transactions::abort::{Method, Target};
-use crate::client::transactions::{Filter, Listing};
+use crate::client::admin::transactions::abort::{Method, Target};
+use crate::client::admin::transactions::{Filter, Listing, describe_transaction, list_transactions};
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::Request;
@@ -12,7 +12,7 @@ use minijinja::context;
 
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let states = request.get("ongoing").map(|_| "Ongoing".to_owned()).into_iter().collect();
-    let mut listed = kafka.list_transactions(&Filter { states, ..Filter::default() })?;
+    let mut listed = list_transactions(kafka, &Filter { states, ..Filter::default() })?;
     listed.retain(|listing| matches_search(request, &listing.id));
     let count = listed.len();
     let row = |listing: &Listing| {
@@ -28,7 +28,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 }
 
 pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let found = kafka.describe_transaction(request.require("name")?)?;
+    let found = describe_transaction(kafka, request.require("name")?)?;
     let partitions: Vec<_> = found.partitions.iter().collect();
     let (rows, pager) = table(request, partitions, |key| context! { topic => key.0, partition => key.1 })?;
     let page = context! {

@@ -1,9 +1,9 @@
 //! Lists, creates and deletes SCRAM users, and changes their passwords.
 
 use super::matches_search;
-use crate::client::configs::Bootstrap;
-use crate::client::users::{Credential, unknown_user};
-use crate::client::{Kafka, To};
+use crate::client::admin::configs::Bootstrap;
+use crate::client::admin::users::{Credential, delete_credentials, list_credentials, set_credentials, unknown_user};
+use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use crate::password;
 use crate::report::Silent;
@@ -25,7 +25,7 @@ fn summary(credential: &Credential) -> Summary {
 }
 
 fn existing_credentials(kafka: &mut Kafka, name: &str) -> Result<Vec<Credential>, Failure> {
-    let credentials = kafka.list_credentials(To::Any, Some(name))?;
+    let credentials = list_credentials(kafka, To::Any, Some(name))?;
     if credentials.is_empty() { Err(unknown_user(name)) } else { Ok(credentials) }
 }
 
@@ -35,14 +35,14 @@ fn store(request: &Request, kafka: &mut Kafka, credentials: &[Credential]) -> Re
         return Err(Failure::usage("the two passwords differ, so nothing was changed"));
     }
     let password = password::read(text.as_bytes(), "the form")?;
-    kafka.set_credentials(Bootstrap::Brokers, credentials, &password)?;
+    set_credentials(kafka, Bootstrap::Brokers, credentials, &password)?;
     target::save_password(&Silent, kafka.settings(), credentials, &password);
     Ok(())
 }
 
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut users: BTreeMap<String, Vec<Summary>> = BTreeMap::new();
-    for credential in kafka.list_credentials(To::Any, None)? {
+    for credential in list_credentials(kafka, To::Any, None)? {
         users.entry(credential.user.clone()).or_default().push(summary(&credential));
     }
     let mut users: Vec<(String, Vec<Summary>)> = users.into_iter().collect();
@@ -62,7 +62,7 @@ pub fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     if let Some(bare) = name.strip_prefix("User:") {
         return Err(Failure::usage(format!("give the name without the principal type: {bare}")));
     }
-    if !kafka.list_credentials(To::Any, Some(name))?.is_empty() {
+    if !list_credentials(kafka, To::Any, Some(name))?.is_empty() {
         return Err(Failure::new("USER_EXISTS", format!("user {name} already exists"))
             .hint("change the password on the user's page"));
     }
@@ -87,6 +87,6 @@ pub fn delete(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     request.confirm(name)?;
     let mechanisms: Vec<Mechanism> = existing_credentials(kafka, name)?.iter().map(|found| found.mechanism).collect();
-    kafka.delete_credentials(Bootstrap::Brokers, name, &mechanisms)?;
+    delete_credentials(kafka, Bootstrap::Brokers, name, &mechanisms)?;
     Ok(Reply::redirect("users", &[], &format!("Deleted user {name}.")))
 }

@@ -1,6 +1,7 @@
 //! Client for kqd's HTTP endpoints. It runs on kqd's host because `http.listener` is on loopback by default.
 
 use super::{Deployment, state};
+use crate::client::connection::host_port;
 use crate::failure::Failure;
 use crate::fleet::agent::daemons;
 use kq::config::BrokerSettings;
@@ -45,7 +46,7 @@ pub fn post(address: &(String, u16), page: &str) -> Option<(u16, String)> {
 }
 
 fn request(method: Method, address: &(String, u16), page: &str) -> Option<(u16, String)> {
-    let address = crate::client::host_port(&address.0, address.1);
+    let address = host_port(&address.0, address.1);
     let response = client()?.request(method, format!("http://{address}{page}")).send().ok()?;
     let status = response.status().as_u16();
     let mut body = String::new();

@@ -1,8 +1,8 @@
 //! Lists the dynamic overrides that apply to a node. The request runs on a host, because the operator's machine may be
 //! unable to reach the client ports.
 
-use crate::client::Kafka;
-use crate::client::configs::{Documented, Entity, Source};
+use crate::client::admin::configs::{Documented, Entity, Source, describe_configs};
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::topology::BrokerAccess;
@@ -45,6 +45,6 @@ impl AgentRequest for ListOverrides {
 
 /// The names of the entity's settings whose value comes from `source`.
 fn names(kafka: &mut Kafka, entity: Entity, source: Source) -> Result<Vec<String>, Failure> {
-    let settings = kafka.describe_configs(&[entity], Documented::No)?.remove(0)?;
+    let settings = describe_configs(kafka, &[entity], Documented::No)?.remove(0)?;
     Ok(settings.into_iter().filter(|setting| setting.source == source).map(|setting| setting.name).collect())
 }

@@ -2,8 +2,10 @@
 
 use super::actions::{Intent, Operation, is_logged_action};
 use super::hosts::Hosts;
-use crate::client::Kafka;
-use crate::client::offsets::TopicPartition;
+use crate::client::admin::demotion::list_demotions;
+use crate::client::admin::moves::elect_leaders;
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::client::procedures::demotion::set_demoted;
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::{Broker, BrokerSetup, Kind, PROBE, cannot_write};
@@ -218,9 +220,9 @@ impl<'a> DayCluster<'a> {
     /// Takes the next step towards preferred leaders, and returns whether all partitions have them.
     fn elect_preferred_leaders(&mut self) -> Result<bool, Failure> {
         // An automatic demotion would last for minutes.
-        let demoted = self.admin().demotions()?;
+        let demoted = list_demotions(self.admin())?;
         for id in demoted.into_keys() {
-            self.admin().set_demoted(id, false)?;
+            set_demoted(self.admin(), id, false)?;
         }
 
         if !self.partitions_where(Partition::is_under_replicated)?.is_empty() {
@@ -228,7 +230,7 @@ impl<'a> DayCluster<'a> {
         }
         let displaced = self.partitions_where(|partition| partition.leader != partition.replicas.first().copied())?;
         if !displaced.is_empty() {
-            self.admin().elect(PREFERRED_ELECTION, &displaced)?;
+            elect_leaders(self.admin(), PREFERRED_ELECTION, &displaced)?;
         }
         Ok(displaced.is_empty())
     }

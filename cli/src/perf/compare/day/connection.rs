@@ -1,6 +1,6 @@
 //! A connection to a partition's leader. It only copies records, so that even an unoptimized kq can fill a link.
 
-use crate::client::{DISCONNECTED, FETCH_VERSION_MAX, Kafka, PRODUCE_VERSION_MAX};
+use crate::client::connection::{DISCONNECTED, FETCH_VERSION_MAX, Kafka, PRODUCE_VERSION_MAX};
 use crate::failure::Failure;
 use crate::perf::compare::child::{check_interrupt, pause};
 use crate::perf::frame::{decode, encode};

@@ -7,10 +7,10 @@ use super::connection::Acks;
 use super::fill::{BULK, COMPACTED, EXPIRING, HISTORY, INGEST, LOAD_PARTITIONS, MOVED, OBSOLETE, replicas};
 use super::heavy_load::{WriteJob, read_from_start};
 use super::rows::Event;
-use crate::client::configs::{Change, Entity, ValidateOnly};
-use crate::client::moves::ReplicationFactorPolicy;
-use crate::client::offsets::TopicPartition;
-use crate::client::scrub::Scrub;
+use crate::client::admin::configs::{Change, Entity, ValidateOnly, alter_configs};
+use crate::client::admin::moves::{ReplicationFactorPolicy, alter_reassignments};
+use crate::client::connection::TopicPartition;
+use crate::client::procedures::scrub::Scrub;
 use crate::failure::Failure;
 use crate::perf::compare::load::MB;
 use crate::perf::compare::readiness::delete_topic;
@@ -137,7 +137,7 @@ fn reassign(cluster: &mut DayCluster<'_>) -> Result<f64, Failure> {
         (0..i32::from(BROKERS)).map(|index| ((MOVED.to_owned(), index), Some(target(index)))).collect();
 
     let began = Instant::now();
-    for result in cluster.admin().reassign(&wanted, ReplicationFactorPolicy::MayChange)?.into_values() {
+    for result in alter_reassignments(cluster.admin(), &wanted, ReplicationFactorPolicy::MayChange)?.into_values() {
         result?;
     }
     cluster.wait_for("the reassignment to complete", |cluster| {
@@ -191,7 +191,7 @@ fn await_replication(cluster: &DayCluster<'_>, topic: &'static str) -> Result<()
 
 fn set_config(cluster: &mut DayCluster<'_>, topic: &str, name: &str, value: &str) -> Result<(), Failure> {
     let change = (Change::Set, name.to_owned(), Some(value.to_owned()));
-    cluster.admin().alter_configs(&Entity::Topic(topic.to_owned()), &[change], ValidateOnly::No)
+    alter_configs(cluster.admin(), &Entity::Topic(topic.to_owned()), &[change], ValidateOnly::No)
 }
 
 /// The topic's bytes on each volume.

@@ -5,7 +5,8 @@ use super::cluster::DayCluster;
 use super::connection::{check_code, metadata_client, retry};
 use super::heavy_load::{BATCH_BYTES, WriteJob};
 use super::light_clients::{ACKS_ALL_TOPIC, ACKS_ONE_TOPIC};
-use crate::client::{Kafka, OFFSET_COMMIT_VERSION_MAX, To};
+use crate::client::admin::topics::create::create_topic;
+use crate::client::connection::{Kafka, OFFSET_COMMIT_VERSION_MAX, To};
 use crate::failure::Failure;
 use crate::perf::compare::disk::evict_from_page_cache;
 use crate::perf::compare::groups::run_threads;
@@ -133,7 +134,7 @@ fn create(kafka: &mut Kafka, job: &WriteJob, layout: Layout) -> Result<(), Failu
         assignments: assignments.collect(),
         configs,
     };
-    match kafka.create_topic(&topic)? {
+    match create_topic(kafka, &topic)? {
         Some(error) => Err(Failure::from_error_code(error.code, format!("topic {name}"), Some(error.message.as_str()))),
         None => Ok(()),
     }

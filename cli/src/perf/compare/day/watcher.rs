@@ -2,7 +2,7 @@
 
 use super::actions::{Change, transitions};
 use super::connection::metadata_client;
-use crate::client::offsets::TopicPartition;
+use crate::client::connection::TopicPartition;
 use crate::perf::compare::child::pause;
 use kq::client::Partition;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Baseline for small requests: a server that only reads each request and writes a fixed response.
 
 use super::{failed, pair};
-use crate::client::Stream;
+use crate::client::connection::Stream;
 use crate::failure::Failure;
 use crate::perf::engine::{Engine, Load};
 use crate::perf::outbox::Outbox;

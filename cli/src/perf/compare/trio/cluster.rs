@@ -1,6 +1,6 @@
 //! A local cluster of three kqd or three Kafka brokers.
 
-use crate::client::Kafka;
+use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::{Broker, BrokerSetup, Kind, PROBE};

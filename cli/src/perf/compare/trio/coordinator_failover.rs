@@ -3,7 +3,7 @@
 
 use super::cluster::LocalCluster;
 use super::kcat::{KcatProducer, longest_gap};
-use crate::client::To;
+use crate::client::connection::To;
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::child::{KillOnDrop, pause};

@@ -2,7 +2,7 @@
 //! and idle resource usage.
 
 use super::cluster::LocalCluster;
-use crate::client::{Kafka, To};
+use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::Broker;

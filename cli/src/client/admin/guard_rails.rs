@@ -1,0 +1,34 @@
+//! Reads the guard rails, so that a command can name one before or after a broker refuses.
+
+use super::configs::{Documented, Entity, Setting, describe_configs};
+use crate::client::connection::Kafka;
+use crate::failure::Failure;
+use kq::config::guard_rails::{Configs, PROTECTION, is_protected, protection_message};
+use kq::error::ErrorCode;
+
+/// The settings that have a value, by name.
+pub fn values(settings: &[Setting]) -> Configs {
+    settings.iter().filter_map(|setting| Some((setting.name.clone(), setting.value.clone()?))).collect()
+}
+
+/// The failure for an action that a topic's protection forbids.
+pub fn protection_failure(topic: &str, action: &str) -> Failure {
+    let message = protection_message(topic, action);
+    Failure::from_error_code(ErrorCode::PolicyViolation, format!("topic {topic}"), Some(&message))
+        .hint(format!("kq topic alter {topic} --set {PROTECTION}=false"))
+}
+
+/// Those of the topics that are protected, as far as the caller may read their configs.
+pub fn protected_topics(kafka: &mut Kafka, names: &[String]) -> Vec<String> {
+    let entities: Vec<Entity> = names.iter().cloned().map(Entity::Topic).collect();
+    let described = describe_configs(kafka, &entities, Documented::No).unwrap_or_default();
+    let protected = names.iter().zip(described).filter(|(_, it)| it.as_ref().is_ok_and(|it| is_protected(&values(it))));
+    protected.map(|(name, _)| name.clone()).collect()
+}
+
+/// The settings of one broker. There are none if the caller may not read them.
+pub fn broker_values(kafka: &mut Kafka) -> Configs {
+    let first: Vec<Entity> = kafka.cluster.brokers.keys().take(1).map(|id| Entity::Broker(*id)).collect();
+    let described = describe_configs(kafka, &first, Documented::No).unwrap_or_default();
+    described.into_iter().flatten().next().map(|settings| values(&settings)).unwrap_or_default()
+}

@@ -1,0 +1,30 @@
+//! Admin requests, by the kind of resource that they describe or change.
+
+pub mod acls;
+pub mod applications;
+pub mod backup;
+pub mod brokers;
+pub mod caller;
+pub mod configs;
+pub mod demotion;
+pub mod eligible;
+pub mod features;
+pub mod groups;
+pub mod guard_rails;
+pub mod heal;
+pub mod log_dir_moves;
+pub mod mirror;
+pub mod moves;
+pub mod owners;
+pub mod problems;
+pub mod propagation;
+pub mod quorum;
+pub mod quotas;
+pub mod remote_logs;
+mod security_changes;
+pub mod share;
+pub mod tokens;
+pub mod topics;
+pub mod transactions;
+pub mod users;
+pub mod voters;

@@ -1,0 +1,195 @@
+//! Fetches the metadata, settings, offsets and replica sizes of topics.
+
+use super::lookup::split;
+use super::select::full_match_regex;
+use crate::client::admin::configs::{Documented, Entity, Setting, Source, describe_configs};
+use crate::client::admin::eligible::Eligible;
+use crate::client::admin::moves::{Reassignment, Reassignments, is_under_min_isr, is_under_replicated};
+use crate::client::connection::{Kafka, To, TopicPartition};
+use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
+use crate::failure::Failure;
+use kq::api::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirs, DescribeLogDirsRequest};
+use kq::client::{Partition, Topic};
+use std::collections::BTreeMap;
+
+/// A topic's metadata and settings.
+pub struct TopicDescription {
+    pub topic: Topic,
+    settings: Option<Vec<Setting>>,
+}
+
+impl TopicDescription {
+    fn setting(&self, name: &str) -> Option<&Setting> {
+        self.settings.as_ref()?.iter().find(|setting| setting.name == name)
+    }
+
+    pub fn changed(&self) -> impl Iterator<Item = &Setting> {
+        self.settings.iter().flatten().filter(|setting| setting.source != Source::DEFAULT)
+    }
+
+    /// Describes what acks=all guarantees for this topic. A broker whose default is `flush.messages=1` uses group
+    /// commit.
+    pub fn durability(&self) -> Option<String> {
+        let flush = self.setting("flush.messages")?;
+        Some(match (flush.value.as_deref(), flush.default.as_deref()) {
+            (Some("1"), Some("1")) => "acks=all: on disk (group commit)".to_string(),
+            (Some("1"), _) => "acks=all: on disk (flush.messages=1)".to_string(),
+            _ => "acks=all: page cache".to_string(),
+        })
+    }
+}
+
+/// The data for one row of the partition table.
+pub struct PartitionRow {
+    pub topic: String,
+    pub partition: Partition,
+    /// `min.insync.replicas`, if known.
+    pub min_isr: Option<usize>,
+    pub eligible: Eligible,
+    pub moving: Option<Reassignment>,
+}
+
+impl PartitionRow {
+    pub fn is_under_replicated(&self) -> bool {
+        is_under_replicated(&self.partition, self.moving.as_ref())
+    }
+
+    pub fn is_under_min_isr(&self) -> bool {
+        self.min_isr.is_some_and(|min| is_under_min_isr(&self.partition, min, self.moving.as_ref()))
+    }
+
+    /// Returns the most severe condition that applies.
+    pub fn health(&self) -> &'static str {
+        match self.partition.leader {
+            None => "unavailable",
+            _ if self.is_under_min_isr() => "under-min-isr",
+            _ if self.is_under_replicated() => "under-replicated",
+            _ if self.moving.is_some() => "moving",
+            _ => "ok",
+        }
+    }
+}
+
+/// A partition's start and end offsets.
+pub struct Offsets {
+    pub key: TopicPartition,
+    pub start: Option<i64>,
+    pub end: Option<i64>,
+}
+
+/// The size of one replica.
+pub struct Size {
+    pub key: TopicPartition,
+    pub broker: i32,
+    pub bytes: i64,
+    pub dir: String,
+}
+
+/// Describes the named topics. Without names, describes those that match `regex`, or all except internal ones.
+pub fn describe(
+    kafka: &mut Kafka,
+    names: &[String],
+    regex: Option<&str>,
+    with_overrides: bool,
+) -> Result<Vec<TopicDescription>, Failure> {
+    if names.is_empty() {
+        kafka.refresh_all()?;
+    } else {
+        kafka.refresh(names)?;
+    }
+    let regex = regex.map(full_match_regex).transpose()?;
+    let mut failures = Vec::new();
+    let mut topics = Vec::new();
+    let named: Vec<String> = if names.is_empty() {
+        let all = kafka.cluster.topics.values();
+        let shown = |topic: &&Topic| match &regex {
+            Some(regex) => regex.is_match(&topic.name),
+            None => !topic.internal,
+        };
+        all.filter(shown).map(|topic| topic.name.clone()).collect()
+    } else {
+        names.to_vec()
+    };
+    for name in &named {
+        match kafka.topic(name) {
+            Ok(topic) => topics.push(topic.clone()),
+            Err(failure) => failures.push(failure),
+        }
+    }
+    Failure::of_many(failures, named.len())?;
+    let entities: Vec<Entity> = topics.iter().map(|topic| Entity::Topic(topic.name.clone())).collect();
+    let settings = describe_configs(kafka, &entities, Documented::No)?;
+    let described =
+        topics.into_iter().zip(settings).map(|(topic, settings)| TopicDescription { topic, settings: settings.ok() });
+    Ok(described.filter(|d| !with_overrides || d.changed().any(|s| s.source == Source(1))).collect())
+}
+
+/// Returns one row for each partition of the described topics.
+pub fn partition_rows(
+    described: &[TopicDescription],
+    eligible: &BTreeMap<TopicPartition, Eligible>,
+    moves: &Reassignments,
+) -> Vec<PartitionRow> {
+    let mut lines: Vec<PartitionRow> = Vec::new();
+    for d in described {
+        for partition in &d.topic.partitions {
+            let topic_partition = (d.topic.name.clone(), partition.index);
+            lines.push(PartitionRow {
+                partition: partition.clone(),
+                min_isr: d.setting("min.insync.replicas").and_then(|setting| setting.value.as_ref()?.parse().ok()),
+                eligible: eligible.get(&topic_partition).cloned().unwrap_or_default(),
+                moving: moves.get(&topic_partition).cloned(),
+                topic: topic_partition.0,
+            });
+        }
+    }
+    lines
+}
+
+/// Returns the start and end offsets of `keys`. They are known only for `led`, the partitions with a leader.
+pub fn offsets(
+    kafka: &mut Kafka,
+    keys: &[TopicPartition],
+    led: &[TopicPartition],
+    failures: &mut Vec<Failure>,
+) -> Result<Vec<Offsets>, Failure> {
+    let starts = split(list_offsets(kafka, led, EARLIEST)?, failures);
+    let ends = split(list_offsets(kafka, led, LATEST)?, &mut Vec::new());
+    let row = |key: &TopicPartition| Offsets {
+        key: key.clone(),
+        start: starts.get(key).map(|found| found.0),
+        end: ends.get(key).map(|found| found.0),
+    };
+    Ok(keys.iter().map(row).collect())
+}
+
+/// Asks every broker for the size of its replicas of `keys`.
+pub fn sizes(kafka: &mut Kafka, keys: &[TopicPartition]) -> Result<Vec<Size>, Failure> {
+    let mut asked: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    for (topic, partition) in keys {
+        asked.entry(topic).or_default().push(*partition);
+    }
+    let mut rows = Vec::new();
+    for id in kafka.cluster.brokers.keys().copied().collect::<Vec<_>>() {
+        let topics = asked
+            .iter()
+            .map(|(topic, partitions)| DescribableLogDirTopic {
+                topic: (*topic).into(),
+                partitions: partitions.clone(),
+            })
+            .collect();
+        let answer = kafka.call::<DescribeLogDirs>(To::Broker(id), &DescribeLogDirsRequest { topics: Some(topics) })?;
+        for dir in &answer.read()?.results {
+            for topic in &dir.topics {
+                rows.extend(topic.partitions.iter().map(|partition| Size {
+                    key: (topic.name.to_string(), partition.partition_index),
+                    broker: id,
+                    bytes: partition.partition_size,
+                    dir: dir.log_dir.to_string(),
+                }));
+            }
+        }
+    }
+    rows.sort_by(|a, b| (&a.key, a.broker).cmp(&(&b.key, b.broker)));
+    Ok(rows)
+}

@@ -1,0 +1,27 @@
+//! Selects topics by regex, and orders results like the selection.
+
+use crate::client::connection::Kafka;
+use crate::failure::Failure;
+use crate::pattern::{Regex, compile};
+use std::collections::BTreeMap;
+
+/// Compiles a regex that must match the entire name.
+pub fn full_match_regex(pattern: &str) -> Result<Regex, Failure> {
+    compile(&format!("^(?:{pattern})$"))
+        .map_err(|error| Failure::usage(format!("-r {pattern}: invalid regular expression")).because(error))
+}
+
+/// Returns the existing topics that match `pattern`. Internal topics never match, so `-r '.*'` does not affect them.
+pub fn matching(kafka: &mut Kafka, pattern: &str) -> Result<Vec<String>, Failure> {
+    let regex = full_match_regex(pattern)?;
+    kafka.refresh_all()?;
+    let topics = kafka.cluster.topics.values().filter(|topic| !topic.internal && regex.is_match(&topic.name));
+    Ok(topics.map(|topic| topic.name.clone()).collect())
+}
+
+/// Sorts rows into the order of their topics in `names`.
+pub fn sort_as_named<T>(rows: &mut [T], names: &[String], topic: impl Fn(&T) -> &String) {
+    // In reverse, so that the first position of a repeated name counts.
+    let positions: BTreeMap<&String, usize> = names.iter().enumerate().rev().map(|(at, name)| (name, at)).collect();
+    rows.sort_by_cached_key(|row| positions.get(topic(row)).copied());
+}

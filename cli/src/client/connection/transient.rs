@@ -1,0 +1,22 @@
+//! Recognizes the failures that Kafka's console tools wait out: a broker, topic, leader or coordinator is missing,
+//! or an open transaction holds the offsets of the group.
+
+use super::{UNREACHABLE, is_no_response};
+use crate::failure::Failure;
+use kq::error::ErrorCode;
+
+const CODES: [ErrorCode; 8] = [
+    ErrorCode::BrokerNotAvailable,
+    ErrorCode::CoordinatorLoadInProgress,
+    ErrorCode::CoordinatorNotAvailable,
+    ErrorCode::LeaderNotAvailable,
+    ErrorCode::NotCoordinator,
+    ErrorCode::NotLeaderOrFollower,
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::UnstableOffsetCommit,
+];
+
+/// Whether a later attempt may succeed.
+pub fn is_transient(failure: &Failure) -> bool {
+    failure.code == UNREACHABLE || is_no_response(failure) || CODES.iter().any(|code| failure.code == code.name())
+}

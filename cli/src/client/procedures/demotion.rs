@@ -1,0 +1,113 @@
+//! Demotes or promotes a broker, and waits for the new leaders.
+
+use super::handover::{Pending, await_handovers};
+use crate::client::admin::demotion::{Mark, alter_demotion, list_demotions};
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::failure::{Failure, Kind};
+use kq::client::Partition;
+use kq::error::ErrorCode;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The state of leadership after a demotion or a promotion.
+pub(crate) struct Leadership {
+    /// Partitions that the broker leads and will not hand over.
+    pub kept: Vec<TopicPartition>,
+    /// Handovers from or to the broker.
+    pub pending: Pending,
+}
+
+/// Demotes or promotes a broker, and waits for the new leaders.
+///
+/// # Errors
+/// The cluster has no demotion, the controller refuses, or the change does not appear in time.
+pub(crate) fn set_demoted(kafka: &mut Kafka, id: i32, is_demoted: bool) -> Result<Leadership, Failure> {
+    // Promoting a broker that is not demoted starts no election.
+    let moves_leaders = is_demoted || list_demotions(kafka)?.contains_key(&id);
+    alter_demotion(kafka, id, is_demoted)?;
+    let mut retry = kafka.retry();
+    while list_demotions(kafka)?.get(&id).copied() != is_demoted.then_some(Mark::Manual) {
+        if !retry.pause(format_args!("the metadata does not show the change to broker {id} yet")) {
+            let state = if is_demoted { "does not appear as demoted yet" } else { "still appears as demoted" };
+            let failure = Failure::new("TIMED_OUT", format!("broker {id} {state}"));
+            return Err(Failure { kind: Kind::TimedOut, ..failure }.hint("see `kq cluster health`"));
+        }
+    }
+
+    let expected = expected_handovers(kafka, id)?;
+    let expected = if moves_leaders { expected } else { Pending::new() };
+    let pending = await_handovers(kafka, expected, |kafka, pending| {
+        let expected = expected_handovers(kafka, id)?;
+        pending.retain(|partition| expected.contains(partition));
+        Ok(())
+    })?;
+
+    let led = partitions_where(kafka, |partition| partition.leader == Some(id));
+    let kept = led.difference(&pending).cloned().collect();
+    Ok(Leadership { kept, pending })
+}
+
+/// Refreshes all metadata, and returns the partitions whose leadership should move from or to a broker.
+fn expected_handovers(kafka: &mut Kafka, id: i32) -> Result<Pending, Failure> {
+    let marks = list_demotions(kafka)?;
+    kafka.refresh_all()?;
+    Ok(partitions_where(kafka, |partition| expects_handover(partition, id, &marks)))
+}
+
+fn partitions_where(kafka: &Kafka, is_selected: impl Fn(&Partition) -> bool) -> BTreeSet<TopicPartition> {
+    let mut selected = BTreeSet::new();
+    for topic in kafka.cluster.topics.values() {
+        let partitions = topic.partitions.iter().filter(|partition| is_selected(partition));
+        selected.extend(partitions.map(|partition| (topic.name.clone(), partition.index)));
+    }
+    selected
+}
+
+/// Whether leadership moves from or to broker `id` after its mark has changed. This repeats the controller's ranking,
+/// except for faults such as a damaged replica, which the metadata does not show.
+fn expects_handover(partition: &Partition, id: i32, marks: &BTreeMap<i32, Mark>) -> bool {
+    let Some(leader) = partition.leader else { return false };
+    let rank = |broker: i32| match marks.get(&broker) {
+        None => 0,
+        Some(Mark::Automatic) => 1,
+        Some(Mark::Manual) => 2,
+    };
+    let can_lead = |broker: i32| partition.isr.contains(&broker) && !partition.offline.contains(&broker);
+
+    if leader == id {
+        return partition.replicas.iter().any(|other| can_lead(*other) && rank(*other) < rank(id));
+    }
+    let returns = !marks.contains_key(&id) && partition.replicas.first() == Some(&id);
+    can_lead(id) && (returns || rank(id) < rank(leader))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_handover_needs_a_better_or_preferred_replica_in_sync() {
+        let expects = |id: i32, leader: i32, isr: &[i32], marks: &[(i32, Mark)]| {
+            let partition = Partition {
+                index: 0,
+                leader: Some(leader),
+                leader_epoch: 0,
+                replicas: vec![1, 2],
+                isr: isr.to_vec(),
+                offline: Vec::new(),
+                error: ErrorCode::None,
+            };
+            expects_handover(&partition, id, &marks.iter().copied().collect())
+        };
+        let demoted = (1, Mark::Manual);
+        assert!(expects(1, 1, &[1, 2], &[demoted]));
+        assert!(expects(1, 1, &[1, 2], &[demoted, (2, Mark::Automatic)]));
+        assert!(!expects(1, 1, &[1, 2], &[demoted, (2, Mark::Manual)]));
+        assert!(!expects(1, 1, &[1], &[demoted]));
+        assert!(!expects(1, 2, &[1, 2], &[demoted]));
+
+        assert!(expects(1, 2, &[1, 2], &[]));
+        assert!(expects(2, 1, &[1, 2], &[demoted]));
+        assert!(!expects(1, 2, &[2], &[]));
+        assert!(!expects(2, 1, &[1, 2], &[]));
+    }
+}

@@ -1,0 +1,11 @@
+//! Compares a mirror with its source, and moves clients between the two clusters.
+
+pub mod cutover;
+pub mod differences;
+pub mod failback;
+pub mod guarantees;
+pub mod plan;
+pub mod readers;
+pub mod source;
+pub mod time_left;
+pub mod verify;

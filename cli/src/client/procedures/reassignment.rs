@@ -1,0 +1,98 @@
+//! Shared by the commands that reassign partitions: their results, and waiting for completion.
+
+use super::placement::{Assignments, CandidateBroker};
+use crate::client::admin::moves::list_moves;
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::failure::Failure;
+use crate::report::Reporter;
+use crate::time::now_ms;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// Interval between polls of the reassignments in progress.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Time allowed for the new replica set to appear in broker metadata after a reassignment ends.
+const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of partitions listed in a message.
+const LISTED_PARTITIONS_MAX: usize = 5;
+
+/// A partition with its current and target replicas.
+pub struct Row {
+    pub partition: TopicPartition,
+    pub before: Vec<i32>,
+    pub after: Vec<i32>,
+    pub result: String,
+}
+
+/// Names the first few partitions, for a message.
+pub fn format_partitions(partitions: &[TopicPartition]) -> String {
+    let names: Vec<String> =
+        partitions.iter().take(LISTED_PARTITIONS_MAX).map(|(topic, index)| format!("{topic}-{index}")).collect();
+    let more = partitions.len().saturating_sub(LISTED_PARTITIONS_MAX);
+    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+    format!("{}{more}", names.join(", "))
+}
+
+/// Returns the live brokers.
+pub fn live_brokers(kafka: &Kafka) -> Vec<CandidateBroker> {
+    kafka.cluster.brokers.values().map(|broker| CandidateBroker { id: broker.id, rack: broker.rack.clone() }).collect()
+}
+
+/// Returns the current replica assignments of these topics.
+pub fn assignments<'a>(kafka: &Kafka, topics: impl IntoIterator<Item = &'a String>) -> Assignments {
+    let topics = topics.into_iter().filter_map(|name| kafka.cluster.topics.get(name));
+    let parts = topics.flat_map(|topic| {
+        topic.partitions.iter().map(|p| ((topic.name.clone(), p.index), p.replicas.clone())).collect::<Vec<_>>()
+    });
+    parts.collect()
+}
+
+/// Waits until these reassignments end or `deadline` passes. They continue on the cluster after a timeout.
+///
+/// # Errors
+/// If the deadline passes or no broker is reachable.
+pub fn wait(
+    reporter: &dyn Reporter,
+    kafka: &mut Kafka,
+    wanted: &Assignments,
+    deadline: Option<Instant>,
+) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
+    let progress = reporter.progress("moving partitions", wanted.len() as u64);
+    loop {
+        let poll_timeout = kafka.settings().timeout;
+        kafka.set_deadline(Instant::now() + poll_timeout);
+        let left = list_moves(kafka)?.keys().filter(|partition| wanted.contains_key(*partition)).count();
+        progress((wanted.len() - left) as u64);
+        if left == 0 {
+            break;
+        }
+        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            let mut failure =
+                Failure::timed_out(format!("{left} of {} partitions are still being reassigned", wanted.len()));
+            failure.hint = Some(
+                "the reassignments continue: `kq topic move --status` shows them, and --cancel cancels them".into(),
+            );
+            return Err(failure);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    drop(progress);
+    outcomes(kafka, wanted)
+}
+
+/// Returns the outcome of each finished reassignment, which another client may have cancelled.
+fn outcomes(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
+    let until = now_ms().saturating_add(i64::try_from(METADATA_TIMEOUT.as_millis()).unwrap_or(0));
+    let mut names: Vec<String> = wanted.keys().map(|partition| partition.0.clone()).collect();
+    names.dedup();
+    loop {
+        kafka.refresh(&names)?;
+        let now = assignments(kafka, &names);
+        let there = |partition: &TopicPartition, target: &Vec<i32>| now.get(partition) == Some(target);
+        if now_ms() >= until || wanted.iter().all(|(partition, target)| there(partition, target)) {
+            let word = |partition, target| if there(partition, target) { "moved" } else { "called-off" };
+            return Ok(wanted.iter().map(|(partition, target)| (partition.clone(), word(partition, target))).collect());
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}

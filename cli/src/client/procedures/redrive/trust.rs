@@ -1,0 +1,81 @@
+//! Decides which dead letters a redrive believes.
+//!
+//! A user who may write to the dead-letter topic can write any headers and any copy, and a redrive writes with the
+//! operator's rights. So a dead letter counts only if the cluster confirms it, or the operator names its topic.
+
+use super::origin::Origin;
+use crate::client::admin::groups::share::share_offsets_of;
+use crate::client::connection::Kafka;
+use crate::failure::Failure;
+use kq::config::excerpt;
+use std::collections::BTreeSet;
+
+/// What the operator has decided about dead letters that the cluster does not confirm.
+#[derive(Debug, Default)]
+pub struct Trust {
+    /// Their records are sent if they name one of these topics.
+    pub topics: Vec<String>,
+    /// The others are skipped instead of ending the run.
+    pub skips_others: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Unconfirmed {
+    TopicNotRead,
+    CopyDiffers,
+    RecordMayDiffer,
+}
+
+/// Applies a [`Trust`] during one run.
+pub(super) struct Verifier<'a> {
+    group: &'a str,
+    trust: &'a Trust,
+    /// The topics in which the group has a start offset. A subscription alone, which needs no `READ`, sets none.
+    topics_read: Option<BTreeSet<String>>,
+    pub skipped: u64,
+}
+
+impl<'a> Verifier<'a> {
+    pub fn new(group: &'a str, trust: &'a Trust) -> Verifier<'a> {
+        Verifier { group, trust, topics_read: None, skipped: 0 }
+    }
+
+    /// Whether the group reads the topic, or the operator has named it.
+    pub fn accepts_topic(&mut self, kafka: &mut Kafka, topic: &str) -> Result<bool, Failure> {
+        if self.is_named(topic) {
+            return Ok(true);
+        }
+        if self.topics_read.is_none() {
+            kafka.reset_deadline();
+            let offsets = share_offsets_of(kafka, self.group)?;
+            offsets.failure.map_or(Ok(()), Err)?;
+            self.topics_read = Some(offsets.start_offsets.into_keys().map(|(topic, _)| topic).collect());
+        }
+        Ok(self.topics_read.as_ref().is_some_and(|topics| topics.contains(topic)))
+    }
+
+    pub fn is_named(&self, topic: &str) -> bool {
+        self.trust.topics.iter().any(|named| named == topic)
+    }
+
+    /// Skips a dead letter, or ends the run.
+    pub fn refuse(&mut self, origin: &Origin, reason: Unconfirmed) -> Result<(), Failure> {
+        if self.trust.skips_others {
+            self.skipped += 1;
+            return Ok(());
+        }
+        let (topic, index, offset) = (excerpt(&origin.partition.0), origin.partition.1, origin.offset);
+        let why = match reason {
+            Unconfirmed::TopicNotRead => format!("group {} has no start offset in that topic", self.group),
+            Unconfirmed::RecordMayDiffer => {
+                "the record there may be another, because it is newer or the topic was recreated".to_owned()
+            }
+            Unconfirmed::CopyDiffers => "its copy does not match the topic, which may have been recreated".to_owned(),
+        };
+        let message = format!("a dead letter names {topic}-{index} at offset {offset}, but {why}");
+        Err(Failure::new("UNCONFIRMED_DEAD_LETTER", message).hint(
+            "check who wrote it; `kq group redrive` sends such records with --topic TOPIC, and skips them with \
+             --skip-unconfirmed",
+        ))
+    }
+}

@@ -1,0 +1,113 @@
+//! The checks before a restore changes anything: disk space, running groups, and records that do not come back.
+
+use super::offsets::{self, StoredGroups};
+use super::{Options, Outcome, space};
+use crate::client::admin::groups::describe::describe_any_groups;
+use crate::client::admin::groups::{GroupDescription, list_groups};
+use crate::client::connection::Kafka;
+use crate::failure::Failure;
+use crate::time::format_time;
+use kq::error::ErrorCode;
+use std::time::Duration;
+
+/// The wait for the brokers in one check. A broker that is down must not prevent a restore.
+pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub struct Findings {
+    /// The reasons not to begin, unless the user overrides them.
+    pub refusals: Vec<Failure>,
+    pub warnings: Vec<String>,
+}
+
+/// Checks the topics that `plan` creates, so that a restore that has created them can always continue. A check that
+/// cannot be made becomes a warning.
+pub fn check(kafka: &mut Kafka, plan: &[Outcome], options: &Options) -> Findings {
+    let mut findings = Findings::default();
+    let created: Vec<&Outcome> = plan.iter().filter(|outcome| outcome.is_new()).collect();
+    if created.is_empty() {
+        return findings;
+    }
+
+    findings.warnings.extend(created.iter().flat_map(|outcome| omissions(outcome, options)));
+    if let Err(failure) = space::check(kafka, &created, &mut findings) {
+        findings.warnings.push(format!("cannot check the disk space: {failure}"));
+    }
+    if let Err(failure) = check_groups(kafka, &created, options, &mut findings) {
+        findings.warnings.push(format!("cannot check for running groups, which may skip restored records: {failure}"));
+    }
+    findings
+}
+
+/// Describes the records before and after those that the bucket has of a topic.
+fn omissions(outcome: &Outcome, options: &Options) -> Vec<String> {
+    let name = &outcome.name;
+    let mut warnings = Vec::new();
+
+    let removed: i64 = outcome.partitions.iter().map(|partition| partition.start_offset).sum();
+    if removed > 0 {
+        warnings.push(format!(
+            "topic {name}: its first {removed} offset(s) were trimmed or have expired, and do not come back"
+        ));
+    }
+    if let Some(deleted_at) = outcome.topic.deleted_at
+        && let Some(newest) = outcome.newest_timestamp()
+        && options.until.is_none_or(|until| until >= newest)
+    {
+        warnings.push(format!(
+            "topic {name}: the last uploaded record is from {}; any later ones, up to the deletion at {}, are lost",
+            format_time(newest),
+            format_time(deleted_at)
+        ));
+    }
+    warnings
+}
+
+/// A group's offsets can be set only while it has no members. Without them, its members follow their reset policy.
+fn check_groups(
+    kafka: &mut Kafka,
+    created: &[&Outcome],
+    options: &Options,
+    findings: &mut Findings,
+) -> Result<(), Failure> {
+    let StoredGroups { groups, warnings } = offsets::read(kafka, created, options)?;
+    findings.warnings.extend(warnings);
+
+    kafka.reset_deadline();
+    for running in kafka.with_timeout(CHECK_TIMEOUT, running_groups)? {
+        let group = &running.group;
+        let is_subscribed = |topic: &String| running.members.iter().any(|member| member.subscribed.contains(topic));
+        if groups.contains_key(&(group.clone(), running.is_share())) {
+            let message = format!(
+                "group {group} has {} member(s), so it cannot get its offsets back and may skip restored records",
+                running.members.len()
+            );
+            let hint = "stop the consumers until the restore has finished; `kq group describe --members` lists them";
+            findings.refusals.push(Failure::refusal(ErrorCode::NonEmptyGroup.name(), message).hint(hint));
+        } else if let Some(outcome) = created.iter().find(|outcome| is_subscribed(&outcome.name)) {
+            findings.warnings.push(format!(
+                "group {group} is subscribed to topic {} and gets no offsets from the backup; it skips restored \
+                 records unless its reset policy is earliest",
+                outcome.name
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn running_groups(kafka: &mut Kafka) -> Result<Vec<GroupDescription>, Failure> {
+    let listed = list_groups(kafka, &[], &[])?;
+    let names: Vec<String> = listed.into_iter().filter(|one| one.state != "Empty").map(|one| one.group).collect();
+
+    // A group may have been deleted since, or belong to another team.
+    let ignored = [ErrorCode::GroupIdNotFound, ErrorCode::GroupAuthorizationFailed];
+    let mut running = Vec::new();
+    for described in describe_any_groups(kafka, &names)?.into_values() {
+        match described {
+            Err(failure) if ignored.iter().any(|code| failure.code == code.name()) => {}
+            described => running.push(described?),
+        }
+    }
+    running.retain(|group| !group.members.is_empty());
+    Ok(running)
+}

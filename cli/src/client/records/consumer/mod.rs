@@ -1,0 +1,18 @@
+//! The consumer behind `kq console-consumer` and `kafka-console-consumer.sh`.
+
+pub mod assignor;
+mod delivery;
+pub mod fetcher;
+pub mod field_test;
+pub mod filter;
+pub mod group_consumer;
+mod json;
+pub mod limits;
+pub mod member;
+pub mod offset_commits;
+pub mod offset_resolver;
+pub mod output;
+pub mod range;
+pub mod reader;
+pub mod scan;
+pub mod standalone;

@@ -1,0 +1,67 @@
+//! Reads ranges of offsets.
+
+use super::fetcher::{Fetched, Fetcher, Next};
+use super::limits::Limits;
+use super::offset_resolver::OffsetResolver;
+use super::range::Point;
+use crate::client::connection::{Kafka, TopicPartition};
+use crate::failure::Failure;
+use crate::report::Silent;
+use kq::record::Record;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Instant;
+
+/// Most ranges are short. A fetch returns a larger batch all the same.
+const FETCH_BYTES_MAX: i32 = 256 << 10;
+const READ_UNCOMMITTED: i8 = 0;
+
+pub struct Reader {
+    fetcher: Fetcher,
+}
+
+impl Reader {
+    pub fn new(kafka: &Kafka) -> Result<Reader, Failure> {
+        let limits = Limits {
+            min_bytes: 1,
+            partition_max_bytes: FETCH_BYTES_MAX,
+            isolation_level: READ_UNCOMMITTED,
+            ..Limits::from_settings(kafka.settings(), None)?
+        };
+        Ok(Reader { fetcher: Fetcher::at(BTreeMap::new(), None, limits) })
+    }
+
+    /// Visits the records that the log still has in `offsets`, which must not go beyond its end.
+    pub fn read(
+        &mut self,
+        kafka: &mut Kafka,
+        partition: &TopicPartition,
+        offsets: Range<i64>,
+        visit: &mut dyn FnMut(&Record<'_>),
+    ) -> Result<(), Failure> {
+        self.fetcher.seek([(partition.clone(), offsets.start)].into(), [(partition.clone(), offsets.end)].into());
+        let mut active_at = Instant::now();
+        loop {
+            let next = self.fetcher.poll(kafka, &Silent, &mut |fetched: Fetched<'_>| {
+                visit(fetched.record);
+                active_at = Instant::now();
+                Ok(Next::More)
+            })?;
+            if next == Next::Done {
+                return Ok(());
+            } else if active_at.elapsed() > kafka.settings().timeout {
+                return Err(Failure::timed_out(format!("{}-{} returned no records in time", partition.0, partition.1)));
+            }
+        }
+    }
+}
+
+/// The offsets that a partition's log has. Its topic must be in the cached metadata.
+pub fn log_offsets(kafka: &mut Kafka, partition: &TopicPartition) -> Result<Range<i64>, Failure> {
+    kafka.reset_deadline();
+    let mut resolver = OffsetResolver::new(kafka, READ_UNCOMMITTED);
+    let mut offset = |point: Point| -> Result<i64, Failure> {
+        Ok(resolver.offsets(std::slice::from_ref(partition), point)?.into_values().next().unwrap_or(0))
+    };
+    Ok(offset(Point::Start)?..offset(Point::End)?)
+}

@@ -1,0 +1,140 @@
+//! ListOffsets for many partitions, batched by leader and retried on leader changes.
+
+use crate::client::connection::{DISCONNECTED, Kafka, To, TopicPartition, UNREACHABLE};
+use crate::failure::Failure;
+use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use kq::client::{Verdict, verdict};
+use kq::error::ErrorCode;
+use kq::types::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Requests the log start offset.
+pub const EARLIEST: i64 = -2;
+/// Requests the high watermark.
+pub const LATEST: i64 = -1;
+/// Requests the record with the largest timestamp (KIP-734).
+pub const MAX_TIMESTAMP: i64 = -3;
+
+/// An offset and a timestamp. Each is -1 if there is none.
+pub type OffsetAndTimestamp = (i64, i64);
+
+/// Per-partition results from one leader.
+pub type PartitionResults<T> = Vec<(TopicPartition, Result<T, ErrorCode>)>;
+
+/// Looks up each partition's offset for `timestamp`: [`EARLIEST`], [`LATEST`], [`MAX_TIMESTAMP`], or a time in
+/// milliseconds to find the first record at or after it. The topics must be in the metadata ([`Kafka::refresh`]).
+///
+/// # Errors
+/// If a leader is unreachable. Other errors are returned per partition.
+pub fn list_offsets(
+    kafka: &mut Kafka,
+    partitions: &[TopicPartition],
+    timestamp: i64,
+) -> Result<BTreeMap<TopicPartition, Result<OffsetAndTimestamp, ErrorCode>>, Failure> {
+    call_leaders(kafka, partitions, |kafka, leader, asked| offsets_at(kafka, leader, asked, timestamp))
+}
+
+/// Makes an idempotent `call` to each leader for its partitions, and retries those whose leader has changed.
+pub fn call_leaders<T>(
+    kafka: &mut Kafka,
+    partitions: &[TopicPartition],
+    call: impl Fn(&mut Kafka, NodeId, &[TopicPartition]) -> Result<PartitionResults<T>, Failure>,
+) -> Result<BTreeMap<TopicPartition, Result<T, ErrorCode>>, Failure> {
+    let mut found = BTreeMap::new();
+    let mut open: Vec<TopicPartition> = partitions.to_vec();
+    let mut retry = kafka.retry();
+    let mut unreachable = None;
+    loop {
+        let mut by_leader: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
+        for partition in open.drain(..) {
+            match kafka.cluster.leader(&partition.0, partition.1) {
+                Ok(broker) => by_leader.entry(broker.id).or_default().push(partition),
+                Err(code) => drop(found.insert(partition, Err(code))),
+            }
+        }
+        for (leader, asked) in by_leader {
+            match call(kafka, leader, &asked) {
+                Ok(answers) => found.extend(answers),
+                // The leader may be down. Retry, because a new one may be elected soon.
+                Err(failure) if matches!(failure.code.as_str(), UNREACHABLE | DISCONNECTED) => {
+                    found.extend(asked.into_iter().map(|asked| (asked, Err(ErrorCode::NetworkException))));
+                    unreachable = Some(failure);
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+        let elsewhere = |result: &Result<T, ErrorCode>| {
+            result.as_ref().is_err_and(|code| matches!(verdict(*code), Verdict::Elsewhere | Verdict::Again))
+        };
+        open.extend(found.iter().filter(|(_, result)| elsewhere(result)).map(|(partition, _)| partition.clone()));
+        let Some(((topic, index), Err(code))) = found.iter().find(|(_, result)| elsewhere(result)) else {
+            return Ok(found);
+        };
+        let reason = unreachable.clone().filter(|_| *code == ErrorCode::NetworkException);
+        let reason = reason.unwrap_or_else(|| Failure::from_error_code(*code, format!("{topic}-{index}"), None));
+        if !retry.after(&reason) {
+            let broken = found.values().any(|result| matches!(result, Err(ErrorCode::NetworkException)));
+            return unreachable.filter(|_| broken).map_or(Ok(found), Err);
+        }
+        let topics: Vec<String> = open.iter().map(|(topic, _)| topic.clone()).collect();
+        kafka.refresh(&topics)?;
+    }
+}
+
+pub fn offsets_at(
+    kafka: &mut Kafka,
+    leader: NodeId,
+    asked: &[TopicPartition],
+    timestamp: i64,
+) -> Result<PartitionResults<OffsetAndTimestamp>, Failure> {
+    let mut topics: Vec<ListOffsetsTopic<'_>> = Vec::new();
+    for (topic, partition_index) in asked {
+        if topics.last().is_none_or(|last| last.name != topic.as_str()) {
+            topics.push(ListOffsetsTopic { name: topic.as_str().into(), partitions: Vec::new() });
+        }
+        if let Some(last) = topics.last_mut() {
+            last.partitions.push(ListOffsetsPartition {
+                partition_index: *partition_index,
+                timestamp,
+                ..Default::default()
+            });
+        }
+    }
+    let request = ListOffsetsRequest { replica_id: -1, topics, timeout_ms: kafka.timeout_ms(), ..Default::default() };
+    let answer = kafka.call::<ListOffsets>(To::Broker(leader), &request)?;
+    let response = answer.read()?;
+    let mut found = PartitionResults::new();
+    for topic in &response.topics {
+        for partition in &topic.partitions {
+            let result = match ErrorCode::from_code(partition.error_code) {
+                ErrorCode::None => Ok((partition.offset, partition.timestamp)),
+                code => Err(code),
+            };
+            found.push(((topic.name.to_string(), partition.partition_index), result));
+        }
+    }
+    let answered: BTreeSet<&TopicPartition> = found.iter().map(|(partition, _)| partition).collect();
+    let missing: Vec<TopicPartition> = asked.iter().filter(|asked| !answered.contains(asked)).cloned().collect();
+    found.extend(missing.into_iter().map(|partition| (partition, Err(ErrorCode::UnknownServerError))));
+    Ok(found)
+}
+
+/// Returns the partitions listed in `chosen`, or all partitions of `topic` if the list is empty.
+///
+/// # Errors
+/// If a listed partition does not exist.
+pub fn select_partitions(kafka: &Kafka, topic: &str, chosen: &[i32]) -> Result<Vec<TopicPartition>, Failure> {
+    let chosen: BTreeSet<i32> = chosen.iter().copied().collect();
+    let all: BTreeSet<i32> =
+        kafka.cluster.topics.get(topic).map_or(BTreeSet::new(), |t| t.partitions.iter().map(|p| p.index).collect());
+    if let Some(missing) = chosen.iter().find(|p| !all.contains(*p)) {
+        let what = format!("topic {topic} has no partition {missing}");
+        return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), what).hint(format!(
+            "the topic has {} partition(s), numbered 0 to {}",
+            all.len(),
+            all.len().saturating_sub(1)
+        )));
+    }
+    let wanted = all.iter().filter(|p| chosen.is_empty() || chosen.contains(*p));
+    Ok(wanted.map(|&partition| (topic.to_string(), partition)).collect())
+}
