@@ -43,7 +43,10 @@ pub fn environment(settings: &Settings, root: &str, read_only: bool) -> Result<E
     environment.add_filter("bytes", format::bytes);
     environment.add_filter("duration", format::duration);
     environment.add_filter("time", format::time);
-    let profile = settings.all.get("bootstrap.servers").and_then(|origin| origin.from.strip_prefix("profile "));
+    let profile = settings
+        .all
+        .get(kq::declared!(Client, "bootstrap.servers"))
+        .and_then(|origin| origin.from.strip_prefix("profile "));
     let address = settings.seeds.first().map(|(host, port)| host_port(host, *port));
     environment.add_global("cluster", context! { profile, address });
     // The root has no character that needs escaping.

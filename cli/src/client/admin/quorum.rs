@@ -113,7 +113,7 @@ fn describe_at(kafka: &mut Kafka, to: To) -> Result<Description, Failure> {
     };
     let mut found = members(&response, quorum, SILENCE_MS_MIN);
     if found.iter().any(|member| member.silent_ms > Some(SILENCE_MS_MIN))
-        && let Some(value) = broker_setting(kafka, "controller.quorum.fetch.timeout.ms")
+        && let Some(value) = broker_setting(kafka, kq::declared!(Broker, "controller.quorum.fetch.timeout.ms"))
         && let Ok(timeout_ms) = value.trim().parse::<i64>()
     {
         found = members(&response, quorum, timeout_ms.max(SILENCE_MS_MIN));
@@ -166,7 +166,7 @@ fn ask_other_brokers(kafka: &mut Kafka) -> Option<Description> {
 /// Whether the brokers have `zookeeper.connect` set. Unlike [`describe`], this works without a controller. Returns
 /// false if no broker responds.
 pub fn uses_zookeeper(kafka: &mut Kafka) -> bool {
-    broker_setting(kafka, "zookeeper.connect").is_some_and(|value| !value.trim().is_empty())
+    broker_setting(kafka, kq::declared!(Broker, "zookeeper.connect")).is_some_and(|value| !value.trim().is_empty())
 }
 
 /// Returns a setting of the first broker that responds.

@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 /// Replaces a secret in output.
 const HIDDEN: &str = "[hidden]";
 
-pub const JAAS_SETTING: &str = "sasl.jaas.config";
-const USER_SETTING: &str = "sasl.username";
-const PASSWORD_SETTING: &str = "sasl.password";
+pub const JAAS_SETTING: &str = kq::declared!(Client, "sasl.jaas.config");
+const USER_SETTING: &str = kq::declared!(Client, "sasl.username");
+const PASSWORD_SETTING: &str = kq::declared!(Client, "sasl.password");
 
 /// The contents of `profiles.toml`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +59,8 @@ impl Profile {
         let module = get(JAAS_SETTING).and_then(|text| jaas::parse_entry(text).ok());
         let jaas_user = module.as_ref().and_then(|module| module.options.get("username")).map(Secret::expose);
         let own_user = get(PASSWORD_SETTING).and(get(USER_SETTING)).or(jaas_user);
-        let own_mechanism = get("sasl.mechanisms").or(get("sasl.mechanism"));
+        let own_mechanism =
+            get(kq::declared!(Client, "sasl.mechanisms")).or(get(kq::declared!(Client, "sasl.mechanism")));
         own_user == Some(user) && own_mechanism.is_some_and(|name| name.eq_ignore_ascii_case(mechanism.name()))
     }
 

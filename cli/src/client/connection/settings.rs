@@ -12,6 +12,9 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+const BOOTSTRAP_SERVERS: &str = kq::declared!(Client, "bootstrap.servers");
+const SECURITY_PROTOCOL: &str = kq::declared!(Client, "security.protocol");
+
 /// Default timeout of a command.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 
@@ -51,7 +54,7 @@ pub fn key_value<'a>(flag: &str, text: &'a str) -> Result<(&'a str, &'a str), Fa
 }
 
 /// The client setting that names the registry.
-pub const URL_SETTING: &str = "schema.registry.url";
+pub const URL_SETTING: &str = kq::declared!(Client, "schema.registry.url");
 
 /// The caller's choice of a cluster and of client settings.
 #[derive(Clone, Debug, Default)]
@@ -133,14 +136,14 @@ impl Settings {
         let profile = selected_profile(args, profiles)?;
         if let Some((name, profile)) = profile {
             let from = format!("profile {name}");
-            let has_own_security = file.iter().any(|entry| entry.key == "security.protocol");
+            let has_own_security = file.iter().any(|entry| entry.key == SECURITY_PROTOCOL);
             for (name, value) in &profile.settings {
                 if !(has_own_security && (name.starts_with("ssl.") || name.starts_with("sasl."))) {
                     set(name, value, &from);
                 }
             }
             if let Some(servers) = &profile.bootstrap_server {
-                set("bootstrap.servers", servers, &from);
+                set(BOOTSTRAP_SERVERS, servers, &from);
                 is_named = args.cluster.is_some();
             }
         }
@@ -156,10 +159,8 @@ impl Settings {
                 let location = format!("{}: line {}", path.display(), entry.line);
                 if let Some(warning) = client::warning(&entry.key).filter(|_| !client::is_known(&entry.key)) {
                     match client::suggestion(&entry.key) {
-                        Some("bootstrap.servers") => {
-                            no_address = Some(Failure::usage(format!("{location}: {warning}")))
-                        }
-                        Some("security.protocol") => return Err(Failure::usage(format!("{location}: {warning}"))),
+                        Some(BOOTSTRAP_SERVERS) => no_address = Some(Failure::usage(format!("{location}: {warning}"))),
+                        Some(SECURITY_PROTOCOL) => return Err(Failure::usage(format!("{location}: {warning}"))),
                         _ => {}
                     }
                     warnings.push(format!("{location}: {warning}"));
@@ -170,11 +171,11 @@ impl Settings {
                     }
                 }
                 set(&entry.key, &entry.value, &path.display().to_string());
-                is_named |= entry.key == "bootstrap.servers";
+                is_named |= entry.key == BOOTSTRAP_SERVERS;
             }
         }
         if let Some(servers) = env("KQ_BOOTSTRAP_SERVER").filter(|_| !is_named) {
-            set("bootstrap.servers", &servers, "env KQ_BOOTSTRAP_SERVER");
+            set(BOOTSTRAP_SERVERS, &servers, "env KQ_BOOTSTRAP_SERVER");
         }
         for &(name, value) in properties {
             warnings.extend(client::warning(name).filter(|_| !client::is_known(name)));
@@ -187,22 +188,22 @@ impl Settings {
             set(name, value, "-X");
         }
         if let Some(servers) = &args.bootstrap_server {
-            set("bootstrap.servers", servers, FROM_FLAG);
+            set(BOOTSTRAP_SERVERS, servers, FROM_FLAG);
         }
         if let Some(timeout) = timeout {
-            set("default.api.timeout.ms", &timeout.as_millis().to_string(), "flag --timeout");
+            set(kq::declared!(Client, "default.api.timeout.ms"), &timeout.as_millis().to_string(), "flag --timeout");
         }
         let mut all: BTreeMap<String, Origin> = given.iter().cloned().collect();
-        if let Some(failure) = no_address.filter(|_| !all.contains_key("bootstrap.servers")) {
+        if let Some(failure) = no_address.filter(|_| !all.contains_key(BOOTSTRAP_SERVERS)) {
             return Err(failure);
         }
         for (name, origin) in &mut all {
             // kq's `codec:level` syntax, such as `zstd:9`, is validated where it is used.
-            if name != "compression.type" || !origin.value.contains(':') {
+            if name != kq::declared!(Client, "compression.type") || !origin.value.contains(':') {
                 origin.value = client::check(name, &origin.value).map_err(|error| invalid(&origin.from, error))?;
             }
         }
-        let servers = all.get("bootstrap.servers").map_or(BOOTSTRAP_DEFAULT, |origin| &origin.value);
+        let servers = all.get(BOOTSTRAP_SERVERS).map_or(BOOTSTRAP_DEFAULT, |origin| &origin.value);
         let seeds = parse_seeds(servers)?;
         // The IDs in another cluster's records mean other schemas.
         if let Some((name, profile)) = profile.filter(|_| args.cluster.is_none())
@@ -221,9 +222,11 @@ impl Settings {
             security: client_security(&given)?,
             warnings,
         };
-        settings.timeout = settings.millis("default.api.timeout.ms", settings.timeout)?;
-        settings.request_timeout = settings.millis("request.timeout.ms", settings.request_timeout)?;
-        settings.connect_timeout = settings.millis("socket.connection.setup.timeout.ms", settings.connect_timeout)?;
+        settings.timeout = settings.millis(kq::declared!(Client, "default.api.timeout.ms"), settings.timeout)?;
+        settings.request_timeout =
+            settings.millis(kq::declared!(Client, "request.timeout.ms"), settings.request_timeout)?;
+        settings.connect_timeout =
+            settings.millis(kq::declared!(Client, "socket.connection.setup.timeout.ms"), settings.connect_timeout)?;
         Ok(settings)
     }
 
@@ -239,7 +242,7 @@ impl Settings {
 
     /// What to do if no bootstrap server is reachable.
     pub fn unreachable_hint(&self) -> String {
-        let source = match self.all.get("bootstrap.servers") {
+        let source = match self.all.get(BOOTSTRAP_SERVERS) {
             None => {
                 let profiles = Profiles::load().unwrap_or_default().profiles;
                 return match profiles.iter().find(|(_, profile)| profile.topology.is_some()) {
@@ -262,14 +265,14 @@ impl Settings {
 
     /// The command that starts the brokers, if their addresses come from the profile of a cluster that kq runs.
     pub fn start_command(&self) -> Option<String> {
-        let name = self.all.get("bootstrap.servers")?.from.strip_prefix("profile ")?;
+        let name = self.all.get(BOOTSTRAP_SERVERS)?.from.strip_prefix("profile ")?;
         Profiles::load().ok()?.profiles.get(name)?.topology.as_ref()?;
         Some(format!("kq cluster start -C {name}"))
     }
 
     /// Returns `client.id`.
     pub fn client_id(&self) -> &str {
-        self.get("client.id").unwrap_or("kq")
+        self.get(kq::declared!(Client, "client.id")).unwrap_or("kq")
     }
 
     /// Returns a setting in milliseconds as a duration.
@@ -297,18 +300,18 @@ impl Settings {
 fn client_security(given: &[(String, Origin)]) -> Result<Security, Failure> {
     let last = |wanted: &str| given.iter().rposition(|(name, _)| name == wanted);
     // `sasl.username` wins over `sasl.jaas.config`, except when it comes from a source of lower precedence.
-    let is_user_replaced = last("sasl.username")
-        .zip(last("sasl.jaas.config"))
+    let is_user_replaced = last(kq::declared!(Client, "sasl.username"))
+        .zip(last(kq::declared!(Client, "sasl.jaas.config")))
         .is_some_and(|(user, jaas)| user < jaas && given[user].1.from != given[jaas].1.from);
     // An entry's line is its position in `given`, which leads from an error to the source.
     let entries: Vec<Entry> = (1..)
         .zip(given)
         .map(|(line, (name, origin))| Entry { line, key: name.clone(), value: origin.value.clone() })
-        .filter(|entry| !(is_user_replaced && entry.key == "sasl.username"))
+        .filter(|entry| !(is_user_replaced && entry.key == kq::declared!(Client, "sasl.username")))
         .collect();
     let (config, options) =
         ClientSecurity::with_token_options(&entries, &kq_connect::input::Process).map_err(|error| {
-            let cause = error.line.and_then(|line| line.checked_sub(1)).or_else(|| last("security.protocol"));
+            let cause = error.line.and_then(|line| line.checked_sub(1)).or_else(|| last(SECURITY_PROTOCOL));
             let source =
                 cause.and_then(|at| given.get(at)).map_or("security settings", |(_, origin)| origin.from.as_str());
             invalid(source, ConfigError { line: None, ..error })

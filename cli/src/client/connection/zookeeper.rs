@@ -81,7 +81,7 @@ pub fn registered_brokers(
 /// # Errors
 /// A usage failure if it is invalid.
 pub fn parse_connect(connect: &str) -> Result<ZooKeeperSettings, Failure> {
-    let entry = Entry { line: 1, key: "zookeeper.connect".into(), value: connect.into() };
+    let entry = Entry { line: 1, key: kq::declared!(Broker, "zookeeper.connect").into(), value: connect.into() };
     let ensemble = BrokerSettings::load(&[entry]).ok().and_then(|(settings, _)| settings.cluster.zookeeper);
     ensemble.ok_or_else(|| {
         Failure::usage(format!("'{}' is not a ZooKeeper connection string", excerpt(connect)))

@@ -84,7 +84,8 @@ impl Report {
 /// Runs all checks. With a topic, also writes one record to it and reads it back.
 pub fn diagnose(kafka: &mut Kafka, topic: Option<&str>) -> Vec<Row> {
     let mut report = Report::default();
-    let origin = kafka.settings().all.get("bootstrap.servers").map(|o| (o.value.clone(), o.from.clone()));
+    let origin =
+        kafka.settings().all.get(kq::declared!(Client, "bootstrap.servers")).map(|o| (o.value.clone(), o.from.clone()));
     let (servers, from) = origin.unwrap_or_else(|| (BOOTSTRAP_DEFAULT.into(), "default".into()));
     report.pass("bootstrap servers", format!("{servers} ({from})"));
     secret_files(&mut report, kafka.settings());

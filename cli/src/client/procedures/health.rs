@@ -186,15 +186,19 @@ fn unmet_offsets_factor(kafka: &mut Kafka, controller: Option<i32>, brokers: usi
     let broker = if live.contains_key(&controller) { controller } else { *live.keys().next()? };
     let settings = describe_configs(kafka, &[Entity::Broker(broker)], Documented::No).ok()?.pop()?.ok()?;
     let value = |name: &str| settings.iter().find(|setting| setting.name == name)?.value.as_deref();
-    let allows_fewer = value("internal.topics.allow.fewer.replicas").and_then(parse_bool) == Some(true);
-    value("offsets.topic.replication.factor")?.parse::<usize>().ok().filter(|factor| *factor > brokers && !allows_fewer)
+    let allows_fewer =
+        value(kq::declared!(Broker, "internal.topics.allow.fewer.replicas")).and_then(parse_bool) == Some(true);
+    value(kq::declared!(Broker, "offsets.topic.replication.factor"))?
+        .parse::<usize>()
+        .ok()
+        .filter(|factor| *factor > brokers && !allows_fewer)
 }
 
 fn min_isr(kafka: &mut Kafka, topics: &[String]) -> Result<BTreeMap<String, usize>, Failure> {
     let entities: Vec<Entity> = topics.iter().map(|name| Entity::Topic(name.clone())).collect();
     let settings = describe_configs(kafka, &entities, Documented::No)?;
     let value = |settings: &Vec<Setting>| {
-        let setting = settings.iter().find(|setting| setting.name == "min.insync.replicas")?;
+        let setting = settings.iter().find(|setting| setting.name == kq::declared!(Broker, "min.insync.replicas"))?;
         setting.value.as_ref()?.parse().ok()
     };
     let known = topics.iter().zip(settings).filter_map(|(name, settings)| {

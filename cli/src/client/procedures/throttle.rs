@@ -22,10 +22,13 @@ use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-const REPLICATION_RATES: &[&str] = &["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
-const LOG_DIR_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
-pub const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
-pub const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
+const REPLICATION_RATES: &[&str] = &[
+    kq::declared!(Broker, "leader.replication.throttled.rate"),
+    kq::declared!(Broker, "follower.replication.throttled.rate"),
+];
+const LOG_DIR_RATE: &str = kq::declared!(Broker, "replica.alter.log.dirs.io.max.bytes.per.second");
+pub const LEADER_REPLICAS: &str = kq::declared!(Topic, "leader.replication.throttled.replicas");
+pub const FOLLOWER_REPLICAS: &str = kq::declared!(Topic, "follower.replication.throttled.replicas");
 
 const RATE_MARK_MODULUS: u64 = 1_000;
 /// Highest rate in bytes per second. The setting is a signed 64-bit number.

@@ -77,7 +77,10 @@ pub(super) fn records_for_run(bench: &Bench<'_>, plan: &ShareConsumers) -> usize
 /// the high watermark advances and its share coordinator responds.
 fn check_state_is_synced(kafka: &mut Kafka, kind: Kind) -> Result<(), Failure> {
     let settings = describe_configs(kafka, &[Entity::Topic(SHARE_STATE_TOPIC.into())], Documented::No)?.remove(0)?;
-    if settings.iter().any(|setting| setting.name == "flush.messages" && setting.value.as_deref() == Some("1")) {
+    if settings
+        .iter()
+        .any(|setting| setting.name == kq::declared!(Topic, "flush.messages") && setting.value.as_deref() == Some("1"))
+    {
         return Ok(());
     }
     let message = format!("{kind} does not sync acknowledgements: flush.messages of {SHARE_STATE_TOPIC} is not 1");

@@ -89,7 +89,8 @@ pub fn topics(
         *bytes = size.bytes.try_into().unwrap_or(0).max(*bytes);
     }
     let has_backup = backup_status(kafka)?.is_some();
-    let backs_up_all = has_backup && !is_false(snapshot::broker_setting(kafka, "log.remote.backup.enable")?.as_deref());
+    let backs_up_all = has_backup
+        && !is_false(snapshot::broker_setting(kafka, kq::declared!(Broker, "log.remote.backup.enable"))?.as_deref());
     for (name, topic) in undeclared {
         if let Some(why) = report.topics.get(&name).and_then(|usage| usage.why_unknown.as_ref()) {
             plan.warnings.push(format!("it is unknown whether topic {name} was used in the last hour: {why}"));

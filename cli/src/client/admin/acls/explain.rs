@@ -10,8 +10,8 @@ use kq::security::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, ResourceKind, W
 use kq::security::authorizer::{Acls, Decision};
 use std::collections::BTreeSet;
 
-const SUPER_USERS: &str = "super.users";
-const ALLOW_IF_NO_ACL: &str = "allow.everyone.if.no.acl.found";
+const SUPER_USERS: &str = kq::declared!(Broker, "super.users");
+const ALLOW_IF_NO_ACL: &str = kq::declared!(Broker, "allow.everyone.if.no.acl.found");
 /// The authorizers of Apache Kafka, which all decide as kqd's does.
 const KNOWN_AUTHORIZERS: [&str; 3] = [
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -79,7 +79,7 @@ impl Policy {
             settings: AuthorizerSettings { super_users: super_users.collect(), allow_if_no_acl },
             unreadable: [SUPER_USERS, ALLOW_IF_NO_ACL].into_iter().filter(|name| value(name).is_none()).collect(),
             obstacle: listed.as_ref().err().map_or_else(|| "the broker hides it".to_owned(), ToString::to_string),
-            custom_authorizer: value("authorizer.class.name")
+            custom_authorizer: value(kq::declared!(Broker, "authorizer.class.name"))
                 .filter(|class| !class.is_empty() && !KNOWN_AUTHORIZERS.contains(&class.as_str())),
         }
     }

@@ -166,10 +166,11 @@ fn read_times(
     let stable_ends = OffsetResolver::new(kafka, 1).offsets(&keys, Point::End)?;
     let configs = describe_configs(kafka, &[Entity::Topic(topic.to_owned())], Documented::No)?.remove(0);
     let configs = values(&configs.unwrap_or_default());
-    let deletes = configs.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
+    let deletes = configs.get(kq::declared!(Topic, "cleanup.policy")).is_some_and(|policy| policy.contains("delete"));
     let limit =
         |name: &str| configs.get(name)?.parse::<u64>().ok().filter(|_| deletes).map(|limit| limit.max(1) as f64);
-    let sizes = limit("retention.bytes").and_then(|_| sizes(kafka, &keys).ok()).unwrap_or_default();
+    let sizes =
+        limit(kq::declared!(Topic, "retention.bytes")).and_then(|_| sizes(kafka, &keys).ok()).unwrap_or_default();
     let sizes: BTreeMap<TopicPartition, i64> = sizes.into_iter().map(|size| (size.key, size.bytes)).collect();
 
     let limits = Limits {
@@ -196,11 +197,13 @@ fn read_times(
             let is_overtaken = position_of(line) >= 0 && unread.start - position_of(line) > 1;
             let time = found.get(&key.1).map(|timestamp| {
                 let age_ms = (*timestamp >= 0).then(|| (now_ms() - timestamp).max(0));
-                let by_time = age_ms.zip(limit("retention.ms")).map_or(0.0, |(age, limit)| age as f64 / limit);
+                let by_time = age_ms
+                    .zip(limit(kq::declared!(Topic, "retention.ms")))
+                    .map_or(0.0, |(age, limit)| age as f64 / limit);
                 let share = (unread.end - unread.start) as f64 / (unread.end - starts[key]) as f64;
                 let by_size = sizes
                     .get(key)
-                    .zip(limit("retention.bytes"))
+                    .zip(limit(kq::declared!(Topic, "retention.bytes")))
                     .map_or(0.0, |(size, limit)| *size as f64 * share / limit);
 
                 LagTime {

@@ -129,8 +129,9 @@ impl Mirror {
             topics,
         };
         // A rate limit spaces out the fetches from a source that is well.
-        let is_throttled = mirror.settings.get("max.bytes.per.second").is_some_and(|rate| rate.trim() != "0")
-            && mirror.topic_sync_age_ms.is_some_and(|age| age <= SILENCE_MS_MAX);
+        let is_throttled =
+            mirror.settings.get(kq::declared!(Mirror, "max.bytes.per.second")).is_some_and(|rate| rate.trim() != "0")
+                && mirror.topic_sync_age_ms.is_some_and(|age| age <= SILENCE_MS_MAX);
         mirror.topics.iter_mut().for_each(|topic| topic.mark_stale(is_throttled));
         mirror
     }
@@ -156,7 +157,7 @@ impl Mirror {
 
     /// The source's bootstrap servers.
     pub fn source(&self) -> &str {
-        self.settings.get("bootstrap.servers").map_or("", String::as_str)
+        self.settings.get(kq::declared!(Mirror, "bootstrap.servers")).map_or("", String::as_str)
     }
 
     /// Returns the named topics, or all if `names` is empty.

@@ -13,11 +13,11 @@ use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
-pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
-const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
-pub(super) const DELIVERY_LIMIT: &str = "share.delivery.count.limit";
-const RECORD_LOCKS: &str = "share.partition.max.record.locks";
+pub const DEAD_LETTER_TOPIC: &str = kq::declared!(Group, "errors.deadletterqueue.topic.name");
+pub const DEAD_LETTERS_ENABLE: &str = kq::declared!(Topic, "errors.deadletterqueue.group.enable");
+const AUTO_CREATE: &str = kq::declared!(Broker, "errors.deadletterqueue.auto.create.topics.enable");
+pub(super) const DELIVERY_LIMIT: &str = kq::declared!(Group, "share.delivery.count.limit");
+const RECORD_LOCKS: &str = kq::declared!(Group, "share.partition.max.record.locks");
 /// Kafka's default, used if the group's configs cannot be read.
 const RECORD_LOCKS_DEFAULT: i64 = 2_000;
 /// The lowest delivery limit that a broker allows.
@@ -51,7 +51,7 @@ impl Configs {
     }
 
     pub fn is_compacted(&self) -> bool {
-        self.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+        self.get(kq::declared!(Topic, "cleanup.policy")).is_some_and(|policy| policy.contains("compact"))
     }
 
     fn is_true(&self, name: &str) -> bool {

@@ -7,11 +7,14 @@ use crate::failure::Failure;
 use crate::report::Reporter;
 use crate::shell::quoted;
 
-const RESET: &str = "share.auto.offset.reset";
+const RESET: &str = kq::declared!(Group, "share.auto.offset.reset");
 const EARLIEST: &str = "earliest";
 
 /// Client settings that a share group ignores, with the group configs that replace them.
-const REPLACED: [(&str, &str); 2] = [("auto.offset.reset", RESET), ("isolation.level", "share.isolation.level")];
+const REPLACED: [(&str, &str); 2] = [
+    (kq::declared!(Client, "auto.offset.reset"), RESET),
+    (kq::declared!(Client, "isolation.level"), kq::declared!(Group, "share.isolation.level")),
+];
 
 /// Warns about client settings without effect, and applies `--from-beginning`.
 ///

@@ -18,11 +18,11 @@ use kq::meta::owners::{Claim, OwnedKind};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-pub(super) const BACKOFF: &str = "share.retry.backoff.ms";
-const BACKOFF_MAX: &str = "share.retry.backoff.max.ms";
-pub(super) const DELAY: &str = "share.delivery.delay.ms";
-const ORDERING: &str = "share.ordering";
-const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+pub(super) const BACKOFF: &str = kq::declared!(Group, "share.retry.backoff.ms");
+const BACKOFF_MAX: &str = kq::declared!(Group, "share.retry.backoff.max.ms");
+pub(super) const DELAY: &str = kq::declared!(Group, "share.delivery.delay.ms");
+const ORDERING: &str = kq::declared!(Group, "share.ordering");
+const TIMESTAMP_TYPE: &str = kq::declared!(Topic, "message.timestamp.type");
 
 /// The settings that a member wants its group to have. `None` leaves one as it is.
 #[derive(Clone, Debug)]
@@ -166,9 +166,15 @@ pub(super) fn has_key_order(configs: &Configs) -> bool {
 
 /// Warns if the waits of share groups conflict with their topics once `entity` has these `values`.
 pub fn check_wait_settings(kafka: &mut Kafka, reporter: &dyn Reporter, entity: &Entity, values: &[(&str, &str)]) {
-    let affects_waits = values
-        .iter()
-        .any(|(name, _)| ["retention.ms", "retention.bytes", "cleanup.policy", TIMESTAMP_TYPE].contains(name));
+    let affects_waits = values.iter().any(|(name, _)| {
+        [
+            kq::declared!(Topic, "retention.ms"),
+            kq::declared!(Topic, "retention.bytes"),
+            kq::declared!(Topic, "cleanup.policy"),
+            TIMESTAMP_TYPE,
+        ]
+        .contains(name)
+    });
     match entity {
         Entity::Group(group) => check_group(kafka, reporter, group, values),
         Entity::Topic(topic) if affects_waits => {

@@ -125,5 +125,7 @@ pub fn delete_failure(code: ErrorCode, topic: &str) -> Failure {
 
 /// Whether the first broker has `delete.topic.enable=false`. Returns false if its settings cannot be read.
 pub fn is_deletion_disabled(kafka: &mut Kafka) -> bool {
-    broker_values(kafka).get("delete.topic.enable").is_some_and(|value| value.eq_ignore_ascii_case("false"))
+    broker_values(kafka)
+        .get(kq::declared!(Broker, "delete.topic.enable"))
+        .is_some_and(|value| value.eq_ignore_ascii_case("false"))
 }

@@ -30,7 +30,7 @@ impl TopicDescription {
     /// Describes what acks=all guarantees for this topic. A broker whose default is `flush.messages=1` uses group
     /// commit.
     pub fn durability(&self) -> Option<String> {
-        let flush = self.setting("flush.messages")?;
+        let flush = self.setting(kq::declared!(Topic, "flush.messages"))?;
         Some(match (flush.value.as_deref(), flush.default.as_deref()) {
             (Some("1"), Some("1")) => "acks=all: on disk (group commit)".to_string(),
             (Some("1"), _) => "acks=all: on disk (flush.messages=1)".to_string(),
@@ -136,7 +136,9 @@ pub fn partition_rows(
             let topic_partition = (d.topic.name.clone(), partition.index);
             lines.push(PartitionRow {
                 partition: partition.clone(),
-                min_isr: d.setting("min.insync.replicas").and_then(|setting| setting.value.as_ref()?.parse().ok()),
+                min_isr: d
+                    .setting(kq::declared!(Topic, "min.insync.replicas"))
+                    .and_then(|setting| setting.value.as_ref()?.parse().ok()),
                 eligible: eligible.get(&topic_partition).cloned().unwrap_or_default(),
                 moving: moves.get(&topic_partition).cloned(),
                 topic: topic_partition.0,

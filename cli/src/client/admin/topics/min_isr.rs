@@ -4,7 +4,7 @@ use crate::client::admin::brokers;
 use crate::client::connection::Kafka;
 use kq::placement::redundancy::{cannot_spare_replica, spare_replica_hint};
 
-pub const MIN_ISR: &str = "min.insync.replicas";
+pub const MIN_ISR: &str = kq::declared!(Topic, "min.insync.replicas");
 
 /// The number of brokers, including those that are down if the user may list them.
 pub fn registered_brokers(kafka: &mut Kafka) -> usize {

@@ -113,7 +113,10 @@ pub fn dry_run_rows(
 ) -> Result<Vec<Row>, Failure> {
     let configs = describe_configs(kafka, &[Entity::Topic(topic.into())], Documented::No)?.remove(0)?;
     let is_protected = is_protected(&values(&configs));
-    let policy = configs.into_iter().find(|config| config.name == "cleanup.policy").and_then(|config| config.value);
+    let policy = configs
+        .into_iter()
+        .find(|config| config.name == kq::declared!(Topic, "cleanup.policy"))
+        .and_then(|config| config.value);
     let only_compacts = policy.is_some_and(|policy| policy.contains("compact") && !policy.contains("delete"));
     let partitions: Vec<TopicPartition> = targets.keys().cloned().collect();
     let (starts, ends) = (list_offsets(kafka, &partitions, EARLIEST)?, list_offsets(kafka, &partitions, LATEST)?);

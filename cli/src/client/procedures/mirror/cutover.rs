@@ -76,7 +76,7 @@ fn refusal(mirror: &Mirror) -> Failure {
 /// The ACLs of this cluster that deny writes to one of `topics`, if the mirror copies ACLs or has done so. A DENY that
 /// stops the producers at the source would stop them here too.
 pub fn write_denials(kafka: &mut Kafka, mirror: &Mirror, topics: &[&MirrorTopic]) -> Vec<Acl> {
-    if !flag(&mirror.settings, "acls.enable", false) && mirror.acls == 0 {
+    if !flag(&mirror.settings, kq::declared!(Mirror, "acls.enable"), false) && mirror.acls == 0 {
         return Vec::new();
     }
     let filter =

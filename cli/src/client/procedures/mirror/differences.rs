@@ -151,7 +151,7 @@ fn compare(target: &mut Kafka, source: Inventory, scope: &Scope<'_>) -> Vec<Stri
     let will_copy = |name: &str, default: bool| scope.is_planned && flag(scope.settings, name, default);
     target.reset_deadline();
     if let Some((theirs, ours)) = both("SCRAM users", source.users, users(target), &mut unknown) {
-        let copies_users = source.is_kqd && flag(scope.settings, "users.enable", false);
+        let copies_users = source.is_kqd && flag(scope.settings, kq::declared!(Mirror, "users.enable"), false);
         if !(copies_users && scope.is_planned) {
             lines.extend(line("users to create", theirs.difference(&ours)));
         }
@@ -161,7 +161,7 @@ fn compare(target: &mut Kafka, source: Inventory, scope: &Scope<'_>) -> Vec<Stri
     }
     match both("ACLs", source.acls, acls(target), &mut unknown) {
         Some((Some(theirs), Some(ours))) => {
-            if !will_copy("acls.enable", false) {
+            if !will_copy(kq::declared!(Mirror, "acls.enable"), false) {
                 lines.extend(line("ACLs that only the source has", theirs.difference(&ours)));
             }
             lines.extend(line("ACLs that only this cluster has", ours.difference(&theirs)));
@@ -171,7 +171,7 @@ fn compare(target: &mut Kafka, source: Inventory, scope: &Scope<'_>) -> Vec<Stri
         Some((None, None)) | None => {}
     }
     if let Some((theirs, ours)) = both("quotas", source.quotas, quotas(target), &mut unknown) {
-        if !will_copy("quotas.enable", true) {
+        if !will_copy(kq::declared!(Mirror, "quotas.enable"), true) {
             lines.extend(line("quotas that only the source has", theirs.difference(&ours)));
         }
         lines.extend(line("quotas that only this cluster has", ours.difference(&theirs)));
@@ -210,9 +210,11 @@ fn both<T>(
 /// The differences that follow from the settings alone. `why` is the reason that nothing was compared.
 fn implied(settings: &BTreeMap<String, String>, why: &str) -> Vec<String> {
     let mut lines = vec![format!("not compared: users, ACLs, quotas, topics and groups: {why}")];
-    for (what, name, default) in
-        [("SCRAM users", "users.enable", false), ("ACLs", "acls.enable", false), ("quotas", "quotas.enable", true)]
-    {
+    for (what, name, default) in [
+        ("SCRAM users", kq::declared!(Mirror, "users.enable"), false),
+        ("ACLs", kq::declared!(Mirror, "acls.enable"), false),
+        ("quotas", kq::declared!(Mirror, "quotas.enable"), true),
+    ] {
         if !flag(settings, name, default) {
             lines.push(format!("{what} are not copied, because {name} is false"));
         }

@@ -129,7 +129,7 @@ impl Clusters for Pair<'_> {
         let mut settings =
             if side == Side::Primary { self.primary.settings() } else { self.standby.settings() }.clone();
         settings.all.insert(
-            "client.id".to_owned(),
+            kq::declared!(Client, "client.id").to_owned(),
             Origin { value: CONDITIONAL_CLIENT.to_owned(), from: "default".to_owned() },
         );
         call::<Produce>(&mut Kafka::new(settings), side, Some(broker), request)
@@ -205,7 +205,10 @@ fn lacking_right(way_back: &mut Kafka, standby: &mut Kafka, mirror: &Mirror) -> 
     }
     let request = DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
     let operations = way_back.call::<DescribeCluster>(To::Any, &request)?.read()?.cluster_authorized_operations;
-    for (setting, operation) in [("acls.enable", Operation::Describe), ("users.enable", Operation::Alter)] {
+    for (setting, operation) in [
+        (kq::declared!(Mirror, "acls.enable"), Operation::Describe),
+        (kq::declared!(Mirror, "users.enable"), Operation::Alter),
+    ] {
         let is_copied = mirror.settings.get(setting).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
         if is_copied && operations & (1 << operation.code()) == 0 {
             return Ok(Some(format!("{} on the cluster, which {setting} needs", operation.name())));

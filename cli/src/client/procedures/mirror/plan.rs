@@ -104,7 +104,8 @@ pub fn plan(
         taken.retain(|topic| mirror.select(std::slice::from_ref(topic)).is_err());
     }
     let (brokers, default_factor) = (kafka.cluster.brokers.len(), default_replication_factor(kafka));
-    let chosen_factor = settings.get("replication.factor").and_then(|text| text.parse::<usize>().ok());
+    let chosen_factor =
+        settings.get(kq::declared!(Mirror, "replication.factor")).and_then(|text| text.parse::<usize>().ok());
 
     let mut topics = Vec::new();
     for topic in &selected {
@@ -147,7 +148,7 @@ pub fn plan(
         }
     }
     let mut acls = None;
-    if flag(settings, "acls.enable", false) {
+    if flag(settings, kq::declared!(Mirror, "acls.enable"), false) {
         match list_acls(source, To::Any, &AclFilter::default()) {
             Ok(all) => acls = Some(all.len()),
             Err(failure) => problems.push(problem(&failure, "Describe on the cluster")),
@@ -272,7 +273,7 @@ fn compare_settings(kafka: &mut Kafka, source: &mut Kafka, planned: &mut Planned
         planned.ineffective_settings =
             configs::ineffective_settings(kafka, &entity, settings.copied.keys().map(String::as_str));
         planned.skipped_settings = settings.skipped;
-        let tiering = result.configs.iter().find(|entry| entry.name == "remote.storage.enable");
+        let tiering = result.configs.iter().find(|entry| entry.name == kq::declared!(Topic, "remote.storage.enable"));
         is_tiered = tiering.and_then(|entry| entry.value.as_deref()).is_some_and(|on| on.eq_ignore_ascii_case("true"));
     }
     Ok(is_tiered)
@@ -281,7 +282,11 @@ fn compare_settings(kafka: &mut Kafka, source: &mut Kafka, planned: &mut Planned
 fn default_replication_factor(kafka: &mut Kafka) -> usize {
     let broker: Vec<Entity> = kafka.cluster.brokers.keys().take(1).map(|id| Entity::Broker(*id)).collect();
     let described = describe_configs(kafka, &broker, Documented::No).unwrap_or_default();
-    let setting = described.into_iter().flatten().flatten().find(|s| s.name == "default.replication.factor");
+    let setting = described
+        .into_iter()
+        .flatten()
+        .flatten()
+        .find(|s| s.name == kq::declared!(Broker, "default.replication.factor"));
     setting.and_then(|setting| setting.value?.parse().ok()).unwrap_or(1)
 }
 

@@ -20,11 +20,11 @@ const PEM_LINE_BYTES: usize = 64;
 const LEADER_AND_ISR_KEY: i16 = 4;
 /// The options of the request for an OAuth token.
 const TOKEN_SETTINGS: [&str; 5] = [
-    "sasl.login.connect.timeout.ms",
-    "sasl.login.read.timeout.ms",
-    "sasl.login.retry.backoff.max.ms",
-    "sasl.login.retry.backoff.ms",
-    "sasl.oauthbearer.header.urlencode",
+    kq::declared!(Client, "sasl.login.connect.timeout.ms"),
+    kq::declared!(Client, "sasl.login.read.timeout.ms"),
+    kq::declared!(Client, "sasl.login.retry.backoff.max.ms"),
+    kq::declared!(Client, "sasl.login.retry.backoff.ms"),
+    kq::declared!(Client, "sasl.oauthbearer.header.urlencode"),
 ];
 
 /// Creates a client for a source without connecting. Profiles are ignored, so that the credentials for this cluster
@@ -43,7 +43,7 @@ pub fn client(servers: &str, config: Option<&Path>, timeout: Option<Duration>) -
         Failure { message: message.replacen("flag -b", "--from", 1), ..failure }
     })?;
     // Otherwise a regular `kq mirror verify` would count as a use of every topic.
-    settings.set_default("client.id", kq::api::describe_clients::MIRROR_CLIENT_ID);
+    settings.set_default(kq::declared!(Client, "client.id"), kq::api::describe_clients::MIRROR_CLIENT_ID);
     Ok(Kafka::new(settings))
 }
 
@@ -120,17 +120,20 @@ pub fn inline_security(settings: &Settings) -> Result<BTreeMap<String, Secret>, 
         (None, Some(_)) => "SASL_PLAINTEXT",
         (Some(_), Some(_)) => "SASL_SSL",
     };
-    let mut all = vec![pair("security.protocol", protocol)];
+    let mut all = vec![pair(kq::declared!(Client, "security.protocol"), protocol)];
     if let Some(tls) = &config.tls {
         all.extend(inline_stores(tls)?);
-        all.push(pair("ssl.enabled.protocols", &tls.protocols.join(",")));
-        all.push(pair("ssl.endpoint.identification.algorithm", if tls.verify_hostname { "https" } else { "none" }));
+        all.push(pair(kq::declared!(Client, "ssl.enabled.protocols"), &tls.protocols.join(",")));
+        all.push(pair(
+            kq::declared!(Client, "ssl.endpoint.identification.algorithm"),
+            if tls.verify_hostname { "https" } else { "none" },
+        ));
         if !tls.cipher_suites.is_empty() {
-            all.push(pair("ssl.cipher.suites", &tls.cipher_suites.join(",")));
+            all.push(pair(kq::declared!(Client, "ssl.cipher.suites"), &tls.cipher_suites.join(",")));
         }
     }
     if let Some(credentials) = &config.sasl {
-        all.push(pair("sasl.mechanism", credentials.mechanism().name()));
+        all.push(pair(kq::declared!(Client, "sasl.mechanism"), credentials.mechanism().name()));
         match credentials {
             Credentials::Password { mechanism, username, password } => {
                 let module =
@@ -171,7 +174,7 @@ fn inline_oauth(settings: &Settings, client: &OAuthClient) -> Result<Vec<(String
         options.extend(inline_stores(tls)?);
     }
     let mut all = vec![
-        pair("sasl.oauthbearer.token.endpoint.url", &client.token_endpoint_url),
+        pair(kq::declared!(Client, "sasl.oauthbearer.token.endpoint.url"), &client.token_endpoint_url),
         jaas_config("oauthbearer.OAuthBearerLoginModule", &options),
     ];
     all.extend(TOKEN_SETTINGS.iter().filter_map(|name| Some(pair(name, settings.get(name)?))));
@@ -184,7 +187,10 @@ fn inline_stores(tls: &TlsSettings) -> Result<Vec<(String, String)>, Failure> {
     let mut all = Vec::new();
     if let Some(store) = &tls.truststore {
         let trusted = kq_connect::tls::load_trusted(Some(store)).map_err(failed)?;
-        all.extend([pair("ssl.truststore.type", "PEM"), pair("ssl.truststore.certificates", &certificates(&trusted))]);
+        all.extend([
+            pair(kq::declared!(Client, "ssl.truststore.type"), "PEM"),
+            pair(kq::declared!(Client, "ssl.truststore.certificates"), &certificates(&trusted)),
+        ]);
     }
     if let Some(store) = &tls.keystore {
         let (chain, key) = kq_connect::tls::load_identity(store).map_err(failed)?;
@@ -194,9 +200,9 @@ fn inline_stores(tls: &TlsSettings) -> Result<Vec<(String, String)>, Failure> {
             _ => "PRIVATE KEY",
         };
         all.extend([
-            pair("ssl.keystore.type", "PEM"),
-            pair("ssl.keystore.certificate.chain", &certificates(&chain)),
-            pair("ssl.keystore.key", &pem(label, key.secret_der())),
+            pair(kq::declared!(Client, "ssl.keystore.type"), "PEM"),
+            pair(kq::declared!(Client, "ssl.keystore.certificate.chain"), &certificates(&chain)),
+            pair(kq::declared!(Client, "ssl.keystore.key"), &pem(label, key.secret_der())),
         ]);
     }
     Ok(all)
@@ -214,7 +220,7 @@ fn jaas_config(module: &str, options: &[(String, String)]) -> (String, String) {
 fn jaas_entry(class: &str, options: &[(String, String)]) -> (String, String) {
     let options: Vec<String> =
         options.iter().map(|(name, value)| format!("{}={}", quoted(name), quoted(value))).collect();
-    pair("sasl.jaas.config", &format!("{class} required {};", options.join(" ")))
+    pair(kq::declared!(Client, "sasl.jaas.config"), &format!("{class} required {};", options.join(" ")))
 }
 
 /// A JAAS string. A backslash keeps any character but a letter or a digit as it is.

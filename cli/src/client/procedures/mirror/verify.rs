@@ -70,7 +70,7 @@ pub fn verify(
     let progress = reporter.progress("verifying partitions", partitions.len() as u64);
     let mut results = Vec::new();
     for (topic, settings) in topics.iter().zip(settings) {
-        let policy = settings?.into_iter().find(|setting| setting.name == "cleanup.policy");
+        let policy = settings?.into_iter().find(|setting| setting.name == kq::declared!(Topic, "cleanup.policy"));
         let is_compacted = policy.and_then(|policy| policy.value).is_some_and(|policy| policy.contains("compact"));
         for partition in &topic.partitions {
             let key = (topic.name.clone(), partition.index);

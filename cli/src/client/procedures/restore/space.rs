@@ -86,7 +86,12 @@ fn reserve_setting(kafka: &mut Kafka, broker: i32) -> Option<i64> {
     kafka.reset_deadline();
     let describe = |kafka: &mut Kafka| describe_configs(kafka, &[Entity::Broker(broker)], Documented::No);
     let settings = kafka.with_timeout(CHECK_TIMEOUT, describe).ok()?.pop()?.ok()?;
-    settings.into_iter().find(|setting| setting.name == "log.dir.reserve.bytes")?.value?.parse().ok()
+    settings
+        .into_iter()
+        .find(|setting| setting.name == kq::declared!(Broker, "log.dir.reserve.bytes"))?
+        .value?
+        .parse()
+        .ok()
 }
 
 /// Whether the replicas fit if the largest go to the emptiest brokers. The controller may place them less well.

@@ -91,8 +91,8 @@ impl BrokerDefaults {
         let mut notes = Vec::new();
         for (&name, &factor) in factors {
             let wanted = match name {
-                STATE_TOPIC => self.highest("transaction.state.log.min.isr"),
-                SHARE_STATE_TOPIC => self.highest("share.coordinator.state.topic.min.isr"),
+                STATE_TOPIC => self.highest(kq::declared!(Broker, "transaction.state.log.min.isr")),
+                SHARE_STATE_TOPIC => self.highest(kq::declared!(Broker, "share.coordinator.state.topic.min.isr")),
                 _ if name == self.registry_topic() => REGISTRY_MIN_ISR,
                 // The offsets topic follows the brokers' `min.insync.replicas`.
                 _ => continue,
@@ -117,7 +117,7 @@ impl BrokerDefaults {
     }
 
     fn registry_topic(&self) -> &str {
-        self.value("schema.registry.topic").unwrap_or_default()
+        self.value(kq::declared!(Broker, "schema.registry.topic")).unwrap_or_default()
     }
 }
 

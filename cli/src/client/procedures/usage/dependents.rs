@@ -78,7 +78,7 @@ fn mirrors(kafka: &mut Kafka, report: &mut UsageReport) -> Result<(), Failure> {
 }
 
 fn registry(kafka: &mut Kafka, report: &mut UsageReport) -> Result<(), Failure> {
-    if let Some(topic) = values(&broker_settings(kafka)?).get("schema.registry.topic") {
+    if let Some(topic) = values(&broker_settings(kafka)?).get(kq::declared!(Broker, "schema.registry.topic")) {
         report.add(topic, "it holds the schema registry");
     }
     Ok(())
@@ -99,7 +99,8 @@ fn programs(kafka: &mut Kafka, report: &mut UsageReport) -> Result<(), Failure> 
 
     let entities: Vec<Entity> = candidates.iter().cloned().map(Entity::Topic).collect();
     for (name, settings) in candidates.iter().zip(describe_configs_at(kafka, To::Any, &entities, Documented::No)?) {
-        let policy = settings.ok().and_then(|settings| values(&settings).remove("cleanup.policy"));
+        let policy =
+            settings.ok().and_then(|settings| values(&settings).remove(kq::declared!(Topic, "cleanup.policy")));
         if policy.is_none_or(|policy| policy.contains("compact")) {
             report.add(name, "it looks like the state of Kafka Connect or MirrorMaker");
         }

@@ -39,18 +39,20 @@ impl GroupSettings {
     /// Returns a usage error for invalid values.
     pub fn from_settings(settings: &Settings) -> Result<GroupSettings, Failure> {
         let times = GroupTimeouts {
-            session: settings.millis("session.timeout.ms", Duration::from_secs(45))?,
-            rebalance: settings.millis("max.poll.interval.ms", Duration::from_secs(300))?,
-            heartbeat: settings.millis("heartbeat.interval.ms", Duration::from_secs(3))?,
+            session: settings.millis(kq::declared!(Client, "session.timeout.ms"), Duration::from_secs(45))?,
+            rebalance: settings.millis(kq::declared!(Client, "max.poll.interval.ms"), Duration::from_secs(300))?,
+            heartbeat: settings.millis(kq::declared!(Client, "heartbeat.interval.ms"), Duration::from_secs(3))?,
         };
-        let commit = match settings.get("enable.auto.commit") {
-            None | Some("true") => Some(settings.millis("auto.commit.interval.ms", Duration::from_secs(5))?),
+        let commit = match settings.get(kq::declared!(Client, "enable.auto.commit")) {
+            None | Some("true") => {
+                Some(settings.millis(kq::declared!(Client, "auto.commit.interval.ms"), Duration::from_secs(5))?)
+            }
             Some("false") => None,
             Some(other) => {
                 return Err(Failure::usage(format!("enable.auto.commit={other}: expected true or false")));
             }
         };
-        let metadata = settings.millis("metadata.max.age.ms", Duration::from_secs(300))?;
+        let metadata = settings.millis(kq::declared!(Client, "metadata.max.age.ms"), Duration::from_secs(300))?;
         Ok(GroupSettings { timeouts: times, commit, metadata })
     }
 }
@@ -87,13 +89,13 @@ impl GroupConsumer {
         interrupted: &Arc<AtomicBool>,
     ) -> Result<GroupConsumer, Failure> {
         let group_settings = GroupSettings::from_settings(settings)?;
-        let instance = settings.get("group.instance.id");
+        let instance = settings.get(kq::declared!(Client, "group.instance.id"));
         Ok(GroupConsumer {
             member: Member::new(group, instance, group_settings.timeouts, Arc::clone(interrupted)),
             settings: group_settings,
             limits,
             range,
-            reset_disabled: settings.get("auto.offset.reset") == Some("none"),
+            reset_disabled: settings.get(kq::declared!(Client, "auto.offset.reset")) == Some("none"),
             interrupted: Arc::clone(interrupted),
             topics,
             refreshed_at: Instant::now(),

@@ -163,8 +163,8 @@ impl Text {
             line_separator: properties.bytes("line.separator", "\n"),
             headers_separator: properties.bytes("headers.separator", ","),
             null_literal: properties.bytes("null.literal", "null"),
-            key: decoder(key, "key.deserializer")?,
-            value: decoder(value, "value.deserializer")?,
+            key: decoder(key, kq::declared!(Client, "key.deserializer"))?,
+            value: decoder(value, kq::declared!(Client, "value.deserializer"))?,
             headers: decoder(None, "headers.deserializer")?,
             exact: false,
         })
@@ -188,8 +188,8 @@ impl Text {
         };
         Ok(Text {
             print_delivery: properties.flag("print.delivery", "false"),
-            key: decoder("key.deserializer")?,
-            value: decoder("value.deserializer")?,
+            key: decoder(kq::declared!(Client, "key.deserializer"))?,
+            value: decoder(kq::declared!(Client, "value.deserializer"))?,
             headers: decoder("headers.deserializer")?,
             exact: true,
             ..Text::new(properties, None, None)?

@@ -38,7 +38,7 @@ impl StandaloneConsumer {
         range: Range,
         limits: Limits,
     ) -> Result<StandaloneConsumer, Failure> {
-        let metadata_age = kafka.settings().number("metadata.max.age.ms")?.unwrap_or(300_000);
+        let metadata_age = kafka.settings().number(kq::declared!(Client, "metadata.max.age.ms"))?.unwrap_or(300_000);
         let topics: BTreeSet<&str> = partitions.iter().map(|topic_partition| topic_partition.0.as_str()).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
         let since = Instant::now();

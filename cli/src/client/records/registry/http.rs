@@ -180,23 +180,25 @@ fn parse_url(text: &str) -> Result<Url, Failure> {
 }
 
 fn login(settings: &Settings) -> Result<Login, Failure> {
-    if settings.get("basic.auth.credentials.source") == Some("SASL_INHERIT") {
+    if settings.get(kq::declared!(Client, "basic.auth.credentials.source")) == Some("SASL_INHERIT") {
         return Ok(Login::OfBrokers(None));
     }
-    if let Some(pair) = settings.get("basic.auth.user.info") {
+    if let Some(pair) = settings.get(kq::declared!(Client, "basic.auth.user.info")) {
         let (user, password) =
             pair.split_once(':').ok_or_else(|| Failure::usage("basic.auth.user.info: expected USER:PASSWORD"))?;
         return Ok(Login::Basic(user.to_owned(), Secret::new(password)));
     }
     let hosts = || Login::OfBrokers(Some(settings.seeds.iter().map(|(host, _)| host.clone()).collect()));
-    Ok(settings.get("bearer.auth.token").map_or_else(hosts, |token| Login::Bearer(Secret::new(token))))
+    Ok(settings
+        .get(kq::declared!(Client, "bearer.auth.token"))
+        .map_or_else(hosts, |token| Login::Bearer(Secret::new(token))))
 }
 
 /// The brokers' TLS settings, with the registry's own truststore if it has one.
 fn tls_config(settings: &Settings) -> Result<rustls::ClientConfig, Failure> {
     let mut tls: TlsSettings = settings.security.config().tls.clone().unwrap_or_default();
-    if let Some(path) = settings.get("schema.registry.ssl.truststore.location") {
-        let password = settings.get("schema.registry.ssl.truststore.password").map(Secret::new);
+    if let Some(path) = settings.get(kq::declared!(Client, "schema.registry.ssl.truststore.location")) {
+        let password = settings.get(kq::declared!(Client, "schema.registry.ssl.truststore.password")).map(Secret::new);
         tls.truststore = Some(TrustStore::File { path: path.to_owned(), password });
     }
     let config = kq_connect::tls::client_config(&tls);
