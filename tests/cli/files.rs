@@ -91,6 +91,18 @@ fn a_quote_inside_a_csv_field_is_text() {
 }
 
 #[test]
+fn a_csv_file_without_values_warns_of_its_tombstones() {
+    produce("files-keys", "--input csv", "key,value\na,b\n");
+    let path = file("keys.csv", "key\na\n");
+    for (flag, warns) in [("", true), ("-Z", false)] {
+        let output =
+            command(&format!("console-producer -t files-keys --input csv --file {path} {flag}")).output().unwrap();
+        assert!(output.status.success());
+        assert_eq!(String::from_utf8_lossy(&output.stderr).contains("every record is a tombstone"), warns);
+    }
+}
+
+#[test]
 fn json_numbers_stay_as_written_and_typed_fields_are_used() {
     let value = r#"{"id":123456789012345678901234,"amount":12345678901234567.89,"price":1.10}"#;
     produce("files-numbers", "--input json", format!("{{\"value\":{value}}}\n"));

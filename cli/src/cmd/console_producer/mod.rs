@@ -228,6 +228,11 @@ impl Job<'_> {
                 self.take(ui, kafka, sender, source.bytes(range))?;
                 if let (true, Reader::Csv(Some(table))) = (lacked_heading, &self.reader) {
                     source.use_csv_rows(table.delimiter());
+                    if !table.has_values() && !self.args.tombstone {
+                        ui.warn(
+                            "the input has no value column, so every record is a tombstone; pass -Z if you intend that",
+                        );
+                    }
                 }
                 if self.interrupted.load(Ordering::Relaxed) {
                     return Ok(());

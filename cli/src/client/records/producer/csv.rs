@@ -64,6 +64,10 @@ impl Table {
         self.delimiter
     }
 
+    pub fn has_values(&self) -> bool {
+        self.columns.contains(&Column::Value)
+    }
+
     /// Parses a row. An empty unquoted cell means that the field is absent, except in the value column.
     ///
     /// # Errors
