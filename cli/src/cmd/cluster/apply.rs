@@ -24,7 +24,7 @@ pub struct Args {
     /// Only write the files; they take effect at the next start
     #[arg(long)]
     no_restart: bool,
-    /// Skip the pre-restart safety check. Partitions may go offline
+    /// Skip the safety check before each restart, and the wait for the broker to catch up. Partitions may go offline
     #[arg(long)]
     skip_probe: bool,
     #[command(flatten)]

@@ -57,7 +57,7 @@ pub struct RollArgs {
     /// Restart this node first
     #[arg(long, value_name = "ID")]
     canary: Option<i32>,
-    /// Skip the pre-restart safety check. Partitions may go offline
+    /// Skip the safety check before each restart, and the wait for the broker to catch up. Partitions may go offline
     #[arg(long)]
     skip_probe: bool,
     /// Stop all hosts, then start them with the new release. Faster, but the cluster is unavailable meanwhile

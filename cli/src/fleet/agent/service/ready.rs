@@ -154,7 +154,7 @@ impl AgentRequest for Probe {
                 "PROBE",
                 "cannot probe kqd: http.listener is empty, or was empty when kqd started",
             )
-            .hint("set http.listener to 127.0.0.1:9644; until then, use --skip-probe or restart without --rolling"));
+            .hint("set http.listener to 127.0.0.1:9644; until then, apply or upgrade with --skip-probe, or restart without --rolling"));
         };
         let deadline = Instant::now() + self.within;
         loop {
