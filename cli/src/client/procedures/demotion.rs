@@ -5,7 +5,6 @@ use crate::client::admin::demotion::{Mark, alter_demotion, list_demotions};
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::{Failure, Kind};
 use kq::client::Partition;
-use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of leadership after a demotion or a promotion.
@@ -83,6 +82,7 @@ fn expects_handover(partition: &Partition, id: i32, marks: &BTreeMap<i32, Mark>)
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kq::error::ErrorCode;
 
     #[test]
     fn a_handover_needs_a_better_or_preferred_replica_in_sync() {

@@ -56,7 +56,7 @@ pub fn warn(mirrors: &[Mirror], plan: &mut Plan) -> Result<(), Failure> {
         }
     }
     for mirror in mirrors.iter().filter(|mirror| !mirror.is_stopped()) {
-        let selection = Selection::new(&mirror.settings, "topics")?;
+        let selection = Selection::of_topics(&mirror.settings)?;
         let new = plan.changes.iter().filter(|change| (change.kind, change.action) == (Kind::Topic, Action::Create));
         let names: Vec<&str> = new.map(|change| &*change.name).filter(|name| selection.contains(name)).collect();
         if !names.is_empty() {

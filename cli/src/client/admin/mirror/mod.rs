@@ -65,15 +65,21 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// `kind` is `topics` or `groups`.
-    pub fn new(settings: &BTreeMap<String, String>, kind: &str) -> Result<Selection, Failure> {
-        let compile = |suffix: &str, default: &str| {
-            let name = format!("{kind}.{suffix}");
-            let pattern = settings.get(&name).map_or(default, String::as_str);
+    pub fn of_topics(settings: &BTreeMap<String, String>) -> Result<Selection, Failure> {
+        Selection::new(settings, kq::declared!(Mirror, "topics.include"), kq::declared!(Mirror, "topics.exclude"))
+    }
+
+    pub fn of_groups(settings: &BTreeMap<String, String>) -> Result<Selection, Failure> {
+        Selection::new(settings, kq::declared!(Mirror, "groups.include"), kq::declared!(Mirror, "groups.exclude"))
+    }
+
+    fn new(settings: &BTreeMap<String, String>, include: &str, exclude: &str) -> Result<Selection, Failure> {
+        let compile = |name: &str, default: &str| {
+            let pattern = settings.get(name).map_or(default, String::as_str);
             let compiled = (!pattern.is_empty()).then(|| java_regex::compile_whole(pattern)).transpose();
             compiled.map_err(|why| Failure::usage(format!("{name}={}: {why}", excerpt(pattern))))
         };
-        Ok(Selection { include: compile("include", ".*")?, exclude: compile("exclude", "")? })
+        Ok(Selection { include: compile(include, ".*")?, exclude: compile(exclude, "")? })
     }
 
     pub fn contains(&self, name: &str) -> bool {
@@ -215,7 +221,7 @@ mod tests {
     fn patterns_match_whole_names_and_an_empty_one_matches_nothing() {
         let selected = |pairs: &[(&str, &str)]| {
             let settings = pairs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
-            let selection = Selection::new(&settings, "groups").unwrap();
+            let selection = Selection::of_groups(&settings).unwrap();
             ["a", "ab", "b", ""].map(|name| selection.contains(name))
         };
         assert_eq!(selected(&[]), [true; 4]);

@@ -97,7 +97,7 @@ pub fn left_at_source(
     topics: &[&MirrorTopic],
 ) -> Option<String> {
     // The source of a reversed mirror grows because it copies this cluster.
-    let selection = Selection::new(&mirror.settings, "topics").ok().filter(|_| mirror.state != "reversed")?;
+    let selection = Selection::of_topics(&mirror.settings).ok().filter(|_| mirror.state != "reversed")?;
     let mut names = Vec::new();
     let mut copied: BTreeMap<TopicPartition, i64> = BTreeMap::new();
     let mut ends: BTreeMap<TopicPartition, i64> = BTreeMap::new();

@@ -181,7 +181,7 @@ fn compare(target: &mut Kafka, source: Inventory, scope: &Scope<'_>) -> Vec<Stri
         Err(failure) => unknown.push(format!("not compared: delegation tokens, which are never copied: {failure}")),
     }
     lines.extend(line("topics left out", source.topics.iter().filter(|name| !scope.topics.contains(name.as_str()))));
-    match (source.groups, Selection::new(scope.settings, "groups")) {
+    match (source.groups, Selection::of_groups(scope.settings)) {
         (Ok(groups), Ok(selection)) => {
             lines.extend(line("groups left out", groups.iter().filter(|name| !selection.contains(name))));
         }
@@ -220,9 +220,12 @@ fn implied(settings: &BTreeMap<String, String>, why: &str) -> Vec<String> {
         }
     }
     lines.push("delegation tokens are never copied".to_owned());
-    for kind in ["topics", "groups"] {
-        for (suffix, default, verb) in [("include", ".*", "do not match"), ("exclude", "", "match")] {
-            if let Some(pattern) = settings.get(&format!("{kind}.{suffix}")).filter(|text| text.as_str() != default) {
+    for (kind, include, exclude) in [
+        ("topics", kq::declared!(Mirror, "topics.include"), kq::declared!(Mirror, "topics.exclude")),
+        ("groups", kq::declared!(Mirror, "groups.include"), kq::declared!(Mirror, "groups.exclude")),
+    ] {
+        for (name, default, verb) in [(include, ".*", "do not match"), (exclude, "", "match")] {
+            if let Some(pattern) = settings.get(name).filter(|text| text.as_str() != default) {
                 lines.push(format!("{kind} left out: those that {verb} '{}'", excerpt(pattern)));
             }
         }

@@ -82,7 +82,7 @@ pub fn plan(
     name: &str,
     settings: &BTreeMap<String, String>,
 ) -> Result<Plan, Failure> {
-    let (topic_selection, group_selection) = (Selection::new(settings, "topics")?, Selection::new(settings, "groups")?);
+    let (topic_selection, group_selection) = (Selection::of_topics(settings)?, Selection::of_groups(settings)?);
     let mut problems = Vec::new();
     source.reset_deadline();
     source.refresh_all().map_err(at_source)?;

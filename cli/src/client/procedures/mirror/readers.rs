@@ -90,7 +90,7 @@ pub fn check(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[
 }
 
 fn compare(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[String]) -> Result<Findings, Failure> {
-    let selection = Selection::new(&mirror.settings, "groups")?;
+    let selection = Selection::of_groups(&mirror.settings)?;
     let topics: BTreeSet<&String> = topics.iter().collect();
     // The target is always read first, so that it does not seem to be ahead of a source that is in use.
     let copied = Groups::read(target, &selection, &topics)?;

@@ -30,6 +30,10 @@ use kq::types::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+/// The values of a request's `until` that are not a time.
+const UNTIL_CONSISTENT: i64 = -1;
+const UNTIL_LATEST: i64 = -2;
+
 /// The number of topics in one request, and so the step of the progress display.
 const TOPICS_PER_REQUEST: usize = 200;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -231,7 +235,7 @@ pub fn restore_topics(
             backup_id: chunk[0].backup_id,
             validate_only,
             copy: options.copy,
-            until: options.until.unwrap_or(if options.latest { -2 } else { -1 }),
+            until: options.until.unwrap_or(if options.latest { UNTIL_LATEST } else { UNTIL_CONSISTENT }),
             topics: chunk.iter().map(wanted).collect(),
             ..Default::default()
         };
