@@ -106,7 +106,7 @@ complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from create" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s r -l regex -d 'Only topics whose full name matches this regex' -r
-complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -l unused -d 'Only topics that no client has written or read for this long, and those for which that is unknown' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -l unused -d 'Only topics that no client has written or read for this long, and those for which that is unknown (preview)' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from list" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
@@ -375,10 +375,10 @@ complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s n -l max-mess
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l timeout-ms -d 'Exit if no record arrives for this many milliseconds' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s g -l group -d 'Join this consumer group, sharing partitions with its members and resuming from its committed offsets' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l queue -d 'Join this share group: each record goes to one member, and is accepted once it is printed' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; after any other, kq retries it, and gives it up if later records succeed or after --max-hold' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l reject-exit-code -d 'Exit codes with which the --exec command rejects a record at once. The record is dropped unless the group has a dead-letter topic' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-backoff -d 'Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; after any other, kq retries it, and gives it up if later records succeed or after --max-hold. This retry policy is a preview' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l reject-exit-code -d 'Exit codes with which the --exec command rejects a record at once. The record is dropped unless the group has a dead-letter topic (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-backoff -d 'Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag (preview)' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l isolation-level -d 'Isolation level; with read_committed, a partition ends at its oldest open transaction' -r -f -a "read_uncommitted\t'All records'
 read_committed\t'Exclude records of open or aborted transactions'"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l grep -d 'Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field, such as \'v.total>100\'; if repeated, all must match' -r
@@ -431,9 +431,9 @@ complete -c kq -n "__fish_kq_using_subcommand push" -l hmac-env -d 'Like --hmac-
 complete -c kq -n "__fish_kq_using_subcommand push" -l batch -d 'Send up to N records per request, as lines of JSON like those of `kq console-consumer --output json`' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l max-in-flight -d 'Maximum number of concurrent requests. Fewer are sent while the receiver is slow or failing' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l request-timeout -d 'Retry a request that has no response after this long' -r
-complete -c kq -n "__fish_kq_using_subcommand push" -l max-backoff -d 'Longest pause between retries, unless Retry-After asks for more' -r
-complete -c kq -n "__fish_kq_using_subcommand push" -l reject-status -d 'Statuses that reject a record, unless the response has Retry-After' -r
-complete -c kq -n "__fish_kq_using_subcommand push" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l max-backoff -d 'Longest pause between retries, unless Retry-After asks for more (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l reject-status -d 'Statuses that reject a record, unless the response has Retry-After (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand push" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag (preview)' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l retry-backoff -d 'Set the group\'s share.retry.backoff.ms: a failed record waits this long on the broker, and twice as long each further time, while other records flow. If the broker lacks the setting, kq pauses as without this flag' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l retry-backoff-max -d 'Set the group\'s share.retry.backoff.max.ms, at which that wait stops doubling' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l delay -d 'Set the group\'s share.delivery.delay.ms: each record is delivered this long after it was written' -r
@@ -449,7 +449,7 @@ always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand push" -l from-beginning -d 'Make a new group start at the earliest record instead of the next one'
 complete -c kq -n "__fish_kq_using_subcommand push" -l decode -d 'Deliver keys and values that name a schema as JSON, as --registry also does. Delivery pauses while the registry is down'
-complete -c kq -n "__fish_kq_using_subcommand push" -l reject-immediately -d 'Reject a record at the first such status. A receiver that returns it for every request then empties the queue'
+complete -c kq -n "__fish_kq_using_subcommand push" -l reject-immediately -d 'Reject a record at the first such status. A receiver that returns it for every request then empties the queue (preview)'
 complete -c kq -n "__fish_kq_using_subcommand push" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand push" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand push" -s h -l help -d 'Print help'
@@ -1181,7 +1181,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l no-restart -d 'Only write the files; they take effect at the next start'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l skip-probe -d 'Skip the pre-restart safety check. Partitions may go offline'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l skip-probe -d 'Skip the safety check before each restart, and the wait for the broker to catch up. Partitions may go offline'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l dry-run -d 'Show the plan and its pending steps without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l force-topology -d 'Use the topology file even if the hosts have a newer revision. Deploying it undoes that revision\'s changes'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -1211,7 +1211,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l skip-probe -d 'Skip the pre-restart safety check. Partitions may go offline'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l skip-probe -d 'Skip the safety check before each restart, and the wait for the broker to catch up. Partitions may go offline'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l offline -d 'Stop all hosts, then start them with the new release. Faster, but the cluster is unavailable meanwhile'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l dry-run -d 'Show the plan and its pending steps without changing anything'
@@ -1243,7 +1243,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l skip-probe -d 'Skip the pre-restart safety check. Partitions may go offline'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l skip-probe -d 'Skip the safety check before each restart, and the wait for the broker to catch up. Partitions may go offline'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l offline -d 'Stop all hosts, then start them with the new release. Faster, but the cluster is unavailable meanwhile'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l dry-run -d 'Show the plan and its pending steps without changing anything'
@@ -1759,8 +1759,8 @@ complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcom
 complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "resume" -d 'Continue copying after a pause, or retry after a failure'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "promote" -d 'Finish the copy and allow writes. Loses nothing, or refuses and says why'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "failover" -d 'Allow writes at once, without the source. Records that are not copied yet are lost'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "failback" -d 'Return to the primary after a failover or a switch, and make this cluster its standby again'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "switch" -d 'Move the writes to this cluster without a loss, and make the primary copy it'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "failback" -d 'Return to the primary after a failover or a switch, and make this cluster its standby again (preview)'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "switch" -d 'Move the writes to this cluster without a loss, and make the primary copy it (preview)'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "delete" -d 'Delete a mirror and its credentials. Its topics, offsets and ACLs stay'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l from -d 'The source\'s bootstrap servers, comma-separated' -r
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from create" -l from-config -d 'Client settings for the source. Its TLS and SASL settings, with the stores that they name, go to the brokers' -r -F
@@ -2795,10 +2795,10 @@ complete -c kq -n "__fish_kq_using_subcommand export" -s q -l quiet -d 'Print on
 complete -c kq -n "__fish_kq_using_subcommand export" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand diff" -s f -l file -d 'Files or directories with kq\'s TOML or Strimzi\'s YAML, or - for standard input' -r -F
 complete -c kq -n "__fish_kq_using_subcommand diff" -l only -d 'Only these kinds: topics, groups, users, acls, quotas, schemas' -r
-complete -c kq -n "__fish_kq_using_subcommand diff" -l prune -d 'Plan the deletion of the resources of these kinds that are in --scope, but not in the files' -r
-complete -c kq -n "__fish_kq_using_subcommand diff" -l scope -d 'A regex for the full names that --prune may delete. ACLs and quotas have the name of their user' -r
-complete -c kq -n "__fish_kq_using_subcommand diff" -l owner -d 'The name of this set of files. The cluster records what they declare, and other files then leave that alone' -r
-complete -c kq -n "__fish_kq_using_subcommand diff" -l take-over -d 'Take what the files declare from this owner, which keeps the rest; can be repeated' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l prune -d 'Plan the deletion of the resources of these kinds that are in --scope, but not in the files (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l scope -d 'A regex for the full names that --prune may delete. ACLs and quotas have the name of their user (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l owner -d 'The name of this set of files. The cluster records what they declare, and other files then leave that alone (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand diff" -l take-over -d 'Take what the files declare from this owner, which keeps the rest; can be repeated (preview)' -r
 complete -c kq -n "__fish_kq_using_subcommand diff" -l password-dir -d 'A directory with a password file for each user, named after it, where the files supply none' -r -F
 complete -c kq -n "__fish_kq_using_subcommand diff" -l strimzi-cluster -d 'Skip Strimzi\'s resources whose label strimzi.io/cluster has another value' -r
 complete -c kq -n "__fish_kq_using_subcommand diff" -l principal -d 'Your principal, for the lockout check under Kerberos, OAuth or mapped certificates' -r
@@ -2824,10 +2824,10 @@ complete -c kq -n "__fish_kq_using_subcommand apply" -l reset-password -d 'Set t
 complete -c kq -n "__fish_kq_using_subcommand apply" -l throttle -d 'Limit the copying for a new replication factor to this many bytes per second for each broker; 0 for no limit' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -s f -l file -d 'Files or directories with kq\'s TOML or Strimzi\'s YAML, or - for standard input' -r -F
 complete -c kq -n "__fish_kq_using_subcommand apply" -l only -d 'Only these kinds: topics, groups, users, acls, quotas, schemas' -r
-complete -c kq -n "__fish_kq_using_subcommand apply" -l prune -d 'Plan the deletion of the resources of these kinds that are in --scope, but not in the files' -r
-complete -c kq -n "__fish_kq_using_subcommand apply" -l scope -d 'A regex for the full names that --prune may delete. ACLs and quotas have the name of their user' -r
-complete -c kq -n "__fish_kq_using_subcommand apply" -l owner -d 'The name of this set of files. The cluster records what they declare, and other files then leave that alone' -r
-complete -c kq -n "__fish_kq_using_subcommand apply" -l take-over -d 'Take what the files declare from this owner, which keeps the rest; can be repeated' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l prune -d 'Plan the deletion of the resources of these kinds that are in --scope, but not in the files (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l scope -d 'A regex for the full names that --prune may delete. ACLs and quotas have the name of their user (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l owner -d 'The name of this set of files. The cluster records what they declare, and other files then leave that alone (preview)' -r
+complete -c kq -n "__fish_kq_using_subcommand apply" -l take-over -d 'Take what the files declare from this owner, which keeps the rest; can be repeated (preview)' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -l password-dir -d 'A directory with a password file for each user, named after it, where the files supply none' -r -F
 complete -c kq -n "__fish_kq_using_subcommand apply" -l strimzi-cluster -d 'Skip Strimzi\'s resources whose label strimzi.io/cluster has another value' -r
 complete -c kq -n "__fish_kq_using_subcommand apply" -l principal -d 'Your principal, for the lockout check under Kerberos, OAuth or mapped certificates' -r
