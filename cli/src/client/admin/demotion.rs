@@ -49,7 +49,7 @@ pub fn alter_demotion(kafka: &mut Kafka, broker_id: i32, is_demoted: bool) -> Re
         match ErrorCode::from_code(response.error_code) {
             ErrorCode::NotController if retry.after_error(ErrorCode::NotController, "demotion") => {}
             ErrorCode::BrokerIdNotRegistered => return Err(unknown_broker(broker_id)),
-            code => return check(code.code(), &format!("broker {broker_id}"), response.error_message.as_deref()),
+            code => return check(code.code(), format!("broker {broker_id}"), response.error_message.as_deref()),
         }
     }
 }

@@ -52,7 +52,7 @@ fn ask(kafka: &mut Kafka, group: &str, broker: NodeId, by_topic: &mut BTreeMap<S
     let answer =
         kafka.call::<DescribeShareDrops>(To::Broker(broker), &DescribeShareDropsRequest { group_id: group.into() })?;
     let response = answer.read()?;
-    check(response.error_code, &format!("broker {broker}"), None)?;
+    check(response.error_code, format!("broker {broker}"), None)?;
     for found in &response.topics {
         let (counts, last_at) = by_topic.entry(found.topic.to_string()).or_default();
         for (total, count) in counts.iter_mut().zip([found.deleted, found.rejected, found.exhausted, found.compacted]) {
