@@ -173,7 +173,8 @@ pub fn list_clients(kafka: &mut Kafka, selection: Selection<'_>) -> Result<Clien
             }
             for it in page.refusals.iter().filter(|it| is_wanted(&it.principal)) {
                 let RefusedClient { address, principal, client_id, software, reason, count, ms_ago } = it;
-                let (identity, reason) = (Identity::of([address, principal, client_id, software]), reason.to_string());
+                let identity = Identity::of([address, principal, client_id, software]);
+                let reason = reason.to_string();
                 let key = (identity.clone(), reason.clone());
                 let all =
                     refused.entry(key).or_insert(Refused { identity, reason, ms_ago: *ms_ago, ..Refused::default() });

@@ -208,7 +208,8 @@ pub fn verify_partition(
     let leader = live.and_then(|live| live.partitions.get(partition_index as usize)?.leader).map(To::Broker);
     let serves = |to: &To| kafka.link(*to).is_ok_and(|link| link.connection().version_of::<VerifyBackup>().is_ok());
     let to = leader.filter(serves).unwrap_or(To::Any);
-    let (mut next, mut gaps) = (Some(if reads { 0 } else { -1 }), Vec::new());
+    let mut next = Some(if reads { 0 } else { -1 });
+    let mut gaps = Vec::new();
     while let Some(offset) = next {
         let request = VerifyBackupRequest { backup_id: topic.backup_id, topic_id: topic.id, partition_index, offset };
         let findings = verify_backup(kafka, to, &request)?;

@@ -60,7 +60,8 @@ pub fn rows(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
 /// # Errors
 /// If the cluster is unreachable.
 pub fn rows_with_marks(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
-    let (rows, marks) = (rows(kafka)?, list_demotions(kafka)?);
+    let rows = rows(kafka)?;
+    let marks = list_demotions(kafka)?;
     Ok(rows.into_iter().map(|row| Row { demoted: marks.get(&row.broker.id).copied(), ..row }).collect())
 }
 

@@ -30,7 +30,8 @@ pub fn list_claims(kafka: &mut Kafka, kinds: &[OwnedKind]) -> Result<(Claims, bo
     let Some(to) = to else { return Ok((Claims::new(), false)) };
     let request = DescribeOwnersRequest { kinds: kinds.iter().map(|kind| kind.noun().into()).collect() };
     let answer = kafka.call::<DescribeOwners>(to, &request)?;
-    let (response, mut claims) = (answer.read()?, Claims::new());
+    let response = answer.read()?;
+    let mut claims = Claims::new();
 
     check(response.error_code, "the owners of resources", None)?;
     for resource in &response.resources {
@@ -58,7 +59,8 @@ pub fn alter_claims(
             owner: owner.as_str().into(),
             value: value.as_deref().map(Into::into),
         });
-        let (request, mut retry) = (AlterOwnersRequest { validate_only, changes: changes.collect() }, kafka.retry());
+        let request = AlterOwnersRequest { validate_only, changes: changes.collect() };
+        let mut retry = kafka.retry();
         loop {
             let answer = kafka.call::<AlterOwners>(To::Any, &request)?;
             let response = answer.read()?;

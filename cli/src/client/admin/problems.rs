@@ -46,7 +46,8 @@ pub fn list_problems(kafka: &mut Kafka, controller: Option<NodeId>) -> Result<Ve
     let mut answers = kafka.ask_each_broker(timeout, problems_at);
     let dedicated = controller.filter(|id| !kafka.cluster.brokers.contains_key(id));
     answers.extend(dedicated.map(|id| (id, kafka.with_timeout(timeout, |kafka| problems_at(kafka, To::Any)))));
-    let (mut problems, denied) = (BTreeSet::new(), ErrorCode::ClusterAuthorizationFailed.name());
+    let mut problems = BTreeSet::new();
+    let denied = ErrorCode::ClusterAuthorizationFailed.name();
     for (node, answer) in answers {
         match answer {
             Ok(found) => problems.extend(found),
