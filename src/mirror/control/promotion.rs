@@ -251,7 +251,11 @@ fn check_copy(
         }
     }
     if let Some(delay) = delay {
-        return Ok(Verdict::Wait(format!("waiting for {missing} offsets to be copied{delay}")));
+        let step = match missing {
+            0 => format!("waiting for the leaders to confirm that all is copied{delay}"),
+            _ => format!("waiting for {missing} offsets to be copied{delay}"),
+        };
+        return Ok(Verdict::Wait(step));
     }
     if !sync.has_read_everything_since(attempt.started_at) {
         let problem = sync.problems(plan).next().map(|why| format!(" ({why})")).unwrap_or_default();

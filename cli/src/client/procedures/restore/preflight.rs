@@ -55,7 +55,8 @@ fn omissions(outcome: &Outcome, options: &Options) -> Vec<String> {
         && options.until.is_none_or(|until| until >= newest)
     {
         warnings.push(format!(
-            "topic {name}: the last uploaded record is from {}; any later ones, up to the deletion at {}, are lost",
+            "topic {name}: the last uploaded record is from {}; if others were written before the deletion at {}, \
+             they are lost",
             format_time(newest),
             format_time(deleted_at)
         ));
