@@ -2,7 +2,9 @@
 //! viewer's light or dark color scheme, and has its own background in case the page around it uses the other one.
 
 use super::measure::{Measure, number};
+use super::plan::Workload;
 use super::report::Outcome;
+use super::rows::Row;
 use super::target::{Finding, median};
 use std::fmt::Write;
 
@@ -42,10 +44,19 @@ fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
+/// The events of a day are about the other clients' waits, whatever else they measure.
+fn is_main_metric(row: &Row, measure: Measure) -> bool {
+    match row.work {
+        Workload::Day(_) => measure == Measure::AcksAllLongest,
+        _ => row.features(measure),
+    }
+}
+
 /// The first of the row's main metrics that has results from both brokers.
 fn measured_bar(outcome: &Outcome) -> Option<Bar<'_>> {
-    let is_drawn =
-        |finding: &&Finding| outcome.row.features(finding.measure) && finding.ratio().is_some_and(|ratio| ratio > 0.0);
+    let is_drawn = |finding: &&Finding| {
+        is_main_metric(outcome.row, finding.measure) && finding.ratio().is_some_and(|ratio| ratio > 0.0)
+    };
     let finding = outcome.findings.iter().find(is_drawn)?;
     let (measure, ratio) = (finding.measure, finding.ratio()?);
     let times = if more_is_better(measure) { ratio } else { 1.0 / ratio };
@@ -137,9 +148,10 @@ pub fn draw(outcomes: &[Outcome]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::perf::compare::day;
     use crate::perf::compare::report::tests::{outcome, outcomes};
     use crate::perf::compare::rows::ROWS;
-    use crate::perf::compare::target::Sample;
+    use crate::perf::compare::target::{Sample, findings};
     use expect_test::expect;
 
     #[test]
@@ -184,6 +196,15 @@ mod tests {
             all.push(outcome(row.name, &samples, &samples));
         }
         assert_eq!(draw(&all).matches("class=\"bar\"").count(), MAIN_ROWS.len());
+    }
+
+    #[test]
+    fn a_day_row_shows_the_longest_wait() {
+        let sample = |wait| Sample::from([(Measure::PeakMemory, 100.0), (Measure::AcksAllLongest, wait)]);
+        let row = &day::rows::ROWS[0];
+        let findings = findings(&[sample(200.0)], &[sample(800.0)], row.targets);
+        let svg = draw(&[Outcome { row, findings, limit: None, notes: Vec::new() }]);
+        assert!(svg.contains("acks=all longest wait: kqd 200 ms, Kafka 800 ms"), "{svg}");
     }
 
     #[test]
