@@ -18,7 +18,7 @@ fn assert_ends_with(page: &str, generated: &str) {
 
 fn settings_table(title: &str, rows: &[Setting], show_dynamic: bool) -> String {
     let mut lines = String::new();
-    for row in rows.iter().filter(|row| row.usage == Use::Effective && !row.name.starts_with("internal.")) {
+    for row in rows.iter().filter(|row| row.usage == Use::Effective) {
         let default = match (row.default, row.unit()) {
             (None | Some(""), _) => String::new(),
             (Some(value), "") => format!("`{value}`"),
