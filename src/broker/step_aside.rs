@@ -66,9 +66,10 @@ impl StepAside {
         self.silent_checks = if is_silent { self.silent_checks.saturating_add(1) } else { 0 };
         // The controller unfences a returning broker once it has caught up on metadata.
         let is_returning = replicas.is_cut_off() && lifecycle.is_fenced();
+        let cannot_advance = self.is_metadata_stalled || metadata.is_stuck() || metadata.is_zookeeper_unresponsive(cx);
         let contact = if self.silent_checks >= CONTACT_CHECKS {
             MetadataContact::Lost
-        } else if self.is_metadata_stalled || is_returning || metadata.is_zookeeper_unresponsive(cx) {
+        } else if cannot_advance || is_returning {
             MetadataContact::Stale
         } else {
             MetadataContact::Current

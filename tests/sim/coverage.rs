@@ -94,6 +94,11 @@ pub fn add(counter: Counter, count: u64) {
     CURRENT.with_borrow_mut(|coverage| coverage.add(counter, count));
 }
 
+/// Whether the current run has taken one of the [`PATHS`].
+pub fn has_taken(path: &'static str) -> bool {
+    CURRENT.with_borrow(|coverage| coverage.get(Counter::Path(path)) > 0)
+}
+
 pub fn work(name: &'static str, count: u64) {
     assert!(WORK.contains(&name), "{name} is not listed");
     add(Counter::Work(name), count);

@@ -77,6 +77,8 @@ pub struct MetadataLog {
     last_queued: Index,
     /// The last entry applied to the image.
     applied: Index,
+    /// The value of `applied` when an append last failed.
+    applied_at_failure: Option<Index>,
     /// The term in which the local controller is active.
     active: Option<Term>,
     /// Index and term of the controller's batch in flight.
@@ -127,6 +129,7 @@ impl MetadataLog {
             backlog: VecDeque::new(),
             last_queued: 0,
             applied: 0,
+            applied_at_failure: None,
             active: None,
             in_flight: None,
             outbox: Vec::new(),

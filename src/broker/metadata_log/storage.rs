@@ -238,9 +238,15 @@ impl MetadataLog {
         }
         let message = format!("append to the metadata log failed: {}; reopening the log", fault.message);
         cx.log(Level::Error, message);
+        self.applied_at_failure = Some(self.applied);
         self.generation += 1;
         self.open_metadata(cx);
         self.close_metadata_log(cx);
+    }
+
+    /// Whether the image has not advanced since an append failed, so that it may lack the controller's decisions.
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.applied_at_failure == Some(self.applied)
     }
 
     /// Doubles the backoff after a failed write, and returns its end.

@@ -164,6 +164,10 @@ pub const PRESETS: &[Preset] = &[
     load_script(preset("bulk-load", &[DedicatedControllers], &[&[SpareCores, OneBroker]], 40), load::bulk_load),
     load_script(preset("catch-up", &[], &[&[SpareCores, DedicatedControllers]], 40), load::catch_up),
     load_script(preset("handover", &[SpareBrokers], &[&[SpareCores, DedicatedControllers]], 15), load::handover),
+    script(
+        preset("full-metadata-disk", &[], &[&[SpareCores, DedicatedControllers]], 25),
+        replication::full_metadata_disk,
+    ),
     // These simulate one layer alone, and take only the seed from the scenario.
     script(preset("quorum", &[], &[], 1), |scenario| crate::quorum::run(scenario.seed)),
     // The seed modulo 12 selects the script, so these periods must be coprime to 12. Every fourth seed is a bulk load.

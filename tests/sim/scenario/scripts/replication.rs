@@ -1,6 +1,7 @@
 //! Elections, truncations and changes of the ISR.
 
 use super::{NODES, UNSYNCED, one_partition, run};
+use crate::coverage;
 use crate::faults::Condition;
 use crate::operators::reassigner::Reassigner;
 use crate::rng::Rng;
@@ -11,6 +12,7 @@ use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS};
 use kq::engine::Flaw;
+use kq::log::Disk;
 use kq::types::Offset;
 
 /// A fetch that is held back neither times out nor changes the ISR.
@@ -237,6 +239,29 @@ pub fn first_read(scenario: Scenario) -> Result<(), String> {
         // Another replica leads during each repair, so some damage may not have been read. The scrub must find that.
         cluster.hosts[first].extra_settings = "";
         cluster.shut_down(first);
+    })
+}
+
+/// Another program fills the leader's disk, so that the news of its replacement does not fit into its metadata log.
+/// Unless it steps aside, its consumers wait at its old log end for as long as the disk is full.
+pub fn full_metadata_disk(scenario: Scenario) -> Result<(), String> {
+    play(scenario, "", |cluster, Roles { first, .. }| {
+        let disk = &cluster.hosts[first].disks[0];
+        let space = disk.space().ok().flatten().expect("every disk has a size");
+        disk.set_capacity(Some(space.total_bytes - space.usable_bytes));
+        cluster.hosts[first].has_bad_disk = true;
+        let full = cluster.impose(Condition::FullDisk { host: first, dir: 0 }, FOREVER_MS);
+
+        cluster.busy = true;
+        cluster.expect("the leader is not replaced", |cluster| cluster.leader().is_some_and(|host| host != first));
+        cluster.expect("the replaced leader keeps its clients", |cluster| {
+            let (topic, index) = cluster.partition();
+            let process = cluster.hosts[first].process.as_ref();
+            let leads = process.is_some_and(|process| process.node.status().leadership(topic, index).is_some());
+            !leads || coverage::has_taken("isolated broker steps aside")
+        });
+        cluster.await_service("after the leader's disk became full");
+        cluster.heal(full);
     })
 }
 
