@@ -42,6 +42,8 @@ struct FaultHistory {
     suspected_since: Option<Millis>,
     /// Lasts until a follower reaches it again, or its mark ends.
     is_unreachable: bool,
+    /// Since when it and one other broker have failed to reach each other.
+    broken_link_since: Option<Millis>,
     slow_since: Option<Millis>,
     /// When it, or all of its followers, last had a load that explains long waits.
     busy_at: Option<Millis>,
@@ -104,11 +106,13 @@ impl Observer {
         let stall_timeout_ms = HealingSettings::of(cx.settings()).stall_timeout_ms;
         let mut history = self.histories.get(&id).copied().unwrap_or_default();
         let unreachable = self.judge_reachability(cx, id, &mut history);
+        let broken_link = self.judge_links(cx, id, &mut history);
         let slow = self.judge_speed(cx, id, &mut history, stall_timeout_ms);
         let stalled = self.report(cx, id).and_then(|report| report.stalled_dirs().next());
         let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
         let (is_slow, slow) = (slow.as_ref().is_some_and(|slow| slow.delays_writes), slow.map(|slow| slow.cause));
-        let mark = self.judge_mark(cx, id, &mut history, stalled.or(unreachable).or(slow), stall_timeout_ms);
+        let fault = stalled.or(unreachable).or(broken_link).or(slow);
+        let mark = self.judge_mark(cx, id, &mut history, fault, stall_timeout_ms);
         Review { id, history, mark, is_slow }
     }
 
@@ -173,6 +177,28 @@ impl Observer {
         history.is_unreachable = true;
         let followers: Vec<String> = failing.iter().map(|(follower, _)| follower.to_string()).collect();
         Some(format!("its followers ({}) could not reach it while its heartbeats arrived", followers.join(", ")))
+    }
+
+    /// Returns the cause if this broker and a working one cannot reach each other. While both lead, a transaction or a
+    /// share group that needs both makes no progress. Neither is more at fault, so the one with the higher ID yields.
+    fn judge_links(&self, cx: &dyn Context, id: NodeId, history: &mut FaultHistory) -> Option<String> {
+        let is_missed = |peer: NodeId| self.report(cx, id).is_some_and(|own| own.unreachable.contains(&peer));
+        let works = |peer: NodeId| {
+            cx.image().tables().demotions.get(&peer).is_none()
+                && self.peer_reports(cx, peer).any(|(_, report)| report.reachable.contains(&peer))
+        };
+        let peer = self
+            .peer_reports(cx, id)
+            .filter(|(peer, report)| *peer < id && report.unreachable.contains(&id))
+            .map(|(peer, _)| peer)
+            .find(|peer| is_missed(*peer) && works(*peer));
+
+        history.broken_link_since = peer.map(|_| history.broken_link_since.unwrap_or(cx.now()));
+        // By then, a broker that has stopped or has lost all its links is known as such.
+        if cx.now().saturating_sub(history.broken_link_since?) <= cx.settings().cluster.broker_session_timeout_ms {
+            return None;
+        }
+        Some(format!("it and broker {} could not reach each other", peer?))
     }
 }
 

@@ -77,6 +77,32 @@ fn a_shared_fault_or_a_single_complaint_moves_nothing() {
     assert_eq!(run(&mut trio(), 100, &[3], misses_leader), (1, 0, 3));
 }
 
+/// The brokers that are demoted after the first of each pair has failed to reach the second for a while.
+fn demoted_after(seconds: Millis, failures: &[(NodeId, NodeId)]) -> Vec<NodeId> {
+    let mut controller = trio();
+    for second in 1..=seconds {
+        for id in 1..=3 {
+            let peers = (1..=3).filter(|peer| *peer != id);
+            let (unreachable, reachable) = peers.partition(|peer| failures.contains(&(id, *peer)));
+            let report = HealthReport { unreachable, reachable, ..HealthReport::default() };
+            controller.on_health_report(second * 1_000, id, 1, report);
+        }
+    }
+    (1..=3).filter(|id| controller.state().tables().demotions.get(id).is_some()).collect()
+}
+
+#[test]
+fn a_broken_link_demotes_one_of_its_brokers() {
+    assert!(demoted_after(9, &[(1, 2), (2, 1)]).is_empty());
+    assert_eq!(demoted_after(15, &[(1, 2), (2, 1)]), [2]);
+    assert_eq!(demoted_after(600, &[(1, 2), (2, 1)]), [2]);
+}
+
+#[test]
+fn a_broker_without_links_demotes_no_other() {
+    assert_eq!(demoted_after(100, &[(1, 2), (2, 1), (1, 3), (3, 1)]), [1]);
+}
+
 #[test]
 fn a_slow_follower_leaves_the_isr() {
     assert_eq!(run(&mut trio(), 4, &[3], slow).2, 3);
