@@ -14,6 +14,7 @@ use crate::log_message::list;
 use crate::collections::{SharedSort, SmallMap};
 use crate::health::{CertificateExpiry, DirHealth, Problem};
 use crate::log::DiskSpace;
+use crate::meta::healing::UNHEALTHY_PROBE_DIVISOR;
 use crate::meta::mirror::State as MirrorState;
 use crate::metrics::{self, Sink};
 use crate::types::{Millis, NodeId};
@@ -21,8 +22,6 @@ use std::collections::BTreeMap;
 
 /// Less free space is a warning, as in the alert `KqDiskSpaceLow`.
 const FREE_PERCENT_MIN: u64 = 15;
-/// A directory is slow if its probes take longer than the stall timeout divided by this.
-const SLOW_DIVISOR: Millis = 5;
 /// A switch that runs fences a cluster for a few seconds.
 const FENCED_MS_MAX: u64 = 20_000;
 
@@ -82,7 +81,7 @@ impl DirProblem {
         } else if synced_age_ms / 2 > stall_timeout_ms {
             // The margin covers the intervals between probes and between reports.
             Some(DirProblem::Unsynced)
-        } else if dir.probe_ms > stall_timeout_ms / SLOW_DIVISOR {
+        } else if dir.probe_ms > stall_timeout_ms / UNHEALTHY_PROBE_DIVISOR {
             Some(DirProblem::Slow)
         } else {
             dir.space.is_some_and(is_low).then_some(DirProblem::NearlyFull)

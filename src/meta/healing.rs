@@ -21,6 +21,8 @@ row! {
 
 /// Nothing is slow that takes less than the stall timeout divided by this.
 pub(crate) const SLOW_FLOOR_DIVISOR: Millis = 30;
+/// Requests may time out in a directory whose probes take longer than the stall timeout divided by this.
+pub(crate) const UNHEALTHY_PROBE_DIVISOR: Millis = 5;
 /// A slow broker takes this many times as long as the median of the others.
 pub(crate) const SLOW_FACTOR: Millis = 5;
 

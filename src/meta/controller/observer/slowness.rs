@@ -1,11 +1,12 @@
 //! Finds a broker whose disk or network is persistently much slower than those of the others.
 //!
-//! Load alone causes long waits too, so a broker is slow only while it also moves [few bytes](super::throughput).
+//! Load alone causes long waits too, so a broker is slow only while it also moves [few bytes](super::throughput), or
+//! while its disk is unhealthy under a load that another broker carries with ease.
 
 use super::{FaultHistory, Observer};
 use crate::config::excerpt;
 use crate::meta::controller::context::Context;
-use crate::meta::healing::{SLOW_FACTOR, SLOW_FLOOR_DIVISOR};
+use crate::meta::healing::{SLOW_FACTOR, SLOW_FLOOR_DIVISOR, UNHEALTHY_PROBE_DIVISOR};
 use crate::types::{Millis, NodeId};
 
 /// A bulk load delays all followers of a sound leader, so without other leaders to compare, it is slow only
@@ -13,6 +14,8 @@ use crate::types::{Millis, NodeId};
 const LEADER_FLOORS: Millis = 2;
 /// It must stay slow for the stall timeout divided by this. Each report is already the median of five measurements.
 const PERIOD_DIVISOR: Millis = 5;
+/// A load is comparable with one that is up to this many times as high.
+const COMPARABLE_LOAD_FACTOR: u64 = 2;
 
 pub(super) struct Slowness {
     pub cause: String,
@@ -50,7 +53,8 @@ impl Observer {
         // Records that it sends from the page cache do not explain why it is slow to store others.
         let busy_at = if slowness.delays_writes { history.disk_busy_at } else { history.busy_at };
         // The reports have the waits of a load for up to a stall timeout after its end.
-        if busy_at.is_some_and(|at| cx.now().saturating_sub(at) <= stall_timeout_ms) {
+        let is_busy = busy_at.is_some_and(|at| cx.now().saturating_sub(at) <= stall_timeout_ms);
+        if is_busy && !self.is_too_slow_for_load(cx, id, stall_timeout_ms) {
             return None;
         }
 
@@ -62,6 +66,19 @@ impl Observer {
             !is_in_the_way || *other == id || !cx.is_active_broker(*other)
         });
         (is_first && cx.now().saturating_sub(since) >= stall_timeout_ms / PERIOD_DIVISOR).then_some(slowness)
+    }
+
+    /// Whether requests may time out on its disk, although another broker's disk is fast under a comparable load.
+    fn is_too_slow_for_load(&self, cx: &dyn Context, id: NodeId, stall_timeout_ms: Millis) -> bool {
+        let probe_ms = self.report(cx, id).and_then(|report| report.slowest_dir()).map_or(0, |dir| dir.probe_ms);
+        if probe_ms <= stall_timeout_ms / UNHEALTHY_PROBE_DIVISOR {
+            return false;
+        }
+        let rate_min = self.throughput.mean_disk_rate(id) / COMPARABLE_LOAD_FACTOR;
+        self.peer_reports(cx, id).any(|(peer, report)| {
+            let is_fast = report.slowest_dir().is_some_and(|dir| dir.probe_ms <= probe_ms / SLOW_FACTOR);
+            is_fast && self.throughput.mean_disk_rate(peer) / report.dirs.len() as u64 >= rate_min
+        })
     }
 
     fn slow_disk(&self, cx: &dyn Context, id: NodeId, floor_ms: Millis) -> Option<Slowness> {

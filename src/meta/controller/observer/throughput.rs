@@ -61,6 +61,11 @@ impl Throughput {
         self.samples.retain(|id, _| keeps(*id));
     }
 
+    /// The bytes per second that a broker's disks have moved over all its recent samples.
+    pub fn mean_disk_rate(&self, id: NodeId) -> u64 {
+        self.samples.get(&id).map_or(0, |samples| rates(samples[0], samples[samples.len() - 1]).disk)
+    }
+
     pub fn load(&self, id: NodeId, stall_timeout_ms: Millis) -> Load {
         let Some(samples) = self.samples.get(&id) else { return Load::default() };
         let last = samples[samples.len() - 1];

@@ -1,4 +1,4 @@
-//! Long waits mark a broker as slow only while it moves far fewer bytes than the brokers have sustained.
+//! Long waits mark a broker as slow only if its load does not explain them.
 
 use super::handovers::{BROKER_EPOCH, BROKERS, cluster};
 use crate::meta::Controller;
@@ -11,6 +11,7 @@ const HIGH_RATE: u64 = 100_000_000;
 const LOW_RATE: u64 = 5_000_000;
 const SHORT_WAIT_MS: Millis = 5;
 const LONG_WAIT_MS: Millis = 2_000;
+const UNHEALTHY_WAIT_MS: Millis = 4_000;
 
 #[derive(Clone, Copy, Debug)]
 enum Device {
@@ -23,11 +24,14 @@ struct Load {
     controller: Controller,
     device: Device,
     moved_bytes: u64,
+    /// The part of the load that each other broker's disk has too, and its wait.
+    others_percent: u64,
+    others_wait_ms: Millis,
 }
 
 impl Load {
     fn on(device: Device) -> Load {
-        Load { controller: cluster(&[1, 2, 3]), device, moved_bytes: 0 }
+        Load { controller: cluster(&[1, 2, 3]), device, moved_bytes: 0, others_percent: 0, others_wait_ms: 0 }
     }
 
     /// Sends every broker's report once a second, and returns the brokers that are marked afterwards.
@@ -46,7 +50,10 @@ impl Load {
     fn report(&self, id: NodeId, wait_ms: Millis) -> HealthReport {
         let mut report = HealthReport { dirs: vec![DirReport::default()], ..HealthReport::default() };
         match self.device {
-            _ if id != 1 => {}
+            _ if id != 1 => {
+                report.dirs[0].probe_ms = self.others_wait_ms;
+                report.moved.disk = self.moved_bytes / 100 * self.others_percent;
+            }
             Device::Disk => {
                 report.dirs[0].probe_ms = wait_ms;
                 report.moved.written = self.moved_bytes;
@@ -93,5 +100,19 @@ fn long_waits_that_appear_only_at_the_end_of_a_load_give_no_mark() {
         load.run(60, HIGH_RATE, SHORT_WAIT_MS);
         load.run(6, 0, SHORT_WAIT_MS);
         assert!(load.run(9, 0, LONG_WAIT_MS).is_empty(), "{device:?}");
+    }
+}
+
+#[test]
+fn load_does_not_excuse_an_unhealthy_disk_if_others_carry_it_with_ease() {
+    for (wait_ms, others_percent, others_wait_ms, expected) in [
+        (UNHEALTHY_WAIT_MS, 100, SHORT_WAIT_MS, vec![1]),
+        (UNHEALTHY_WAIT_MS, 30, SHORT_WAIT_MS, vec![]),
+        (UNHEALTHY_WAIT_MS, 100, LONG_WAIT_MS, vec![]),
+        (LONG_WAIT_MS, 100, SHORT_WAIT_MS, vec![]),
+    ] {
+        let mut load = Load { others_percent, others_wait_ms, ..Load::on(Device::Disk) };
+        let marked = load.run(60, HIGH_RATE, wait_ms);
+        assert_eq!(marked, expected, "{wait_ms} ms, and others {others_wait_ms} ms at {others_percent}%");
     }
 }
