@@ -18,6 +18,8 @@ pub(super) struct StepAside {
     silent_checks: u32,
     /// The Raft log is in a stalled directory, so the image cannot advance.
     is_metadata_stalled: bool,
+    /// The Raft log cannot store the latest changes, as on a full disk.
+    is_metadata_behind: bool,
     /// When each connection was first answered from an image that may be stale.
     stale_since: BTreeMap<ConnId, Millis>,
 }
@@ -79,6 +81,7 @@ impl StepAside {
         if cx.status.is_controller && metadata.quorum().is_some() && cx.image.is_slow_broker(cx.node) {
             cx.emit(Event::TransferQuorumLeadership);
         }
+        self.is_metadata_behind = metadata.has_missed_changes(cx.now.saturating_sub(contact_timeout_ms(cx.settings)));
         if !self.may_mislead_clients(cx.state, replicas) {
             self.stale_since.clear();
         }
@@ -106,7 +109,7 @@ impl StepAside {
     }
 
     pub fn may_mislead_clients(&self, state: &NodeState, replicas: &ReplicaManager) -> bool {
-        (self.is_metadata_stalled || replicas.is_cut_off())
+        (self.is_metadata_stalled || self.is_metadata_behind || replicas.is_cut_off())
             && state.image.brokers().any(|broker| broker.id != state.node)
     }
 }

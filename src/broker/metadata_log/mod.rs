@@ -1,6 +1,7 @@
 //! Drives the replicated metadata log (Raft or ZooKeeper): proposes the controller's records, passes on incoming
 //! messages, and applies committed entries to this node.
 
+mod append_failures;
 mod identity;
 mod monitoring;
 mod observers;
@@ -77,8 +78,7 @@ pub struct MetadataLog {
     last_queued: Index,
     /// The last entry applied to the image.
     applied: Index,
-    /// The value of `applied` when an append last failed.
-    applied_at_failure: Option<Index>,
+    append_failures: append_failures::AppendFailures,
     /// The term in which the local controller is active.
     active: Option<Term>,
     /// Index and term of the controller's batch in flight.
@@ -129,7 +129,7 @@ impl MetadataLog {
             backlog: VecDeque::new(),
             last_queued: 0,
             applied: 0,
-            applied_at_failure: None,
+            append_failures: append_failures::AppendFailures::default(),
             active: None,
             in_flight: None,
             outbox: Vec::new(),
@@ -407,6 +407,7 @@ impl MetadataLog {
             self.log.as_mut()?.ready(cx.now)?;
         if let Some(write) = write {
             self.write_raft_log(cx, write);
+            self.append_failures.on_needed_write(self.end);
         }
         self.outbox.extend(messages);
         self.observers.enqueue(asks, answers);

@@ -238,7 +238,7 @@ impl MetadataLog {
         }
         let message = format!("append to the metadata log failed: {}; reopening the log", fault.message);
         cx.log(Level::Error, message);
-        self.applied_at_failure = Some(self.applied);
+        self.append_failures.on_failure(cx.now, self.applied, self.writing.iter().map(|(end, _)| *end));
         self.generation += 1;
         self.open_metadata(cx);
         self.close_metadata_log(cx);
@@ -246,7 +246,13 @@ impl MetadataLog {
 
     /// Whether the image has not advanced since an append failed, so that it may lack the controller's decisions.
     pub(crate) fn is_stuck(&self) -> bool {
-        self.applied_at_failure == Some(self.applied)
+        self.append_failures.is_stuck(self.applied)
+    }
+
+    /// Whether it is stuck, and has failed to store a change of the quorum at `since` or later. The quorum's leader
+    /// repeats such a change until it is stored.
+    pub(crate) fn has_missed_changes(&self, since: Millis) -> bool {
+        self.append_failures.has_missed_since(self.applied, since)
     }
 
     /// Doubles the backoff after a failed write, and returns its end.

@@ -168,6 +168,7 @@ pub const PRESETS: &[Preset] = &[
         preset("full-metadata-disk", &[], &[&[SpareCores, DedicatedControllers]], 25),
         replication::full_metadata_disk,
     ),
+    script(preset("full-follower", &[], &[&[SpareCores, DedicatedControllers]], 25), replication::full_follower),
     // These simulate one layer alone, and take only the seed from the scenario.
     script(preset("quorum", &[], &[], 1), |scenario| crate::quorum::run(scenario.seed)),
     // The seed modulo 12 selects the script, so these periods must be coprime to 12. Every fourth seed is a bulk load.

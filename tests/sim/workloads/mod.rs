@@ -4,6 +4,7 @@ pub mod auditor;
 pub mod client;
 pub mod committer;
 pub mod consumer;
+pub mod leader_poller;
 pub mod member;
 pub mod observer;
 pub mod producer;

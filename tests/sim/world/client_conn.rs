@@ -17,6 +17,7 @@ use crate::workloads::auditor::Auditor;
 use crate::workloads::client::{Client, Cx, Topic, read};
 use crate::workloads::committer::Committer;
 use crate::workloads::consumer::Consumer;
+use crate::workloads::leader_poller::LeaderPoller;
 use crate::workloads::member::Member;
 use crate::workloads::observer::Observer;
 use crate::workloads::producer::Producer;
@@ -60,7 +61,7 @@ macro_rules! clients {
 
 clients! {
     Producer(Producer), Consumer(Consumer), Committer(Committer), Auditor(Auditor), Observer(Observer),
-    TxnWriter(TxnWriter), TxnReader(TxnReader), OffsetReader(OffsetReader),
+    TxnWriter(TxnWriter), TxnReader(TxnReader), OffsetReader(OffsetReader), LeaderPoller(LeaderPoller),
     ShareAdmin(ShareAdmin), ShareMember(ShareMember), ShareConsumer(ShareConsumer), StreamsMember(StreamsMember),
     Admin(Admin), Reassigner(Reassigner), QuorumAdmin(QuorumAdmin), ConfigAdmin(ConfigAdmin), Restorer(Restorer),
 }
@@ -138,6 +139,7 @@ impl ClientConn {
             AnyClient::ShareAdmin(_) | AnyClient::ShareMember(_) => Target::CoordinatorOf(shares::GROUP.to_owned()),
             AnyClient::ShareConsumer(consumer) => Target::LeaderOf(consumer.topic, consumer.partition),
             AnyClient::StreamsMember(_) => Target::CoordinatorOf(streams::GROUP.to_owned()),
+            AnyClient::LeaderPoller(poller) => Target::Broker(poller.host),
             _ => Target::Anyone,
         }
     }

@@ -7,13 +7,13 @@ use crate::operators::reassigner::Reassigner;
 use crate::rng::Rng;
 use crate::scenario::{Part, Scenario};
 use crate::workloads::consumer::Consumer;
+use crate::workloads::leader_poller::LeaderPoller;
 use crate::workloads::producer::Producer;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS};
 use kq::engine::Flaw;
-use kq::log::Disk;
-use kq::types::Offset;
+use kq::types::{NodeId, Offset};
 
 /// A fetch that is held back neither times out nor changes the ISR.
 const LONG_TIMEOUTS: &str = "replica.lag.time.max.ms=10000\nreplica.socket.timeout.ms=10000\n\
@@ -246,11 +246,7 @@ pub fn first_read(scenario: Scenario) -> Result<(), String> {
 /// Unless it steps aside, its consumers wait at its old log end for as long as the disk is full.
 pub fn full_metadata_disk(scenario: Scenario) -> Result<(), String> {
     play(scenario, "", |cluster, Roles { first, .. }| {
-        let disk = &cluster.hosts[first].disks[0];
-        let space = disk.space().ok().flatten().expect("every disk has a size");
-        disk.set_capacity(Some(space.total_bytes - space.usable_bytes));
-        cluster.hosts[first].has_bad_disk = true;
-        let full = cluster.impose(Condition::FullDisk { host: first, dir: 0 }, FOREVER_MS);
+        let full = cluster.fill_disk(first);
 
         cluster.busy = true;
         cluster.expect("the leader is not replaced", |cluster| cluster.leader().is_some_and(|host| host != first));
@@ -263,6 +259,44 @@ pub fn full_metadata_disk(scenario: Scenario) -> Result<(), String> {
         cluster.await_service("after the leader's disk became full");
         cluster.heal(full);
     })
+}
+
+/// The same happens to a follower, and then the leader changes. A client that asks only this follower never finds the
+/// new leader, unless it is sent to another broker. That must end once the disk has space again.
+pub fn full_follower(scenario: Scenario) -> Result<(), String> {
+    play(scenario, "", |cluster, Roles { first, lags, last }| {
+        let session_ms = cluster.scenario.settings["broker.session.timeout.ms"];
+        let finds_leader = |cluster: &Cluster| poller(cluster).leader == Some(last as NodeId + 1);
+        cluster.add_client(AnyClient::LeaderPoller(LeaderPoller::new(lags)));
+        let full = cluster.fill_disk(lags);
+        cluster.elect([last, first, lags]);
+
+        for _ in 0..4 {
+            cluster.advance(cluster.now + session_ms);
+            let before = poller(cluster).disconnects;
+            cluster.expect("the full broker keeps naming the old leader", |cluster| {
+                finds_leader(cluster) || poller(cluster).disconnects > before
+            });
+        }
+
+        cluster.heal(full);
+        cluster.expect("the broker does not catch up", |cluster| finds_leader(cluster));
+        cluster.await_whole();
+        cluster.advance(cluster.now + session_ms);
+        let before = poller(cluster).disconnects;
+        cluster.advance(cluster.now + 2 * session_ms);
+        if poller(cluster).disconnects > before {
+            cluster.oracle.violated("the broker has caught up, but still sends clients away".to_owned());
+        }
+    })
+}
+
+fn poller(cluster: &Cluster) -> &LeaderPoller {
+    let found = cluster.clients.iter().find_map(|conn| match &conn.client {
+        AnyClient::LeaderPoller(poller) => Some(poller),
+        _ => None,
+    });
+    found.expect("the script has added one")
 }
 
 /// Runs a script on one partition, with producers that go on writing while nothing is committed.

@@ -4,6 +4,7 @@ use crate::checks::oracle::PartitionId;
 use crate::faults::Condition;
 use crate::world::client_conn::{AnyClient, ClientConn, Stage};
 use crate::world::{CLIENT_LOCATIONS, Cluster, FOREVER_MS, SETTLE_MS_MAX};
+use kq::log::Disk;
 use kq::types::{Millis, NodeId, Offset};
 
 /// Longer than a fetch and its response take, with the leader's wait for records and a follower's retry.
@@ -69,6 +70,15 @@ impl Cluster {
     pub(super) fn isolate(&mut self, host: usize) -> u64 {
         let others: Vec<usize> = (0..self.hosts.len() + CLIENT_LOCATIONS).filter(|other| *other != host).collect();
         self.cut(&[host], &others, FOREVER_MS)
+    }
+
+    /// Leaves no space on the disk with a node's metadata log. Returns the number of the condition.
+    pub(super) fn fill_disk(&mut self, host: usize) -> u64 {
+        let disk = &self.hosts[host].disks[0];
+        let space = disk.space().ok().flatten().expect("every disk has a size");
+        disk.set_capacity(Some(space.total_bytes - space.usable_bytes));
+        self.hosts[host].has_bad_disk = true;
+        self.impose(Condition::FullDisk { host, dir: 0 }, FOREVER_MS)
     }
 
     pub(super) fn await_isr_size(&mut self, size: usize) {
