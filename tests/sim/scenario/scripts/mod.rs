@@ -41,9 +41,7 @@ fn one_partition(scenario: Scenario) -> Cluster {
 fn run(mut cluster: Cluster, settings: &'static str, script: impl FnOnce(&mut Cluster)) -> Result<(), String> {
     cluster.hosts.iter_mut().for_each(|host| host.extra_settings = settings);
     cluster.begin();
-    cluster.expect("the cluster does not start", Cluster::is_every_workload_running);
-    cluster.busy = false;
-    cluster.await_whole();
+    cluster.warm_up();
     cluster.result()?;
 
     script(&mut cluster);

@@ -304,8 +304,13 @@ fn play(scenario: Scenario, settings: &'static str, script: impl FnOnce(&mut Clu
     let mut cluster = one_partition(scenario);
     cluster.add_client(AnyClient::Reassigner(Reassigner::scripted()));
     cluster.add_client(AnyClient::Producer(Producer::idempotent(cluster.producer_number(), 0, 0)));
-    (0..4).for_each(|_| cluster.add_client(AnyClient::Producer(Producer::plain(cluster.producer_number(), 0, 0, 1))));
     run(cluster, settings, |cluster| {
+        // These producers would outrun a follower that has yet to join the ISR.
+        for _ in 0..4 {
+            cluster.add_client(AnyClient::Producer(Producer::plain(cluster.producer_number(), 0, 0, 1)));
+        }
+        cluster.warm_up();
+
         let first = cluster.leader().unwrap_or(0);
         let other = 1 + cluster.rng.below(2_usize);
         script(cluster, Roles { first, lags: (first + other) % NODES, last: (first + NODES - other) % NODES });

@@ -2,7 +2,7 @@
 
 use crate::checks::oracle::PartitionId;
 use crate::faults::Condition;
-use crate::world::client_conn::{AnyClient, ClientConn, Stage};
+use crate::world::client_conn::{AnyClient, Stage};
 use crate::world::{CLIENT_LOCATIONS, Cluster, FOREVER_MS, SETTLE_MS_MAX};
 use kq::log::Disk;
 use kq::types::{Millis, NodeId, Offset};
@@ -82,9 +82,30 @@ impl Cluster {
     }
 
     pub(super) fn await_isr_size(&mut self, size: usize) {
-        self.expect(&format!("the ISR does not get {size} members"), |cluster| {
-            cluster.invariants.last().is_some_and(|seen| seen.smallest_isr == size)
-        });
+        let has_size = |cluster: &mut Cluster| cluster.invariants.last().is_some_and(|seen| seen.smallest_isr == size);
+        // The observer picks brokers at random, and may have picked only isolated ones.
+        if !self.advance_until(SETTLE_MS_MAX, has_size)
+            && let Some(leader) = self.leader()
+        {
+            self.move_client(|client| matches!(client, AnyClient::Observer(_)), leader);
+        }
+        self.expect(&format!("the ISR does not get {size} members"), has_size);
+    }
+
+    /// Connects the first such client to a host, and returns its index.
+    fn move_client(&mut self, is_wanted: impl Fn(&AnyClient) -> bool, host: usize) -> usize {
+        let index = self.clients.iter().position(|conn| is_wanted(&conn.client)).expect("the script has this client");
+        self.leave(index);
+        self.connect_client(index, host, Stage::Connected);
+        index
+    }
+
+    /// Lets every client succeed once, then pauses the producers and waits until all replicas are in sync.
+    pub(super) fn warm_up(&mut self) {
+        self.busy = true;
+        self.expect("the cluster does not start", Cluster::is_every_workload_running);
+        self.busy = false;
+        self.await_whole();
     }
 
     /// Lets producers write for a while.
@@ -104,11 +125,8 @@ impl Cluster {
 
     /// Sets the partition's replicas, and elects the first one.
     pub(super) fn elect<const REPLICAS: usize>(&mut self, order: [usize; REPLICAS]) {
-        let is_reassigner = |conn: &ClientConn| matches!(conn.client, AnyClient::Reassigner(_));
-        let index = self.clients.iter().position(is_reassigner).expect("a reassignment client");
         // The node it was connected to may be paused.
-        self.leave(index);
-        self.connect_client(index, order[0], Stage::Connected);
+        let index = self.move_client(|client| matches!(client, AnyClient::Reassigner(_)), order[0]);
 
         let replicas = order.map(|host| host as NodeId + 1);
         let AnyClient::Reassigner(reassigner) = &mut self.clients[index].client else { unreachable!("it was found") };
