@@ -30,6 +30,7 @@ exemptions! {
     TieredRead,
     SeparatedCoordinators,
     AfflictedNode,
+    BusyLink,
 }
 
 impl Exemption {

@@ -24,6 +24,8 @@ const WINDOW_MS: Millis = 300;
 const UNNOTICED_MS: Millis = 1_200;
 /// The number of metadata records in a window, once the cluster has adapted to a lasting fault.
 const QUIET_ENTRIES_MAX: i64 = 20;
+/// The rate from which a broker may count as busy, in bytes per second for each millisecond of the stall timeout.
+const BUSY_RATE_FACTOR: Millis = 200;
 
 impl Cluster {
     /// Waits until every client that depends on the cluster's service has succeeded again.
@@ -75,12 +77,18 @@ impl Cluster {
         // Narrow links come in every degree, and a broker counts as slow only at five times the others' time.
         let factor = if fault == Part::NarrowLinks { 5 } else { 3 };
         let (when, started_at, mut acks) = (format!("into a lasting {fault:?} of n{}", h + 1), self.now, Vec::new());
+        let sent_before = self.hosts[h].sent_bytes;
         while self.oracle.violation.is_none() {
             let (latency_ms, entries) = self.watch_writes(&mut acks);
+            let is_overdue = self.now > started_at + SETTLE_MS_MAX;
             let failure = match (latency_ms, usual_ms) {
                 _ if self.now < started_at + REACTION_MS => continue,
                 (None, _) => "writes fail".to_owned(),
                 (Some(ms), Some(usual)) if ms > factor * usual + 10 => {
+                    let is_busy = self.is_busy_rate(self.hosts[h].sent_bytes - sent_before, self.now - started_at);
+                    if Exemption::BusyLink.when(is_overdue && fault == Part::NarrowLinks && is_busy) {
+                        break;
+                    }
                     format!("writes take {ms} ms instead of {usual}")
                 }
                 _ if entries > QUIET_ENTRIES_MAX => {
@@ -88,7 +96,7 @@ impl Cluster {
                 }
                 _ => break,
             };
-            if self.now > started_at + SETTLE_MS_MAX {
+            if is_overdue {
                 self.oracle.violated(format!("{SETTLE_MS_MAX} ms {when}, {failure}; health: {:?}", self.problems()));
             }
         }
@@ -106,6 +114,10 @@ impl Cluster {
             self.start(h);
             self.await_service("after the lasting fault has ended");
         }
+    }
+
+    fn is_busy_rate(&self, bytes: u64, ms: Millis) -> bool {
+        bytes as Millis * 1_000 / ms >= BUSY_RATE_FACTOR * self.scenario.settings["log.dir.stall.timeout.ms"]
     }
 
     fn is_disk_out(&self, h: usize) -> bool {

@@ -88,6 +88,8 @@ pub struct Host {
     pub extra_settings: &'static str,
     /// A disk was full, missing or failed in this incarnation, so a fatal error is allowed.
     pub has_bad_disk: bool,
+    /// The bytes of records in all its responses.
+    pub sent_bytes: u64,
     /// A fault has destroyed synced data of this host, so its logs may be found damaged.
     pub has_lost_data: bool,
     /// All damage is from before the start, so the broker must find it before it serves the batch.
@@ -147,6 +149,7 @@ impl Host {
             accepts_lost_logs: false,
             extra_settings: "",
             has_bad_disk: false,
+            sent_bytes: 0,
             has_lost_data: false,
             must_notice_damage: false,
             damaged_batches: Vec::new(),
