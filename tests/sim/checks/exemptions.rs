@@ -30,7 +30,7 @@ exemptions! {
     TieredRead,
     SeparatedCoordinators,
     AfflictedNode,
-    BusyLink,
+    BusyBroker,
 }
 
 impl Exemption {

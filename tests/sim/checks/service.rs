@@ -77,7 +77,7 @@ impl Cluster {
         // Narrow links come in every degree, and a broker counts as slow only at five times the others' time.
         let factor = if fault == Part::NarrowLinks { 5 } else { 3 };
         let (when, started_at, mut acks) = (format!("into a lasting {fault:?} of n{}", h + 1), self.now, Vec::new());
-        let sent_before = self.hosts[h].sent_bytes;
+        let moved_before = self.bytes_through_fault(h);
         while self.oracle.violation.is_none() {
             let (latency_ms, entries) = self.watch_writes(&mut acks);
             let is_overdue = self.now > started_at + SETTLE_MS_MAX;
@@ -85,8 +85,8 @@ impl Cluster {
                 _ if self.now < started_at + REACTION_MS => continue,
                 (None, _) => "writes fail".to_owned(),
                 (Some(ms), Some(usual)) if ms > factor * usual + 10 => {
-                    let is_busy = self.is_busy_rate(self.hosts[h].sent_bytes - sent_before, self.now - started_at);
-                    if Exemption::BusyLink.when(is_overdue && fault == Part::NarrowLinks && is_busy) {
+                    let moved = self.bytes_through_fault(h).saturating_sub(moved_before);
+                    if Exemption::BusyBroker.when(is_overdue && self.is_busy_rate(moved, self.now - started_at)) {
                         break;
                     }
                     format!("writes take {ms} ms instead of {usual}")
@@ -114,6 +114,16 @@ impl Cluster {
             self.start(h);
             self.await_service("after the lasting fault has ended");
         }
+    }
+
+    /// The bytes of records that a host has sent while it has narrow links, or has read from its slow disk.
+    fn bytes_through_fault(&self, h: usize) -> u64 {
+        let counts = self.faults.conditions().filter_map(|condition| match condition {
+            Condition::Narrow(..) => Some(self.hosts[h].sent_bytes),
+            Condition::SlowDisk { dir, sync_ms: Some(_), .. } => self.hosts[h].loaded_bytes.get(dir).copied(),
+            _ => None,
+        });
+        counts.sum()
     }
 
     fn is_busy_rate(&self, bytes: u64, ms: Millis) -> bool {

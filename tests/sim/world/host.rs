@@ -90,6 +90,8 @@ pub struct Host {
     pub has_bad_disk: bool,
     /// The bytes of records in all its responses.
     pub sent_bytes: u64,
+    /// The bytes that fetches have loaded from each disk since the last start.
+    pub loaded_bytes: BTreeMap<usize, u64>,
     /// A fault has destroyed synced data of this host, so its logs may be found damaged.
     pub has_lost_data: bool,
     /// All damage is from before the start, so the broker must find it before it serves the batch.
@@ -150,6 +152,7 @@ impl Host {
             extra_settings: "",
             has_bad_disk: false,
             sent_bytes: 0,
+            loaded_bytes: BTreeMap::new(),
             has_lost_data: false,
             must_notice_damage: false,
             damaged_batches: Vec::new(),

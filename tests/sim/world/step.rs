@@ -159,6 +159,9 @@ impl Cluster {
                 let host = &mut self.hosts[h];
                 let process = host.process.as_mut().expect("only an effect stops a node");
                 host.log_history.record_input(&process.store, &input);
+                if let Input::DirHealth { dir, health } = &input {
+                    host.loaded_bytes.insert(*dir, health.loaded_bytes);
+                }
                 if let Input::DirFailed { dir } = input {
                     failed.extend(process.store.partitions_in(dir));
                 }
