@@ -114,7 +114,11 @@ impl Client for Reassigner {
             ReassignerRequest::Move => {
                 let response: AlterPartitionReassignmentsResponse<'_> = read(bytes, REASSIGN_VERSION);
                 let parts = response.responses.iter().flat_map(|topic| &topic.partitions);
-                self.all_succeeded(cx, parts.map(|part| part.error_code).chain([response.error_code]));
+                let is_moved = self.all_succeeded(cx, parts.map(|part| part.error_code).chain([response.error_code]));
+                // A command is repeated, because it may name a broker that has yet to register.
+                if !is_moved && self.command.is_some() {
+                    self.moved = None;
+                }
             }
             ReassignerRequest::Elect => {
                 let response: ElectLeadersResponse<'_> = read(bytes, ELECT_VERSION);
