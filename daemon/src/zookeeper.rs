@@ -6,6 +6,7 @@
 mod blocking;
 mod old_tools;
 mod order;
+mod patches;
 mod security;
 mod version;
 

@@ -7,6 +7,7 @@ mod core;
 mod docs;
 mod files;
 mod layers;
+mod patches;
 mod released;
 mod removal;
 mod settings;

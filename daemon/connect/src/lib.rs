@@ -22,3 +22,6 @@ pub mod oauth;
 pub mod random;
 pub mod tasks;
 pub mod tls;
+
+// kq's replacements for these crates, also in a workspace that does not patch them.
+pub use {async_net, libgssapi};

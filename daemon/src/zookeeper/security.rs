@@ -1,6 +1,6 @@
 //! TLS and SASL for connections to ZooKeeper, and the ACLs of kq's znodes.
 
-use super::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT};
+use super::{ZOOKEEPER_TOO_OLD, ZOOKEEPER_UPGRADE_HINT, patches};
 use crate::{kerberos, tls};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -14,6 +14,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ParsedCertificate;
 use std::io;
 use std::net::TcpStream;
+use std::sync::Once;
 use std::time::Duration;
 use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions, TlsOptions};
 
@@ -32,10 +33,16 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(1);
 /// [`kerberos::set_zookeeper_login`]. If `security.tls` is set, the caller must use [`Connector::secure_connect`].
 /// The connector's `Debug` output shows the password.
 ///
+/// In a workspace that lacks kq's patch of `async-net`, the first call logs a warning.
+///
 /// # Errors
-/// Returns a one-line message if a store cannot be loaded.
+/// Returns a one-line message if a store cannot be loaded, or if this build cannot use the Kerberos login.
 pub fn zookeeper_connector(security: &ZooKeeperSecurity) -> Result<Connector, String> {
-    async_net::set_connect(open_socket);
+    static WARNING: Once = Once::new();
+    match patches::check_sockets() {
+        Ok(()) => kq_connect::async_net::set_connect(open_socket),
+        Err(warning) => WARNING.call_once(|| tracing::warn!("{warning}")),
+    }
 
     let mut connector = Client::connector();
     if let Some(settings) = &security.tls {
@@ -59,6 +66,7 @@ fn open_socket(host: &str, port: u16) -> io::Result<TcpStream> {
 
 #[cfg(feature = "zookeeper-kerberos")]
 fn gssapi_options() -> Result<SaslOptions, String> {
+    patches::check_kerberos()?;
     Ok(SaslOptions::gssapi().into())
 }
 
