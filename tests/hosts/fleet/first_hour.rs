@@ -3,6 +3,7 @@
 use crate::Story;
 use crate::cluster::pids;
 use crate::faults::on;
+use crate::inherited;
 use crate::programs::kq_path;
 use crate::release::pack;
 use crate::rolling::eventually;
@@ -45,6 +46,7 @@ fn readme(stage: &mut Stage) {
     std::fs::remove_dir_all(stage.home.join("target")).expect("the build is removed");
     follow_readme(stage, &installed, "env");
     shell_with(stage, &installed, "env", "xcall.sh hostname").exits_with(0).prints("kq3 | kq3");
+    inherited::assert_all_can_be_hidden(&stage.machines[0]);
 }
 
 /// Runs the tutorial's kq commands in order, and checks the first and the last word of what each one shows.

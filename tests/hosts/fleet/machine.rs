@@ -1,5 +1,6 @@
 //! A test machine: a writable overlay of the local root file system, its own PID namespace, and sshd.
 
+use crate::inherited;
 use crate::net::{address, netns, wire};
 use crate::private::run;
 use crate::programs::{RELEASE_LAYER, kq_path};
@@ -56,8 +57,8 @@ impl Machine {
             fs::create_dir(dir.join(part)).expect("a layer");
         }
         let lower = match image {
-            Image::Bare => "/".to_owned(),
-            Image::WithPrograms => format!("{RELEASE_LAYER}:/"),
+            Image::Bare => format!("{}:/", inherited::LAYER),
+            Image::WithPrograms => format!("{RELEASE_LAYER}:{}:/", inherited::LAYER),
         };
         let layers = format!("lowerdir={lower},upperdir={0}/upper,workdir={0}/work", text(&dir));
         run("mount", &["-t", "overlay", "overlay", "-o", &layers, &text(&root)]).expect("mount the overlay");
@@ -68,7 +69,6 @@ impl Machine {
         let ssh = root.join("root/.ssh");
         // If `.cache` is a link, it may lead out of the overlay.
         let _ = fs::remove_file(root.join("root/.cache"));
-        let _ = fs::remove_dir_all(root.join("root/.cache/kq"));
         for file in [".bashrc", ".bash_profile", ".bash_login", ".profile"] {
             let _ = fs::remove_file(root.join("root").join(file));
         }
@@ -136,6 +136,13 @@ impl Machine {
     /// Maps a path on the machine to its path outside.
     pub fn path(&self, path: &str) -> PathBuf {
         self.root.join(path.trim_start_matches('/'))
+    }
+
+    /// The files and directories that were created or changed on the machine, relative to its root.
+    pub fn written_paths(&self) -> Vec<PathBuf> {
+        let mut find = Command::new("find");
+        let listing = find.arg(self.dir.join("upper")).args(["-printf", "%P\n"]).output().expect("find");
+        String::from_utf8_lossy(&listing.stdout).lines().map(PathBuf::from).collect()
     }
 
     /// Reads a file on the machine. Returns an empty string if it does not exist.

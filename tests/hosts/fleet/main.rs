@@ -33,6 +33,7 @@ mod dist;
 mod faults;
 mod first_hour;
 mod identity;
+mod inherited;
 mod load;
 mod logs;
 mod lost_hosts;
@@ -236,6 +237,7 @@ fn perform(dir: &Path, words: &[&str]) -> ExitCode {
     let (mut passed, mut failed) = (0, Vec::new());
     net::bridge().expect("a bridge");
     programs::use_from(dir);
+    inherited::hide(Path::new("/"), Path::new(inherited::LAYER));
     for (name, hosts, story) in STORIES.iter().flat_map(|file| file.iter()).filter(|(name, ..)| is_mine(name)) {
         let started = Instant::now();
         let outcome = catch_unwind(AssertUnwindSafe(|| {
