@@ -27,7 +27,8 @@ pub mod api;
 pub mod broker;
 mod change_log;
 pub mod client;
-mod collections;
+#[doc(hidden)]
+pub mod collections;
 mod compat;
 pub mod config;
 #[doc(hidden)]

@@ -1,8 +1,8 @@
-//! Collects into a `BTreeMap` by insertion. `Iterator::collect` compiles a sort for each call site instead.
+//! Collects into a `BTreeMap` or a `BTreeSet` by insertion. `Iterator::collect` compiles a sort for each call site instead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) trait CollectMap: Iterator + Sized {
+pub trait CollectMap: Iterator + Sized {
     /// Of several values for one key, the last one stays.
     fn collect_map<K: Ord, V>(self) -> BTreeMap<K, V>
     where
@@ -18,6 +18,21 @@ pub(crate) trait CollectMap: Iterator + Sized {
 
 impl<I: Iterator> CollectMap for I {}
 
+pub trait CollectSet: Iterator + Sized {
+    fn collect_set(self) -> BTreeSet<Self::Item>
+    where
+        Self::Item: Ord,
+    {
+        let mut set = BTreeSet::new();
+        for item in self {
+            set.insert(item);
+        }
+        set
+    }
+}
+
+impl<I: Iterator> CollectSet for I {}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -26,5 +41,6 @@ mod tests {
     fn repeated_keys_give_the_same_result_as_collect() {
         let pairs = [(3, 0), (1, 1), (3, 2), (1, 1)];
         assert_eq!(pairs.into_iter().collect_map(), pairs.into_iter().collect());
+        assert_eq!(pairs.into_iter().collect_set(), pairs.into_iter().collect());
     }
 }

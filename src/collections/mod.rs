@@ -1,12 +1,13 @@
 //! Alternatives to the generic code of the standard library that takes longest to compile.
 //!
-//! Each `BTreeMap` type, each call of a sort with a closure, and each `collect` into a `BTreeMap` gets its own copy of a
-//! large algorithm. docs/contributing.md says how to measure that.
+//! Each `BTreeMap` type, each call of a sort with a closure, and each `collect` into a `BTreeMap` or a `BTreeSet` gets its
+//! own copy of a large algorithm. docs/contributing.md says how to measure that. This module is public only for kq's other
+//! crates, and is no interface.
 
 mod collect;
 mod small_map;
 mod sort;
 
-pub(crate) use collect::CollectMap;
+pub use collect::{CollectMap, CollectSet};
 pub(crate) use small_map::SmallMap;
-pub(crate) use sort::SharedSort;
+pub use sort::SharedSort;

@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 
-pub(crate) trait SharedSort<T> {
+pub trait SharedSort<T> {
     fn shared_sort_by(&mut self, compare: impl Fn(&T, &T) -> Ordering);
 
     fn shared_sort_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K) {

@@ -7,6 +7,7 @@ use crate::client::procedures::set_aside::{self, Entry};
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::time::format_time;
+use kq::collections::CollectSet;
 use serde_json::json;
 
 /// Subcommands of `kq set-aside`.
@@ -141,7 +142,7 @@ fn discard(ui: &mut Ui, ctx: &Ctx, args: &DiscardArgs) -> Result<(), Failure> {
         return ui.rows(ENTRIES, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let ids: std::collections::BTreeSet<String> = args.ids.iter().cloned().collect();
+    let ids: std::collections::BTreeSet<String> = args.ids.iter().cloned().collect_set();
     let entries = set_aside::find(&mut kafka, &Vec::from_iter(ids))?;
     if !args.change.dry_run {
         let names: Vec<String> = entries.iter().map(|entry| format!("{}-{}", entry.topic, entry.partition)).collect();

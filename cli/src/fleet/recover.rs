@@ -14,6 +14,7 @@ use crate::fleet::survey::{Survey, SurveyedHost, cluster_id};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology, host_list, node_ids};
 use crate::report::Reporter;
 use crate::time::format_time;
+use kq::collections::CollectMap;
 use kq::meta::METADATA_TOPIC;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -327,7 +328,7 @@ fn stop_and_deploy(
     };
     let deploying = node_ids(&survey.nodes(is_deployed_to));
     let lacking = node_ids(&survey.nodes(|host| is_deployed_to(host) && !has_release(host)));
-    let stored = survey.hosts.iter().filter_map(|host| Some((host.node.id, host.stored()?.clone()))).collect();
+    let stored = survey.hosts.iter().filter_map(|host| Some((host.node.id, host.stored()?.clone()))).collect_map();
     let mut plan = plan
         .on(&stopping, IsUnchanged(stored))
         .if_secured(|plan, security| plan.on(&deploying, CheckSecurity(security)))

@@ -8,6 +8,7 @@ use crate::fleet::release::Version;
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy, Start, Stop, Switch};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::report::Reporter;
+use kq::collections::{CollectSet, SharedSort};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -73,7 +74,7 @@ pub fn order(seen: &mut [HostState<'_>], canary: Option<i32>, leader: Option<i32
     if let Some(canary) = canary.filter(|canary| !seen.iter().any(|seen| seen.node.id == *canary)) {
         return Err(Failure::usage(format!("--canary {canary}: this node is not among the selected nodes")));
     }
-    seen.sort_by_key(|seen| {
+    seen.shared_sort_by_key(|seen| {
         let id = Some(seen.node.id);
         (seen.service.running.is_some(), id != canary, id == leader)
     });
@@ -82,7 +83,7 @@ pub fn order(seen: &mut [HostState<'_>], canary: Option<i32>, leader: Option<i32
 
 /// Returns the releases in use, other than `version`.
 pub fn other_releases(seen: &[HostState<'_>], version: &Version) -> BTreeSet<Version> {
-    seen.iter().filter_map(HostState::version).filter(|from| from != version).collect()
+    seen.iter().filter_map(HostState::version).filter(|from| from != version).collect_set()
 }
 
 /// Adds the steps that restart the hosts with the release.

@@ -1,6 +1,7 @@
 //! Lays out a table for a narrow terminal without leaving anything out. Long cells wrap, and the columns that still do
 //! not fit continue in another table.
 
+use kq::collections::CollectSet;
 use ratatui::text::Span;
 use std::collections::BTreeSet;
 
@@ -41,7 +42,7 @@ fn take_key(columns: &mut Vec<Cells>, width: usize) -> Vec<Cells> {
             break;
         }
         let rows: BTreeSet<Vec<String>> =
-            (0..height).map(|row| key.iter().map(|column| column[row].clone()).collect()).collect();
+            (0..height).map(|row| key.iter().map(|column| column[row].clone()).collect()).collect_set();
         if rows.len() == height {
             return columns.drain(..count).collect();
         }

@@ -11,6 +11,7 @@ use crate::client::records::registry::{Registry, readable};
 use crate::failure::{Failure, unless_denied};
 use crate::pattern::Regex;
 use crate::report::{Reporter, is_unprintable};
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use kq::security::acl::{Acl, PatternType, Permission, ResourceKind, WILDCARD};
 use kq::security::quota_config::QuotaEntity;
@@ -135,7 +136,7 @@ fn access(
     }
     let policy = if covers(Kind::Acl) { Policy::read(kafka)? } else { Policy::default() };
     let users = tables.keys().filter(|(_, name)| policy.has_authorizer() && is_plain(name));
-    let mut lists: BTreeMap<_, Vec<&Acl>> = users.map(|table| (table.clone(), Vec::new())).collect();
+    let mut lists: BTreeMap<_, Vec<&Acl>> = users.map(|table| (table.clone(), Vec::new())).collect_map();
     for acl in policy.acls() {
         let user = acl.principal.strip_prefix("User:").filter(|name| is_plain(name));
         let (section, name) = user.map_or(("principals", &*acl.principal), |name| ("users", name));

@@ -17,6 +17,7 @@ use crate::client::procedures::throttle::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 use crate::client::records::offsets::{LATEST, list_offsets, select_partitions};
 use crate::failure::{Failure, unless_denied};
 use kq::api::list_config_resources::ListConfigResources;
+use kq::collections::CollectMap;
 use kq::config::security::Mechanism;
 use kq::error::ErrorCode;
 use kq::security::quota_config::QuotaEntity;
@@ -219,7 +220,7 @@ pub fn quotas(kafka: &mut Kafka) -> Result<BTreeMap<QuotaEntity, (quotas::Entity
         let key = QuotaEntity::from_components(names).map_err(|why| {
             Failure::new("UNSUPPORTED_QUOTA", format!("cannot manage the quota of {entity}")).because(why)
         })?;
-        all.insert(key, (entity, limits.into_iter().collect()));
+        all.insert(key, (entity, limits.into_iter().collect_map()));
     }
     Ok(all)
 }

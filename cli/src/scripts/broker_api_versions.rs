@@ -9,6 +9,7 @@ use crate::failure::Failure;
 use crate::output::Ui;
 use clap::Parser;
 use kq::client::{Broker, Version};
+use kq::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
@@ -48,7 +49,7 @@ fn run(ui: &mut Ui, options: &Options) -> Result<(), Failure> {
             }
         };
         let mut lines: BTreeMap<i16, String> =
-            api_keys::client_apis().map(|(key, name)| (key, format!("{name}({key}): UNSUPPORTED"))).collect();
+            api_keys::client_apis().map(|(key, name)| (key, format!("{name}({key}): UNSUPPORTED"))).collect_map();
         // kqd does not list its own keys to Kafka's tool.
         let supported = supported.into_iter().filter(|(key, _)| kq::api::OWN.iter().all(|row| row.key != *key));
         lines.extend(supported.map(|(key, versions)| (key, describe(key, versions))));

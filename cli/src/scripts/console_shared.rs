@@ -11,6 +11,7 @@ use crate::failure::Failure;
 use crate::output::Ui;
 use crate::signal::{graceful_stop_flag_on, stop_flag};
 use clap::Args;
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use signal_hook::consts::SIGTERM;
 use std::collections::BTreeMap;
@@ -113,7 +114,7 @@ pub fn partition_counts(
         .filter(|topic| topic.error.is_none() && (reads_internal || !topic.internal))
         .filter(|topic| selects(&topic.name))
         .map(|topic| (topic.name.clone(), topic.partitions.len()))
-        .collect();
+        .collect_map();
     if counts.is_empty() {
         return Err(Failure::new(
             ErrorCode::UnknownTopicOrPartition.name(),

@@ -1,5 +1,7 @@
 //! Behaviour of Java's standard library that shows in the arguments and the output of Kafka's tools.
 
+use kq::collections::SharedSort;
+
 /// The initial capacity of a `HashMap` that is created without one.
 pub const DEFAULT_CAPACITY: usize = 16;
 
@@ -23,7 +25,7 @@ pub fn sort_by_bucket<T>(items: &mut [T], capacity: usize, hash_code: impl Fn(&T
     while items.len() > buckets * 3 / 4 {
         buckets *= 2;
     }
-    items.sort_by_key(|item| {
+    items.shared_sort_by_key(|item| {
         let hash = hash_code(item);
         (hash ^ (hash >> 16)) as usize % buckets
     });

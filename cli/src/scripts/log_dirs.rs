@@ -12,6 +12,7 @@ use crate::client::connection::unknown_broker;
 use crate::failure::Failure;
 use crate::output::Ui;
 use clap::Parser;
+use kq::collections::CollectSet;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -44,7 +45,7 @@ pub fn main(words: &[OsString]) -> u8 {
 
 fn run(ui: &mut Ui, options: &Options) -> Result<(), Failure> {
     let topics = options.topic_list.as_deref().unwrap_or_default().split(',');
-    let topics: BTreeSet<&str> = topics.filter(|name| !name.is_empty()).collect();
+    let topics: BTreeSet<&str> = topics.filter(|name| !name.is_empty()).collect_set();
     let mut ids = options::broker_ids(options.broker_list.as_deref().unwrap_or_default())?;
     let mut kafka = options.cluster.client()?;
     admin::connect(ui, &mut kafka, Bootstrap::Brokers)?;

@@ -2,6 +2,7 @@
 
 use crate::client::connection::TopicPartition;
 use crate::failure::Failure;
+use kq::collections::CollectSet;
 use std::collections::BTreeSet;
 
 /// Formats the items with `separator` between them.
@@ -16,7 +17,7 @@ pub fn partition_name((topic, index): &TopicPartition) -> String {
 
 /// Returns the distinct topics of these partitions.
 pub fn topics_of<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) -> Vec<String> {
-    let topics: BTreeSet<&String> = partitions.into_iter().map(|partition| &partition.0).collect();
+    let topics: BTreeSet<&String> = partitions.into_iter().map(|partition| &partition.0).collect_set();
     topics.into_iter().cloned().collect()
 }
 

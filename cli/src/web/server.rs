@@ -16,6 +16,7 @@ use axum::Router;
 use axum::extract::{self, ConnectInfo, DefaultBodyLimit, Form, FromRequest, Query, State};
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
+use kq::collections::CollectMap;
 use minijinja::value::merge_maps;
 use minijinja::{Environment, Value, context};
 use std::collections::BTreeMap;
@@ -237,7 +238,7 @@ impl Console {
             }
             Reply::Page { template, context: own } => {
                 // Reversed, so that the first of a repeated parameter wins, as in `Request::get`.
-                let params: BTreeMap<String, String> = request.params.iter().rev().cloned().collect();
+                let params: BTreeMap<String, String> = request.params.iter().rev().cloned().collect_map();
                 let notice = request.get(NOTICE);
                 let html = self.render(template, merge_maps([own, context! { path, params, notice }]))?;
                 Ok(Html(html).into_response())

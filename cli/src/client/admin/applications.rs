@@ -6,6 +6,7 @@ use crate::time::format_age;
 use kq::api::describe_clients::{
     ClientConnection, DescribeClients, DescribeClientsRequest, MIRROR_CLIENT_ID, RefusedClient,
 };
+use kq::collections::{CollectMap, SharedSort};
 use kq::config::excerpt;
 use kq::error::ErrorCode;
 use kq::types::{NodeId, TopicId};
@@ -138,7 +139,7 @@ impl Clients {
             let more = (all.len() > NAMED_MAX).then(|| format!("and {} more", all.len() - NAMED_MAX));
             named.chain(more).collect::<Vec<_>>().join(", ")
         };
-        by_topic.into_iter().map(|(topic, all)| (topic, mention(topic, all))).collect()
+        by_topic.into_iter().map(|(topic, all)| (topic, mention(topic, all))).collect_map()
     }
 }
 
@@ -188,8 +189,8 @@ pub fn list_clients(kafka: &mut Kafka, selection: Selection<'_>) -> Result<Clien
     }
     let (mut applications, mut refused) =
         (Vec::from_iter(applications.into_values()), Vec::from_iter(refused.into_values()));
-    applications.sort_by_key(|it| Reverse(it.bytes_in_per_second + it.bytes_out_per_second));
-    refused.sort_by_key(|it| it.ms_ago);
+    applications.shared_sort_by_key(|it| Reverse(it.bytes_in_per_second + it.bytes_out_per_second));
+    refused.shared_sort_by_key(|it| it.ms_ago);
     Ok(Clients { applications, refused, failures })
 }
 

@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use kq::api::describe_cluster::{DescribeCluster, DescribeClusterRequest};
 use kq::api::describe_log_dirs::{DescribeLogDirs, DescribeLogDirsRequest, DescribeLogDirsResult};
 use kq::client::Broker;
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
@@ -43,7 +44,7 @@ pub fn rows(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
     };
     let up = cluster.brokers.values().map(|broker| (broker, false));
     let fenced = fenced.iter().filter(|broker| !cluster.brokers.contains_key(&broker.id)).map(|broker| (broker, true));
-    let mut rows: BTreeMap<i32, Row> = up.chain(fenced).map(row).collect();
+    let mut rows: BTreeMap<i32, Row> = up.chain(fenced).map(row).collect_map();
     for partition in cluster.topics.values().flat_map(|topic| &topic.partitions) {
         for id in &partition.replicas {
             let Some(row) = rows.get_mut(id) else { continue };

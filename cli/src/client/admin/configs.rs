@@ -14,6 +14,7 @@ use kq::api::incremental_alter_configs::{
 };
 use kq::api::list_config_resources::{ListConfigResources, ListConfigResourcesRequest};
 use kq::client::Broker;
+use kq::collections::SharedSort;
 use kq::config::setting::list;
 use kq::config::{Use, group_config, table, topic};
 use kq::error::ErrorCode;
@@ -297,7 +298,7 @@ pub fn describe_configs(
         all.extend(describe_configs_at(kafka, batch[0].described_by(Bootstrap::Brokers), batch, documented)?);
     }
     for settings in all.iter_mut().flatten() {
-        settings.sort_by(|a, b| a.name.cmp(&b.name));
+        settings.shared_sort_by(|a, b| a.name.cmp(&b.name));
     }
     Ok(all)
 }

@@ -4,6 +4,7 @@ use crate::client::connection::{Kafka, To, check, unknown_broker};
 use crate::failure::Failure;
 use kq::api::alter_demotion::{AlterDemotion, AlterDemotionRequest};
 use kq::api::describe_demotions::{DescribeDemotions, DescribeDemotionsRequest};
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
@@ -34,7 +35,7 @@ pub fn list_demotions(kafka: &mut Kafka) -> Result<BTreeMap<i32, Mark>, Failure>
     let answer = kafka.call::<DescribeDemotions>(To::Any, &DescribeDemotionsRequest {})?;
     let response = answer.read()?;
     let mark = |is_manual: bool| if is_manual { Mark::Manual } else { Mark::Automatic };
-    Ok(response.brokers.iter().map(|broker| (broker.broker_id, mark(broker.is_manual))).collect())
+    Ok(response.brokers.iter().map(|broker| (broker.broker_id, mark(broker.is_manual))).collect_map())
 }
 
 pub fn alter_demotion(kafka: &mut Kafka, broker_id: i32, is_demoted: bool) -> Result<(), Failure> {

@@ -5,6 +5,7 @@ use crate::failure::Failure;
 use kq::api::api_versions::ApiVersionsV5;
 use kq::api::api_versions::v5::ApiVersionsRequest;
 use kq::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
+use kq::collections::SharedSort;
 use kq::error::ErrorCode;
 
 /// A feature's finalized level and the levels that the broker supports.
@@ -45,7 +46,7 @@ pub fn fetch_features(kafka: &mut Kafka) -> Result<Vec<Row>, Failure> {
         max: feature.max_version,
     };
     let mut rows: Vec<Row> = response.supported_features.iter().map(row).collect();
-    rows.sort_by(|a, b| a.name.cmp(&b.name));
+    rows.shared_sort_by(|a, b| a.name.cmp(&b.name));
     Ok(rows)
 }
 

@@ -3,12 +3,13 @@
 use super::configs::{Documented, Entity, Setting, describe_configs};
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
+use kq::collections::CollectMap;
 use kq::config::guard_rails::{Configs, PROTECTION, is_protected, protection_message};
 use kq::error::ErrorCode;
 
 /// The settings that have a value, by name.
 pub fn values(settings: &[Setting]) -> Configs {
-    settings.iter().filter_map(|setting| Some((setting.name.clone(), setting.value.clone()?))).collect()
+    settings.iter().filter_map(|setting| Some((setting.name.clone(), setting.value.clone()?))).collect_map()
 }
 
 /// The failure for an action that a topic's protection forbids.

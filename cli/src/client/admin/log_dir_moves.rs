@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use kq::api::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirs, AlterReplicaLogDirsRequest,
 };
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +27,7 @@ pub struct Locations {
 
 /// Returns the brokers of these replicas.
 pub fn brokers_of(replicas: &ReplicaDirs) -> BTreeSet<i32> {
-    replicas.keys().map(|replica| replica.0).collect()
+    replicas.keys().map(|replica| replica.0).collect_set()
 }
 
 /// Locates all replicas on these brokers. Skips brokers that are down.

@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use kq::api::describe_quorum::{
     DescribeQuorum, DescribeQuorumRequest, DescribeQuorumResponse, PartitionData, PartitionResult, TopicData,
 };
+use kq::collections::SharedSort;
 use kq::error::ErrorCode;
 use kq::meta::METADATA_TOPIC;
 use kq::types::Uuid;
@@ -245,7 +246,7 @@ fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>, 
             }
         })
         .collect();
-    members.sort_by_key(|member| member.id);
+    members.shared_sort_by_key(|member| member.id);
     members
 }
 

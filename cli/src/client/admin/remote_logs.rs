@@ -4,6 +4,7 @@ use super::backup::backup_status;
 use crate::client::connection::{Kafka, To, TopicPartition};
 use crate::failure::Failure;
 use kq::api::describe_remote_logs::{DescribeRemoteLogs, DescribeRemoteLogsRequest};
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,7 +83,7 @@ pub fn describe_remote_logs(
     }
     let known = topics.iter().filter_map(|name| kafka.cluster.topics.get(name));
     let leaders: BTreeSet<NodeId> =
-        known.flat_map(|topic| &topic.partitions).filter_map(|partition| partition.leader).collect();
+        known.flat_map(|topic| &topic.partitions).filter_map(|partition| partition.leader).collect_set();
     for id in leaders {
         match kafka.with_timeout(BROKER_TIMEOUT, |kafka| remote_status(kafka, To::Broker(id), Some(topics))) {
             Ok(status) => found.extend(status.logs.into_iter().map(|log| (log.key.clone(), log))),

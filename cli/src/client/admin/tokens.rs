@@ -12,6 +12,7 @@ use kq::api::describe_delegation_token::{
 };
 use kq::api::expire_delegation_token::{ExpireDelegationToken, ExpireDelegationTokenRequest};
 use kq::api::renew_delegation_token::{RenewDelegationToken, RenewDelegationTokenRequest};
+use kq::collections::SharedSort;
 use kq::config::excerpt;
 use kq::error::ErrorCode;
 use kq::types::Millis;
@@ -112,7 +113,7 @@ pub fn list_tokens(kafka: &mut Kafka, to: To, principals: &[String]) -> Result<V
             renewable_until: one.max_timestamp,
         });
     }
-    tokens.sort_by(|a, b| (a.issued_at, &a.id).cmp(&(b.issued_at, &b.id)));
+    tokens.shared_sort_by(|a, b| (a.issued_at, &a.id).cmp(&(b.issued_at, &b.id)));
     Ok(tokens)
 }
 

@@ -8,9 +8,10 @@ use super::{Kafka, To};
 use crate::failure::{Failure, Kind};
 use kq::api::find_coordinator::{FindCoordinator, FindCoordinatorRequest};
 use kq::client::{Verdict, verdict};
+use kq::collections::{CollectMap, CollectSet};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// First FindCoordinator version that accepts multiple keys (KIP-699).
 const FIND_BATCH_FROM: i16 = 4;
@@ -120,7 +121,7 @@ impl Kafka {
         mut ask: impl FnMut(&mut Kafka, NodeId, &[String]) -> Result<GroupResults<T>, Failure>,
     ) -> Result<BTreeMap<String, Result<T, Failure>>, Failure> {
         let mut done = BTreeMap::new();
-        let mut open: Vec<String> = groups.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
+        let mut open: Vec<String> = groups.iter().cloned().collect_set().into_iter().collect();
         let mut retry = self.retry();
         while !open.is_empty() {
             let mut group_results: GroupResults<T> = Vec::new();
@@ -137,7 +138,7 @@ impl Kafka {
                 }
                 group_results.extend(ask(self, id, &groups)?);
             }
-            let mut group_results: BTreeMap<String, Result<T, GroupError>> = group_results.into_iter().collect();
+            let mut group_results: BTreeMap<String, Result<T, GroupError>> = group_results.into_iter().collect_map();
             let mut again: BTreeMap<String, GroupError> = BTreeMap::new();
             for group in &open {
                 match group_results.remove(group) {

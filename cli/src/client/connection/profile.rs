@@ -1,6 +1,7 @@
 //! Profiles: named clusters with their client settings, in `profiles.toml` under `~/.config/kq` (or `KQ_CONFIG_HOME`).
 
 use crate::failure::Failure;
+use kq::collections::CollectMap;
 use kq::config::security::{Mechanism, Secret};
 use kq::config::text::{LineIndex, with_pasted_cause};
 use kq::config::{client, excerpt, jaas};
@@ -79,7 +80,7 @@ impl Profile {
 
     /// The settings with their secrets hidden.
     pub fn shown_settings(&self) -> BTreeMap<&str, &str> {
-        self.settings.iter().map(|(name, value)| (name.as_str(), shown_value(name, value))).collect()
+        self.settings.iter().map(|(name, value)| (name.as_str(), shown_value(name, value))).collect_map()
     }
 }
 

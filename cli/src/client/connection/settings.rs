@@ -5,6 +5,7 @@ pub use client::BOOTSTRAP_DEFAULT;
 use super::profile::{Profile, Profiles};
 use super::security::Security;
 use crate::failure::{Failure, Kind};
+use kq::collections::CollectMap;
 use kq::config::security::ClientSecurity;
 use kq::config::{ConfigError, Entry, client, excerpt, provider};
 use std::collections::BTreeMap;
@@ -193,7 +194,7 @@ impl Settings {
         if let Some(timeout) = timeout {
             set(kq::declared!(Client, "default.api.timeout.ms"), &timeout.as_millis().to_string(), "flag --timeout");
         }
-        let mut all: BTreeMap<String, Origin> = given.iter().cloned().collect();
+        let mut all: BTreeMap<String, Origin> = given.iter().cloned().collect_map();
         if let Some(failure) = no_address.filter(|_| !all.contains_key(BOOTSTRAP_SERVERS)) {
             return Err(failure);
         }

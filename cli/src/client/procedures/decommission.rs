@@ -7,6 +7,7 @@ use crate::client::admin::moves::{Reassignments, ReplicationFactorPolicy, Result
 use crate::client::connection::{Kafka, TopicPartition, unknown_broker};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use kq::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -95,7 +96,7 @@ pub fn leaving(state: &DecommissionState, id: i32) -> Assignments {
         let target = state.targets.get(partition)?;
         (!target.contains(&id)).then(|| (partition.clone(), target.clone()))
     });
-    leaves.collect()
+    leaves.collect_map()
 }
 
 /// Cancels the reassignments of these partitions.
@@ -104,7 +105,7 @@ pub fn cancel_moves(kafka: &mut Kafka, origins: &Assignments) -> Result<Results,
         true => Results::new(),
         false => alter_reassignments(
             kafka,
-            &origins.keys().map(|partition| (partition.clone(), None)).collect(),
+            &origins.keys().map(|partition| (partition.clone(), None)).collect_map(),
             ReplicationFactorPolicy::MayChange,
         )?,
     })
@@ -131,7 +132,7 @@ pub fn move_replicas(
                 let replans = plan.keys().any(|partition| state.moves.contains_key(partition));
                 alter_reassignments(
                     kafka,
-                    &reassignments.collect(),
+                    &reassignments.collect_map(),
                     if replans { ReplicationFactorPolicy::MayChange } else { ReplicationFactorPolicy::Fixed },
                 )?
             }

@@ -10,6 +10,7 @@ use crate::failure::Failure;
 use crate::time::{format_time, now_ms};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
+use kq::collections::CollectSet;
 use kq::config::excerpt;
 use kq::config::security::{Credentials, Mechanism};
 use kq::error::ErrorCode;
@@ -105,7 +106,7 @@ fn secret_files(report: &mut Report, settings: &Settings) {
                 if origin.from.starts_with("profile ") { profile::path() } else { PathBuf::from(&origin.from) }
             },
         )
-        .collect();
+        .collect_set();
     for path in files {
         if std::fs::metadata(&path).is_ok_and(|metadata| metadata.permissions().mode() & 0o044 != 0) {
             let value = format!("{} holds a secret, and other users can read it", path.display());

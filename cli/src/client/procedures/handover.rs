@@ -9,6 +9,7 @@ use crate::client::admin::moves::{Results, list_moves};
 use crate::client::connection::{Kafka, Retry, TopicPartition};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use kq::collections::CollectSet;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -22,7 +23,7 @@ pub(crate) type Pending = BTreeSet<TopicPartition>;
 
 /// Returns the partitions for which the controller accepted a request.
 pub(crate) fn accepted(results: &Results) -> Pending {
-    results.iter().filter(|(_, result)| result.is_ok()).map(|(partition, _)| partition.clone()).collect()
+    results.iter().filter(|(_, result)| result.is_ok()).map(|(partition, _)| partition.clone()).collect_set()
 }
 
 /// Describes the pending handovers, if there are any.

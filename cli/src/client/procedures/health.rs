@@ -7,6 +7,7 @@ use crate::client::admin::problems::{NO_RESPONSE, Problem, list_problems};
 use crate::client::admin::{quorum, remote_logs};
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
+use kq::collections::CollectMap;
 use kq::config::setting::parse_bool;
 use kq::group::OFFSETS_TOPIC;
 use serde::{Deserialize, Serialize};
@@ -205,5 +206,5 @@ fn min_isr(kafka: &mut Kafka, topics: &[String]) -> Result<BTreeMap<String, usiz
         let settings = settings.ok()?;
         Some((name.clone(), value(&settings)?))
     });
-    Ok(known.collect())
+    Ok(known.collect_map())
 }

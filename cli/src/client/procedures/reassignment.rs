@@ -6,6 +6,7 @@ use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use crate::time::now_ms;
+use kq::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -44,7 +45,7 @@ pub fn assignments<'a>(kafka: &Kafka, topics: impl IntoIterator<Item = &'a Strin
     let parts = topics.flat_map(|topic| {
         topic.partitions.iter().map(|p| ((topic.name.clone(), p.index), p.replicas.clone())).collect::<Vec<_>>()
     });
-    parts.collect()
+    parts.collect_map()
 }
 
 /// Waits until these reassignments end or `deadline` passes. They continue on the cluster after a timeout.
@@ -91,7 +92,10 @@ fn outcomes(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPar
         let there = |partition: &TopicPartition, target: &Vec<i32>| now.get(partition) == Some(target);
         if now_ms() >= until || wanted.iter().all(|(partition, target)| there(partition, target)) {
             let word = |partition, target| if there(partition, target) { "moved" } else { "called-off" };
-            return Ok(wanted.iter().map(|(partition, target)| (partition.clone(), word(partition, target))).collect());
+            return Ok(wanted
+                .iter()
+                .map(|(partition, target)| (partition.clone(), word(partition, target)))
+                .collect_map());
         }
         std::thread::sleep(POLL_INTERVAL);
     }

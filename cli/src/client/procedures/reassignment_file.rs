@@ -6,10 +6,10 @@ use super::placement::Assignments;
 use crate::client::admin::log_dir_moves::ReplicaDirs;
 use crate::client::connection::TopicPartition;
 use crate::failure::{Failure, json_error};
+use kq::collections::CollectSet;
 use kq::config::excerpt;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
@@ -80,7 +80,7 @@ fn parse_with_log_dirs(text: &str) -> Result<Plan, String> {
         if part.replicas.is_empty() {
             return Err(format!("{what} has no replicas"));
         }
-        if part.replicas.iter().collect::<BTreeSet<_>>().len() < part.replicas.len() {
+        if part.replicas.iter().collect_set().len() < part.replicas.len() {
             return Err(format!("{what} lists a broker twice"));
         }
         if part.log_dirs.len() != part.replicas.len() && part.log_dirs.iter().any(|dir| dir != ANY_DIR) {

@@ -3,6 +3,7 @@
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::scrub_logs::{LostRange, RangeState, ScrubLogs, ScrubLogsRequest};
+use kq::collections::{CollectMap, CollectSet};
 use kq::error::ErrorCode;
 use kq::types::{NodeId, Uuid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +49,7 @@ impl Scrub {
         }
         let topics = kafka.cluster.topics.iter().filter(|(name, _)| topic.is_none_or(|topic| topic == name.as_str()));
         let partitions = topics.flat_map(|(_, topic)| &topic.partitions);
-        let mut ids: BTreeSet<NodeId> = partitions.flat_map(|partition| &partition.replicas).copied().collect();
+        let mut ids: BTreeSet<NodeId> = partitions.flat_map(|partition| &partition.replicas).copied().collect_set();
         ids.extend(kafka.cluster.brokers.keys().filter(|_| topic.is_none()));
         if let Some(id) = broker {
             if !ids.contains(&id) {
@@ -57,7 +58,7 @@ impl Scrub {
             }
             ids = BTreeSet::from([id]);
         }
-        let brokers = ids.into_iter().map(|id| (id, BrokerScrub::default())).collect();
+        let brokers = ids.into_iter().map(|id| (id, BrokerScrub::default())).collect_map();
         Ok(Scrub { topic: topic.unwrap_or_default().to_owned(), brokers })
     }
 

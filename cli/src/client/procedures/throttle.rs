@@ -18,6 +18,7 @@ use crate::client::admin::moves::{Reassignments, list_moves};
 use crate::client::connection::{Kafka, Retry};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -216,7 +217,7 @@ pub fn set_for_move(
     moves.retain(|partition, _| !after.contains_key(partition));
     let busy = busy_brokers(kafka, &moves)?;
     let sources = after.keys().filter_map(|partition| before.get(partition));
-    let involved: BTreeSet<i32> = sources.chain(after.values()).flatten().copied().collect();
+    let involved: BTreeSet<i32> = sources.chain(after.values()).flatten().copied().collect_set();
     let mut brokers = live_brokers(kafka);
     brokers.retain(|id| involved.contains(id));
     let change = RateChange { wanted: Some(Owner::Move.mark(rate)), busy, is_rebalance: false };
@@ -303,7 +304,8 @@ fn busy_brokers(kafka: &mut Kafka, moves: &Reassignments) -> Result<BTreeSet<i32
     for chunk in topics.chunks(REQUEST_TOPICS_MAX) {
         for (topic, lists) in describe_lists(kafka, chunk)? {
             let has_all = lists.iter().any(|list| list.trim() == "*");
-            let listed: BTreeSet<i32> = lists.iter().flat_map(|list| entries(list)).filter_map(partition_of).collect();
+            let listed: BTreeSet<i32> =
+                lists.iter().flat_map(|list| entries(list)).filter_map(partition_of).collect_set();
             for ((_, partition), moving) in moves.range((topic.clone(), 0)..=(topic, i32::MAX)) {
                 if has_all || listed.contains(partition) {
                     busy.extend(moving.replicas.iter().copied());

@@ -5,6 +5,7 @@ use crate::client::connection::{Kafka, To};
 use crate::client::records::offsets::LATEST;
 use crate::failure::Failure;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use kq::collections::CollectMap;
 use kq::types::NodeId;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -115,7 +116,7 @@ impl Counters {
         let mut topics = BTreeMap::new();
         for topic in &response.topics {
             let known = topic.partitions.iter().filter(|partition| partition.error_code == 0);
-            let end_offsets = known.map(|partition| (partition.partition_index, partition.offset)).collect();
+            let end_offsets = known.map(|partition| (partition.partition_index, partition.offset)).collect_map();
             topics.insert(topic.name.to_string(), TopicCounters { end_offsets, sizes: BTreeMap::new() });
         }
         let dirs = brokers::log_dirs(kafka, id).unwrap_or_default();

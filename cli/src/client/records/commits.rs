@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use kq::api::offset_commit::{
     OffsetCommit, OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::BTreeMap;
@@ -82,7 +83,7 @@ pub fn call_coordinator(
         };
         ((topic, partition), result)
     };
-    Ok(codes.into_iter().map(one).collect())
+    Ok(codes.into_iter().map(one).collect_map())
 }
 
 /// Groups offsets by topic for an OffsetCommit request.

@@ -4,6 +4,7 @@ use crate::client::connection::{DISCONNECTED, Kafka, To, TopicPartition, UNREACH
 use crate::failure::Failure;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::client::{Verdict, verdict};
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,7 +114,7 @@ pub fn offsets_at(
             found.push(((topic.name.to_string(), partition.partition_index), result));
         }
     }
-    let answered: BTreeSet<&TopicPartition> = found.iter().map(|(partition, _)| partition).collect();
+    let answered: BTreeSet<&TopicPartition> = found.iter().map(|(partition, _)| partition).collect_set();
     let missing: Vec<TopicPartition> = asked.iter().filter(|asked| !answered.contains(asked)).cloned().collect();
     found.extend(missing.into_iter().map(|partition| (partition, Err(ErrorCode::UnknownServerError))));
     Ok(found)
@@ -124,9 +125,9 @@ pub fn offsets_at(
 /// # Errors
 /// If a listed partition does not exist.
 pub fn select_partitions(kafka: &Kafka, topic: &str, chosen: &[i32]) -> Result<Vec<TopicPartition>, Failure> {
-    let chosen: BTreeSet<i32> = chosen.iter().copied().collect();
+    let chosen: BTreeSet<i32> = chosen.iter().copied().collect_set();
     let all: BTreeSet<i32> =
-        kafka.cluster.topics.get(topic).map_or(BTreeSet::new(), |t| t.partitions.iter().map(|p| p.index).collect());
+        kafka.cluster.topics.get(topic).map_or(BTreeSet::new(), |t| t.partitions.iter().map(|p| p.index).collect_set());
     if let Some(missing) = chosen.iter().find(|p| !all.contains(*p)) {
         let what = format!("topic {topic} has no partition {missing}");
         return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), what).hint(format!(

@@ -8,6 +8,7 @@ use crate::client::admin::acls::grant::{Operations, parse_host, parse_principal,
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Ui};
+use kq::collections::CollectSet;
 use kq::security::acl::{Operation, ResourceKind};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -90,7 +91,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 fn to_check(operations: &Operations, kind: ResourceKind) -> Result<BTreeSet<Operation>, Failure> {
     if operations.is_empty() || operations.listed.contains(&Operation::All) {
-        return Ok(kind.operations().iter().copied().collect());
+        return Ok(kind.operations().iter().copied().collect_set());
     }
     let mut selected = operations.checked_on(kind)?;
     // A producer works without it if the topic exists.

@@ -15,6 +15,7 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
 use crate::output::reassignment::COLUMNS;
+use kq::collections::CollectMap;
 
 /// Move all replicas off a broker and unregister it. Shows the plan; -y runs it
 #[derive(clap::Args, Debug)]
@@ -110,8 +111,10 @@ fn rows_of(state: &DecommissionState, to: &Assignments, results: &Results, word:
 
 fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, state: &DecommissionState) -> Result<(), Failure> {
     let leaves = leaving(state, args.id);
-    let origins: Assignments =
-        leaves.keys().map(|topic_partition| (topic_partition.clone(), state.moves[topic_partition].origin())).collect();
+    let origins: Assignments = leaves
+        .keys()
+        .map(|topic_partition| (topic_partition.clone(), state.moves[topic_partition].origin()))
+        .collect_map();
     if !args.yes {
         show(ui, state, &origins, &Results::new(), "planned")?;
         ui.note("dry run: nothing was changed; add -y to apply");

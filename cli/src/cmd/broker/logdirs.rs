@@ -6,6 +6,7 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use clap::ValueEnum;
+use kq::collections::SharedSort;
 use serde_json::json;
 
 /// How rows are grouped.
@@ -100,17 +101,17 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     match args.by {
         By::Dir => {
-            all.sort_by(|a, b| (a.broker, &a.path).cmp(&(b.broker, &b.path)));
+            all.shared_sort_by(|a, b| (a.broker, &a.path).cmp(&(b.broker, &b.path)));
             if args.sort == Sort::Size {
-                all.sort_by_key(|dir| -dir.bytes);
+                all.shared_sort_by_key(|dir| -dir.bytes);
             }
             ui.rows(DIRS, &all)
         }
         By::Partition => {
             let mut parts: Vec<ReplicaUsage> = all.iter().flat_map(replicas_of).collect();
-            parts.sort_by(|a, b| (&a.topic, a.partition, a.broker).cmp(&(&b.topic, b.partition, b.broker)));
+            parts.shared_sort_by(|a, b| (&a.topic, a.partition, a.broker).cmp(&(&b.topic, b.partition, b.broker)));
             if args.sort == Sort::Size {
-                parts.sort_by_key(|part| -part.bytes);
+                parts.shared_sort_by_key(|part| -part.bytes);
             }
             ui.rows(REPLICAS, &parts)
         }
@@ -124,7 +125,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             }
             let mut topics: Vec<Topic> = topics.into_values().collect();
             if args.sort == Sort::Size {
-                topics.sort_by_key(|topic| -topic.bytes);
+                topics.shared_sort_by_key(|topic| -topic.bytes);
             }
             ui.rows(TOPICS, &topics)
         }

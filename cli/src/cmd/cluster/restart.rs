@@ -9,6 +9,7 @@ use crate::fleet::plan::Plan;
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy};
 use crate::fleet::topology::{Node, Role};
 use crate::output::Ui;
+use kq::collections::SharedSort;
 
 /// Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)
 #[derive(clap::Args, Debug)]
@@ -80,7 +81,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 /// back. The active controller goes last, so that there is only one controller election.
 pub fn sort_for_rolling_restart(nodes: &mut [&Node], picture: Option<&HealthReport>) {
     let Some(HealthReport { health, load, .. }) = picture else { return };
-    nodes.sort_by_key(|node| {
+    nodes.shared_sort_by_key(|node| {
         // A broker that is down is either fenced or not registered at all.
         let is_unregistered = node.is(Role::Broker) && !load.iter().any(|(id, ..)| *id == node.id);
         (!is_unregistered && !health.fenced.contains(&node.id), Some(node.id) == health.controller)

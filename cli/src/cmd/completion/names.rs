@@ -12,6 +12,7 @@ use crate::cmd::uniform;
 use crate::failure::Failure;
 use crate::report::is_unprintable;
 use clap::{ArgMatches, Command};
+use kq::collections::CollectSet;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::Write;
@@ -139,14 +140,14 @@ fn expand_home(path: &str) -> PathBuf {
 fn list(kind: Kind, connect: &ConnectArgs) -> Result<BTreeSet<String>, Failure> {
     let profiles = Profiles::load()?;
     if kind == Kind::Profile {
-        return Ok(profiles.profiles.into_keys().collect());
+        return Ok(profiles.profiles.into_keys().collect_set());
     }
     let mut kafka = Kafka::new(Settings::resolve(&connect.sources(), Some(TIMEOUT), &profiles)?);
     if kind == Kind::Group {
-        return Ok(list_groups(&mut kafka, &[], &[])?.into_iter().map(|listing| listing.group).collect());
+        return Ok(list_groups(&mut kafka, &[], &[])?.into_iter().map(|listing| listing.group).collect_set());
     }
     kafka.refresh_all()?;
-    Ok(kafka.cluster.topics.values().filter(|topic| !topic.internal).map(|topic| topic.name.clone()).collect())
+    Ok(kafka.cluster.topics.values().filter(|topic| !topic.internal).map(|topic| topic.name.clone()).collect_set())
 }
 
 #[cfg(test)]

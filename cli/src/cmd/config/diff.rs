@@ -6,6 +6,7 @@ use crate::client::admin::configs::{Documented, Source, describe_configs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
+use kq::collections::{CollectMap, CollectSet};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -51,9 +52,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     for settings in describe_configs(&mut kafka, &entities, Documented::No)? {
         sides.push(settings?);
     }
-    let left: BTreeMap<_, _> = sides[0].iter().map(|s| (s.name.clone(), s.value.clone())).collect();
+    let left: BTreeMap<_, _> = sides[0].iter().map(|s| (s.name.clone(), s.value.clone())).collect_map();
     let right: BTreeMap<_, _> = match sides.get(1) {
-        Some(right) => right.iter().map(|s| (s.name.clone(), s.value.clone())).collect(),
+        Some(right) => right.iter().map(|s| (s.name.clone(), s.value.clone())).collect_map(),
         // An unset setting is at its default, even if the broker does not report the default separately.
         None => sides[0]
             .iter()
@@ -61,9 +62,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 let at_default = s.source == Source::DEFAULT;
                 (s.name.clone(), if at_default { s.value.clone() } else { s.default.clone() })
             })
-            .collect(),
+            .collect_map(),
     };
-    let names: std::collections::BTreeSet<&String> = left.keys().chain(right.keys()).collect();
+    let names: std::collections::BTreeSet<&String> = left.keys().chain(right.keys()).collect_set();
     let value = |side: &BTreeMap<String, Option<String>>, name: &str| side.get(name).cloned().flatten();
     let rows: Vec<Row> = names
         .into_iter()

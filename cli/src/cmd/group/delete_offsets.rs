@@ -11,6 +11,7 @@ use crate::client::procedures::groups::offset_deletion::{partitions_to_delete, p
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use serde_json::json;
 
@@ -65,7 +66,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         (offsets.partitions, offsets.start_offsets)
     } else {
         let offsets = group_offsets(&mut kafka, group, kind)?;
-        (offsets.keys().cloned().collect(), offsets)
+        (offsets.keys().cloned().collect_set(), offsets)
     };
     let partitions = partitions_to_delete(group, kind, &args.topics, stored)?;
     let mut failures = Vec::new();

@@ -12,6 +12,7 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::time::now_ms;
+use kq::collections::CollectMap;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -106,7 +107,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut results = BTreeMap::new();
     if args.yes {
         let offsets: Offsets =
-            plan.iter().map(|(partition, offset)| (partition.clone(), Committed::at(*offset))).collect();
+            plan.iter().map(|(partition, offset)| (partition.clone(), Committed::at(*offset))).collect_map();
         results = commit_all(&mut kafka, group, kind, &offsets, "moved", &mut failures)?;
     }
     let rows: Vec<Row> = plan

@@ -13,6 +13,7 @@ use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
 use crate::output::{Column, Ui, section};
 use kq::api::alter_mirror::MirrorAction;
+use kq::collections::CollectMap;
 use serde_json::json;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -89,7 +90,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut source = source_client(ui, &args.from, args.from_config.as_deref(), args.common.timeout.get())?;
     let settings = args.settings.values(Some(&args.from))?;
     let change = Change {
-        settings: settings.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect(),
+        settings: settings.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect_map(),
         security: Some(inline_security(source.settings())?),
         ..Change::default()
     };

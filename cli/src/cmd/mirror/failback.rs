@@ -16,6 +16,7 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::shell::quoted;
+use kq::collections::CollectSet;
 use kq::mirror::failback::{Divergence, Failback, Options, Plan, Side, Step, saved_topic};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -285,11 +286,11 @@ fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(
         let (old, new) = (side.name(), side.other().name());
         steps.push(format!("Make these topics read-only on the {old}"));
         let added = plan.divergences.iter().filter(|found| found.active.is_none());
-        let added: BTreeSet<&str> = added.map(|found| found.topic.as_str()).collect();
+        let added: BTreeSet<&str> = added.map(|found| found.topic.as_str()).collect_set();
         steps.extend(added.iter().map(|topic| format!("Add the missing partitions of {topic} to the {new}")));
         steps.push(format!("Save the unreplicated records on the {new}, and truncate them on the {old}"));
         let afresh = plan.divergences.iter().filter(|found| found.is_copied_afresh);
-        let afresh: BTreeSet<&str> = afresh.map(|found| found.topic.as_str()).collect();
+        let afresh: BTreeSet<&str> = afresh.map(|found| found.topic.as_str()).collect_set();
         steps.extend(
             afresh
                 .iter()

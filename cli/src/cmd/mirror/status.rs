@@ -11,6 +11,7 @@ use crate::failure::{Failure, Kind};
 use crate::output::{Column, Format, Section, Ui, printable, section};
 use crate::signal::stop_flag;
 use crate::time::parse_duration;
+use kq::collections::SharedSort;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -214,7 +215,7 @@ fn show(ui: &mut Ui, args: &Args, mirror: &Mirror, histories: &mut Histories, ro
         rows.push(TopicRow { topic, seconds_left: history.seconds_left(now, topic.lag()) });
     }
     if rows.len() > rows_max {
-        rows.sort_by_key(|row| Reverse(row.topic.lag().unwrap_or(i64::MAX)));
+        rows.shared_sort_by_key(|row| Reverse(row.topic.lag().unwrap_or(i64::MAX)));
     }
     let findings = mirror.findings(&topics);
     let mut sections =

@@ -8,6 +8,7 @@ use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::Ui;
+use kq::collections::SharedSort;
 
 /// Delete quotas of a user, a client.id or an IP address
 #[derive(clap::Args, Debug)]
@@ -38,7 +39,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut limits = quotas_of(&mut kafka, To::Any, &entity)?;
     limits.retain(|(name, _)| args.quotas.is_empty() || args.quotas.contains(name));
-    limits.sort_by(|a, b| a.0.cmp(&b.0));
+    limits.shared_sort_by(|a, b| a.0.cmp(&b.0));
     let missing = args.quotas.iter().find(|name| limit_of(&limits, name).is_none());
     if (limits.is_empty() || missing.is_some()) && !args.if_exists {
         let what = missing.map_or("quota", String::as_str);

@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use crate::fleet::release::{Keys, Packed, pack};
 use crate::output::{Column, Ui};
 use clap::Command;
+use kq::collections::CollectMap;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -55,5 +56,8 @@ pub fn run(ui: &mut Ui, tree: &Command, args: &Args) -> Result<(), Failure> {
         ui.note(format!("created a release signing key: {}", keys.secret_path().display()));
         ui.note(format!("to install these releases on another machine, run `kq release trust {key}` there"));
     }
-    ui.rows(COLUMNS, &[pack(&args.to, args.binaries.as_deref(), generated.into_iter().map(place).collect(), &keys)?])
+    ui.rows(
+        COLUMNS,
+        &[pack(&args.to, args.binaries.as_deref(), generated.into_iter().map(place).collect_map(), &keys)?],
+    )
 }

@@ -14,6 +14,7 @@ use crate::cmd::reassigning::follow;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
 use crate::units::format_size;
+use kq::collections::CollectMap;
 use serde_json::json;
 
 /// The flags that cannot accompany a new replication factor, because that command must be safe to repeat.
@@ -157,7 +158,7 @@ fn min_isr_warning(kafka: &mut Kafka, name: &str) -> Option<String> {
 }
 
 fn set_replication_factor(ui: &mut Ui, kafka: &mut Kafka, args: &Args, factor: usize) -> Result<(), Failure> {
-    let factors: Factors<'_> = args.names.iter().map(|name| (name.as_str(), factor)).collect();
+    let factors: Factors<'_> = args.names.iter().map(|name| (name.as_str(), factor)).collect_map();
     let mut resize = Resize::new(kafka, &factors)?;
     resize.require_space()?;
     let defaults = BrokerDefaults::fetch(kafka)?;

@@ -17,6 +17,7 @@ use crate::cmd::{Ctx, quorum};
 use crate::failure::{Failure, unless_denied};
 use crate::output::{Column, Format, Ui, printable_field, section};
 use clap::ValueEnum;
+use kq::collections::CollectSet;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -284,7 +285,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 /// Gives the cause of missing replicas in the words of `kq cluster health`.
 fn warn_of_down_brokers(ui: &Ui, kafka: &Kafka, lines: &[PartitionRow]) {
-    let replicas: BTreeSet<i32> = lines.iter().flat_map(|line| &line.partition.replicas).copied().collect();
+    let replicas: BTreeSet<i32> = lines.iter().flat_map(|line| &line.partition.replicas).copied().collect_set();
     let down: Vec<i32> = replicas.into_iter().filter(|id| !kafka.cluster.brokers.contains_key(id)).collect();
     if let Some(reason) = down_reason(&down) {
         let next = kafka.settings().start_command().unwrap_or_else(|| "kq cluster health".to_owned());
@@ -294,7 +295,7 @@ fn warn_of_down_brokers(ui: &Ui, kafka: &Kafka, lines: &[PartitionRow]) {
 
 /// Removes the internal topics, and says how many of their partitions have matched.
 fn omit_internal(ui: &Ui, described: &mut Vec<TopicDescription>, lines: &mut Vec<PartitionRow>) {
-    let internal: BTreeSet<String> = described.extract_if(.., |d| d.topic.internal).map(|d| d.topic.name).collect();
+    let internal: BTreeSet<String> = described.extract_if(.., |d| d.topic.internal).map(|d| d.topic.name).collect_set();
     let omitted = lines.extract_if(.., |line| internal.contains(&line.topic)).count();
     if omitted > 0 {
         ui.note(format!("internal topics have {omitted} matching partition(s); add -r '.*' to list them too"));

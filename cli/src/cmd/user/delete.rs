@@ -8,9 +8,9 @@ use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
+use kq::collections::{CollectSet, SharedSort};
 use kq::config::security::Mechanism;
 use serde_json::json;
-use std::collections::BTreeSet;
 
 /// Delete users' SCRAM credentials
 #[derive(clap::Args, Debug)]
@@ -54,9 +54,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut credentials = list_credentials(&mut kafka, To::Any, None)?;
     credentials.retain(|credential| args.mechanism.is_none_or(|only| only == credential.mechanism));
-    credentials.sort_by_key(|credential| credential.mechanism);
+    credentials.shared_sort_by_key(|credential| credential.mechanism);
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
-    for name in args.names.iter().collect::<BTreeSet<_>>() {
+    for name in args.names.iter().collect_set() {
         let own = credentials.iter().filter(|credential| credential.user == *name);
         let mechanisms: Vec<Mechanism> = own.map(|credential| credential.mechanism).collect();
         if mechanisms.is_empty() && !args.if_exists {

@@ -6,6 +6,7 @@ use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
+use kq::collections::SharedSort;
 use serde_json::json;
 
 /// List the SCRAM credentials of all users
@@ -29,7 +30,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut credentials = list_credentials(&mut kafka, To::Any, None)?;
-    credentials.sort_by(|a, b| (&a.user, a.mechanism).cmp(&(&b.user, b.mechanism)));
+    credentials.shared_sort_by(|a, b| (&a.user, a.mechanism).cmp(&(&b.user, b.mechanism)));
     ui.rows(COLUMNS, &credentials)?;
     if credentials.is_empty() && ui.is_for_people() {
         ui.note("no users found");

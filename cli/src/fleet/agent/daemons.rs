@@ -3,6 +3,7 @@
 use super::{AgentRequest, Link};
 use crate::failure::Failure;
 use crate::time::since_boot_s;
+use kq::collections::{CollectSet, SharedSort};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs;
@@ -48,7 +49,7 @@ impl AgentRequest for Daemons {
             .flatten()
             .filter_map(|entry| daemon(entry.file_name().to_str()?.parse().ok()?, &entry.path()))
             .collect();
-        found.sort_by_key(|daemon| daemon.pid);
+        found.shared_sort_by_key(|daemon| daemon.pid);
         Ok(found)
     }
 }
@@ -124,7 +125,7 @@ pub fn ports(dir: &Path) -> BTreeSet<u16> {
             let target = fs::read_link(fd.path()).ok()?;
             Some(target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned())
         })
-        .collect();
+        .collect_set();
     let mut ports = BTreeSet::new();
     for table in ["net/tcp", "net/tcp6"] {
         for line in fs::read_to_string(dir.join(table)).unwrap_or_default().lines().skip(1) {

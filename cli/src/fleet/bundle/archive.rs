@@ -4,6 +4,7 @@ use crate::failure::Failure;
 use crate::time::now_ms;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use kq::collections::SharedSort;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::fs::{self, File};
@@ -76,7 +77,7 @@ impl Archive {
     /// name. After a write error the file is removed.
     pub fn finish(self, mut manifest: Value) -> Result<Vec<Item>, Failure> {
         let mut items = self.state().items.clone();
-        items.sort_by(|a, b| a.file.cmp(&b.file));
+        items.shared_sort_by(|a, b| a.file.cmp(&b.file));
         manifest["files"] = json!(items);
         self.add_json("manifest.json", &manifest);
         let Archive { path, state } = self;

@@ -2,6 +2,7 @@
 
 use crate::fleet::plan::HIDDEN;
 use crate::fleet::topology::shared::is_url_with_key;
+use kq::collections::CollectSet;
 use kq::config::{BrokerSettings, Entry, parse_properties, table};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -38,7 +39,7 @@ pub fn diff(old: &str, new: &str) -> Vec<SettingChange> {
     let value = |entries: &[Entry], name: &String| {
         entries.iter().rfind(|entry| entry.key == *name).map(|entry| entry.value.trim().to_owned())
     };
-    let names: BTreeSet<&String> = old.iter().chain(&new).map(|entry| &entry.key).collect();
+    let names: BTreeSet<&String> = old.iter().chain(&new).map(|entry| &entry.key).collect_set();
     let changes = names.into_iter().map(|name| SettingChange {
         name: name.clone(),
         old: value(&old, name),

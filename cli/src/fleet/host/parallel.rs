@@ -1,5 +1,6 @@
 //! Parallel execution over hosts with bounded concurrency.
 
+use kq::collections::SharedSort;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
@@ -20,7 +21,7 @@ pub fn each<I: Sync, T: Send>(items: &[I], concurrency: usize, work: impl Fn(&I)
         }
     });
     let mut done = done.into_inner().unwrap_or_else(PoisonError::into_inner);
-    done.sort_by_key(|(at, _)| *at);
+    done.shared_sort_by_key(|(at, _)| *at);
     done.into_iter().map(|(_, outcome)| outcome).collect()
 }
 

@@ -3,6 +3,7 @@
 use super::problems::{Cause, Problem};
 use crate::fleet::agent::inspect::Firewall;
 use crate::shell::quoted;
+use kq::collections::CollectSet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -27,7 +28,7 @@ pub fn advice(problems: &[&Problem<'_>]) -> String {
     }
     let mut steps: Vec<String> = Vec::new();
     if !entries.is_empty() {
-        let hosts = join(entries.values().flatten().collect::<BTreeSet<_>>(), ", ");
+        let hosts = join(entries.values().flatten().collect_set(), ", ");
         let names = if entries.len() == 1 { "that name" } else { "those names" };
         steps.push(format!(
             "in /etc/hosts on {hosts}, write {} and remove {names} from all other lines, or correct DNS",

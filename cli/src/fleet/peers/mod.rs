@@ -15,6 +15,7 @@ use crate::fleet::host::{Agent, each, split_results};
 use crate::fleet::plan::{Hosts, RunOptions, start_agent_read_only};
 use crate::fleet::topology::{Endpoint, Node, Role, Topology};
 use crate::report::Reporter;
+use kq::collections::CollectSet;
 use std::sync::{Mutex, PoisonError};
 
 /// A failure lists at most this many problems.
@@ -57,7 +58,7 @@ pub fn observe(
     let participants: Vec<_> =
         participants.into_iter().map(|it| (it.node, it.may_listen, Mutex::new(it.agent))).collect();
     let networks = each(&participants, concurrency, |(node, may_listen, agent)| {
-        let names = all.iter().map(|(_, endpoint)| endpoint.name.clone()).collect();
+        let names = all.iter().map(|(_, endpoint)| endpoint.name.clone()).collect_set();
         let ports = node.ports().map(|(_, port)| port).filter(|_| *may_listen).collect();
         agent.lock().unwrap_or_else(PoisonError::into_inner).call(&InspectNetwork { names, ports })
     });

@@ -6,6 +6,7 @@ use super::redact::redact;
 use crate::client::connection::profile::config_home;
 use crate::failure::{Failure, Kind};
 use crate::time::{format_time, now_ms};
+use kq::collections::SharedSort;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
@@ -213,7 +214,7 @@ impl Run {
     pub fn all() -> Vec<Run> {
         let files = fs::read_dir(home()).into_iter().flatten().flatten();
         let mut runs: Vec<Run> = files.filter_map(|file| Run::of_file(&file.path())).collect();
-        runs.sort_by(|a, b| (a.began.at_ms, &a.began.id).cmp(&(b.began.at_ms, &b.began.id)));
+        runs.shared_sort_by(|a, b| (a.began.at_ms, &a.began.id).cmp(&(b.began.at_ms, &b.began.id)));
         runs
     }
 

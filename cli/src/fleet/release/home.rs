@@ -5,6 +5,7 @@
 use super::{Manifest, Version, links, manifest};
 use crate::failure::Failure;
 use aws_lc_rs::digest::{Context, SHA256};
+use kq::collections::SharedSort;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::symlink;
@@ -83,7 +84,7 @@ impl Home {
         };
         let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()?.parse::<Version>().ok());
         let mut found: Vec<Version> = names.filter(|version| self.release(version).is_dir()).collect();
-        found.sort_by(|a, b| b.cmp(a));
+        found.shared_sort_by(|a, b| b.cmp(a));
         Ok(found)
     }
 

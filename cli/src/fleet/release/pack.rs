@@ -8,6 +8,7 @@ use crate::failure::Failure;
 use crate::fleet::host::{required_platform, strip_debug_data};
 use aws_lc_rs::digest::{SHA256, digest};
 use flate2::{Compression, GzBuilder};
+use kq::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
@@ -104,7 +105,7 @@ fn check_version(name: &str, path: &Path, program: &[u8], target: &str) -> Resul
 
 /// Builds the manifest for `files`.
 pub fn manifest_of(version: Version, target: String, files: &Files) -> Manifest {
-    let sums = files.iter().map(|(path, content)| (path.clone(), hex(digest(&SHA256, content).as_ref()))).collect();
+    let sums = files.iter().map(|(path, content)| (path.clone(), hex(digest(&SHA256, content).as_ref()))).collect_map();
     Manifest { version, target, bytes: files.values().map(|content| content.len() as u64).sum(), files: sums }
 }
 

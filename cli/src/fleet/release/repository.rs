@@ -7,6 +7,7 @@ use super::pack::write_atomically;
 use super::{Home, Version, download};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use kq::collections::{CollectMap, SharedSort};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
@@ -79,7 +80,7 @@ impl Repository {
             Some(Offer { version, file, sum })
         };
         let mut offers: Vec<Offer> = list(&text).into_iter().filter_map(offer).collect();
-        offers.sort_by(|a, b| b.version.cmp(&a.version));
+        offers.shared_sort_by(|a, b| b.version.cmp(&a.version));
         Ok(offers)
     }
 
@@ -166,7 +167,7 @@ fn list(text: &str) -> BTreeMap<String, Sum> {
         let sound = sum.len() == 64 && sum.bytes().all(|b| b.is_ascii_hexdigit());
         (sound && !file.contains('/') && !file.starts_with('.')).then(|| (file.to_owned(), sum.to_lowercase()))
     };
-    text.lines().filter_map(line).collect()
+    text.lines().filter_map(line).collect_map()
 }
 
 #[cfg(test)]

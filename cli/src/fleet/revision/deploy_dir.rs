@@ -8,6 +8,7 @@ use crate::fleet::agent::service::{CONFIG, Config, Deployment, InspectData};
 use crate::fleet::host::Agent;
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::topology::{DEPLOY_DIR, Topology, cluster_of};
+use kq::collections::CollectSet;
 use kq::config::{parse_properties, setting};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -17,7 +18,7 @@ pub(super) fn candidates(agent: &mut Agent) -> Result<BTreeSet<PathBuf>, Failure
     let daemons = agent.call(&Daemons)?;
     let configs = daemons.iter().filter_map(|daemon| daemon.command.split_once(" --config "));
     let running = configs.filter_map(|(_, rest)| Some(rest.split_once(CONFIG)?.0.trim_end_matches('/')));
-    Ok(running.chain([DEPLOY_DIR]).map(PathBuf::from).collect())
+    Ok(running.chain([DEPLOY_DIR]).map(PathBuf::from).collect_set())
 }
 
 /// The refusal of the file, if the node has data and is deployed in another directory than that of `wanted`. Another

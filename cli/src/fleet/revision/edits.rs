@@ -11,6 +11,7 @@ use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::plan::{HostContext, Hosts};
 use crate::fleet::topology::{Node, Role, Service, Topology, ZOOKEEPER_CONNECT};
 use crate::report::Reporter;
+use kq::collections::CollectSet;
 use kq::config::parse_properties;
 use std::collections::BTreeSet;
 
@@ -142,7 +143,7 @@ fn edited_keys(topology: &Topology, latest: &Revision) -> Result<BTreeSet<&'stat
     let file = latest.share(topology.text.expose())?;
     let deployed = latest.topology()?;
     let edited = UNRENDERED.into_iter().filter(|(table, key)| file.value(table, key) != deployed.value(table, key));
-    Ok(edited.map(|(_, key)| key).collect())
+    Ok(edited.map(|(_, key)| key).collect_set())
 }
 
 /// The servers of an ensemble may change at any time. A recovery may give stopped brokers another chroot.

@@ -8,6 +8,7 @@ use crate::fleet::host::{Agent, ConnectOptions, connect, each};
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::topology::shared::Shared;
 use crate::fleet::topology::{HostArgs, Topology, write_file};
+use kq::collections::CollectSet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -96,7 +97,7 @@ impl Pull<'_> {
     fn find(&self, in_file: Option<&str>) -> Result<(PathBuf, Revision), Failure> {
         let (host, options) = (self.host, self.hosts.connect_options());
         let mut dirs: BTreeSet<PathBuf> =
-            self.deploy_dir.or(in_file.map(Path::new)).map(Path::to_owned).into_iter().collect();
+            self.deploy_dir.or(in_file.map(Path::new)).map(Path::to_owned).into_iter().collect_set();
         if dirs.is_empty() {
             dirs = candidates(&mut Agent::start(&connect(host, options)?)?)?;
         }
@@ -153,7 +154,7 @@ impl Pull<'_> {
     fn check_same_cluster(&self, own: &Shared, revision: &Revision) -> Result<(), Failure> {
         let latest = revision.topology()?;
         // A host that has left the cluster may serve another one by now.
-        let hosts: BTreeSet<String> = latest.members().into_iter().map(|node| node.1).collect();
+        let hosts: BTreeSet<String> = latest.members().into_iter().map(|node| node.1).collect_set();
         let is_earlier = own.to_text().is_empty() || revision.history.contains(&digest(&own.to_text()));
         let has_same_name = own.get("cluster", "name") == latest.get("cluster", "name");
         let shares_host = own.members().iter().any(|(_, host)| hosts.contains(host));

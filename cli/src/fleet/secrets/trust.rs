@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kq::collections::CollectSet;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use std::collections::BTreeSet;
@@ -15,7 +16,7 @@ impl Trust {
     /// Takes the certificates from a PEM file.
     pub fn parse(pem: &str) -> Trust {
         let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok);
-        Trust(certificates.filter(|der| fields(der).is_some()).map(|der| der.to_vec()).collect())
+        Trust(certificates.filter(|der| fields(der).is_some()).map(|der| der.to_vec()).collect_set())
     }
 
     pub fn to_pem(&self) -> String {
@@ -47,7 +48,7 @@ impl Trust {
 
     /// The subjects in DER format, as a server names them when it asks for a client's certificate.
     pub fn subjects(&self) -> BTreeSet<Vec<u8>> {
-        self.0.iter().filter_map(|der| Some(fields(der)?.subject().as_raw().to_vec())).collect()
+        self.0.iter().filter_map(|der| Some(fields(der)?.subject().as_raw().to_vec())).collect_set()
     }
 
     /// Those of the CAs that the certificate in a key store names as its issuer.
@@ -64,7 +65,7 @@ impl Trust {
     }
 
     fn filter(&self, wanted: impl Fn(&X509Certificate<'_>) -> bool) -> Trust {
-        Trust(self.0.iter().filter(|der| fields(der).is_some_and(|fields| wanted(&fields))).cloned().collect())
+        Trust(self.0.iter().filter(|der| fields(der).is_some_and(|fields| wanted(&fields))).cloned().collect_set())
     }
 }
 

@@ -7,6 +7,7 @@ use crate::fleet::agent::service::{
 use crate::fleet::plan::{HostContext, Plan, PlanReporter, RunOptions, Step, with_hosts};
 use crate::fleet::secrets::Trust;
 use crate::fleet::topology::{HostArgs, Node, Security, SecurityStage, Topology};
+use kq::collections::CollectSet;
 use kq::config::{BrokerSettings, parse_properties};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -176,5 +177,5 @@ fn advertised_names(properties: &str) -> Option<BTreeSet<String>> {
     let settings = BrokerSettings::check(&parse_properties(properties).ok()?, |_| true).settings?;
     let listeners = settings.advertised_listeners.into_iter().filter(|listener| listener.protocol.has_tls());
     let voter = settings.cluster.controller_address.map(|(host, _)| host);
-    Some(listeners.map(|listener| listener.host).chain(voter).filter(|host| !host.is_empty()).collect())
+    Some(listeners.map(|listener| listener.host).chain(voter).filter(|host| !host.is_empty()).collect_set())
 }

@@ -6,6 +6,7 @@ use crate::failure::{Failure, Kind};
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::topology::{HostArgs, Role, Topology, host_list};
 use crate::report::Reporter;
+use kq::collections::CollectSet;
 use kq::log::checkpoint::META_PROPERTIES;
 use std::collections::BTreeSet;
 
@@ -119,6 +120,6 @@ pub fn moved_data_hint(topology: &Topology) -> String {
         .nodes
         .iter()
         .filter_map(|node| node.metadata_dir().or_else(|| Some(node.data_dirs.first()?.as_path())));
-    let files: BTreeSet<String> = dirs.map(|dir| dir.join(META_PROPERTIES).display().to_string()).collect();
+    let files: BTreeSet<String> = dirs.map(|dir| dir.join(META_PROPERTIES).display().to_string()).collect_set();
     format!("if the data was moved or is not mounted, put it where {} exists", Vec::from_iter(files).join(" or "))
 }

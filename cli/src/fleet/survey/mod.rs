@@ -14,6 +14,7 @@ use crate::fleet::agent::service::{InspectData, MetadataCopy, ServiceStatus, Sta
 use crate::fleet::host::{ConnectOptions, each};
 use crate::fleet::plan::{start_agent_read_only, start_client_agent};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
+use kq::collections::{CollectMap, CollectSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -88,7 +89,7 @@ impl<'a> Survey<'a> {
             let service = agent.call(&State(deployment.clone()))?;
             Ok(HostData { service, stored: agent.call(&InspectData(deployment))? })
         });
-        nodes.iter().map(|node| node.id).zip(responses).collect()
+        nodes.iter().map(|node| node.id).zip(responses).collect_map()
     }
 
     /// Asks all hosts.
@@ -109,7 +110,7 @@ impl<'a> Survey<'a> {
             hosts.push(SurveyedHost { node, data, state: DataState::Unknown });
         }
         let mut survey = Survey { topology, hosts, cluster_id: None, recorded };
-        let found: BTreeSet<&str> = survey.hosts.iter().filter_map(|host| host.cluster_id()).collect();
+        let found: BTreeSet<&str> = survey.hosts.iter().filter_map(|host| host.cluster_id()).collect_set();
         let only = found.first().filter(|_| found.len() == 1).map(|id| (*id).to_owned());
         let recorded = survey.recorded.clone();
         let cluster_id = if survey.is_complete() { only.or(recorded) } else { recorded.or(only) };
@@ -207,8 +208,8 @@ impl<'a> Survey<'a> {
     /// gets `None` for a voter that is not in the topology.
     fn is_majority(&self, counts: impl Fn(Option<&SurveyedHost<'_>>) -> bool) -> bool {
         let voters: BTreeSet<i32> = match self.latest() {
-            Some((_, copy)) if !copy.voters.is_empty() => copy.voters.iter().copied().collect(),
-            _ => self.nodes(|host| host.node.is(Role::Controller)).iter().map(|node| node.id).collect(),
+            Some((_, copy)) if !copy.voters.is_empty() => copy.voters.iter().copied().collect_set(),
+            _ => self.nodes(|host| host.node.is(Role::Controller)).iter().map(|node| node.id).collect_set(),
         };
         let counted = voters.iter().filter(|id| counts(self.hosts.iter().find(|host| host.node.id == **id)));
         counted.count() > voters.len() / 2

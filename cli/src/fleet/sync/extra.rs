@@ -2,6 +2,7 @@
 
 use super::entry::{Entry, Kind};
 use super::replace::PARTIAL;
+use kq::collections::CollectSet;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
@@ -18,7 +19,7 @@ pub struct Extras {
 impl Extras {
     /// `keep` holds paths that were deliberately left out of the listing.
     pub fn except(keep: Vec<PathBuf>) -> Extras {
-        Extras { keep: keep.into_iter().collect(), ..Extras::default() }
+        Extras { keep: keep.into_iter().collect_set(), ..Extras::default() }
     }
 
     /// Marks another path as not extraneous.

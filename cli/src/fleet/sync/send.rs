@@ -11,6 +11,7 @@ use super::{Options, Outcome, diff};
 use crate::failure::Failure;
 use crate::fleet::agent::Link;
 use crate::fleet::host::Agent;
+use kq::collections::CollectMap;
 use kq::wire::Reader;
 use rustix::fs::OFlags;
 use std::fs::{File, OpenOptions};
@@ -58,7 +59,7 @@ impl Source {
             keep,
             roots,
             excludes,
-            identities: self.identities.iter().cloned().collect(),
+            identities: self.identities.iter().cloned().collect_map(),
         })?;
         let mut sender = Sender { source: self, sent: 0, pending: 0 };
         let mut diffs = Vec::new();

@@ -3,6 +3,7 @@
 use super::read::{check_replication, plain_name};
 use super::{CLIENT_PORT, CONTROLLER_PORT, Starter};
 use crate::failure::Failure;
+use kq::collections::{CollectMap, SharedSort};
 use kq::config::{BrokerSettings, ConfigError, Entry, Listener, excerpt, table};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -62,13 +63,13 @@ pub fn import(path: &Path, starter: &mut Starter) -> Result<Vec<String>, Failure
 fn convert(entries: &[Entry], starter: &mut Starter) -> Result<Vec<ConfigError>, Vec<ConfigError>> {
     let mut report = BrokerSettings::check(entries, |_| true);
     let Some(settings) = report.settings else {
-        report.errors.sort_by_key(|error| error.line.unwrap_or(usize::MAX));
+        report.errors.shared_sort_by_key(|error| error.line.unwrap_or(usize::MAX));
         return Err(report.errors);
     };
     // As in Kafka, the last of several entries with one name counts.
-    let last: BTreeMap<&str, &Entry> = entries.iter().map(|entry| (entry.key.as_str(), entry)).collect();
+    let last: BTreeMap<&str, &Entry> = entries.iter().map(|entry| (entry.key.as_str(), entry)).collect_map();
     let mut effective: Vec<Entry> = last.into_values().cloned().collect();
-    effective.sort_by_key(|entry| entry.line);
+    effective.shared_sort_by_key(|entry| entry.line);
     let mut import = Import { entries: effective, settings, warnings: Vec::new() };
     import.apply(starter).map_err(|error| vec![error])?;
     // The warnings with a line are those about unknown names, which a topology does not accept.
@@ -76,7 +77,7 @@ fn convert(entries: &[Entry], starter: &mut Starter) -> Result<Vec<ConfigError>,
     let mut warnings = import.warnings;
     warnings
         .extend(unknown.map(|warning| ConfigError { message: format!("{}: left out", warning.message), ..warning }));
-    warnings.sort_by_key(|warning| warning.line);
+    warnings.shared_sort_by_key(|warning| warning.line);
     Ok(warnings)
 }
 

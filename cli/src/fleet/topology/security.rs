@@ -6,6 +6,7 @@
 use super::{Node, Role, Topology};
 use crate::client::connection::host_port;
 use crate::fleet::secrets::{ADMIN, AUTHORITY_FILE, KEY_STORE_FILE, NODE_COMMON_NAME, Secrets};
+use kq::collections::CollectSet;
 use kq::config::listener::split_host_port;
 use kq::config::{ConfigError, Entry};
 use serde::Deserialize;
@@ -180,7 +181,7 @@ impl Node {
     /// The hostnames and IP addresses that the node's certificate must be valid for.
     pub fn certificate_names(&self) -> BTreeSet<String> {
         let advertised = split_host_port(&self.advertised).map(|(host, _)| host);
-        advertised.into_iter().chain([self.address.trim_matches(['[', ']']).to_owned()]).collect()
+        advertised.into_iter().chain([self.address.trim_matches(['[', ']']).to_owned()]).collect_set()
     }
 
     /// The role, name and port of each secure listener.

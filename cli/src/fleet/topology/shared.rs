@@ -5,6 +5,7 @@ use super::read::{plain_name, text};
 use crate::failure::Failure;
 use crate::fleet::release::keys::hex;
 use aws_lc_rs::hmac;
+use kq::collections::CollectSet;
 use kq::config::table::is_sensitive;
 use std::collections::{BTreeMap, BTreeSet};
 use toml::{Table, Value};
@@ -67,7 +68,7 @@ impl Shared {
 
     /// The ID and hostname of each node.
     pub fn members(&self) -> BTreeSet<(i64, String)> {
-        self.hosts().map(|(id, host)| (id, plain_name(host))).collect()
+        self.hosts().map(|(id, host)| (id, plain_name(host))).collect_set()
     }
 
     /// A string in one of the file's tables.

@@ -1,6 +1,7 @@
 //! Groups hosts with identical output, and diffs the groups.
 
 use super::state::CapturedOutput;
+use kq::collections::SharedSort;
 use std::collections::BTreeMap;
 
 /// Groups hosts by output, largest group first. Hosts, and groups of equal size, keep their order.
@@ -16,7 +17,7 @@ pub fn folded<'a>(
             None => groups.push((vec![host], output)),
         }
     }
-    groups.sort_by_key(|(hosts, _)| std::cmp::Reverse(hosts.len()));
+    groups.shared_sort_by_key(|(hosts, _)| std::cmp::Reverse(hosts.len()));
     groups
 }
 

@@ -2,6 +2,7 @@
 
 use crate::client::procedures::activity::{Broker, Group, Sample, Topic};
 use crate::output::Column;
+use kq::collections::SharedSort;
 use serde_json::{Value, json};
 
 /// Sort order.
@@ -78,7 +79,7 @@ impl Sample {
     /// Sorts each table by its closest equivalent of `sort`, largest first. Ties are broken by name or id.
     pub fn sort(&mut self, sort: Sort) {
         let most = |value: Option<f64>| -> i64 { -(value.unwrap_or(0.0) * 1_000.0) as i64 };
-        self.brokers.sort_by_key(|broker| {
+        self.brokers.shared_sort_by_key(|broker| {
             let first = match sort {
                 Sort::BytesIn => most(broker.gauges.map(|gauges| gauges[0])),
                 Sort::Size => -broker.bytes.unwrap_or(0),
@@ -87,7 +88,7 @@ impl Sample {
             };
             (first, broker.id)
         });
-        self.topics.sort_by(|a, b| {
+        self.topics.shared_sort_by(|a, b| {
             let first = |topic: &Topic| match sort {
                 Sort::BytesIn => (most(topic.bytes_s), most(topic.records_s)),
                 Sort::Lag => (-topic.lag, 0),
@@ -96,7 +97,7 @@ impl Sample {
             };
             (first(a), &a.name).cmp(&(first(b), &b.name))
         });
-        self.groups.sort_by(|a, b| {
+        self.groups.shared_sort_by(|a, b| {
             let first = |group: &Group| match sort {
                 Sort::BytesIn => most(group.records_s),
                 Sort::Lag | Sort::Size => -group.lag,

@@ -9,6 +9,7 @@ use super::process::{ThreadTime, used_since};
 use super::target::Sample;
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
+use kq::collections::CollectMap;
 use kq::record::Codec;
 use serde_json::Value;
 use std::ffi::OsString;
@@ -153,7 +154,7 @@ fn sample(data: &Value, cpu: &CpuUsage) -> Sample {
         (P999, "p999_ms"),
     ];
     let mut sample: Sample =
-        names.into_iter().filter_map(|(measure, name)| Some((measure, data[name].as_f64()?))).collect();
+        names.into_iter().filter_map(|(measure, name)| Some((measure, data[name].as_f64()?))).collect_map();
     let (requests, bytes) = (data["requests"].as_f64().unwrap_or(0.0), data["bytes"].as_f64().unwrap_or(0.0));
     if requests > 0.0 {
         sample.insert(CpuPerRequest, cpu.seconds * 1e6 / requests);

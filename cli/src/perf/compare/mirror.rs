@@ -23,6 +23,7 @@ use crate::failure::Failure;
 use crate::perf::histogram::Histogram;
 use crate::time::now_ms;
 use kq::api::alter_mirror::MirrorAction;
+use kq::collections::CollectMap;
 use kq::record::{Builder, Codec};
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -71,7 +72,7 @@ impl Target {
                 (kq::declared!(Mirror, "bootstrap.servers"), source.bootstrap()),
                 (kq::declared!(Mirror, "topics.include"), topic.to_owned()),
             ];
-            let settings = settings.into_iter().map(|(name, value)| (name.to_owned(), Some(value))).collect();
+            let settings = settings.into_iter().map(|(name, value)| (name.to_owned(), Some(value))).collect_map();
             let change = Change { settings, ..Change::default() };
             alter_mirror(&mut client, MIRROR, MirrorAction::Create, &change, ValidateOnly::No)?;
             None

@@ -5,6 +5,7 @@ use super::plan::{
     Baseline, Durability, MirrorLoad, Produce, SerialLoad, ShareConsumers, Transactions, VolumeLoad, Workload,
 };
 use super::target::Goal::{self, AtLeast, AtMost, AtMostPlus, Minimum, Within};
+use kq::collections::SharedSort;
 use kq::record::Codec;
 
 /// One benchmark of the comparison.
@@ -537,7 +538,7 @@ pub const ROWS: &[Row] = &[
 /// does not run beside unrelated rows. Otherwise the order is kept.
 pub fn execution_order(rows: &[&Row]) -> Vec<usize> {
     let mut order: Vec<usize> = (0..rows.len()).collect();
-    order.sort_by_key(|index| {
+    order.shared_sort_by_key(|index| {
         let presets = rows[*index].work.presets();
         (presets.is_empty(), presets)
     });

@@ -14,6 +14,7 @@ use super::target::{Sample, median};
 use super::throughput::{FOUR_IN_64K, prepare_page_cache, prepare_produce};
 use super::warm_up::{measure_warm, warm_up};
 use crate::failure::Failure;
+use kq::collections::SharedSort;
 
 /// With this many cores, kqd hands all the work that it can to other threads.
 const MANY_CORES: u32 = 8;
@@ -60,7 +61,7 @@ fn other_thread_shares(threads: &[ThreadTime]) -> Vec<(&str, f64)> {
         let total: f64 = siblings.map(|other| other.seconds).sum();
         shares.push((thread.name.as_str(), 100.0 * thread.seconds / total));
     }
-    shares.sort_by(|a, b| b.1.total_cmp(&a.1));
+    shares.shared_sort_by(|a, b| b.1.total_cmp(&a.1));
     shares
 }
 

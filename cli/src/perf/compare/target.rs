@@ -1,6 +1,7 @@
 //! Evaluates samples against performance targets: medians, ratios and verdicts.
 
 use super::measure::{MEASURES, Measure};
+use kq::collections::SharedSort;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -68,7 +69,7 @@ pub struct Finding {
 /// The median. For an even count, it is the mean of the two middle values.
 pub fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
-    sorted.sort_by(f64::total_cmp);
+    sorted.shared_sort_by(f64::total_cmp);
     let high = *sorted.get(sorted.len() / 2)?;
     let low = *sorted.get((sorted.len() - 1) / 2)?;
     Some((low + high) / 2.0)

@@ -32,6 +32,7 @@ use super::volume;
 use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::report::Reporter;
+use kq::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::time::Duration;
@@ -288,5 +289,5 @@ fn measure_topic_list(bench: &Bench<'_>, broker: &Broker) -> Result<Sample, Fail
         }
     };
     let measure: Measure = WholeProcess;
-    Ok(super::target::median(&times).map(|time| (measure, time)).into_iter().collect())
+    Ok(super::target::median(&times).map(|time| (measure, time)).into_iter().collect_map())
 }

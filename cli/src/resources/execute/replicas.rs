@@ -9,6 +9,7 @@ use crate::failure::{Failure, unless_denied};
 use crate::report::Reporter;
 use crate::resources::change::Step;
 use crate::resources::plan::Plan;
+use kq::collections::{CollectMap, CollectSet};
 use std::collections::BTreeSet;
 
 pub fn resize(reporter: &dyn Reporter, kafka: &mut Kafka, plan: &Plan, rate: Option<u64>) -> Result<(), Failure> {
@@ -16,8 +17,9 @@ pub fn resize(reporter: &dyn Reporter, kafka: &mut Kafka, plan: &Plan, rate: Opt
         Step::SetReplicationFactor(factor) => Some((change.name.as_str(), factor)),
         _ => None,
     });
-    let factors: Factors<'_> = factors.collect();
-    let mut topics: BTreeSet<&str> = factors.keys().copied().chain(plan.resizing.iter().map(String::as_str)).collect();
+    let factors: Factors<'_> = factors.collect_map();
+    let mut topics: BTreeSet<&str> =
+        factors.keys().copied().chain(plan.resizing.iter().map(String::as_str)).collect_set();
     if !topics.is_empty() {
         reassign(reporter, kafka, factors, &plan.resizing, rate)?;
     }

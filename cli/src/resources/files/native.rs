@@ -9,6 +9,7 @@ use crate::resources::declared::{Declared, Limits, Password, User, declare};
 use crate::resources::plan::parse_owner;
 use crate::resources::snapshot::client_entity;
 use crate::units::find_setting;
+use kq::collections::CollectSet;
 use kq::config::excerpt;
 use kq::config::nearest::nearest;
 use kq::security::quota_config::{CLIENT_ID, IP, QuotaEntity, QuotaKind, USER};
@@ -127,7 +128,7 @@ fn user(declared: &mut Declared, name: String, node: &Node) -> Result<(), Failur
         (None, variable) => variable.map(Password::Variable),
     };
     let listed = node.list("mechanisms", parse_mechanism)?;
-    let mechanisms = node.get("mechanisms").map(|_| listed.into_iter().collect());
+    let mechanisms = node.get("mechanisms").map(|_| listed.into_iter().collect_set());
     let user = User { mechanisms, iterations: node.field("iterations", parse_iterations)?, password };
     declare(&mut declared.users, &format!("user {name}"), name, user, &node.at)
 }

@@ -2,6 +2,7 @@
 
 use crate::failure::Failure;
 use crate::resources::declared::Location;
+use kq::collections::SharedSort;
 use kq::config::excerpt;
 use kq::config::nearest::nearest;
 use kq::config::text::{LineIndex, with_pasted_cause};
@@ -159,7 +160,7 @@ fn convert(
             for (key, value) in table {
                 entries.push((Rc::from(&**key.get_ref()), child(value.get_ref(), key.span().start)?));
             }
-            entries.sort_by_key(|(_, node)| node.at.line);
+            entries.shared_sort_by_key(|(_, node)| node.at.line);
             Value::Table(entries.into())
         }
     };

@@ -8,6 +8,7 @@ use crate::client::admin::acls::grant::{parse_host, parse_operation};
 use crate::failure::Failure;
 use crate::resources::declared::{Declared, Limits, Located, Password, Topic, User, declare};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use kq::collections::CollectMap;
 use kq::config::excerpt;
 use kq::config::security::{Mechanism, Secret};
 use kq::security::acl::{Acl, CLUSTER_NAME, PatternType, Permission, ResourceKind, WILDCARD};
@@ -135,7 +136,7 @@ pub fn read(declared: &mut Declared, documents: &[Node], cluster: Option<&str>) 
 
 fn check_labels(resources: &[&Node], chosen: Option<&str>) -> Result<(), Failure> {
     let labels: BTreeMap<&str, _> =
-        resources.iter().rev().filter_map(|it| Some((it.text_at(CLUSTER_LABEL)?, &it.at))).collect();
+        resources.iter().rev().filter_map(|it| Some((it.text_at(CLUSTER_LABEL)?, &it.at))).collect_map();
     let message = match chosen {
         Some(name) if !labels.contains_key(name) => format!("no resource has the label strimzi.io/cluster: {name}"),
         None if labels.len() > 1 => "the resources belong to several Strimzi clusters".to_owned(),

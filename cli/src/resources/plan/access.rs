@@ -6,6 +6,7 @@ use super::{Options, Plan, users};
 use crate::client::admin::acls::check_principal;
 use crate::client::admin::acls::explain::Policy;
 use crate::client::connection::Kafka;
+use kq::collections::CollectSet;
 use kq::config::excerpt;
 use kq::security::quota_config::QuotaEntity;
 
@@ -51,7 +52,7 @@ fn plan_acls(
     why_kept: &Guard<'_>,
     plan: &mut Plan,
 ) -> Result<(), Failure> {
-    let existing: BTreeSet<&Acl> = policy.acls().collect();
+    let existing: BTreeSet<&Acl> = policy.acls().collect_set();
     for (principal, (acls, list_at)) in &declared.acls {
         let mut missing = acls.iter().filter(|(acl, _)| !existing.contains(acl)).peekable();
         if missing.peek().is_some() {
@@ -111,7 +112,7 @@ fn plan_acls(
 
 pub fn plan_quotas(kafka: &mut Kafka, declared: &Declared, options: &Options, plan: &mut Plan) -> Result<(), Failure> {
     let (existing, none) = (snapshot::quotas(kafka)?, Limits::new());
-    for key in existing.keys().chain(declared.quotas.keys()).collect::<BTreeSet<_>>() {
+    for key in existing.keys().chain(declared.quotas.keys()).collect_set() {
         let (shown, wanted) = (client_entity(key), declared.quotas.get(key));
         // The scope applies to the user, or else to the client id or the address.
         let owner = &shown.0[0].1;
@@ -125,7 +126,7 @@ pub fn plan_quotas(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
         let (entity, before) = existing.get(key).map_or((&shown, &none), |(entity, limits)| (entity, limits));
         let after = wanted.map_or(&none, |(limits, _)| limits);
         let names: BTreeSet<&String> =
-            before.keys().chain(after.keys()).filter(|it| before.get(*it) != after.get(*it)).collect();
+            before.keys().chain(after.keys()).filter(|it| before.get(*it) != after.get(*it)).collect_set();
         let (at, fields) = (
             wanted.map(|(_, at)| at),
             names.into_iter().map(|name| Field::new(name, before.get(name), after.get(name))),

@@ -8,6 +8,7 @@ use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field};
 use crate::resources::snapshot::{self, Settings};
+use kq::collections::CollectMap;
 use kq::config::excerpt;
 use std::collections::BTreeMap;
 
@@ -21,7 +22,8 @@ pub fn check(kafka: &mut Kafka, plan: &mut Plan) -> Result<(), Failure> {
     let of_kind = |kind| plan.changes.iter().filter(move |change| change.kind == kind);
     let is_relevant =
         |it: &&Change| it.action == Action::Create || field(it, DEAD_LETTERS_ENABLE).or(field(it, POLICY)).is_some();
-    let topics: BTreeMap<&str, &Change> = of_kind(Kind::Topic).filter(is_relevant).map(|it| (&*it.name, it)).collect();
+    let topics: BTreeMap<&str, &Change> =
+        of_kind(Kind::Topic).filter(is_relevant).map(|it| (&*it.name, it)).collect_map();
     // The dead-letter topic of each group that the plan affects, with the change that does.
     let mut affected: BTreeMap<String, (String, &Change)> = BTreeMap::new();
     if !topics.is_empty() {

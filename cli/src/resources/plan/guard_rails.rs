@@ -4,6 +4,7 @@ use super::Plan;
 use crate::failure::Failure;
 use crate::resources::change::{Change, Step};
 use crate::resources::snapshot::Topic;
+use kq::collections::CollectMap;
 use kq::config::guard_rails::{Configs, RETENTION, TopicLimits, check_retention, is_protected};
 use kq::error::ErrorCode;
 
@@ -52,7 +53,7 @@ fn check_change(broker: &Configs, actual: Option<&Topic>, change: &Change) -> Re
             let [before, after] = [&[][..], &change.fields].map(|fields| -> Configs {
                 // Only these have no default among the brokers' settings.
                 let value = |name| settings.after(fields, name).or(name.starts_with("remote.").then_some("false"));
-                RETENTION.into_iter().filter_map(|name| Some((name.to_owned(), value(name)?.to_owned()))).collect()
+                RETENTION.into_iter().filter_map(|name| Some((name.to_owned(), value(name)?.to_owned()))).collect_map()
             });
             check_retention(&change.name, &before, &after)
         }

@@ -8,6 +8,7 @@ use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use crate::resources::change::Step;
 use crate::resources::declared::Declared;
+use kq::collections::CollectSet;
 use kq::config::excerpt;
 use kq::security::acl::Operation::{self, All, Alter, AlterConfigs, ClusterAction, Describe, DescribeConfigs};
 use kq::security::acl::{Acl, CLUSTER_NAME, Permission, ResourceKind, WILDCARD, WILDCARD_PRINCIPAL};
@@ -33,7 +34,7 @@ impl Caller {
 /// The principals with an ALLOW for this operation on the cluster.
 pub fn holders(policy: &Policy, operation: Operation) -> BTreeSet<&str> {
     let grants = cluster_acls(policy).filter(|acl| acl.permission == Permission::Allow);
-    grants.filter(|acl| [operation, All].contains(&acl.operation)).map(|acl| acl.principal.as_str()).collect()
+    grants.filter(|acl| [operation, All].contains(&acl.operation)).map(|acl| acl.principal.as_str()).collect_set()
 }
 
 fn cluster_acls(policy: &Policy) -> impl Iterator<Item = &Acl> {
@@ -61,7 +62,8 @@ pub fn check(policy: &Policy, caller: &Caller, declared: &Declared, plan: &mut P
     let is_cluster_untouched = added.iter().chain(&removed).all(|acl| acl.kind != ResourceKind::Cluster);
     let after = policy.changed(&added, &removed, is_cluster_untouched);
     plan.refusals.extend(lockout(&before, &after, caller, declared));
-    let mut brokers: BTreeSet<(&str, &str)> = cluster_acls(policy).map(|acl| (&*acl.principal, &*acl.host)).collect();
+    let mut brokers: BTreeSet<(&str, &str)> =
+        cluster_acls(policy).map(|acl| (&*acl.principal, &*acl.host)).collect_set();
     brokers.extend((policy.is_open() != Some(false)).then_some((WILDCARD_PRINCIPAL, WILDCARD)));
     for (principal, host) in brokers {
         let request = on_cluster(principal, Some(host), ClusterAction);
@@ -94,9 +96,9 @@ fn lockout(before: &Policy, after: &Policy, caller: &Caller, declared: &Declared
             .chain(cluster_acls(after))
             .map(|acl| &*acl.principal)
             .chain([WILDCARD_PRINCIPAL])
-            .collect(),
+            .collect_set(),
     };
-    let named_hosts: BTreeSet<&str> = cluster_acls(before).map(|acl| acl.host.as_str()).collect();
+    let named_hosts: BTreeSet<&str> = cluster_acls(before).map(|acl| acl.host.as_str()).collect_set();
     for principal in candidates {
         let administers = |host: &Option<&str>| before.allows(on_cluster(principal, *host, Alter));
         // If the local address has no rights, a router translates it to one that has.

@@ -6,13 +6,14 @@ use crate::client::admin::mirror::state::Mirror;
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::Action;
+use kq::collections::CollectMap;
 use kq::config::excerpt;
 use std::collections::BTreeMap;
 
 /// The topics that mirrors copy into this cluster, each with its mirror.
 pub fn topics(mirrors: &[Mirror]) -> BTreeMap<&str, &str> {
     let all = mirrors.iter().flat_map(|mirror| mirror.topics.iter().map(move |topic| (topic, mirror)));
-    all.filter(|(topic, _)| topic.state != "stopped").map(|(topic, mirror)| (&*topic.name, &*mirror.name)).collect()
+    all.filter(|(topic, _)| topic.state != "stopped").map(|(topic, mirror)| (&*topic.name, &*mirror.name)).collect_map()
 }
 
 /// The mirror that may have copied any resource of this kind.

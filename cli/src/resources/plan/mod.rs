@@ -20,6 +20,7 @@ use super::declared::{Declared, Location};
 use super::{Kind, Target, snapshot};
 use crate::failure::{Failure, unless_denied};
 use crate::pattern::Regex;
+use kq::collections::SharedSort;
 use kq::config::excerpt;
 use kq::security::quota_config::QuotaEntity;
 use std::collections::BTreeSet;
@@ -143,6 +144,6 @@ pub fn plan(target: &mut Target, declared: &Declared, options: &Options) -> Resu
     mirrors::warn(&mirrors, &mut plan)?;
     prune::refuse_unrelated_files(declared, options, &mut plan);
     owners::finish(declared, options, &mut plan);
-    plan.changes.sort_by_key(|change| change.phase);
+    plan.changes.shared_sort_by_key(|change| change.phase);
     Ok(plan)
 }

@@ -15,6 +15,7 @@ use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field, Phase, Step};
 use crate::resources::declared::{Config, Declared, Location};
 use crate::resources::snapshot::client_entity;
+use kq::collections::{CollectMap, CollectSet, SharedSort};
 use kq::config::excerpt;
 use kq::meta::SCRAM_MECHANISMS;
 use kq::meta::owners::{Claim, REGISTRY, check_owner};
@@ -86,11 +87,12 @@ impl Owners {
         let owner = options.owner.as_deref().unwrap_or_default();
         let is_needed = options.owner.is_some() || !options.take_over.is_empty();
         let wanted = if is_needed { wanted_claims(declared, owner) } else { Claims::new() };
-        let own = others.extract_if(.., |claim, _| claim.owner == owner).collect();
+        let own = others.extract_if(.., |claim, _| claim.owner == owner).collect_map();
         others.retain(|claim, _| !claim.item.starts_with(UNOWNED));
         let is_wanted = |claim: &Claim| of_item(&wanted, claim.kind, &claim.name, &claim.item).next().is_some();
-        let taken =
-            others.extract_if(.., |claim, _| options.take_over.contains(&claim.owner) && is_wanted(claim)).collect();
+        let taken = others
+            .extract_if(.., |claim, _| options.take_over.contains(&claim.owner) && is_wanted(claim))
+            .collect_map();
         let owner = options.owner.clone().filter(|_| is_recorded);
         Ok(Owners { is_recorded, owner, wanted, own, taken, others, spared: BTreeMap::new() })
     }
@@ -231,7 +233,7 @@ pub fn finish(declared: &Declared, options: &Options, plan: &mut Plan) {
             .filter(|(claim, value)| claim.kind == kind && options.owner.is_some() && own.get(claim) != Some(value));
         let mut new: Vec<_> = new.map(|(claim, value)| (claim.clone(), Some(value.clone()))).collect();
         // A run that is interrupted between two requests must not leave a claim without these records.
-        new.sort_by_key(|(claim, _)| claim.item.strip_prefix(UNOWNED).is_none_or(str::is_empty));
+        new.shared_sort_by_key(|(claim, _)| claim.item.strip_prefix(UNOWNED).is_none_or(str::is_empty));
         let dropped = own.keys().filter(|claim| !wanted.contains_key(claim) && !outlasts_omission(declared, claim));
         let released = dropped.chain(taken.keys());
         let released = released.filter(|claim| claim.kind == kind).map(|claim| (claim.clone(), None)).collect();
@@ -260,8 +262,8 @@ fn outlasts_omission(declared: &Declared, Claim { kind, name, .. }: &Claim) -> b
 }
 
 fn change(phase: Phase, kind: Kind, changes: Vec<(Claim, Option<String>)>) -> Option<Change> {
-    let owners: BTreeSet<&str> = changes.iter().map(|(claim, _)| claim.owner.as_str()).collect();
-    let names: BTreeSet<&str> = changes.iter().map(|(claim, _)| claim.name.as_str()).collect();
+    let owners: BTreeSet<&str> = changes.iter().map(|(claim, _)| claim.owner.as_str()).collect_set();
+    let names: BTreeSet<&str> = changes.iter().map(|(claim, _)| claim.name.as_str()).collect_set();
     let more =
         names.len().checked_sub(NAMES_SHOWN_MAX + 1).map(|more| format!(" and {} more", more + 1)).unwrap_or_default();
     let names = excerpt(&Vec::from_iter(names.into_iter().take(NAMES_SHOWN_MAX)).join(", "));

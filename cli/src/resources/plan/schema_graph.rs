@@ -6,6 +6,7 @@
 use crate::client::records::registry::{Registry, optional};
 use crate::failure::Failure;
 use crate::resources::declared::{Declared, LATEST, Location};
+use kq::collections::CollectSet;
 use kq::config::excerpt;
 use kq_registry::{Error, Origin, Parsed, Reference, Schema};
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,7 +96,7 @@ impl Graph {
                 followers[earlier].push(index);
             }
         }
-        let mut ready: BTreeSet<usize> = (0..waits.len()).filter(|index| waits[*index] == 0).collect();
+        let mut ready: BTreeSet<usize> = (0..waits.len()).filter(|index| waits[*index] == 0).collect_set();
         let mut order = Vec::new();
         while let Some(index) = ready.pop_first() {
             order.push(index);

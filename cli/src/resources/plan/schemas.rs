@@ -9,6 +9,7 @@ use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field, Phase, Step};
 use crate::resources::declared::Declared;
 use crate::resources::export::schema_text;
+use kq::collections::{CollectMap, CollectSet};
 use kq::config::excerpt;
 use kq::meta::owners::REGISTRY;
 use kq_registry::api::Level;
@@ -25,7 +26,8 @@ pub fn plan(
     options: &Options,
     plan: &mut Plan,
 ) -> Result<(), Failure> {
-    let latest: Latest = registry.latest_versions("", false)?.into_iter().map(|it| (it.subject.clone(), it)).collect();
+    let latest: Latest =
+        registry.latest_versions("", false)?.into_iter().map(|it| (it.subject.clone(), it)).collect_map();
     plan_settings(registry, declared, plan)?;
     let mut graph = Graph::new(registry, declared)?;
     let order = graph.order()?;
@@ -219,7 +221,7 @@ fn prune(
     }
     loop {
         let free: BTreeSet<&String> =
-            referrers.extract_if(.., |_, names| names.is_empty()).map(|(name, _)| name).collect();
+            referrers.extract_if(.., |_, names| names.is_empty()).map(|(name, _)| name).collect_set();
         if free.is_empty() {
             break;
         }

@@ -10,6 +10,7 @@ use crate::resources::change::{Action, Change, Field, Phase, Step};
 use crate::resources::declared::{Config, Declared, Location};
 use crate::resources::snapshot::{self, Settings};
 use crate::units::find_setting;
+use kq::collections::CollectSet;
 use kq::config::change::{Resource, check_change};
 use kq::config::setting::list;
 use kq::config::{self, excerpt};
@@ -27,7 +28,7 @@ const WAIT_SETTINGS: [&str; 2] =
 
 /// The overrides that differ.
 pub fn differences(wanted: &Config, actual: &Settings) -> Vec<Field> {
-    let names: BTreeSet<&String> = wanted.keys().chain(actual.overrides.keys()).collect();
+    let names: BTreeSet<&String> = wanted.keys().chain(actual.overrides.keys()).collect_set();
     let field = |name: &String| match (actual.overrides.get(name), wanted.get(name).map(|(value, _)| value)) {
         (Some(before), Some(after)) if is_equal(name, before.trim(), after) => None,
         (before, after) => Some(Field::new(name, before, after)),
@@ -43,7 +44,7 @@ pub fn is_equal(name: &str, a: &str, b: &str) -> bool {
             Some(Boolean) => a.eq_ignore_ascii_case(b),
             Some(Short | Int | Long) => a.parse::<i64>().is_ok_and(|a| b.parse() == Ok(a)),
             Some(Double) => a.parse::<f64>().is_ok_and(|a| b.parse() == Ok(a)),
-            Some(List) => list(a).collect::<BTreeSet<_>>() == list(b).collect(),
+            Some(List) => list(a).collect_set() == list(b).collect_set(),
             _ => false,
         }
 }
@@ -127,7 +128,7 @@ pub fn plan_groups(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
         let groups = snapshot::groups(kafka, |name| options.prunes(Kind::Group, name))?
             .ok_or_else(|| Failure::usage("--prune groups needs Kafka 4.1 or later"))?;
         let active = list_groups(kafka, &[], &[])?.into_iter().filter(|listed| listed.state != "Empty");
-        let active: BTreeSet<String> = active.map(|listed| listed.group).collect();
+        let active: BTreeSet<String> = active.map(|listed| listed.group).collect_set();
         for (name, actual) in groups {
             if declared.groups.contains_key(&name) || plan.keeps_foreign(Kind::Group, &name) {
                 continue;

@@ -10,6 +10,7 @@ use crate::resources::change::{Action, Change, Field, Phase, Step};
 use crate::resources::declared::{Declared, Location, User};
 use crate::resources::snapshot::{self, Credentials};
 use crate::resources::{Kind, passwords};
+use kq::collections::CollectSet;
 use kq::config::excerpt;
 use kq::config::security::{self, Mechanism};
 use kq::meta::SCRAM_MECHANISMS;
@@ -61,7 +62,7 @@ pub fn plan(
     let brokers_use_scram = options.prunes_kind(Kind::User)
         && snapshot::broker_setting(kafka, kq::declared!(Broker, "sasl.mechanism.inter.broker.protocol"))?
             .is_some_and(|name| name.starts_with("SCRAM"));
-    let with_acls: BTreeSet<&str> = policy.acls().map(|acl| acl.principal.as_str()).collect();
+    let with_acls: BTreeSet<&str> = policy.acls().map(|acl| acl.principal.as_str()).collect_set();
     let needs_no_acls = !policy.has_authorizer() || policy.is_open() != Some(false);
 
     let why_unpruned = |principal: &str| match with_acls.contains(principal) {

@@ -13,6 +13,7 @@ use crate::failure::Failure;
 use crate::output::Ui;
 use crate::target;
 use arguments::{Changes, Entry, Options, Resource};
+use kq::collections::CollectSet;
 use kq::security::acl::{Acl, AclFilter, PatternFilter, PatternType};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -100,11 +101,11 @@ impl Session<'_> {
 
     fn add(&mut self, resource: &Resource, pattern: PatternType, entries: &BTreeSet<Entry>) -> Result<(), Failure> {
         let existing: BTreeSet<Entry> =
-            list_acls(&mut self.kafka, To::Any, &resource.filter())?.iter().map(Entry::of).collect();
+            list_acls(&mut self.kafka, To::Any, &resource.filter())?.iter().map(Entry::of).collect_set();
         for entry in entries.intersection(&existing) {
             print(self.ui, &format!("Acl (pattern={resource}, entry={entry}) already exists."))?;
         }
-        let new: BTreeSet<Entry> = entries.difference(&existing).cloned().collect();
+        let new: BTreeSet<Entry> = entries.difference(&existing).cloned().collect_set();
         if new.is_empty() {
             return Ok(());
         }

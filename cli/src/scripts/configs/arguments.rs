@@ -5,6 +5,7 @@ use crate::client::admin::configs::{ConfigChanges, ResourceKind};
 use crate::failure::Failure;
 use crate::scripts::options::{ClusterOptions, ControllerOptions};
 use clap::{ArgGroup, Parser};
+use kq::collections::CollectMap;
 use kq::config::excerpt;
 use kq::security::quota_config::{CLIENT_ID, IP, USER};
 use kq::types::NodeId;
@@ -203,7 +204,7 @@ impl Options {
                 let entries = kq_connect::input::read_properties(path).map_err(|error| {
                     Failure::usage(format!("--add-config-file {}: cannot read the file", path.display())).because(error)
                 })?;
-                entries.into_iter().map(|entry| (entry.key, entry.value)).collect()
+                entries.into_iter().map(|entry| (entry.key, entry.value)).collect_map()
             }
             (None, None) if self.delete_config.is_empty() => {
                 return Err(Failure::usage("--alter needs --add-config, --add-config-file or --delete-config"));

@@ -16,6 +16,7 @@ use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::output::Ui;
 use arguments::{Options, Target};
+use kq::collections::{CollectSet, SharedSort};
 use kq::meta::check_topic_name;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -103,7 +104,7 @@ impl Session<'_> {
         let (to, source) = (entity.described_by(self.bootstrap), entity.source());
         let mut settings = describe_configs_at(&mut self.kafka, to, &[entity], Documented::No)?.remove(0)?;
         settings.retain(|setting| shown == Shown::All || setting.source == source);
-        settings.sort_by(|a, b| a.name.cmp(&b.name));
+        settings.shared_sort_by(|a, b| a.name.cmp(&b.name));
         settings.iter().try_for_each(|setting| print(self.ui, &setting_line(setting)))
     }
 
@@ -127,7 +128,7 @@ impl Session<'_> {
             ResourceKind::ClientMetrics => list_resources(kafka, kind),
             // A group can have configs before it exists.
             ResourceKind::Group => {
-                let mut names: BTreeSet<String> = list_resources(kafka, kind)?.into_iter().collect();
+                let mut names: BTreeSet<String> = list_resources(kafka, kind)?.into_iter().collect_set();
                 names.extend(list_groups(kafka, &[], &[])?.into_iter().map(|listing| listing.group));
                 Ok(names.into_iter().collect())
             }

@@ -11,6 +11,7 @@ use crate::client::admin::groups::delete_groups;
 use crate::client::admin::groups::offsets::delete_offsets;
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
@@ -111,9 +112,9 @@ fn errors_by_key<K: Clone + Ord>(
         Some(Err(failure)) => Some(Exception::of(failure, call)),
         None => Some(Exception::from(ErrorCode::UnknownServerError)),
     };
-    keys.iter().filter_map(|key| Some((key.clone(), error(key)?))).collect()
+    keys.iter().filter_map(|key| Some((key.clone(), error(key)?))).collect_map()
 }
 
 fn for_all<K: Clone + Ord>(keys: &[K], exception: &Exception) -> BTreeMap<K, Exception> {
-    keys.iter().map(|key| (key.clone(), exception.clone())).collect()
+    keys.iter().map(|key| (key.clone(), exception.clone())).collect_map()
 }

@@ -12,6 +12,7 @@ use crate::client::admin::groups::{GroupDescription, Member};
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::output::printable;
+use kq::collections::{CollectMap, SharedSort};
 use kq::error::ErrorCode;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -27,7 +28,7 @@ pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     for (_, description) in descriptions(kafka, &ids).map_err(Exception::abort)? {
         groups.push(description.map_err(Exception::abort)?);
     }
-    groups.sort_by(|a, b| a.group.cmp(&b.group));
+    groups.shared_sort_by(|a, b| a.group.cmp(&b.group));
     if arguments.members {
         groups.iter().for_each(|group| print_members(group, arguments.verbose));
     } else if arguments.state.is_some() {
@@ -83,8 +84,8 @@ fn print_offsets(group: &GroupDescription, mut partitions: Vec<PartitionLag>, ve
     }
     // Members with more partitions come first, and unassigned partitions last.
     let counts: BTreeMap<usize, usize> =
-        group.members.iter().map(|member| (member.response_index, member.partitions())).collect();
-    partitions.sort_by_key(|line| {
+        group.members.iter().map(|member| (member.response_index, member.partitions())).collect_map();
+    partitions.shared_sort_by_key(|line| {
         let index = line.member.as_ref().map(|member| member.response_index);
         index.map_or((Reverse(0), 0), |index| (Reverse(counts[&index]), index))
     });
@@ -124,7 +125,7 @@ fn print_members(group: &GroupDescription, verbose: bool) {
     // Kafka's tool prints the header whatever the state is.
     report_state(group);
     let mut members: Vec<&Member> = group.members.iter().collect();
-    members.sort_by_key(|member| member.response_index);
+    members.shared_sort_by_key(|member| member.response_index);
     let has_static = members.iter().any(|member| member.instance.as_ref().is_some_and(|id| !id.is_empty()));
     let has_upgraded = |upgraded: bool| members.iter().any(|member| member.upgraded == Some(upgraded));
     let columns = [

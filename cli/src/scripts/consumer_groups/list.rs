@@ -7,6 +7,7 @@ use super::stdout::Width::Fixed;
 use super::stdout::{length, print, table};
 use crate::client::admin::groups::{GroupListing, list_groups_unsorted};
 use crate::client::connection::Kafka;
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use kq::wire::consumer_protocol::PROTOCOL_TYPE;
 use std::collections::BTreeMap;
@@ -60,7 +61,7 @@ fn consumer_groups(kafka: &mut Kafka, states: &[String], types: &[String]) -> Re
     groups.retain(|group| is_consumer_protocol(&group.protocol));
     let ids = hash_order(groups.iter().map(|group| group.group.clone()));
     let mut by_id: BTreeMap<String, GroupListing> =
-        groups.into_iter().map(|group| (group.group.clone(), group)).collect();
+        groups.into_iter().map(|group| (group.group.clone(), group)).collect_map();
     Ok(ids.iter().filter_map(|id| by_id.remove(id)).collect())
 }
 

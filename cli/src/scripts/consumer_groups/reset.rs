@@ -17,6 +17,7 @@ use crate::client::procedures::plan_file::read_plan;
 use crate::client::records::commits::{Committed, Offsets, commit_offsets};
 use crate::output::printable;
 use crate::time::now_ms;
+use kq::collections::{CollectMap, SharedSort};
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -48,8 +49,8 @@ pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
         };
         results.push((id, offsets));
     }
-    let positions: BTreeMap<String, usize> = hash_order(ids).into_iter().zip(0..).collect();
-    results.sort_by_key(|(id, _)| positions.get(id).copied());
+    let positions: BTreeMap<String, usize> = hash_order(ids).into_iter().zip(0..).collect_map();
+    results.shared_sort_by_key(|(id, _)| positions.get(id).copied());
     if arguments.export {
         print_csv(&format!("{}\n", to_csv(&results, arguments.groups.len() != 1)));
     } else {
@@ -149,7 +150,7 @@ fn plan_scenario(
         let name = name_of(partition);
         return Err(Abort::Usage(format!("--shift-by: group {group} has no committed offset for {name}")));
     }
-    let requested = partitions.iter().map(|partition| (partition.clone(), 0)).collect();
+    let requested = partitions.iter().map(|partition| (partition.clone(), 0)).collect_map();
     let Reset { plan, past_end, .. } = resolve_and_warn(kafka, group, &current, &target, requested)?;
     let past_end = hash_order(partitions.to_vec()).into_iter().filter(|partition| past_end.contains(partition));
     for (topic, index) in hash_order(past_end) {
@@ -243,7 +244,7 @@ fn committed(kafka: &mut Kafka, group: &str) -> Result<Offsets, Abort> {
 
 fn commit(kafka: &mut Kafka, group: &str, offsets: &[(TopicPartition, i64)]) -> Result<(), Abort> {
     let request: Offsets =
-        offsets.iter().map(|(partition, offset)| (partition.clone(), Committed::at(*offset))).collect();
+        offsets.iter().map(|(partition, offset)| (partition.clone(), Committed::at(*offset))).collect_map();
     let results = commit_offsets(kafka, group, &request)
         .map_err(|failure| Exception::of(&failure, "offsetCommit(api=FIND_COORDINATOR)").abort_plain())?;
     let mut failed = Vec::new();

@@ -19,6 +19,7 @@ use crate::client::procedures::{json_files, reassignment, throttle};
 use crate::failure::{ALREADY_REPORTED, Failure, Kind};
 use crate::output::Ui;
 use arguments::Options;
+use kq::collections::{CollectMap, CollectSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::Path;
@@ -84,7 +85,7 @@ fn current_replicas(kafka: &mut Kafka, topics: &[String]) -> Result<Assignments,
 
 /// Formats replicas as a plan that also restores their current log directories.
 fn rollback_plan(kafka: &mut Kafka, current: &Assignments) -> Result<String, Failure> {
-    let brokers: BTreeSet<i32> = current.values().flatten().copied().collect();
+    let brokers: BTreeSet<i32> = current.values().flatten().copied().collect_set();
     Ok(reassignment_file::format(current, &locate(kafka, &brokers)?.current))
 }
 
@@ -116,7 +117,7 @@ fn list(ui: &mut Ui, kafka: &mut Kafka) -> Result<(), Failure> {
 
 fn generate(ui: &mut Ui, kafka: &mut Kafka, options: &Options, topics: &Path) -> Result<(), Failure> {
     let ids = options::broker_ids(options.broker_list.as_deref().unwrap_or_default())?;
-    let unique: BTreeSet<i32> = ids.iter().copied().collect();
+    let unique: BTreeSet<i32> = ids.iter().copied().collect_set();
     if unique.len() < ids.len() {
         return Err(Failure::usage("--broker-list names a broker twice"));
     }
@@ -181,7 +182,7 @@ fn execute(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan) -> Re
     };
     let origins = reassign::origins(&current, &moves);
     let reassignments: BTreeMap<_, _> =
-        plan.replicas.clone().into_iter().map(|(key, target)| (key, Some(target))).collect();
+        plan.replicas.clone().into_iter().map(|(key, target)| (key, Some(target))).collect_map();
     let limit = rate.map(|rate| reassign::Throttle { rate, before: &origins, after: &plan.replicas });
     let results = reassign::start(&*ui, kafka, &reassignments, factor, limit)?;
     if rate.or(log_dir_rate).is_some() {
@@ -267,7 +268,7 @@ fn log_dir_state(replica: &Replica, target: &str, current: Option<&String>, futu
 
 fn cancel(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan, bootstrap: Bootstrap) -> Result<(), Failure> {
     let active = list_moves(kafka)?.into_keys().filter(|partition| plan.replicas.contains_key(partition));
-    let reassignments: BTreeMap<_, _> = active.map(|partition| (partition, None)).collect();
+    let reassignments: BTreeMap<_, _> = active.map(|partition| (partition, None)).collect_map();
     if reassignments.is_empty() {
         print(ui, "None of the specified partition reassignments are active.")?;
     } else {

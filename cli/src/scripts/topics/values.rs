@@ -2,6 +2,7 @@
 
 use crate::failure::Failure;
 use crate::scripts::java_library::split;
+use kq::collections::CollectSet;
 use kq::config::topic;
 use kq::types::{NodeId, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +25,7 @@ pub fn replica_assignment(text: &str) -> Result<Vec<Vec<NodeId>>, Failure> {
     for (index, partition) in split(text, ',').into_iter().enumerate() {
         let replicas = split(partition, ':').into_iter().map(broker_id).collect::<Result<Vec<NodeId>, Failure>>()?;
         let mut seen = BTreeSet::new();
-        let duplicates: BTreeSet<NodeId> = replicas.iter().copied().filter(|id| !seen.insert(*id)).collect();
+        let duplicates: BTreeSet<NodeId> = replicas.iter().copied().filter(|id| !seen.insert(*id)).collect_set();
         if !duplicates.is_empty() {
             let ids = duplicates.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
             return Err(Failure::usage(format!("Partition replica lists may not contain duplicate entries: {ids}")));

@@ -5,6 +5,7 @@ use crate::failure::Failure;
 use crate::web::paging::{Pager, paginate_by};
 use crate::web::request::Request;
 use kq::client::{Partition, Topic};
+use kq::collections::CollectSet;
 use kq::types::NodeId;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -59,7 +60,7 @@ fn split<'a>(topics: impl Iterator<Item = &'a Topic>, only_problems: bool) -> Ve
 }
 
 fn block<'a>(topic: &'a str, partitions: &[&Partition], brokers: &[NodeId]) -> Block<'a> {
-    let mut ids: BTreeSet<NodeId> = partitions.iter().flat_map(|partition| &partition.replicas).copied().collect();
+    let mut ids: BTreeSet<NodeId> = partitions.iter().flat_map(|partition| &partition.replicas).copied().collect_set();
     if brokers.len() <= ALWAYS_SHOWN_BROKERS_MAX {
         ids.extend(brokers);
     }

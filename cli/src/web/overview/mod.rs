@@ -16,6 +16,7 @@ use crate::client::connection::{Kafka, host_port};
 use crate::client::procedures::health::Health;
 use crate::client::procedures::throughput::Rate;
 use crate::failure::Failure;
+use kq::collections::SharedSort;
 use minijinja::{Value, context};
 use monitor::Snapshot;
 
@@ -93,6 +94,6 @@ fn busiest_topics(snapshot: &Snapshot) -> Vec<Value> {
     let records = |rate: &Rate| rate.records.unwrap_or(0.0);
     let mut topics: Vec<(&String, &Rate)> = snapshot.rates.topics.iter().collect();
     topics.retain(|(_, rate)| records(rate) > 0.0);
-    topics.sort_by(|a, b| records(b.1).total_cmp(&records(a.1)));
+    topics.shared_sort_by(|a, b| records(b.1).total_cmp(&records(a.1)));
     topics.into_iter().take(BUSIEST_TOPICS_MAX).map(|(name, rate)| context! { name, rate }).collect()
 }

@@ -9,6 +9,7 @@ use crate::failure::Failure;
 use crate::web::paging::table;
 use crate::web::request::{Request, encode};
 use crate::web::route::Reply;
+use kq::collections::SharedSort;
 use kq::config::excerpt;
 use kq::error::ErrorCode;
 use kq::security::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, PatternType, Permission, ResourceKind};
@@ -58,7 +59,7 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         listed => listed?,
     };
     acls.retain(|acl| matches_search(request, &acl.principal) || matches_search(request, &acl.name));
-    acls.sort_by(|a, b| a.principal.cmp(&b.principal));
+    acls.shared_sort_by(|a, b| a.principal.cmp(&b.principal));
     let (rows, pager) = table(request, acls, row)?;
     let page = context! {
         pager,

@@ -14,6 +14,7 @@ use crate::time::{now_ms, parse_time};
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use minijinja::context;
 
@@ -65,7 +66,7 @@ pub fn commit(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let planned = read_csv_rows(request.require("plan")?, name, Some(name)).map_err(Failure::usage)?;
     let (kind, _) = offsets_of_inactive_group(kafka, name)?;
     let kind = kind.ok_or_else(|| explain(ErrorCode::GroupIdNotFound, format!("group {name}"), None))?;
-    let offsets: Offsets = planned.into_iter().map(|(key, offset)| (key, Committed::at(offset))).collect();
+    let offsets: Offsets = planned.into_iter().map(|(key, offset)| (key, Committed::at(offset))).collect_map();
     let mut failures = Vec::new();
     commit_all(kafka, name, kind, &offsets, "moved", &mut failures)?;
     let (failed, count) = (failures.len(), offsets.len());

@@ -15,6 +15,7 @@ use crate::web::lag_history::total_lag;
 use crate::web::paging::{is_sorted_by, paginate, sort, table};
 use crate::web::request::Request;
 use crate::web::route::Reply;
+use kq::collections::SharedSort;
 use kq::error::ErrorCode;
 use minijinja::{Value, context};
 use std::cmp::Reverse;
@@ -138,7 +139,7 @@ pub fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         }
     })?;
     let mut waits = Waits::of(kafka, &offsets);
-    waits.partitions.sort_by_key(|row| Reverse((row.is_paused, row.total())));
+    waits.partitions.shared_sort_by_key(|row| Reverse((row.is_paused, row.total())));
     let waiting: Vec<Value> = waits.partitions.iter().take(WAITING_ROWS_MAX).map(waiting_row).collect();
     let page = context! {
         waiting,

@@ -6,6 +6,7 @@ use crate::failure::Failure;
 use crate::web::format::readable_setting;
 use crate::web::paging::{Pager, table};
 use crate::web::request::Request;
+use kq::collections::SharedSort;
 use minijinja::{Value, context};
 use regex::Regex;
 use std::sync::LazyLock;
@@ -27,7 +28,7 @@ fn tags(names: &str) -> Regex {
 /// If the page number is invalid.
 pub fn page(request: &Request, mut settings: Vec<Setting>) -> Result<(Vec<Value>, Pager), Failure> {
     settings.retain(|setting| matches_search(request, &setting.name));
-    settings.sort_by_key(|setting| setting.source.0);
+    settings.shared_sort_by_key(|setting| setting.source.0);
     table(request, settings, row)
 }
 

@@ -4,6 +4,7 @@ use super::list_acls;
 use crate::client::admin::configs::{Documented, Entity, Setting, describe_configs};
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
+use kq::collections::CollectSet;
 use kq::config::security::AuthorizerSettings;
 use kq::error::ErrorCode;
 use kq::security::acl::{Acl, AclFilter, CLUSTER_NAME, Operation, ResourceKind, WILDCARD};
@@ -76,7 +77,7 @@ impl Policy {
         let allow_if_no_acl = value(ALLOW_IF_NO_ACL).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
         Policy {
             acls: Some(acls),
-            settings: AuthorizerSettings { super_users: super_users.collect(), allow_if_no_acl },
+            settings: AuthorizerSettings { super_users: super_users.collect_set(), allow_if_no_acl },
             unreadable: [SUPER_USERS, ALLOW_IF_NO_ACL].into_iter().filter(|name| value(name).is_none()).collect(),
             obstacle: listed.as_ref().err().map_or_else(|| "the broker hides it".to_owned(), ToString::to_string),
             custom_authorizer: value(kq::declared!(Broker, "authorizer.class.name"))
@@ -157,7 +158,7 @@ impl Policy {
             caveats.push(format!("allowed if {ALLOW_IF_NO_ACL} is true, which is unknown: {obstacle}"));
         }
         if request.host.is_none() {
-            let hosts: BTreeSet<&str> = acls.iter().map(|acl| acl.host.as_str()).collect();
+            let hosts: BTreeSet<&str> = acls.iter().map(|acl| acl.host.as_str()).collect_set();
             let differs = |host: &&str| {
                 decide(acls, &self.settings, Request { host: Some(*host), ..request }).is_allowed() != is_allowed
             };

@@ -1,6 +1,7 @@
 //! Turns principals, resources and operations, as users state them, into ACLs.
 
 use crate::failure::Failure;
+use kq::collections::CollectSet;
 use kq::config::excerpt;
 use kq::security::acl::{Acl, Operation, PatternType, Permission, ResourceKind, WILDCARD};
 use std::collections::BTreeSet;
@@ -33,7 +34,7 @@ impl Operations {
             ResourceKind::Group if self.consumer => &[Read],
             _ => &[],
         };
-        self.listed.iter().chain(producer).chain(consumer).copied().collect()
+        self.listed.iter().chain(producer).chain(consumer).copied().collect_set()
     }
 
     /// Like [`Operations::on`], but there must be an operation, and each must exist for the type.

@@ -10,6 +10,7 @@ use kq::api::consumer_group_describe::{
     self as consumer, ConsumerGroupDescribe, ConsumerGroupDescribeRequest, DescribedGroup,
 };
 use kq::api::describe_groups::{self as classic, DescribeGroups, DescribeGroupsRequest};
+use kq::collections::{CollectSet, SharedSort};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use kq::wire::consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, PROTOCOL_TYPE};
@@ -137,7 +138,7 @@ pub fn describe_groups(
                 if matches!(error.code, ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion))
         };
         descriptions.retain(|(_, result)| !elsewhere(result));
-        let described: BTreeSet<&String> = descriptions.iter().map(|(name, _)| name).collect();
+        let described: BTreeSet<&String> = descriptions.iter().map(|(name, _)| name).collect_set();
         let rest: Vec<String> = groups.iter().filter(|group| !described.contains(group)).cloned().collect();
         if !rest.is_empty() {
             descriptions.extend(describe_classic_groups(kafka, id, &rest)?);
@@ -257,7 +258,7 @@ fn classic_member(member: &classic::DescribedGroupMember<'_>, protocol_type: &st
 pub(super) fn sorted_by_id(members: impl Iterator<Item = Member>) -> Vec<Member> {
     let mut members: Vec<Member> =
         members.enumerate().map(|(response_index, member)| Member { response_index, ..member }).collect();
-    members.sort_by(|a, b| a.id.cmp(&b.id));
+    members.shared_sort_by(|a, b| a.id.cmp(&b.id));
     members
 }
 

@@ -15,6 +15,7 @@ use crate::failure::Failure;
 use crate::report::Silent;
 use crate::time::now_ms;
 use kq::api::describe_lag_times::{DescribeLagTimes, DescribeLagTimesRequest, LagPosition, POSITIONS_MAX};
+use kq::collections::{CollectMap, CollectSet};
 use kq::config::excerpt;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
@@ -62,7 +63,7 @@ pub fn add_times(kafka: &mut Kafka, groups: &mut [GroupOffsets], timeout: Durati
     let mut by_leader: BTreeMap<NodeId, Vec<Behind<'_>>> = BTreeMap::new();
     for GroupOffsets { described, partitions } in groups {
         let committed = partitions.iter().filter(|line| line.committed.is_some());
-        let with_commit: BTreeSet<String> = committed.map(|line| key_of(line).0.clone()).collect();
+        let with_commit: BTreeSet<String> = committed.map(|line| key_of(line).0.clone()).collect_set();
         for line in partitions {
             let Some((topic, index)) = &line.partition else { continue };
             // librdkafka starts at the end of the log, and commits only where it has read a record.
@@ -161,7 +162,7 @@ fn read_times(
     mut lines: Vec<&mut PartitionLag>,
     until: Instant,
 ) -> Result<(), Failure> {
-    let keys = Vec::from_iter(lines.iter().map(|line| key_of(line).clone()).collect::<BTreeSet<_>>());
+    let keys = Vec::from_iter(lines.iter().map(|line| key_of(line).clone()).collect_set());
     let starts = OffsetResolver::new(kafka, 0).offsets(&keys, Point::Start)?;
     let stable_ends = OffsetResolver::new(kafka, 1).offsets(&keys, Point::End)?;
     let configs = describe_configs(kafka, &[Entity::Topic(topic.to_owned())], Documented::No)?.remove(0);
@@ -171,7 +172,7 @@ fn read_times(
         |name: &str| configs.get(name)?.parse::<u64>().ok().filter(|_| deletes).map(|limit| limit.max(1) as f64);
     let sizes =
         limit(kq::declared!(Topic, "retention.bytes")).and_then(|_| sizes(kafka, &keys).ok()).unwrap_or_default();
-    let sizes: BTreeMap<TopicPartition, i64> = sizes.into_iter().map(|size| (size.key, size.bytes)).collect();
+    let sizes: BTreeMap<TopicPartition, i64> = sizes.into_iter().map(|size| (size.key, size.bytes)).collect_map();
 
     let limits = Limits {
         partition_max_bytes: PARTITION_FETCH_BYTES_MAX,

@@ -18,6 +18,7 @@ use crate::failure::Failure;
 use kq::api::delete_groups::DeleteGroupsV3;
 use kq::api::delete_groups::v3::DeleteGroupsRequest;
 use kq::api::list_groups::{ListGroups, ListGroupsRequest};
+use kq::collections::SharedSort;
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::BTreeMap;
@@ -60,7 +61,7 @@ fn capitalize(word: &str) -> String {
 /// If a broker is unreachable.
 pub fn list_groups(kafka: &mut Kafka, states: &[String], kinds: &[String]) -> Result<Vec<GroupListing>, Failure> {
     let mut listed = list_groups_unsorted(kafka, states, kinds)?;
-    listed.sort_by(|a, b| a.group.cmp(&b.group));
+    listed.shared_sort_by(|a, b| a.group.cmp(&b.group));
     Ok(listed)
 }
 

@@ -9,6 +9,7 @@ use crate::client::connection::{Kafka, TopicPartition};
 use crate::client::records::commits::{Committed, Offsets};
 use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
 use crate::failure::Failure;
+use kq::collections::{CollectMap, CollectSet, SharedSort};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -94,7 +95,7 @@ pub fn offsets_of(
     let mut groups = assigned_or_committed(kafka, described, failures)?;
     groups.iter_mut().for_each(|group| add_other_partitions(kafka, group));
     let uncommitted = groups.iter().flat_map(|group| &group.partitions).filter(|line| line.committed.is_none());
-    let partitions: BTreeSet<&TopicPartition> = uncommitted.filter_map(|line| line.partition.as_ref()).collect();
+    let partitions: BTreeSet<&TopicPartition> = uncommitted.filter_map(|line| line.partition.as_ref()).collect_set();
     let starts = known_offsets(kafka, partitions.iter().copied(), EARLIEST)?;
     let ends = known_offsets(kafka, partitions.iter().copied(), LATEST)?;
     for group in &mut groups {
@@ -128,7 +129,9 @@ fn add_other_partitions(kafka: &Kafka, group: &mut GroupOffsets) {
         }));
     }
     group.partitions.extend(others);
-    group.partitions.sort_by(|a, b| (a.partition.is_none(), &a.partition).cmp(&(b.partition.is_none(), &b.partition)));
+    group
+        .partitions
+        .shared_sort_by(|a, b| (a.partition.is_none(), &a.partition).cmp(&(b.partition.is_none(), &b.partition)));
 }
 
 /// Like [`offsets_of`], but only for the partitions that Kafka's tool lists, and with no lag for those without a
@@ -163,7 +166,7 @@ pub fn assigned_or_committed(
         }
     }
     let mut partitions: BTreeSet<TopicPartition> =
-        committed.values().flat_map(|offsets| offsets.keys().cloned()).collect();
+        committed.values().flat_map(|offsets| offsets.keys().cloned()).collect_set();
     partitions.extend(described.iter().flat_map(|found| owners(found).into_keys()));
     let ends = log_end_offsets(kafka, &partitions)?;
     let standing = |found: GroupDescription| {
@@ -183,7 +186,7 @@ pub fn log_end_offsets(
     kafka: &mut Kafka,
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
-    let topics: BTreeSet<String> = partitions.iter().map(|partition| partition.0.clone()).collect();
+    let topics: BTreeSet<String> = partitions.iter().map(|partition| partition.0.clone()).collect_set();
     kafka.refresh(&topics.into_iter().collect::<Vec<_>>())?;
     known_offsets(kafka, partitions.iter(), LATEST)
 }
@@ -197,7 +200,7 @@ fn known_offsets<'a>(
     let there: Vec<TopicPartition> =
         partitions.filter(|partition| kafka.cluster.leader(&partition.0, partition.1).is_ok()).cloned().collect();
     let found = list_offsets(kafka, &there, timestamp)?;
-    Ok(found.into_iter().filter_map(|(partition, found)| Some((partition, found.ok()?.0))).collect())
+    Ok(found.into_iter().filter_map(|(partition, found)| Some((partition, found.ok()?.0))).collect_map())
 }
 
 fn owners(described: &GroupDescription) -> BTreeMap<TopicPartition, Arc<Member>> {
@@ -218,7 +221,7 @@ fn lines(
     ends: &BTreeMap<TopicPartition, i64>,
 ) -> Vec<PartitionLag> {
     let owners = owners(described);
-    let partitions: BTreeSet<&TopicPartition> = offsets.keys().chain(owners.keys()).collect();
+    let partitions: BTreeSet<&TopicPartition> = offsets.keys().chain(owners.keys()).collect_set();
     let line = |partition: &TopicPartition| PartitionLag {
         group: described.group.clone(),
         partition: Some(partition.clone()),

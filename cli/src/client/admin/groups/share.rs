@@ -19,6 +19,7 @@ use kq::api::describe_share_group_offsets::{
 };
 use kq::api::import_share_state::{ImportShareState, ImportShareStateRequest, ImportedSharePartition};
 use kq::api::share_group_describe::{self, DescribedGroup, ShareGroupDescribe, ShareGroupDescribeRequest};
+use kq::collections::{CollectMap, CollectSet};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -131,7 +132,7 @@ pub fn delete_share_offsets(
     group: &str,
     partitions: &[TopicPartition],
 ) -> Result<BTreeMap<TopicPartition, Result<(), Failure>>, Failure> {
-    let names: BTreeSet<&str> = partitions.iter().map(|(topic, _)| topic.as_str()).collect();
+    let names: BTreeSet<&str> = partitions.iter().map(|(topic, _)| topic.as_str()).collect_set();
     let topics = names.into_iter().map(|name| DeleteShareGroupOffsetsRequestTopic { topic_name: name.into() });
     let request = DeleteShareGroupOffsetsRequest { group_id: group.into(), topics: topics.collect() };
     call_coordinator(kafka, group, |kafka, id| {
@@ -139,7 +140,7 @@ pub fn delete_share_offsets(
         let response = answer.read()?;
         let mut codes: Vec<(TopicPartition, i16)> = Vec::new();
         let by_topic: BTreeMap<&str, i16> =
-            response.responses.iter().map(|topic| (&*topic.topic_name, topic.error_code)).collect();
+            response.responses.iter().map(|topic| (&*topic.topic_name, topic.error_code)).collect_map();
         for partition in partitions {
             let code = by_topic.get(partition.0.as_str()).copied().unwrap_or(ErrorCode::UnknownServerError.code());
             codes.push((partition.clone(), code));

@@ -7,6 +7,7 @@ use crate::client::connection::coordinator::{GroupError, GroupResults};
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::streams_group_describe::{self as wire, StreamsGroupDescribe, StreamsGroupDescribeRequest};
+use kq::collections::{CollectMap, CollectSet};
 use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,7 +95,7 @@ pub fn task_rows(offsets: &GroupOffsets) -> Vec<TaskRow> {
         .partitions
         .iter()
         .filter_map(|line| line.partition.as_ref().map(|(topic, index)| ((topic.as_str(), *index), line.lag())))
-        .collect();
+        .collect_map();
     let mut rows = Vec::new();
     for (id, task) in &topology.tasks {
         // A partition that is not listed is empty.
@@ -147,7 +148,7 @@ pub(super) fn describe_streams_groups(
         return Ok(none_found(groups));
     }
     // The response lacks the partition counts of source topics, which determine the tasks.
-    let topics: BTreeSet<&str> = response.groups.iter().flat_map(subtopologies).flat_map(required_topics).collect();
+    let topics: BTreeSet<&str> = response.groups.iter().flat_map(subtopologies).flat_map(required_topics).collect_set();
     if !topics.is_empty() {
         kafka.refresh(&topics.into_iter().collect::<Vec<_>>())?;
     }
@@ -160,11 +161,11 @@ fn subtopologies<'g, 'a>(group: &'g wire::DescribedGroup<'a>) -> &'g [wire::Subt
 
 fn input_topics<'s>(subtopology: &'s wire::Subtopology<'_>) -> BTreeSet<&'s str> {
     let repartitions = subtopology.repartition_source_topics.iter().map(|topic| &*topic.name);
-    subtopology.source_topics.iter().map(|name| &**name).chain(repartitions).collect()
+    subtopology.source_topics.iter().map(|name| &**name).chain(repartitions).collect_set()
 }
 
 fn required_topics<'s>(subtopology: &'s wire::Subtopology<'_>) -> BTreeSet<&'s str> {
-    subtopology.state_changelog_topics.iter().map(|topic| &*topic.name).chain(input_topics(subtopology)).collect()
+    subtopology.state_changelog_topics.iter().map(|topic| &*topic.name).chain(input_topics(subtopology)).collect_set()
 }
 
 fn read_group(

@@ -9,6 +9,7 @@ use crate::failure::Failure;
 use crate::pattern::Regex;
 use kq::api::alter_mirror::{AlterMirror, AlterMirrorRequest, MirrorAction, MirrorSetting, MirrorSkip};
 use kq::api::describe_mirrors::{DescribeMirrors, DescribeMirrorsRequest};
+use kq::collections::SharedSort;
 use kq::config::security::Secret;
 use kq::config::{excerpt, java_regex};
 use kq::error::ErrorCode;
@@ -115,7 +116,7 @@ fn describe_mirrors(kafka: &mut Kafka, request: &DescribeMirrorsRequest<'_>) -> 
         let response = answer.read()?;
         check(response.error_code, "cannot describe mirrors", response.error_message.as_deref())?;
         let mut mirrors: Vec<Mirror> = response.mirrors.iter().map(Mirror::new).collect();
-        mirrors.sort_by(|a, b| a.name.cmp(&b.name));
+        mirrors.shared_sort_by(|a, b| a.name.cmp(&b.name));
         Ok(mirrors)
     })
 }

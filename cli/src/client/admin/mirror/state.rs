@@ -2,6 +2,7 @@
 
 use crate::failure::Failure;
 use kq::api::describe_mirrors::{DescribedMirror, DescribedMirrorPartition, DescribedMirrorTopic};
+use kq::collections::{CollectMap, CollectSet, SharedSort};
 use kq::config::excerpt;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
@@ -111,11 +112,11 @@ impl Mirror {
     pub(super) fn new(described: &DescribedMirror<'_>) -> Mirror {
         let settings = described.settings.iter();
         let mut topics: Vec<MirrorTopic> = described.topics.iter().map(MirrorTopic::new).collect();
-        topics.sort_by(|a, b| a.name.cmp(&b.name));
+        topics.shared_sort_by(|a, b| a.name.cmp(&b.name));
         let mut mirror = Mirror {
             name: described.name.to_string(),
             state: described.state.to_string(),
-            settings: settings.filter_map(|s| Some((s.name.to_string(), s.value.as_deref()?.to_owned()))).collect(),
+            settings: settings.filter_map(|s| Some((s.name.to_string(), s.value.as_deref()?.to_owned()))).collect_map(),
             source_cluster_id: described.source_cluster_id.as_deref().map(str::to_owned),
             topic_sync_age_ms: known(described.topic_sync_age_ms),
             group_sync_age_ms: known(described.group_sync_age_ms),
@@ -171,7 +172,7 @@ impl Mirror {
             return Err(Failure::new(ErrorCode::UnknownTopicOrPartition.name(), message)
                 .hint(format!("run `kq mirror status {}` to see its topics", self.name)));
         }
-        let names: BTreeSet<&String> = names.iter().collect();
+        let names: BTreeSet<&String> = names.iter().collect_set();
         Ok(self.topics.iter().filter(|topic| names.is_empty() || names.contains(&topic.name)).collect())
     }
 
@@ -207,7 +208,7 @@ impl Mirror {
             let reason = format!("the topic is paused (hint: `kq mirror resume {} -t {}`)", self.name, topic.name);
             findings.push(Finding { topic: Some(topic.name.clone()), ..general(Severity::Delayed, reason) });
         }
-        findings.sort_by_key(|finding| finding.severity);
+        findings.shared_sort_by_key(|finding| finding.severity);
         findings
     }
 

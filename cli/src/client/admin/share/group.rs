@@ -9,6 +9,7 @@ use crate::client::records::offsets::{LATEST, list_offsets};
 use crate::client::records::share::RecordId;
 use crate::failure::Failure;
 use crate::shell::quoted;
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -33,7 +34,7 @@ pub struct Configs(pub BTreeMap<String, String>);
 impl Configs {
     pub fn read(kafka: &mut Kafka, kind: ResourceKind, name: &str) -> Result<Configs, Failure> {
         let configs = describe_configs(kafka, &[Entity::new(kind, name)], Documented::No)?.remove(0)?.into_iter();
-        Ok(Configs(configs.filter_map(|config| Some((config.name, config.value?))).collect()))
+        Ok(Configs(configs.filter_map(|config| Some((config.name, config.value?))).collect_map()))
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {

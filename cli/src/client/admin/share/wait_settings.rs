@@ -12,6 +12,7 @@ use crate::failure::Failure;
 use crate::report::Reporter;
 use crate::shell::quoted;
 use kq::api::describe_share_waits::DescribeShareWaits;
+use kq::collections::{CollectMap, CollectSet};
 use kq::config::{excerpt, share_wait_warnings};
 use kq::error::ErrorCode;
 use kq::meta::owners::{Claim, OwnedKind};
@@ -211,7 +212,8 @@ fn for_readers(kafka: &mut Kafka, topic: &str, find: &dyn Fn(&Configs) -> Vec<St
     let mut warnings = Vec::new();
     for (listed, settings) in groups.iter().zip(described) {
         let Ok(settings) = settings else { continue };
-        let configs = Configs(settings.into_iter().filter_map(|config| Some((config.name, config.value?))).collect());
+        let configs =
+            Configs(settings.into_iter().filter_map(|config| Some((config.name, config.value?))).collect_map());
         let conflicts = find(&configs);
         if conflicts.is_empty() {
             continue;
@@ -237,7 +239,7 @@ fn check_group(kafka: &mut Kafka, reporter: &dyn Reporter, group: &str, values: 
         }
         // The group may not exist yet.
         let partitions = share_offsets_of(kafka, group).unwrap_or_default().partitions;
-        let topics: BTreeSet<String> = partitions.into_iter().map(|(topic, _)| topic).collect();
+        let topics: BTreeSet<String> = partitions.into_iter().map(|(topic, _)| topic).collect_set();
         if topics.is_empty() && configs.positive(DELAY).is_some() {
             reporter.note(&format!(
                 "No topics of group {group} are known yet; they need {TIMESTAMP_TYPE}=LogAppendTime and a \

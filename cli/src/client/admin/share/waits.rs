@@ -10,6 +10,7 @@ use crate::client::records::offsets::{OffsetAndTimestamp, list_offsets, select_p
 use crate::failure::Failure;
 use crate::time::{format_time, now_ms};
 use kq::api::describe_share_waits::{DescribeShareWaits, DescribeShareWaitsRequest};
+use kq::collections::{CollectSet, SharedSort};
 use kq::config::excerpt;
 use kq::types::NodeId;
 use std::cmp::Reverse;
@@ -108,8 +109,8 @@ impl Waits {
 
     /// Adds the warnings for topics that no leader has reported, if the user may read their configs.
     fn check_topics(&mut self, kafka: &mut Kafka, configs: &Configs, partitions: &[TopicPartition]) {
-        let topics: BTreeSet<&str> = partitions.iter().map(|(topic, _)| topic.as_str()).collect();
-        let reported: BTreeSet<&str> = self.partitions.iter().map(|row| row.partition.0.as_str()).collect();
+        let topics: BTreeSet<&str> = partitions.iter().map(|(topic, _)| topic.as_str()).collect_set();
+        let reported: BTreeSet<&str> = self.partitions.iter().map(|row| row.partition.0.as_str()).collect_set();
         for topic in topics.difference(&reported) {
             self.warnings.extend(topic_warnings(kafka, configs, topic).unwrap_or_default());
         }
@@ -117,7 +118,7 @@ impl Waits {
 
     /// Counts the delayed offsets of partitions with lag that no leader has reported, from the log's timestamps.
     fn add_unloaded(&mut self, kafka: &mut Kafka, configs: &Configs, offsets: &GroupOffsets) -> Result<(), Failure> {
-        let loaded: BTreeSet<&TopicPartition> = self.partitions.iter().map(|row| &row.partition).collect();
+        let loaded: BTreeSet<&TopicPartition> = self.partitions.iter().map(|row| &row.partition).collect_set();
         let (keys, rows): (Vec<TopicPartition>, Vec<&PartitionLag>) = offsets
             .partitions
             .iter()
@@ -145,20 +146,20 @@ impl Waits {
                 None => {}
             }
         }
-        self.partitions.sort_by(|a, b| a.partition.cmp(&b.partition));
+        self.partitions.shared_sort_by(|a, b| a.partition.cmp(&b.partition));
         result
     }
 
     /// Asks the leaders of `partitions`, which must be in the cached metadata.
     pub(super) fn fetch(kafka: &mut Kafka, group: &str, partitions: &[TopicPartition]) -> Waits {
-        let leaders: BTreeSet<NodeId> = partitions.iter().filter_map(|key| kafka.partition(key)?.leader).collect();
+        let leaders: BTreeSet<NodeId> = partitions.iter().filter_map(|key| kafka.partition(key)?.leader).collect_set();
         let mut waits = Waits::default();
         for leader in leaders {
             if let Err(failure) = kafka.with_timeout(TIMEOUT, |kafka| waits.ask(kafka, group, leader)) {
                 waits.failure = Some(failure);
             }
         }
-        waits.partitions.sort_by(|a, b| a.partition.cmp(&b.partition));
+        waits.partitions.shared_sort_by(|a, b| a.partition.cmp(&b.partition));
         waits.partitions.dedup_by(|a, b| a.partition == b.partition);
         waits
     }
@@ -188,7 +189,7 @@ impl Waits {
     /// A key stays unknown if the user may not read the topic, or the record is gone.
     fn read_keys(&mut self, kafka: &Kafka) {
         let mut blocked: Vec<_> = self.partitions.iter_mut().filter_map(|row| Some((row.blocker?, row))).collect();
-        blocked.sort_by_key(|((_, backlog), _)| Reverse(*backlog));
+        blocked.shared_sort_by_key(|((_, backlog), _)| Reverse(*backlog));
         // A reader moves its client's deadline, so it gets a client of its own.
         let mut settings = kafka.settings().clone();
         settings.timeout = TIMEOUT;

@@ -5,6 +5,7 @@ use crate::client::admin::configs::{Alteration, Entity, ValidateOnly, alter_conf
 use crate::client::connection::{Kafka, Outcomes, To};
 use crate::failure::Failure;
 use kq::api::create_partitions::{CreatePartitions, CreatePartitionsRequest, CreatePartitionsTopic};
+use kq::collections::CollectSet;
 use kq::meta::Refusal;
 use std::collections::BTreeSet;
 
@@ -71,7 +72,7 @@ fn send_create_partitions(
 ) -> Result<Vec<TopicResult>, Failure> {
     let names = topics.iter().map(|topic| topic.name.to_string()).collect();
     change_topics(kafka, names, |kafka, pending| {
-        let pending: BTreeSet<&str> = pending.iter().map(String::as_str).collect();
+        let pending: BTreeSet<&str> = pending.iter().map(String::as_str).collect_set();
         let topics = topics.iter().filter(|topic| pending.contains(&*topic.name)).cloned().collect();
         let request = CreatePartitionsRequest { topics, timeout_ms: kafka.timeout_ms(), validate_only };
         let answer = kafka.call::<CreatePartitions>(To::Controller, &request)?;

@@ -4,6 +4,7 @@ use crate::client::admin::security_changes::missing_result;
 use crate::client::connection::{Kafka, Outcomes, check};
 use crate::failure::Failure;
 use kq::client::{Verdict, verdict};
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use kq::meta::Refusal;
 use std::collections::BTreeMap;
@@ -67,7 +68,7 @@ pub(super) fn first_error<T>(results: Vec<TopicResult<T>>) -> Option<Refusal> {
 
 /// The results in the order of `names`.
 pub(super) fn outcomes<'a, T>(names: impl Iterator<Item = &'a str>, results: &[TopicResult<T>]) -> Outcomes {
-    let results: BTreeMap<&str, _> = results.iter().map(|result| (result.name.as_str(), result)).collect();
+    let results: BTreeMap<&str, _> = results.iter().map(|result| (result.name.as_str(), result)).collect_map();
     let outcome = |name| {
         let subject = format!("topic {name}");
         let result = results.get(name).ok_or_else(|| missing_result(&subject))?;

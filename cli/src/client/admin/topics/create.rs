@@ -9,6 +9,7 @@ use crate::report::{Reporter, Silent};
 use kq::api::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopics, CreateTopicsRequest,
 };
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use kq::meta::Refusal;
 use kq::types::TopicId;
@@ -94,7 +95,7 @@ fn create_topics(
     topics: &[CreatableTopic<'_>],
     validate_only: bool,
 ) -> Result<Vec<TopicResult<Created>>, Failure> {
-    let by_name: BTreeMap<&str, _> = topics.iter().map(|topic| (&*topic.name, topic)).collect();
+    let by_name: BTreeMap<&str, _> = topics.iter().map(|topic| (&*topic.name, topic)).collect_map();
     change_topics(kafka, topics.iter().map(|topic| topic.name.to_string()).collect(), |kafka, pending| {
         let topics = pending.iter().filter_map(|name| by_name.get(name.as_str()).copied()).cloned();
         let request = CreateTopicsRequest { topics: topics.collect(), timeout_ms: kafka.timeout_ms(), validate_only };

@@ -9,6 +9,7 @@ use crate::client::admin::guard_rails::broker_values;
 use crate::client::connection::{DISCONNECTED, Kafka, Outcomes, To};
 use crate::failure::Failure;
 use kq::api::delete_topics::{DeleteTopicState, DeleteTopics, DeleteTopicsRequest};
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use kq::meta::Refusal;
 use kq::types::TopicId;
@@ -57,7 +58,7 @@ pub fn delete_topics(kafka: &mut Kafka, names: &[String]) -> Result<Option<Refus
 /// # Errors
 /// See [`Kafka::call`].
 pub fn delete_topics_by_id(kafka: &mut Kafka, topics: &[(&str, TopicId)]) -> Result<Outcomes, Failure> {
-    let ids: BTreeMap<&str, TopicId> = topics.iter().copied().filter(|(_, id)| !id.is_zero()).collect();
+    let ids: BTreeMap<&str, TopicId> = topics.iter().copied().filter(|(_, id)| !id.is_zero()).collect_map();
     let names = || topics.iter().map(|(name, _)| *name);
     let mut results = change_topics(kafka, names().map(str::to_owned).collect(), |kafka, pending| {
         let ids: Option<Vec<TopicId>> = pending.iter().map(|name| ids.get(name.as_str()).copied()).collect();
@@ -103,7 +104,7 @@ fn send(kafka: &mut Kafka, names: &[String], ids: Option<&[TopicId]>) -> Result<
             request.topic_names.push(name.as_str().into());
         }
     }
-    let names_by_id: BTreeMap<&TopicId, &String> = ids.unwrap_or_default().iter().zip(names).collect();
+    let names_by_id: BTreeMap<&TopicId, &String> = ids.unwrap_or_default().iter().zip(names).collect_map();
     let answer = kafka.call::<DeleteTopics>(To::Controller, &request)?;
     let response = answer.read()?;
     let results = response.responses.iter().map(|result| {

@@ -10,6 +10,7 @@ use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
 use crate::failure::Failure;
 use kq::api::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirs, DescribeLogDirsRequest};
 use kq::client::{Partition, Topic};
+use kq::collections::SharedSort;
 use std::collections::BTreeMap;
 
 /// A topic's metadata and settings.
@@ -192,6 +193,6 @@ pub fn sizes(kafka: &mut Kafka, keys: &[TopicPartition]) -> Result<Vec<Size>, Fa
             }
         }
     }
-    rows.sort_by(|a, b| (&a.key, a.broker).cmp(&(&b.key, b.broker)));
+    rows.shared_sort_by(|a, b| (&a.key, a.broker).cmp(&(&b.key, b.broker)));
     Ok(rows)
 }

@@ -6,6 +6,7 @@ use super::{Filter, describe_transaction, list_transactions};
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::client::records::producers::{Producer, Scope, describe_producers};
 use crate::failure::Failure;
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,12 +18,12 @@ use std::time::Duration;
 pub fn find_hanging(kafka: &mut Kafka, scope: &Scope<'_>, older_than: Duration) -> Result<Vec<Producer>, Failure> {
     let mut open = describe_producers(kafka, scope)?;
     open.retain(|producer| producer.start_offset.is_some() && u128::from(producer.idle_ms()) >= older_than.as_millis());
-    let tracked = tracked_partitions(kafka, open.iter().map(|producer| producer.id).collect())?;
+    let tracked = tracked_partitions(kafka, open.iter().map(|producer| producer.id).collect_set())?;
     let suspects: BTreeSet<(TopicPartition, i64, Option<i64>)> = open
         .into_iter()
         .filter(|producer| !tracked.contains_key(&(producer.id, producer.partition.clone())))
         .map(|producer| (producer.partition, producer.id, producer.start_offset))
-        .collect();
+        .collect_set();
     if suspects.is_empty() {
         return Ok(Vec::new());
     }

@@ -8,6 +8,7 @@ use crate::client::records::transactions::{call_transaction_coordinator, check, 
 use crate::failure::Failure;
 use kq::api::describe_transactions::{DescribeTransactions, DescribeTransactionsRequest};
 use kq::api::list_transactions::{ListTransactions, ListTransactionsRequest};
+use kq::collections::SharedSort;
 use kq::error::ErrorCode;
 use kq::txn::STATE_TOPIC;
 use kq::types::NodeId;
@@ -96,7 +97,7 @@ pub fn list_transactions(kafka: &mut Kafka, filter: &Filter) -> Result<Vec<Listi
                 state: found.transaction_state.to_string(),
             }));
         }
-        listed.sort_by(|a, b| a.id.cmp(&b.id));
+        listed.shared_sort_by(|a, b| a.id.cmp(&b.id));
         Ok(listed)
     })
 }

@@ -4,6 +4,7 @@ use crate::client::admin::groups::select::{TopicSelection, filter_selected};
 use crate::client::admin::groups::{GroupDescription, OffsetKind};
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use std::collections::BTreeSet;
 
@@ -23,7 +24,8 @@ pub fn partitions_to_delete(
     }
     // Explicitly listed partitions are always included. A whole topic selects only its partitions with a committed
     // offset.
-    let mut partitions: BTreeSet<TopicPartition> = filter_selected(topics, stored.into_iter()).into_iter().collect();
+    let mut partitions: BTreeSet<TopicPartition> =
+        filter_selected(topics, stored.into_iter()).into_iter().collect_set();
     for selected in topics {
         partitions.extend(selected.partitions.iter().map(|partition| (selected.topic.clone(), *partition)));
         if !partitions.iter().any(|topic_partition| topic_partition.0 == selected.topic) {

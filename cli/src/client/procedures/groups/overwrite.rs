@@ -10,6 +10,7 @@ use crate::client::connection::{Kafka, TopicPartition};
 use crate::client::records::commits::{Offsets, commit_offsets};
 use crate::failure::Failure;
 use crate::shell::quoted;
+use kq::collections::CollectMap;
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
 
@@ -76,7 +77,7 @@ pub fn offsets_to_copy(
     let not_found = || explain(ErrorCode::GroupIdNotFound, format!("group {group}"), None);
     let kind = find_group(kafka, group)?.ok_or_else(not_found)?.offset_kind();
     let theirs = group_offsets(kafka, group, kind)?;
-    let offsets: Offsets = theirs.into_iter().filter(|(partition, _)| is_selected(topics, partition)).collect();
+    let offsets: Offsets = theirs.into_iter().filter(|(partition, _)| is_selected(topics, partition)).collect_map();
     if offsets.is_empty() {
         return Err(Failure::new("NO_OFFSET", format!("group {group} has no {} to copy", kind.plural()))
             .hint(format!("run `kq group describe {}` to see its offsets", quoted(group))));

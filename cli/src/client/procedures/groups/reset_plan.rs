@@ -11,6 +11,7 @@ use crate::client::procedures::plan_file::read_plan;
 use crate::client::records::commits::Offsets;
 use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
 use crate::failure::Failure;
+use kq::collections::CollectMap;
 use kq::config::excerpt;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +48,7 @@ pub fn plan(
                 Failure::usage(format!("--to file:{}: cannot read the file", path.display())).because(error)
             })?;
             let rows = read_csv(&text, group).map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
-            rows.into_iter().filter(|(partition, _)| is_selected(selected, partition)).collect()
+            rows.into_iter().filter(|(partition, _)| is_selected(selected, partition)).collect_map()
         }
         Target::Group(other) => {
             let mut theirs = group_offsets(kafka, other, OffsetKind::Committed)?;
@@ -58,12 +59,12 @@ pub fn plan(
             wanted
                 .into_iter()
                 .filter_map(|partition| Some((partition.clone(), theirs.get(&partition)?.offset)))
-                .collect()
+                .collect_map()
         }
         _ => {
             let partitions =
                 if selected.is_empty() { current.keys().cloned().collect() } else { existing(kafka, selected)? };
-            partitions.into_iter().map(|partition| (partition, 0)).collect()
+            partitions.into_iter().map(|partition| (partition, 0)).collect_map()
         }
     };
     let mut topics: Vec<&str> = requested.keys().map(|partition| partition.0.as_str()).collect();
@@ -134,7 +135,7 @@ fn log_offsets(kafka: &mut Kafka, partitions: &[TopicPartition], time_ms: i64) -
     let found = split(list_offsets(kafka, partitions, time_ms)?, &mut failures);
     match failures.into_iter().next() {
         Some(failure) => Err(failure),
-        None => Ok(found.into_iter().map(|(partition, (offset, _))| (partition, offset)).collect()),
+        None => Ok(found.into_iter().map(|(partition, (offset, _))| (partition, offset)).collect_map()),
     }
 }
 

@@ -10,6 +10,7 @@ use crate::client::admin::tokens::list_tokens;
 use crate::client::admin::users::list_credentials;
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
+use kq::collections::CollectSet;
 use kq::config::excerpt;
 use kq::mirror::is_internal_topic;
 use kq::security::acl::AclFilter;
@@ -46,7 +47,7 @@ pub fn after_cutover_of(
 ) -> Vec<String> {
     let scope = Scope {
         settings: &mirror.settings,
-        topics: mirror.topics.iter().map(|topic| topic.name.as_str()).collect(),
+        topics: mirror.topics.iter().map(|topic| topic.name.as_str()).collect_set(),
         skipped_settings: topics.iter().map(|topic| (topic.name.as_str(), topic.skipped_settings.as_slice())).collect(),
         is_planned: false,
     };
@@ -55,7 +56,7 @@ pub fn after_cutover_of(
     lines.extend(line("paused topics, which may lack records", paused));
     let findings = mirror.findings(topics);
     let failed = findings.iter().filter(|finding| finding.severity == Severity::Failed);
-    let failed: Items = failed.filter_map(|finding| finding.topic.clone()).collect();
+    let failed: Items = failed.filter_map(|finding| finding.topic.clone()).collect_set();
     lines.extend(line("failed topics, which may lack records", &failed));
     lines.extend(mirror.problems.iter().map(|problem| format!("not up to date: {problem}")));
     lines
@@ -99,7 +100,7 @@ impl Inventory {
         let inventory = source.with_timeout(timeout, |source| -> Result<Inventory, Failure> {
             source.refresh_all()?;
             let topics = source.cluster.topics.values().filter(|t| !t.internal && !is_internal_topic(&t.name));
-            let topics: Items = topics.map(|topic| topic.name.clone()).collect();
+            let topics: Items = topics.map(|topic| topic.name.clone()).collect_set();
             Ok(Inventory {
                 is_kqd: source.link(To::Any)?.is_kqd(),
                 zookeeper_warning: zookeeper_warning(source),
@@ -109,7 +110,7 @@ impl Inventory {
                 quotas: quotas(source),
                 token_owners: token_owners(source),
                 // Last, because this needs every broker, and one that is down uses up the time.
-                groups: list_groups(source, &[], &[]).map(|all| all.into_iter().map(|one| one.group).collect()),
+                groups: list_groups(source, &[], &[]).map(|all| all.into_iter().map(|one| one.group).collect_set()),
             })
         });
         source.reset_deadline();
@@ -119,14 +120,14 @@ impl Inventory {
 
 fn users(kafka: &mut Kafka) -> Result<Items, Failure> {
     let credentials = list_credentials(kafka, To::Any, None)?;
-    Ok(credentials.iter().map(|one| format!("{} ({})", one.user, one.mechanism.name())).collect())
+    Ok(credentials.iter().map(|one| format!("{} ({})", one.user, one.mechanism.name())).collect_set())
 }
 
 /// `None` if the cluster has no authorizer.
 fn acls(kafka: &mut Kafka) -> Result<Option<Items>, Failure> {
     match list_acls(kafka, To::Any, &AclFilter::default()) {
         Err(failure) if failure.code == "SECURITY_DISABLED" => Ok(None),
-        listed => Ok(Some(listed?.iter().map(ToString::to_string).collect())),
+        listed => Ok(Some(listed?.iter().map(ToString::to_string).collect_set())),
     }
 }
 
@@ -142,7 +143,7 @@ fn quotas(kafka: &mut Kafka) -> Result<Items, Failure> {
 fn token_owners(kafka: &mut Kafka) -> Result<Items, Failure> {
     match list_tokens(kafka, To::Any, &[]) {
         Err(failure) if failure.code == "DELEGATION_TOKEN_AUTH_DISABLED" => Ok(Items::new()),
-        listed => Ok(listed?.into_iter().map(|token| token.owner).collect()),
+        listed => Ok(listed?.into_iter().map(|token| token.owner).collect_set()),
     }
 }
 

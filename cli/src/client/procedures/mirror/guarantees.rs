@@ -6,6 +6,7 @@ use super::source::at_source;
 use crate::client::admin::configs::{Documented, Entity, Setting, describe_configs};
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
+use kq::collections::{CollectMap, CollectSet};
 use kq::config::guard_rails::PROTECTION;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,12 +79,12 @@ pub fn weakened(target: &mut Kafka, source: &mut Kafka, topics: &[String]) -> Ve
 /// Like [`weakened`], for copies that have yet to be created.
 pub(super) fn weakened_by_plan(target: &mut Kafka, source: &mut Kafka, topics: &[PlannedTopic]) -> Vec<String> {
     let broker = of_cluster(target).unwrap_or_default();
-    let racks: BTreeSet<_> = target.cluster.brokers.values().map(|broker| broker.rack.clone()).collect();
+    let racks: BTreeSet<_> = target.cluster.brokers.values().map(|broker| broker.rack.clone()).collect_set();
 
     let mut copies = ByTopic::new();
     for topic in topics {
         let inherited = INHERITED.iter().filter_map(|&(name, from)| Some((name.to_owned(), broker.get(from)?.clone())));
-        let mut values: Values = inherited.collect();
+        let mut values: Values = inherited.collect_map();
         values.insert(kq::declared!(Topic, "remote.storage.enable").to_owned(), "false".to_owned());
         values.insert(REPLICAS.to_owned(), topic.replication_factor.to_string());
         values.insert(RACKS.to_owned(), racks.len().min(topic.replication_factor).to_string());
@@ -165,14 +166,16 @@ fn of_topics(kafka: &mut Kafka, names: &[String]) -> Result<ByTopic, Failure> {
         let replicas = partitions().map(|partition| partition.replicas.len()).min();
         let racks = partitions().map(|partition| {
             let brokers = partition.replicas.iter().filter_map(|id| cluster.brokers.get(id));
-            brokers.map(|broker| &broker.rack).collect::<BTreeSet<_>>().len()
+            brokers.map(|broker| &broker.rack).collect_set().len()
         });
         values.extend(replicas.map(|count| (REPLICAS.to_owned(), count.to_string())));
         values.extend(racks.min().map(|count| (RACKS.to_owned(), count.to_string())));
         values
     };
     let results = names.iter().zip(described);
-    Ok(results.map(|(name, result)| (name.clone(), result.map(|settings| with_placement(name, settings)))).collect())
+    Ok(results
+        .map(|(name, result)| (name.clone(), result.map(|settings| with_placement(name, settings))))
+        .collect_map())
 }
 
 /// The settings of the first broker.
@@ -189,7 +192,7 @@ fn of_cluster(kafka: &mut Kafka) -> Result<Values, Failure> {
 
 /// `defaults` has the settings that a broker describes only if they are set.
 fn values_of(settings: Vec<Setting>, defaults: &[(&str, &str)]) -> Values {
-    let mut values: Values = defaults.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let mut values: Values = defaults.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect_map();
     for Setting { name, value, sensitive, .. } in settings {
         let value = value.as_deref().or(sensitive.then_some(HIDDEN));
         values.extend(value.map(|value| (name, value.trim().to_lowercase())));

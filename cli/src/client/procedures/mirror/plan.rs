@@ -16,6 +16,7 @@ use crate::client::records::offsets::list_offsets;
 use crate::failure::Failure;
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::client::Topic;
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use kq::mirror::old_formats::is_converted;
 use kq::mirror::{copied_settings, is_internal_topic};
@@ -99,7 +100,7 @@ pub fn plan(
 
     kafka.reset_deadline();
     kafka.refresh_all()?;
-    let mut taken: BTreeSet<String> = kafka.cluster.topics.keys().cloned().collect();
+    let mut taken: BTreeSet<String> = kafka.cluster.topics.keys().cloned().collect_set();
     for mirror in list_mirrors(kafka)?.iter().filter(|mirror| mirror.name == name) {
         taken.retain(|topic| mirror.select(std::slice::from_ref(topic)).is_err());
     }
@@ -156,7 +157,7 @@ pub fn plan(
     }
     let scope = Scope {
         settings,
-        topics: topics.iter().map(|topic| topic.name.as_str()).collect(),
+        topics: topics.iter().map(|topic| topic.name.as_str()).collect_set(),
         skipped_settings: topics.iter().map(|topic| (topic.name.as_str(), topic.skipped_settings.as_slice())).collect(),
         is_planned: true,
     };
@@ -296,7 +297,7 @@ fn free_bytes(kafka: &mut Kafka) -> Option<i64> {
         kafka.reset_deadline();
         // Directories of the same capacity and free space are on one file system.
         let dirs: BTreeSet<_> =
-            log_dirs(kafka, id).ok()?.iter().map(|dir| (dir.total_bytes, dir.usable_bytes)).collect();
+            log_dirs(kafka, id).ok()?.iter().map(|dir| (dir.total_bytes, dir.usable_bytes)).collect_set();
         free += dirs.into_iter().map(|(_, usable)| usable).sum::<Option<i64>>()?;
     }
     Some(free)

@@ -12,6 +12,7 @@ use crate::client::admin::mirror::state::Mirror;
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::client::records::commits::Offsets;
 use crate::failure::Failure;
+use kq::collections::{CollectMap, CollectSet};
 use kq::config::excerpt;
 use kq::error::ErrorCode;
 use kq::record::batches;
@@ -91,7 +92,7 @@ pub fn check(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[
 
 fn compare(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[String]) -> Result<Findings, Failure> {
     let selection = Selection::of_groups(&mirror.settings)?;
-    let topics: BTreeSet<&String> = topics.iter().collect();
+    let topics: BTreeSet<&String> = topics.iter().collect_set();
     // The target is always read first, so that it does not seem to be ahead of a source that is in use.
     let copied = Groups::read(target, &selection, &topics)?;
     let original = Groups::read(source, &selection, &topics).map_err(at_source)?;
@@ -109,8 +110,8 @@ fn compare(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[St
         }
     }
 
-    let mut unchecked: BTreeSet<String> = original.unreadable.iter().map(|group| excerpt(group)).collect();
-    let read: BTreeSet<&str> = original.offsets.values().flat_map(topics_of).collect();
+    let mut unchecked: BTreeSet<String> = original.unreadable.iter().map(|group| excerpt(group)).collect_set();
+    let read: BTreeSet<&str> = original.offsets.values().flat_map(topics_of).collect_set();
     let partitions = partitions_of(source, &read).map_err(at_source)?;
     let lacking = lacking_offsets(target, source, &partitions.values().flatten().cloned().collect::<Vec<_>>())?;
     let mut skips = Vec::new();
@@ -148,7 +149,7 @@ fn compare(target: &mut Kafka, source: &mut Kafka, mirror: &Mirror, topics: &[St
 }
 
 fn topics_of(offsets: &Offsets) -> BTreeSet<&str> {
-    offsets.keys().map(|(topic, _)| topic.as_str()).collect()
+    offsets.keys().map(|(topic, _)| topic.as_str()).collect_set()
 }
 
 /// A topic that cannot be described has partition 0, so that it counts as unchecked.
@@ -179,7 +180,7 @@ fn lacking_offsets(
         let original = take_range(&mut originals, partition).ok()?;
         Some((partition.clone(), original.start..copy.start.min(original.end)))
     });
-    Ok(lacking.collect())
+    Ok(lacking.collect_map())
 }
 
 /// A group that has read everything can still have a transaction marker or compacted offsets ahead of it.

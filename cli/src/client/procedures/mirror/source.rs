@@ -6,6 +6,7 @@ use crate::client::connection::{Kafka, SettingSources, Settings, To};
 use crate::failure::Failure;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kq::collections::CollectMap;
 use kq::config::security::{Credentials, Mechanism, OAuthClient, Secret, TlsSettings};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::collections::BTreeMap;
@@ -155,7 +156,7 @@ pub fn inline_security(settings: &Settings) -> Result<BTreeMap<String, Secret>, 
             }
         }
     }
-    Ok(all.into_iter().map(|(name, value)| (name, Secret::new(value))).collect())
+    Ok(all.into_iter().map(|(name, value)| (name, Secret::new(value))).collect_map())
 }
 
 fn pair(name: &str, value: &str) -> (String, String) {

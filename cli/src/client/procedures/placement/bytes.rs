@@ -4,6 +4,7 @@
 //! even. The decisions do not depend on earlier moves, so a second plan finds no swap that the first one left out.
 
 use super::layout::{Layout, WEIGHT_UNIT};
+use kq::collections::SharedSort;
 use std::collections::BTreeMap;
 
 /// A broker's bytes may differ from the mean by this much before replicas are swapped.
@@ -17,7 +18,7 @@ const COPY_RATIO_MAX: i128 = 2;
 pub fn swap_replicas(layout: &mut Layout<'_>) -> bool {
     let mean = layout.bytes.iter().sum::<i128>() * WEIGHT_UNIT / layout.weights.iter().sum::<i128>();
     let mut ascending: Vec<usize> = (0..layout.brokers).collect();
-    ascending.sort_by_key(|broker| layout.weighted_bytes(*broker));
+    ascending.shared_sort_by_key(|broker| layout.weighted_bytes(*broker));
     let mut changed = false;
     for high in ascending.iter().rev() {
         for low in &ascending {
@@ -83,7 +84,7 @@ fn swap_between(layout: &mut Layout<'_>, high: usize, low: usize, mean: i128) ->
 fn largest_first(layout: &Layout<'_>, from: usize, to: usize) -> Vec<usize> {
     let movable = layout.hosted[from].iter().copied().filter(|partition| layout.can_move(*partition, from, to));
     let mut partitions: Vec<usize> = movable.collect();
-    partitions.sort_by_key(|partition| layout.size(*partition));
+    partitions.shared_sort_by_key(|partition| layout.size(*partition));
     partitions.reverse();
     partitions
 }

@@ -7,6 +7,7 @@ use super::flow::{Flow, Unit};
 use super::layout::{Layout, Search, WEIGHT_UNIT};
 use super::{Assignments, CandidateBroker, Sizes, balance, bytes, drain, drained_replica, spread};
 use crate::client::connection::TopicPartition;
+use kq::collections::{CollectMap, SharedSort};
 use kq::placement::{DiskLimit, capacities_differ};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,7 +50,7 @@ impl Storage {
     pub fn spread(&self, topics: &Assignments, brokers: &[CandidateBroker]) -> Result<Assignments, (String, usize)> {
         spread(topics, brokers)?;
         match self.plan(topics, brokers, |topics| spread(topics, brokers).ok()) {
-            Ok(changes) => Ok(topics.clone().into_iter().chain(changes).collect()),
+            Ok(changes) => Ok(topics.clone().into_iter().chain(changes).collect_map()),
             Err(stuck) => Err((stuck[0].0.clone(), topics[&stuck[0]].len())),
         }
     }
@@ -99,7 +100,7 @@ impl Storage {
         }
         // The even plan may fit from here, and a second pass would then choose it.
         let mut plan = layout.changes();
-        let reached: Assignments = current.clone().into_iter().chain(plan.clone()).collect();
+        let reached: Assignments = current.clone().into_iter().chain(plan.clone()).collect_map();
         let rest = try_even(&self.after(current, &plan), &reached);
         plan.extend(rest.unwrap_or_default());
         plan.retain(|partition, replicas| current[partition] != *replicas);
@@ -197,7 +198,7 @@ fn evacuate(
     must_move: impl Fn(&Layout<'_>, usize) -> Option<usize>,
 ) -> Result<(), Vec<TopicPartition>> {
     let mut partitions: Vec<usize> = (0..layout.partitions.len()).collect();
-    partitions.sort_by_key(|partition| -layout.size(*partition));
+    partitions.shared_sort_by_key(|partition| -layout.size(*partition));
     let mut stuck = Vec::new();
     for partition in partitions {
         while let Some(from) = must_move(layout, partition) {

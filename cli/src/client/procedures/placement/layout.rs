@@ -4,6 +4,7 @@
 
 use super::{Assignments, CandidateBroker, Disk, Sizes};
 use crate::client::connection::TopicPartition;
+use kq::collections::{CollectMap, CollectSet};
 use kq::placement::{DiskLimit, Fit, Usage};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,8 +78,8 @@ impl<'a> Layout<'a> {
             let first = brokers.iter().position(|other| other.rack == broker.rack);
             racks.push(first.unwrap_or(index));
         }
-        let rack_count = racks.iter().collect::<BTreeSet<_>>().len();
-        let mut indexes: BTreeMap<i32, usize> = ids.iter().copied().zip(0..).collect();
+        let rack_count = racks.iter().collect_set().len();
+        let mut indexes: BTreeMap<i32, usize> = ids.iter().copied().zip(0..).collect_map();
         let mut topics: BTreeMap<&str, usize> = BTreeMap::new();
         let mut shuffled = Vec::new();
         for (position, (name, replica_ids)) in current.iter().filter(|entry| !entry.1.is_empty()).enumerate() {

@@ -6,6 +6,7 @@
 
 use super::flow::{Flow, Unit, batch_size};
 use super::layout::{Layout, Search};
+use kq::collections::SharedSort;
 
 pub fn balance(layout: &mut Layout<'_>) {
     let mut leaders = Flow::new(layout, Unit::Leader);
@@ -41,7 +42,7 @@ fn is_even(layout: &Layout<'_>) -> bool {
 /// Makes a batch of swaps from a broker with many leaders to one with few. Only racks can prevent this.
 fn swap_directly(layout: &mut Layout<'_>, leaders: &mut Flow) -> bool {
     let mut ascending: Vec<usize> = (0..layout.brokers).collect();
-    ascending.sort_by_key(|broker| layout.leaders[*broker]);
+    ascending.shared_sort_by_key(|broker| layout.leaders[*broker]);
     for &from in ascending.iter().rev() {
         for &to in &ascending {
             if layout.leaders[from] - layout.leaders[to] < 2 {

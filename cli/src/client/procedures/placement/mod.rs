@@ -26,6 +26,7 @@ pub use capacity::{Disk, Storage};
 
 use crate::client::connection::TopicPartition;
 use flow::{Flow, Unit};
+use kq::collections::{CollectMap, SharedSort};
 use layout::Layout;
 use std::collections::BTreeMap;
 
@@ -69,7 +70,7 @@ pub fn spread(topics: &Assignments, brokers: &[CandidateBroker]) -> Result<Assig
     let mut plan = topics.clone();
     let mut brokers = brokers.to_vec();
     // Each broker's replicas and preferred leaders in the topics planned so far.
-    let mut totals: BTreeMap<i32, (usize, i64)> = brokers.iter().map(|broker| (broker.id, (0, 0))).collect();
+    let mut totals: BTreeMap<i32, (usize, i64)> = brokers.iter().map(|broker| (broker.id, (0, 0))).collect_map();
     let partitions: Vec<(TopicPartition, Vec<i32>)> = topics.clone().into_iter().collect();
     for topic in partitions.chunk_by(|a, b| a.0.0 == b.0.0) {
         let factor = topic.iter().map(|(_, replicas)| replicas.len()).fold(1, usize::max);
@@ -77,8 +78,8 @@ pub fn spread(topics: &Assignments, brokers: &[CandidateBroker]) -> Result<Assig
             return Err((topic[0].0.0.clone(), factor));
         }
         // Among equal brokers, the first ones receive replicas and the last ones give them up.
-        brokers.sort_by_key(|broker| (totals[&broker.id].0, broker.id));
-        let current: Assignments = topic.iter().cloned().collect();
+        brokers.shared_sort_by_key(|broker| (totals[&broker.id].0, broker.id));
+        let current: Assignments = topic.iter().cloned().collect_map();
         let mut layout = Layout::new(&current, &Sizes::new(), &brokers);
         even_out_replicas(&mut layout, drained_replica);
         let other_leaders: Vec<i64> = brokers.iter().map(|broker| totals[&broker.id].1).collect();
@@ -103,7 +104,7 @@ pub fn drain(all: &Assignments, leaving: i32, brokers: &[CandidateBroker]) -> Re
     let mut layout = Layout::new(all, &Sizes::new(), &remaining);
     let Some(from) = layout.index_of(leaving) else { return Ok(Assignments::new()) };
     let mut hosted: Vec<usize> = layout.hosted[from].iter().copied().collect();
-    hosted.sort_by_key(|partition| layout.partitions[*partition].name);
+    hosted.shared_sort_by_key(|partition| layout.partitions[*partition].name);
     let mut stuck = Vec::new();
     for partition in hosted {
         let share =

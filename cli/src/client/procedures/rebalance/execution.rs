@@ -14,6 +14,7 @@ use crate::client::procedures::throttle;
 use crate::client::procedures::topics::reassign::{Throttle, start};
 use crate::failure::{Failure, Kind, unless_denied};
 use crate::report::Reporter;
+use kq::collections::{CollectMap, CollectSet, SharedSort};
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -96,7 +97,7 @@ pub fn run(
 ) -> Result<Pending, Failure> {
     let mut pending: Vec<Entry<'_>> =
         plan.partitions.iter().filter(|(_, change)| change.target != change.basis).collect();
-    pending.sort_by_key(|(_, change)| !change.was_moving());
+    pending.shared_sort_by_key(|(_, change)| !change.was_moving());
     let mut execution = Execution {
         plan,
         goal,
@@ -315,7 +316,7 @@ impl<'a> Execution<'a> {
             self.throttled_topics.extend(lists.keys().cloned());
             let throttled: Vec<String> = self.throttled_topics.iter().cloned().collect();
             throttle::set_lists(kafka, &throttled, &lists, moves)?;
-            let moving: BTreeSet<&String> = moves.keys().map(|partition| &partition.0).collect();
+            let moving: BTreeSet<&String> = moves.keys().map(|partition| &partition.0).collect_set();
             self.throttled_topics.retain(|topic| lists.contains_key(topic) || moving.contains(topic));
         }
         if !reassignments.is_empty() {
@@ -333,7 +334,7 @@ impl<'a> Execution<'a> {
     /// Updates the progress from the reassignments in progress and the sizes of their new replicas.
     fn measure(&mut self, kafka: &mut Kafka, moves: &Reassignments) {
         let plan = self.plan;
-        let mut unfinished: BTreeMap<&TopicPartition, &PartitionChange> = self.pending.iter().copied().collect();
+        let mut unfinished: BTreeMap<&TopicPartition, &PartitionChange> = self.pending.iter().copied().collect_map();
         let mut copying: BTreeMap<i32, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
         for partition in moves.keys() {
             let Some(change) = plan.partitions.get(partition) else { continue };

@@ -17,6 +17,7 @@ use crate::client::admin::demotion::list_demotions;
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
 use execution::Scope;
+use kq::collections::CollectMap;
 use kq::types::TopicId;
 use serde::{Deserialize, Serialize};
 use snapshot::Snapshot;
@@ -154,7 +155,7 @@ pub fn plan(kafka: &mut Kafka, goal: &Goal) -> Result<RebalancePlan, Failure> {
         warnings: snapshot.storage.warnings(&snapshot.assignments, &targets),
     };
     let mut brokers: BTreeMap<i32, BrokerChange> =
-        snapshot.brokers.iter().map(|broker| (broker.id, BrokerChange::default())).collect();
+        snapshot.brokers.iter().map(|broker| (broker.id, BrokerChange::default())).collect_map();
     for (partition, basis) in &snapshot.assignments {
         let target = targets.get(partition).unwrap_or(basis);
         let size_bytes = snapshot.storage.sizes.get(partition).copied().unwrap_or(0);

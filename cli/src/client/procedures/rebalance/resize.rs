@@ -10,6 +10,7 @@ use crate::client::procedures::placement::Storage;
 use crate::client::procedures::reassignment::{assignments, format_partitions, live_brokers};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -117,7 +118,7 @@ impl Resize {
     /// A dead broker stays in the ISR until its session expires, so the controller would leave it the only copy.
     fn require_remaining_replicas(&self, kafka: &mut Kafka) -> Result<(), Failure> {
         let shrinking = self.plan.partitions.values().filter(|change| change.target.len() < change.origin.len());
-        let mut remaining: BTreeSet<i32> = shrinking.flat_map(|change| &change.target).copied().collect();
+        let mut remaining: BTreeSet<i32> = shrinking.flat_map(|change| &change.target).copied().collect_set();
         remaining.retain(|id| kafka.cluster.brokers.contains_key(id));
         for id in remaining {
             kafka.reset_deadline();

@@ -7,6 +7,7 @@ use crate::client::procedures::placement::{Assignments, CandidateBroker, Sizes, 
 use crate::client::procedures::reassignment::{assignments, format_partitions, live_brokers};
 use crate::failure::Failure;
 use kq::api::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirs, DescribeLogDirsRequest};
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -88,7 +89,7 @@ impl Snapshot {
 
     fn check(&self, drain: &[i32]) -> Result<(), Failure> {
         // With ZooKeeper, a broker that is down appears only in the assignments.
-        let known: BTreeSet<i32> = self.assignments.values().flatten().chain(&self.fenced).copied().collect();
+        let known: BTreeSet<i32> = self.assignments.values().flatten().chain(&self.fenced).copied().collect_set();
         let is_down = |id: &i32| !drain.contains(id) && self.brokers.iter().all(|broker| broker.id != *id);
         if let Some(id) = known.into_iter().find(is_down) {
             return Err(broker_down(id));

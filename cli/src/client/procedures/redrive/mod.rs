@@ -30,6 +30,7 @@ use crate::client::records::producer::single::produce_batch;
 use crate::failure::Failure;
 use crate::shell::quoted;
 use crate::time::now_ms;
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use kq::record::{Builder, Codec, Record};
 use origin::{Fingerprint, Identity, Origin, REDRIVEN};
@@ -237,7 +238,7 @@ impl Run<'_> {
         let target = (topic.clone(), source.1 % partitions.max(1));
         let log = log_offsets(kafka, &target)?;
         let offsets = letters.iter().map(|(origin, ..)| origin.offset);
-        let wanted: BTreeSet<i64> = offsets.filter(|offset| target == *source && log.contains(offset)).collect();
+        let wanted: BTreeSet<i64> = offsets.filter(|offset| target == *source && log.contains(offset)).collect_set();
         let originals = self.read_originals(kafka, source, &wanted)?;
         let summary = self.summaries.entry(topic.clone()).or_default();
         let sent = self.sent.entry(topic.clone()).or_default();

@@ -7,6 +7,7 @@ use super::origin::Origin;
 use crate::client::admin::groups::share::share_offsets_of;
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
+use kq::collections::CollectSet;
 use kq::config::excerpt;
 use std::collections::BTreeSet;
 
@@ -49,7 +50,7 @@ impl<'a> Verifier<'a> {
             kafka.reset_deadline();
             let offsets = share_offsets_of(kafka, self.group)?;
             offsets.failure.map_or(Ok(()), Err)?;
-            self.topics_read = Some(offsets.start_offsets.into_keys().map(|(topic, _)| topic).collect());
+            self.topics_read = Some(offsets.start_offsets.into_keys().map(|(topic, _)| topic).collect_set());
         }
         Ok(self.topics_read.as_ref().is_some_and(|topics| topics.contains(topic)))
     }

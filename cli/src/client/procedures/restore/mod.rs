@@ -25,6 +25,7 @@ use kq::api::list_backups::{ListBackups, ListBackupsRequest, ListedBackup, Liste
 use kq::api::restore_backup::{
     RestorablePartition, RestorableTopic, RestorableTopicResult, RestoreBackup, RestoreBackupRequest,
 };
+use kq::collections::{CollectSet, SharedSort};
 use kq::error::ErrorCode;
 use kq::types::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
@@ -133,7 +134,7 @@ pub fn list(kafka: &mut Kafka) -> Result<Vec<Backup>, Failure> {
     let response = answer.read()?;
     check(response.error_code, "cannot list the backups", response.error_message.as_deref())?;
     let mut backups: Vec<Backup> = response.backups.iter().map(read_backup).collect();
-    backups.sort_by_key(|backup| std::cmp::Reverse(backup.written_at));
+    backups.shared_sort_by_key(|backup| std::cmp::Reverse(backup.written_at));
     Ok(backups)
 }
 
@@ -180,7 +181,9 @@ pub fn gaps(kafka: &mut Kafka, outcomes: &[Outcome]) -> Result<Vec<Gap>, Failure
     kafka.reset_deadline();
     let mut gaps = verify_backup(kafka, To::Any, &Default::default())?.gaps;
     gaps.retain(|gap| outcomes.iter().any(|outcome| outcome.name == gap.topic));
-    gaps.sort_by_key(|gap| (gap.topic.clone(), gap.partition, gap.offsets.as_ref().map(|offsets| *offsets.start())));
+    gaps.shared_sort_by_key(|gap| {
+        (gap.topic.clone(), gap.partition, gap.offsets.as_ref().map(|offsets| *offsets.start()))
+    });
     Ok(gaps)
 }
 
@@ -197,7 +200,7 @@ fn read_backup(backup: &ListedBackup<'_>) -> Backup {
         is_replaced: topic.is_replaced,
     };
     let mut topics: Vec<Topic> = backup.topics.iter().map(topic).collect();
-    topics.sort_by(|a, b| (&a.name, a.deleted_at).cmp(&(&b.name, b.deleted_at)));
+    topics.shared_sort_by(|a, b| (&a.name, a.deleted_at).cmp(&(&b.name, b.deleted_at)));
     Backup {
         id: backup.backup_id,
         error: backup.error_message.as_deref().map(str::to_owned),
@@ -279,7 +282,7 @@ fn heartbeat_ms(kafka: &mut Kafka, heartbeat_of: Uuid) -> u64 {
 /// Such a cluster is still running, or the backups cannot be listed.
 pub fn check_owners_stopped(kafka: &mut Kafka, plan: &[Outcome], reporter: &dyn Reporter) -> Result<(), Failure> {
     let taken = plan.iter().filter(|outcome| outcome.takes_over && outcome.failure.is_none());
-    let taken: BTreeSet<Uuid> = taken.map(|outcome| outcome.topic.id).collect();
+    let taken: BTreeSet<Uuid> = taken.map(|outcome| outcome.topic.id).collect_set();
     if taken.is_empty() {
         return Ok(());
     }

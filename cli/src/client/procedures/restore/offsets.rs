@@ -9,6 +9,7 @@ use crate::client::records::commits::{Committed, Offsets, commit_offsets};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::api::fetch_backup_offsets::{FetchBackupOffsets, FetchBackupOffsetsRequest};
+use kq::collections::{CollectMap, CollectSet};
 use kq::error::ErrorCode;
 use kq::types::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,7 +98,7 @@ pub fn restore_offsets(
     warnings.iter().filter(|warning| !reported.contains(warning)).for_each(|warning| reporter.warn(warning));
 
     let restored_offsets: BTreeMap<_, _> =
-        restored.iter().map(|outcome| (outcome.name.as_str(), &outcome.partitions)).collect();
+        restored.iter().map(|outcome| (outcome.name.as_str(), &outcome.partitions)).collect_map();
     let progress = reporter.progress("restoring group offsets", groups.len() as u64);
     let mut results = Vec::new();
     let end_of = |(topic, index): &TopicPartition| restored_offsets[topic.as_str()][*index as usize].end_offset;
@@ -105,7 +106,7 @@ pub fn restore_offsets(
         kafka.reset_deadline();
         // A partition that was added to a queue begins at its first record, whatever the reset policy is.
         let queues: BTreeSet<String> =
-            offsets.keys().filter(|_| is_share_group).map(|(topic, _)| topic.clone()).collect();
+            offsets.keys().filter(|_| is_share_group).map(|(topic, _)| topic.clone()).collect_set();
         for topic in queues {
             for (index, restored) in (0..).zip(restored_offsets[topic.as_str()]) {
                 offsets.entry((topic.clone(), index)).or_insert(Committed::at(restored.start_offset));

@@ -4,6 +4,7 @@ use super::Backup;
 use crate::client::admin::backup::Topic;
 use crate::failure::Failure;
 use crate::time::format_time;
+use kq::collections::CollectSet;
 use std::collections::BTreeSet;
 
 const LIST_HINT: &str = "`kq restore --list` shows what the bucket holds";
@@ -90,7 +91,7 @@ pub fn topic(backups: &[&Backup], wanted: &str, is_renamed: bool) -> Result<Topi
         own.iter().copied().filter(is_eligible).filter(|topic| is_renamed || topic.deleted_at.is_some()).collect();
     // An older backup still lists the topics that another cluster has replaced since.
     let replaced = others.iter().chain(own.iter().filter(|_| !candidates.is_empty())).filter(|one| !is_eligible(one));
-    let mut seen: BTreeSet<_> = replaced.chain(&candidates).map(|topic| topic.id).collect();
+    let mut seen: BTreeSet<_> = replaced.chain(&candidates).map(|topic| topic.id).collect_set();
     candidates.extend(others.iter().copied().filter(|topic| seen.insert(topic.id)));
     if candidates.is_empty() {
         candidates.extend(own.iter().copied().filter(is_eligible));

@@ -10,6 +10,7 @@ use crate::client::procedures::reassignment::{self, Row};
 use crate::client::procedures::{reassignment_file, throttle};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use kq::collections::{CollectMap, CollectSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -73,7 +74,7 @@ pub fn origins(current: &Assignments, moves: &Reassignments) -> Assignments {
     let origin = |(partition, replicas): (&TopicPartition, &Vec<i32>)| {
         (partition.clone(), moves.get(partition).map_or_else(|| replicas.clone(), |moving| moving.origin()))
     };
-    current.iter().map(origin).collect()
+    current.iter().map(origin).collect_map()
 }
 
 /// Like [`alter_reassignments`], but sets the throttle before any data is copied, and removes it if the request fails.
@@ -135,7 +136,7 @@ pub fn execute(
         .iter()
         .filter(|(partition, target)| request.cancel || !(same(partition, target) || moves_already(partition, target)))
         .map(|(partition, target)| (partition.clone(), target.clone()))
-        .collect();
+        .collect_map();
     let mut results: Results = BTreeMap::new();
     let mut moving = wanted.clone();
     moving.retain(|partition, target| !same(partition, target));
@@ -156,7 +157,7 @@ pub fn execute(
             ReplicationFactorPolicy::Fixed
         };
         let limit = rate.map(|rate| Throttle { rate, before: &origins, after: &moving });
-        results = start(reporter, kafka, &reassignments.collect(), factor, limit)?;
+        results = start(reporter, kafka, &reassignments.collect_map(), factor, limit)?;
     }
     let mut pending = Pending::new();
     if request.cancel && request.yes {
@@ -220,8 +221,8 @@ pub fn execute(
 /// Returns the current and the original replicas of the selected reassignments.
 fn cancel_targets(request: &MoveRequest<'_>, moves: &Reassignments) -> (Assignments, Assignments) {
     let mine = || moves.iter().filter(|((topic, _), _)| request.names.is_empty() || request.names.contains(topic));
-    let before = mine().map(|(partition, moving)| (partition.clone(), moving.replicas.clone())).collect();
-    (before, mine().map(|(partition, moving)| (partition.clone(), moving.origin())).collect())
+    let before = mine().map(|(partition, moving)| (partition.clone(), moving.replicas.clone())).collect_map();
+    (before, mine().map(|(partition, moving)| (partition.clone(), moving.origin())).collect_map())
 }
 
 /// Returns the current and the target replicas. A partition that is already being reassigned is planned from its
@@ -250,7 +251,7 @@ fn targets(
         let [name] = &names[..] else {
             return Err(Failure::usage("-p requires exactly one topic"));
         };
-        request.parts.iter().map(|part| ((name.clone(), part.index), part.replicas.clone())).collect()
+        request.parts.iter().map(|part| ((name.clone(), part.index), part.replicas.clone())).collect_map()
     } else {
         let mut goes = now.clone();
         goes.extend(
@@ -266,7 +267,7 @@ fn targets(
     if let Some((partition, _)) = wanted.iter().find(|(partition, _)| !now.contains_key(*partition)) {
         return Err(Failure::usage(format!("topic {} has no partition {}", partition.0, partition.1)));
     }
-    let known: BTreeSet<i32> = kafka.cluster.brokers.keys().chain(now.values().flatten()).copied().collect();
+    let known: BTreeSet<i32> = kafka.cluster.brokers.keys().chain(now.values().flatten()).copied().collect_set();
     if let Some(id) = wanted.values().flatten().find(|id| !known.contains(*id)) {
         return Err(broker_unavailable(*id));
     }

@@ -7,6 +7,7 @@ use crate::failure::Failure;
 use crate::time::{format_age, now_ms};
 use kq::api::describe_topic_usage::{DescribeTopicUsage, DescribeTopicUsageRequest, TOPICS_MAX, TopicUsage, UsageGap};
 use kq::client::Topic;
+use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use kq::types::{NodeId, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,7 +77,11 @@ fn written_since(kafka: &mut Kafka, names: &[&str], time: i64) -> BTreeSet<Strin
     let partitions = topics.flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.clone(), it.index)));
     let led: Vec<TopicPartition> = partitions.filter(|key| kafka.cluster.leader(&key.0, key.1).is_ok()).collect();
     let found = kafka.with_timeout(BROKER_TIMEOUT, |kafka| list_offsets(kafka, &led, time)).unwrap_or_default();
-    found.into_iter().filter(|(_, found)| found.is_ok_and(|(offset, _)| offset >= 0)).map(|(key, _)| key.0).collect()
+    found
+        .into_iter()
+        .filter(|(_, found)| found.is_ok_and(|(offset, _)| offset >= 0))
+        .map(|(key, _)| key.0)
+        .collect_set()
 }
 
 fn explain(usage: &TopicUsage) -> String {

@@ -1,6 +1,7 @@
 //! The range assignor. It matches Kafka's `RangeAssignor`, so a group can mix both clients.
 
 use crate::client::connection::TopicPartition;
+use kq::collections::CollectMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A group member and its subscription.
@@ -16,7 +17,7 @@ pub struct Subscriber {
 /// if the split is uneven. Static members are sorted first, by instance ID, so that they keep their ranges.
 pub fn range(members: &[Subscriber], topics: &BTreeMap<String, i32>) -> BTreeMap<String, Vec<TopicPartition>> {
     let mut dealt: BTreeMap<String, Vec<TopicPartition>> =
-        members.iter().map(|member| (member.id.clone(), Vec::new())).collect();
+        members.iter().map(|member| (member.id.clone(), Vec::new())).collect_map();
     for (topic, &partitions) in topics {
         let mut readers: Vec<&Subscriber> = members.iter().filter(|member| member.topics.contains(topic)).collect();
         readers.sort_by_key(|member| (member.instance.is_none(), member.instance.as_deref(), member.id.as_str()));

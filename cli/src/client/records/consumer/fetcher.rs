@@ -10,6 +10,7 @@ use crate::report::Reporter;
 use crate::stall;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::client::{Response, Verdict, verdict};
+use kq::collections::{CollectMap, CollectSet};
 use kq::error::ErrorCode;
 use kq::mirror::old_formats::convert_records;
 use kq::record::{Record, TimestampType, batches};
@@ -127,7 +128,7 @@ impl Fetcher {
         };
         Fetcher {
             limits,
-            states: from.iter().map(reading).collect(),
+            states: from.iter().map(reading).collect_map(),
             delivered: from,
             links: BTreeMap::new(),
             in_flight: BTreeMap::new(),
@@ -332,7 +333,7 @@ impl Fetcher {
     }
 
     fn topics(&self) -> Vec<&str> {
-        self.states.keys().map(|partition| partition.0.as_str()).collect::<BTreeSet<_>>().into_iter().collect()
+        self.states.keys().map(|partition| partition.0.as_str()).collect_set().into_iter().collect()
     }
 
     /// Looks for new leaders while other partitions are being read.

@@ -12,6 +12,7 @@ use crate::client::connection::{Kafka, Settings};
 use crate::client::records::commits::{Committed, Offsets};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use kq::collections::{CollectMap, CollectSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -166,10 +167,10 @@ impl GroupConsumer {
     }
 
     fn join(&mut self, kafka: &mut Kafka) -> Result<Next, Failure> {
-        let topics: BTreeSet<String> = self.topics.keys().cloned().collect();
+        let topics: BTreeSet<String> = self.topics.keys().cloned().collect_set();
         let Some(partitions) = self.member.join(kafka, &topics)? else { return Ok(Next::Done) };
         kafka.set_deadline(Instant::now() + kafka.settings().timeout);
-        let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.0.as_str()).collect();
+        let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.0.as_str()).collect_set();
         kafka.refresh(&names.into_iter().collect::<Vec<_>>())?;
         let known = self.member.committed(kafka, &partitions)?;
         if self.interrupted.load(Ordering::Relaxed) {
@@ -212,7 +213,7 @@ impl GroupConsumer {
             let shown = self.fetcher.iter().flat_map(Fetcher::delivered);
             self.uncommitted = shown
                 .map(|(partition, at)| (partition.clone(), (self.committed.get(partition).copied(), at)))
-                .collect();
+                .collect_map();
         }
         self.fetcher = None;
         Ok(())
@@ -226,7 +227,7 @@ impl GroupConsumer {
             .delivered()
             .filter(|(partition, offset)| self.committed.get(*partition) != Some(offset))
             .map(|(partition, offset)| (partition.clone(), Committed::at(offset)))
-            .collect();
+            .collect_map();
         let word = self.member.commit(kafka, &new)?;
         if word == MemberStatus::Stable {
             self.committed.extend(new.into_iter().map(|(partition, committed)| (partition, committed.offset)));

@@ -15,6 +15,7 @@ use crate::client::connection::Kafka;
 use crate::client::records::producers::{Scope, describe_producers};
 use crate::failure::Failure;
 use crate::report::Silent;
+use kq::collections::CollectMap;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -122,8 +123,8 @@ impl Undecided {
         let producers = describe_producers(kafka, &scope).unwrap_or_default();
         kafka.reset_deadline();
         Ok(Undecided {
-            stable_ends: stable.iter().map(|(key, offset)| (key.1, *offset)).collect(),
-            open: producers.iter().filter_map(|it| Some(((it.partition.1, it.id), it.start_offset?))).collect(),
+            stable_ends: stable.iter().map(|(key, offset)| (key.1, *offset)).collect_map(),
+            open: producers.iter().filter_map(|it| Some(((it.partition.1, it.id), it.start_offset?))).collect_map(),
         })
     }
 
@@ -151,7 +152,7 @@ impl Scan<'_> {
         (limits.max_bytes, limits.partition_max_bytes) = (FETCH_BYTES_MAX, PARTITION_FETCH_BYTES_MAX);
         (limits.min_bytes, limits.keep_aborted) = (1, limits.isolation_level == 0);
         let mut states = self.resolve::<T>(kafka, limits.isolation_level)?;
-        let ends: Cursor = states.iter().map(|(key, state)| (key.1, state.unread.end)).collect();
+        let ends: Cursor = states.iter().map(|(key, state)| (key.1, state.unread.end)).collect_map();
         let undecided =
             if limits.keep_aborted { Undecided::find(kafka, self.partitions, &ends)? } else { Undecided::default() };
         let mut fetchers =
@@ -179,8 +180,8 @@ impl Scan<'_> {
             };
             let mut is_cut = is_over(count, bytes);
             for (fetcher, windows) in fetchers.iter_mut().zip([stable, unstable]) {
-                let from = windows.iter().map(|(key, window)| (key.clone(), window.start)).collect();
-                fetcher.seek(from, windows.into_iter().map(|(key, window)| (key, window.end)).collect());
+                let from = windows.iter().map(|(key, window)| (key.clone(), window.start)).collect_map();
+                fetcher.seek(from, windows.into_iter().map(|(key, window)| (key, window.end)).collect_map());
                 while !is_cut {
                     let next = fetcher.poll(kafka, &Silent, &mut |fetched: Fetched<'_>| {
                         let (offset, timestamp) = (fetched.record.offset, fetched.record.timestamp);
@@ -216,7 +217,7 @@ impl Scan<'_> {
             }
             (examined, is_first) = (count, false);
         };
-        let unread = states.iter().map(|(key, state)| (key.1, state.unread.clone())).collect();
+        let unread = states.iter().map(|(key, state)| (key.1, state.unread.clone())).collect_map();
         let mut queues: Vec<_> = states.into_values().map(|state| state.found.into_iter()).collect();
         let records = order.into_iter().filter_map(|at| queues[at].next()).map(|found| found.kept).collect();
         Ok(Scanned { records, unread, ends, examined, ended_early })

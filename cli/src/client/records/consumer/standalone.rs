@@ -7,6 +7,7 @@ use super::range::{Point, Range};
 use crate::client::connection::{Kafka, UNREACHABLE};
 use crate::failure::Failure;
 use crate::report::Reporter;
+use kq::collections::CollectSet;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -39,7 +40,7 @@ impl StandaloneConsumer {
         limits: Limits,
     ) -> Result<StandaloneConsumer, Failure> {
         let metadata_age = kafka.settings().number(kq::declared!(Client, "metadata.max.age.ms"))?.unwrap_or(300_000);
-        let topics: BTreeSet<&str> = partitions.iter().map(|topic_partition| topic_partition.0.as_str()).collect();
+        let topics: BTreeSet<&str> = partitions.iter().map(|topic_partition| topic_partition.0.as_str()).collect_set();
         let topics: Vec<&str> = topics.into_iter().collect();
         let since = Instant::now();
         let is_led = |kafka: &Kafka, topic_partition: &TopicPartition| {
@@ -55,7 +56,7 @@ impl StandaloneConsumer {
         // Leaderless partitions can be deferred only if the range has no end and at least one partition has a leader.
         let goes_on = range.to.is_none() && !led.is_empty();
         let here = if goes_on { &led[..] } else { partitions };
-        let absent: BTreeSet<TopicPartition> = absent.into_iter().filter(|_| goes_on).collect();
+        let absent: BTreeSet<TopicPartition> = absent.into_iter().filter(|_| goes_on).collect_set();
         for (topic, partition) in &absent {
             reporter.warn(&format!("{topic}-{partition} has no leader; it will be read once it has one"));
         }

@@ -9,6 +9,7 @@ pub use http::Registry;
 pub use text::{difference, guess_type, parse_level, parse_type, read_schema, readable};
 
 use crate::failure::Failure;
+use kq::collections::CollectMap;
 use kq_registry::frame::SchemaId;
 use kq_registry::{Error, Origin, Parsed, Schema};
 use reqwest::Method;
@@ -132,7 +133,7 @@ impl Registry {
         query.push(("latestOnly", "true"));
         let listed: Vec<Value> = self.get(&["schemas"], &query).and_then(typed).unwrap_or_default();
         let listed = listed.into_iter().filter_map(|item| subject_version(item, "").ok());
-        let mut listed: BTreeMap<String, SubjectVersion> = listed.map(|it| (it.subject.clone(), it)).collect();
+        let mut listed: BTreeMap<String, SubjectVersion> = listed.map(|it| (it.subject.clone(), it)).collect_map();
         let latest = |subject: &String| match listed.remove(subject) {
             Some(version) => Some(Ok(version)),
             None => optional(self.version(subject, None, deleted)).transpose(),

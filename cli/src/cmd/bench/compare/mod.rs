@@ -13,6 +13,7 @@ use crate::perf::compare::svg;
 use crate::perf::compare::trio;
 use crate::perf::compare::work;
 pub use args::Args;
+use kq::collections::SharedSort;
 
 use crate::failure::{Failure, Kind as FailureKind};
 use crate::output::{Format, Ui};
@@ -102,7 +103,7 @@ fn run_rows(ui: &Ui, bench: &Bench<'_>, args: &Args, rows: &[&'static Row]) -> (
     for index in execution_order(rows) {
         let (outcome, failed) = run_row(ui, bench, args, rows[index], &mut running);
         outcomes.push(outcome);
-        outcomes.sort_by_key(|outcome| rows.iter().position(|row| row.name == outcome.row.name));
+        outcomes.shared_sort_by_key(|outcome| rows.iter().position(|row| row.name == outcome.row.name));
         failures.extend(failed);
         // The files keep the finished rows even if this process is killed. The last call reports an error.
         let _ = write(args, &outcomes);

@@ -11,6 +11,7 @@ pub use ports::{NoConnection, ReleasePorts, TryConnect};
 use super::service::Deployment;
 use super::{AgentRequest, Link, daemons};
 use crate::failure::Failure;
+use kq::collections::CollectMap;
 use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -66,7 +67,7 @@ impl AgentRequest for Inspect {
         Ok(HostInspection {
             memory_bytes: memory.and_then(|kib| kib.parse::<u64>().ok()).unwrap_or(0) << 10,
             open_files: getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX),
-            kernel: kernel.collect(),
+            kernel: kernel.collect_map(),
             governor: fs::read_to_string("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor")
                 .ok()
                 .map(|governor| governor.trim().to_owned()),

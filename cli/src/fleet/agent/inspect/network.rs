@@ -4,6 +4,7 @@ use super::ports;
 use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link, daemons};
 use crate::fleet::host::each;
+use kq::collections::{CollectMap, CollectSet};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -47,7 +48,7 @@ impl AgentRequest for InspectNetwork {
             (name.as_str(), 0).to_socket_addrs().into_iter().flatten().map(|at| at.ip().to_canonical()).collect()
         });
         let running = daemons::kqd_processes();
-        let mut open_ports: BTreeSet<u16> = running.iter().flat_map(|(_, dir)| daemons::ports(dir)).collect();
+        let mut open_ports: BTreeSet<u16> = running.iter().flat_map(|(_, dir)| daemons::ports(dir)).collect_set();
         let mut taken = Vec::new();
         for port in self.ports {
             if open_ports.contains(&port) {
@@ -68,7 +69,7 @@ impl AgentRequest for InspectNetwork {
         let addresses = own_addresses(&read("/proc/net/fib_trie"), &read("/proc/net/if_inet6"));
         Ok(HostNetwork {
             addresses,
-            names: names.into_iter().zip(resolved).collect(),
+            names: names.into_iter().zip(resolved).collect_map(),
             open_ports,
             taken,
             firewall: firewall(),
@@ -82,7 +83,7 @@ fn own_addresses(fib_trie: &str, if_inet6: &str) -> BTreeSet<IpAddr> {
     let v4 = v4.filter_map(|(line, _)| line.split_whitespace().last()?.parse().ok());
     let v6 = if_inet6.lines().filter_map(|line| u128::from_str_radix(line.split(' ').next()?, 16).ok());
     let v6 = v6.map(Ipv6Addr::from).filter(|address| !address.is_unicast_link_local()).map(IpAddr::V6);
-    v4.chain(v6).filter(|address| !address.is_loopback()).collect()
+    v4.chain(v6).filter(|address| !address.is_loopback()).collect_set()
 }
 
 fn firewall() -> Option<Firewall> {

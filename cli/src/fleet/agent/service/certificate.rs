@@ -6,6 +6,7 @@ use super::{Deployment, http};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::secrets::{AUTHORITY_FILE, KEY_STORE_FILE, Trust};
+use kq::collections::CollectSet;
 use kq::config::Listener;
 use kq::config::security::{KeyStore, TlsSettings, TrustStore};
 use kq::health::RENEWAL_DAYS;
@@ -198,7 +199,7 @@ struct RequestedIssuers {
 
 impl ResolvesClientCert for RequestedIssuers {
     fn resolve(&self, subjects: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        self.subjects.get_or_init(|| subjects.iter().map(|subject| subject.to_vec()).collect());
+        self.subjects.get_or_init(|| subjects.iter().map(|subject| subject.to_vec()).collect_set());
         self.resolver.resolve(subjects, schemes)
     }
 

@@ -5,6 +5,7 @@ use super::state::{kqd, supervisor_pid};
 use super::{Deployment, ServiceStatus, unit};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
+use kq::collections::CollectSet;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -180,7 +181,8 @@ impl AgentRequest for Probe {
 /// Names the topics that block a restart, which the reasons of kqd 0.5.0 and earlier do not.
 fn probe_hint(report: &Value) -> String {
     let lists = ["unavailable", "under_min_isr"].into_iter().filter_map(|key| report[key]["partitions"].as_array());
-    let topics: BTreeSet<&str> = lists.flatten().filter_map(|name| Some(name.as_str()?.rsplit_once('-')?.0)).collect();
+    let topics: BTreeSet<&str> =
+        lists.flatten().filter_map(|name| Some(name.as_str()?.rsplit_once('-')?.0)).collect_set();
     if topics.is_empty() {
         return "raise --wait to wait longer; `kq cluster health` shows the state of the cluster".to_owned();
     }

@@ -8,6 +8,7 @@ use super::stored::identity;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::time::now_ms;
+use kq::collections::SharedSort;
 use kq::log::checkpoint::META_PROPERTIES;
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -102,7 +103,7 @@ fn move_data(dir: &Path, aside: &Path) -> io::Result<()> {
     let mut entries = fs::read_dir(dir)?.collect::<io::Result<Vec<_>>>()?;
     entries.retain(|entry| is_data(&entry.path()));
     // `meta.properties` names the cluster, so it goes last in case this is interrupted.
-    entries.sort_by_key(|entry| entry.file_name() == META_PROPERTIES);
+    entries.shared_sort_by_key(|entry| entry.file_name() == META_PROPERTIES);
     fs::create_dir(aside)?;
     entries.iter().try_for_each(|entry| fs::rename(entry.path(), aside.join(entry.file_name())))?;
     [aside, dir].into_iter().try_for_each(|dir| fs::File::open(dir)?.sync_all())

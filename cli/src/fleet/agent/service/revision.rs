@@ -5,6 +5,7 @@ use crate::failure::Failure;
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::revision::Revision;
 use crate::fleet::topology::shared::placeholder;
+use kq::collections::CollectMap;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -71,6 +72,6 @@ impl AgentRequest for ReadSecrets {
     fn handle(self, _: &mut Link) -> Result<Self::Response, Failure> {
         let entries = kq_connect::input::read_properties(&self.deploy_dir.join(CONFIG)).unwrap_or_default();
         let values = entries.into_iter().map(|entry| (placeholder(&self.key, &entry.value), entry.value));
-        Ok(values.filter(|(placeholder, _)| self.placeholders.contains(placeholder)).collect())
+        Ok(values.filter(|(placeholder, _)| self.placeholders.contains(placeholder)).collect_map())
     }
 }

@@ -6,6 +6,7 @@ use super::ownership::is_data;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::host::Agent;
+use kq::collections::CollectMap;
 use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
 use kq::log::parse_dir_name;
 use kq::meta::{Image, METADATA_TOPIC, directory};
@@ -134,7 +135,8 @@ impl AgentRequest for AssessLoss {
         let summary = kqd::recovery::describe(&log_dirs(&self.deployment)).map_err(unreadable)?;
         let summary = summary.ok_or_else(|| unreadable("the metadata log is empty".to_owned()))?;
         let parse = |ids: &[String]| ids.iter().filter_map(|id| Uuid::from_text(id)).collect::<Vec<Uuid>>();
-        let survivors: BTreeMap<i32, Vec<Uuid>> = self.survivors.iter().map(|(id, dirs)| (*id, parse(dirs))).collect();
+        let survivors: BTreeMap<i32, Vec<Uuid>> =
+            self.survivors.iter().map(|(id, dirs)| (*id, parse(dirs))).collect_map();
         Ok(assess(&summary.image, &survivors))
     }
 }

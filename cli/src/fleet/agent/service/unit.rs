@@ -3,6 +3,7 @@
 use super::Deployment;
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
+use kq::collections::CollectSet;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs;
@@ -39,7 +40,7 @@ fn text(deployment: &Deployment, version: u32) -> String {
     let optional = others.iter().map(|dir| quote_path(Path::new(&format!("-{}", dir.display()))));
     let written: Vec<String> = required.iter().cloned().chain(optional).collect();
     let above = others.iter().flat_map(|dir| dir.ancestors()).filter(|path| path.parent().is_some());
-    let mounts: BTreeSet<String> = above.map(|path| format!(" {}", mount_unit(path))).collect();
+    let mounts: BTreeSet<String> = above.map(|path| format!(" {}", mount_unit(path))).collect_set();
     let in_home = deployment
         .directories()
         .any(|directory| ["/home", "/root", "/run/user"].iter().any(|h| directory.starts_with(h)));

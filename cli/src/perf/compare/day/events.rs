@@ -15,6 +15,7 @@ use crate::failure::Failure;
 use crate::perf::compare::load::MB;
 use crate::perf::compare::readiness::delete_topic;
 use crate::perf::compare::trio::BROKERS;
+use kq::collections::CollectMap;
 use kq::types::NodeId;
 use std::collections::BTreeMap;
 use std::thread;
@@ -134,7 +135,7 @@ fn reassign(cluster: &mut DayCluster<'_>) -> Result<f64, Failure> {
     let copied_bytes = smallest_size(cluster, MOVED)? / 2 * u64::from(BROKERS);
     let target = |index: i32| replicas(index + 1, 2);
     let wanted: BTreeMap<TopicPartition, Option<Vec<NodeId>>> =
-        (0..i32::from(BROKERS)).map(|index| ((MOVED.to_owned(), index), Some(target(index)))).collect();
+        (0..i32::from(BROKERS)).map(|index| ((MOVED.to_owned(), index), Some(target(index)))).collect_map();
 
     let began = Instant::now();
     for result in alter_reassignments(cluster.admin(), &wanted, ReplicationFactorPolicy::MayChange)?.into_values() {

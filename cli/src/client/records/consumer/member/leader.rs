@@ -6,6 +6,7 @@ use crate::client::records::consumer::assignor::{Subscriber, range};
 use crate::failure::Failure;
 use kq::api::join_group::JoinGroupResponse;
 use kq::api::sync_group::SyncGroupRequestAssignment;
+use kq::collections::{CollectMap, CollectSet};
 use kq::wire::consumer_protocol::{AssignedPartitions, ConsumerProtocolAssignment, ConsumerProtocolSubscription};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,10 +23,10 @@ pub(super) fn assign(
         members.push(Subscriber {
             id: member.member_id.to_string(),
             instance: member.group_instance_id.as_ref().map(|id| id.to_string()),
-            topics: topics.iter().map(|topic| topic.to_string()).collect(),
+            topics: topics.iter().map(|topic| topic.to_string()).collect_set(),
         });
     }
-    let wanted: BTreeSet<String> = members.iter().flat_map(|member| member.topics.iter().cloned()).collect();
+    let wanted: BTreeSet<String> = members.iter().flat_map(|member| member.topics.iter().cloned()).collect_set();
     let wanted: Vec<String> = wanted.into_iter().collect();
     if !wanted.is_empty() {
         kafka.refresh(&wanted)?;
@@ -34,7 +35,7 @@ pub(super) fn assign(
         let topic = kafka.cluster.topics.get(name).filter(|topic| topic.error.is_none())?;
         Some((name.clone(), i32::try_from(topic.partitions.len()).ok()?))
     };
-    let topics: BTreeMap<String, i32> = wanted.iter().filter_map(partitions).collect();
+    let topics: BTreeMap<String, i32> = wanted.iter().filter_map(partitions).collect_map();
     let encoded = |(member, topic_partitions): (String, Vec<TopicPartition>)| {
         let mut by_topic: Vec<AssignedPartitions<'_>> = Vec::new();
         for (topic, partition) in topic_partitions {
