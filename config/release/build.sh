@@ -7,10 +7,13 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 GLIBC=2.17
+# The sum of the peaks of kq's large crates, which are compiled at the same time if that much memory is available.
+PARALLEL_MIB=13000
 profile=${KQ_BUILD_PROFILE:-dist}
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 own=$(uname -m)
-fail() { echo "build.sh: $1" >&2; exit "${2:-1}"; }
+say() { echo "build.sh: $1" >&2; }
+fail() { say "$1"; exit "${2:-1}"; }
 
 # This machine's architecture comes first, because its kq packs all archives.
 architectures=("$own")
@@ -23,6 +26,32 @@ for arch in "$@"; do
   esac
   [ "$arch" = "$own" ] || architectures+=("$arch")
 done
+
+# These are the minutes of processor time, and those that more cores cannot shorten. See docs/benchmarks.md#build-times.
+work_minutes=36 serial_minutes=12
+cores=$(nproc)
+memory_mib=$(config/release/memory.sh)
+if [ "$memory_mib" -ge "$PARALLEL_MIB" ]; then
+  # With huge pages, the compiler is faster and needs more memory.
+  export MALLOC_CONF=${MALLOC_CONF-thp:always,metadata_thp:always}
+else
+  say "$memory_mib MiB of memory are available, so the large crates take turns. With $PARALLEL_MIB MiB, the build is faster"
+  export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/config/release/rustc.sh}
+  serial_minutes=22
+fi
+minutes=$(((serial_minutes + (work_minutes - serial_minutes) / cores) * ${#architectures[@]}))
+estimate="$((minutes * 3 / 4)) to $((minutes * 3 / 2)) minutes"
+say "a first build takes about $estimate on $cores cores, depending on their speed"
+
+# Cargo is silent while it compiles the last crates, which take half of the time.
+report_progress() {
+  # The pipe stays empty and closes when the script ends. Only a timeout has a status above 128.
+  until read -rt 60 || [ $? -le 128 ]; do
+    [ ! -t 2 ] || printf '\r\e[K' >&2
+    say "$((SECONDS / 60)) of about $estimate have passed"
+  done
+}
+exec 3> >(report_progress)
 
 for arch in "${architectures[@]}"; do
   triple=$arch-unknown-linux-gnu
@@ -41,8 +70,9 @@ objcopy --version >/dev/null || fail "Rust's objcopy is missing (hint: install R
 kq=$target/$own-unknown-linux-gnu/$profile/kq
 for arch in "${architectures[@]}"; do
   triple=$arch-unknown-linux-gnu
-  PATH=$target/zig/bin:$PATH RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/config/release/rustc.sh} \
-    cargo-zigbuild zigbuild --locked --profile "$profile" --target "$triple.$GLIBC" --package kq-cli --features kqd --bins
+  # Without -g0, zig compiles debug data for the C libraries.
+  PATH=$target/zig/bin:$PATH CFLAGS="-g0 ${CFLAGS:-}" \
+    cargo-zigbuild zigbuild --locked --profile "$profile" --target "$triple.$GLIBC" --package kq-cli --features kqd --bins 3>&-
   # kqd keeps its symbols, so that its backtraces name functions.
   objcopy --strip-debug "$target/$triple/$profile/kqd"
   objcopy --strip-all "$target/$triple/$profile/kq"
