@@ -14,15 +14,20 @@ from pathlib import Path
 from typing import Any
 
 import demotion
+import directory_epochs
 import failback
 import failback_plan
 import generate
 import grace_copies
 import guard_rails
+import handover
+import log_checkpoints
+import metadata_dir
 import owners
 import resource_file
 import restore_points
 import set_aside
+import start_reasons
 import topic_usage
 import waiting
 import write_ahead
@@ -86,8 +91,14 @@ SCENARIOS: dict[str, Callable[[Path, Path], Expected]] = {
     "owners": partial(one_node, owners.write, {}),
     "guard-rails": partial(one_node, guard_rails.write, guard_rails.SETTINGS),
     "topic-usage": partial(one_node, topic_usage.write, {}),
+    # These need release 0.6.0 or later.
+    "log-checkpoints": partial(one_node, log_checkpoints.write, log_checkpoints.SETTINGS),
+    "start-reasons": partial(three_nodes, start_reasons.write, start_reasons.SETTINGS),
+    "directory-epochs": partial(one_node, directory_epochs.write, {}),
+    "metadata-dir": partial(one_node, metadata_dir.write, metadata_dir.SETTINGS),
+    "handover": partial(three_nodes, handover.write, handover.SETTINGS),
 }
-MEMBERS = ("expected.json", "data", "standby/data", "bucket", resource_file.FILE, owners.DIRECTORY)
+MEMBERS = ("expected.json", "data", "standby/data", "bucket", resource_file.FILE, owners.DIRECTORY, directory_epochs.COPIES)
 
 
 def main() -> None:

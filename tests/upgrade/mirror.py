@@ -5,7 +5,7 @@ from typing import Any
 from cluster_client import FEATURE_PREFIX, batch
 from features import ACL_FIELDS, ALLOW, LITERAL, READ, TOPIC
 from nodes import FIXTURE_HOST, FIXTURE_LOCK_PORT, eventually
-from services import ServiceCluster
+from services import UNHEALTHY, ServiceCluster
 
 NAME, GROUP, USER = "standby", "mirrored-group", "mirror"
 TOPICS = RUNNING, PAUSED, STOPPED = [f"{FEATURE_PREFIX}mirror-{state}" for state in ("running", "paused", "stopped")]
@@ -17,8 +17,6 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 # The source's address in the fixture, because its real port may belong to another program later. These tests reserve
 # this one.
 PARKED_SOURCE = f"{FIXTURE_HOST}:{FIXTURE_LOCK_PORT}"
-# The exit code of kq if something is not being copied.
-UNHEALTHY = 10
 
 
 def address(source: ServiceCluster) -> str:

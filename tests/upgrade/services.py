@@ -13,6 +13,8 @@ from features import Features
 from nodes import FIXTURE_HOST, TIMEOUT_S, Cluster, free_ports
 
 HOST = "127.0.0.1"
+# The exit code of kq if a cluster is unhealthy, or if something is not being copied.
+UNHEALTHY = 10
 
 
 class ServiceCluster(Cluster):
@@ -26,10 +28,15 @@ class ServiceCluster(Cluster):
         bucket: Path | None,
         layout: str = "single",
         reserved: list[int] | None = None,
+        is_whole: bool = True,
     ) -> None:
-        """`reserved` has ports from `fixture_ports`, for a cluster whose address is stored."""
+        """`reserved` has ports from `fixture_ports`, for a cluster whose address is stored.
+
+        Unless `is_whole` is false, the `with` block begins when all replicas are in sync.
+        """
         directory.mkdir(exist_ok=True)
         self.binaries, self.directory, self.bucket = binaries, directory, bucket
+        self.is_whole = is_whole
         self.registry_port, *ports = free_ports(10)
         store = {"remote.log.storage.url": f"file://{bucket}"} if bucket else {}
         super().__init__(layout, directory, FIXTURE_HOST if reserved else HOST, reserved or ports, settings | store)
@@ -44,7 +51,8 @@ class ServiceCluster(Cluster):
     def __enter__(self) -> Self:
         try:
             self.start(self.binaries)
-            self.client.wait_in_sync()
+            if self.is_whole:
+                self.client.wait_in_sync()
         except BaseException as error:
             self.__exit__(type(error))
             raise
@@ -72,6 +80,11 @@ class ServiceCluster(Cluster):
     def kq_error(self, line: str, code: int = 1) -> str:
         """Returns the standard error of a command that must fail."""
         return self.run_kq(line, (code,)).stderr
+
+    def health(self) -> str:
+        """Returns the reasons and the warnings of `kq cluster health`, whatever its verdict."""
+        result = self.run_kq("cluster health -o json", (0, UNHEALTHY))
+        return result.stdout + result.stderr
 
     def run_kq(self, line: str, codes: tuple[int, ...]) -> subprocess.CompletedProcess[str]:
         """Runs kq in the cluster's directory, without the user's profiles."""

@@ -5,16 +5,21 @@ import subprocess
 
 import bucket
 import demotion
+import directory_epochs
 import failback
 import failback_plan
 import grace_copies
 import guard_rails
+import handover
+import log_checkpoints
+import metadata_dir
 import owners
 import pytest
 import resource_file
 import restore_points
 import schemas
 import set_aside
+import start_reasons
 import topic_usage
 import waiting
 import write_ahead
@@ -27,8 +32,10 @@ from test_services import POLICY_VIOLATION, RELEASES_BEFORE_0_5, empty_cluster
 import mirror
 
 RELEASES_WITHOUT_SCENARIOS = ("8bd6161", "f8c150d9", "3b140b85")
+RELEASES_BEFORE_0_6 = (*RELEASES_BEFORE_0_5, "2703051e")
 
 since_0_5 = pytest.mark.parametrize("unpack", [release for release in RELEASES if release not in RELEASES_BEFORE_0_5], indirect=True)
+since_0_6 = pytest.mark.parametrize("unpack", [release for release in RELEASES if release not in RELEASES_BEFORE_0_6], indirect=True)
 
 
 @pytest.fixture(params=[release for release in RELEASES if release not in RELEASES_WITHOUT_SCENARIOS])
@@ -331,3 +338,79 @@ def test_record_of_use_is_continued(unpack, tmp_path):
         cluster.stop()
         cluster.start(CURRENT)
         assert topic_usage.verdicts(cluster, 7) == {"interrupted": "unused", "read": "unused"}
+
+
+@since_0_6
+def test_start_resumes_from_the_log_checkpoint(unpack, tmp_path):
+    expected = unpack("log-checkpoints")
+    with ServiceCluster(CURRENT, tmp_path, expected["settings"], None) as cluster:
+        check_retries(cluster.client, expected["retries"])
+        assert log_checkpoints.bytes_read(cluster) < log_checkpoints.LARGE_BYTES * log_checkpoints.LARGE_BATCHES / 2
+        assert cluster.client.read(log_checkpoints.TOPIC, 0) == expected["log"]
+
+
+@since_0_6
+def test_follower_deletes_or_keeps_records_by_the_stored_reason(unpack, tmp_path):
+    expected = unpack("start-reasons")
+    with fixture_ports() as ports, ServiceCluster(CURRENT, tmp_path, expected["settings"], None, "raft", ports) as cluster:
+
+        def logs():
+            return {topic: cluster.client.read(topic, 0) for topic in expected["on_leader"]}
+
+        assert logs() == expected["on_leader"]
+        warning = f"{start_reasons.EXPIRED}-0, which its leader has deleted under a shorter retention"
+        eventually("health reports the kept records", lambda: warning in cluster.health())
+        assert cluster.first.stop() == 0
+        cluster.client.wait_in_sync()
+        assert cluster.client.leader(start_reasons.EXPIRED, 0).id == start_reasons.FOLLOWER
+        assert logs() == expected["on_follower"]
+
+
+@since_0_6
+@pytest.mark.parametrize("copy", ["old", None], ids=["unused", "used"])
+def test_old_copy_of_a_directory_is_not_served(unpack, tmp_path, copy):
+    """The release has stored its latest epoch in the copy that it used, with the logs that are outdated."""
+    expected = unpack("directory-epochs")
+    if copy:
+        directory_epochs.mount(tmp_path, copy)
+    with ServiceCluster(CURRENT, tmp_path, expected["settings"], None, is_whole=False) as cluster:
+        directory_epochs.wait_outdated(cluster, expected["partitions"])
+
+        cluster.stop()
+        directory_epochs.mount(tmp_path, "complete")
+        # The outdated replica has left the ISR, so its return counts as such an election.
+        cluster.expected_errors.append("unclean election: broker 1 is the new leader")
+        cluster.start(CURRENT)
+        cluster.client.wait_in_sync()
+        assert [cluster.client.read(directory_epochs.TOPIC, n) for n in range(directory_epochs.PARTITIONS)] == expected["logs"]
+
+
+@since_0_6
+def test_separate_metadata_directory_is_required_and_continued(unpack, tmp_path):
+    expected = unpack("metadata-dir")
+    state, retries = expected["state"], expected["retries"]
+    with pytest.raises(AssertionError, match=f"(?s)exited with status.*{metadata_dir.DIRECTORY}"):
+        ServiceCluster(CURRENT, tmp_path, expected["settings"] | {metadata_dir.SETTING: None}, None).start(CURRENT)
+
+    with ServiceCluster(CURRENT, tmp_path, expected["settings"], None) as cluster:
+        check(cluster.client, state)
+        check_retries(cluster.client, retries)
+        write_more(cluster.client, state, retries)
+        cluster.crash_and_restart()
+        check(cluster.client, state)
+        assert metadata_dir.metadata_logs(tmp_path) == [metadata_dir.DIRECTORY]
+
+
+@since_0_6
+def test_pending_handover_loses_no_record_and_blocks_no_write(unpack, tmp_path):
+    expected = unpack("handover")
+    topic, log = handover.TOPIC, expected["log"]
+    with fixture_ports() as ports, ServiceCluster(CURRENT, tmp_path, expected["settings"], None, "raft", ports) as cluster:
+        # Only a controller that has read the handover writes the record that ends it.
+        eventually("the handover has ended", lambda: handover.records_of_handovers(cluster) > 1)
+        eventually("the leader has all records", lambda: cluster.client.read(topic, 0) == log)
+
+        cluster.kq(f"topic elect-leaders {topic}")
+        eventually("the successor leads", lambda: handover.leader(cluster) == expected["successor"])
+        assert cluster.client.read(topic, 0) == log
+        assert mirror.append(cluster, topic, "after the upgrade") == log["end"]

@@ -23,6 +23,7 @@ pub const STORIES: &[Story] = &[
     ("soak_upgrade_from_0_3", 3, from_third_release),
     ("soak_upgrade_from_0_4", 3, from_fourth_release),
     ("soak_upgrade_from_0_5", 3, from_fifth_release),
+    ("soak_upgrade_from_0_6", 3, from_sixth_release),
 ];
 
 /// Installs two releases locally and starts a cluster with the first.
@@ -142,6 +143,10 @@ fn from_fourth_release(stage: &mut Stage) {
 
 fn from_fifth_release(stage: &mut Stage) {
     upgrade_released(stage, "2703051e", "0.5.0");
+}
+
+fn from_sixth_release(stage: &mut Stage) {
+    upgrade_released(stage, "52c000a6", "0.6.0");
 }
 
 /// Deploys with the real kq and kqd of a release. Under load, this build then upgrades the cluster, rolls it back,
