@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 GLIBC=2.17
 # The sum of the peaks of kq's large crates, which are compiled at the same time if that much memory is available.
-PARALLEL_MIB=13000
+PARALLEL_MIB=12000
 profile=${KQ_BUILD_PROFILE:-dist}
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 own=$(uname -m)
@@ -27,21 +27,22 @@ for arch in "$@"; do
   [ "$arch" = "$own" ] || architectures+=("$arch")
 done
 
-# These are the minutes of processor time, and those that more cores cannot shorten. See docs/benchmarks.md#build-times.
-work_minutes=36 serial_minutes=12
+# The processor time, and the longest chain of crates, on idle cores of 2 GHz. Shared cores have taken twice as long.
+work_minutes=40 chain_minutes=12
 cores=$(nproc)
 memory_mib=$(config/release/memory.sh)
 if [ "$memory_mib" -ge "$PARALLEL_MIB" ]; then
-  # With huge pages, the compiler is faster and needs more memory.
+  # The compiler's allocator may then use huge pages for its heap of several gigabytes.
   export MALLOC_CONF=${MALLOC_CONF-thp:always,metadata_thp:always}
 else
   say "$memory_mib MiB of memory are available, so the large crates take turns. With $PARALLEL_MIB MiB, the build is faster"
   export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/config/release/rustc.sh}
-  serial_minutes=22
+  chain_minutes=28
 fi
-minutes=$(((serial_minutes + (work_minutes - serial_minutes) / cores) * ${#architectures[@]}))
-estimate="$((minutes * 3 / 4)) to $((minutes * 3 / 2)) minutes"
-say "a first build takes about $estimate on $cores cores, depending on their speed"
+minutes=$((work_minutes / cores > chain_minutes ? work_minutes / cores : chain_minutes))
+minutes=$((minutes * ${#architectures[@]}))
+estimate="$minutes to $((minutes * 2)) minutes"
+say "a first build takes about $estimate on $cores cores of 2 GHz"
 
 # Cargo is silent while it compiles the last crates, which take half of the time.
 report_progress() {

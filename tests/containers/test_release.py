@@ -81,3 +81,26 @@ def test_an_unhealthy_broker_fails_the_workflow(shell):
 def test_wrong_arguments_build_nothing(shell, arguments, code, message):
     done, docker = shell(f"config/release/image.sh {arguments}")
     assert (done.returncode, docker) == (code, []) and message in done.stderr
+
+
+GIB = 1 << 30
+
+
+@pytest.mark.parametrize(("cgroup", "limits", "mib"), [
+    pytest.param(None, {}, 16384, id="no-control-groups"),
+    pytest.param("0::/a/b", {"a/b/memory.max": "max", "a/memory.max": "max"}, 16384, id="no-limit"),
+    pytest.param("0::/a/b", {"a/b/memory.max": 32 * GIB}, 16384, id="above-the-machine"),
+    pytest.param("0::/a/b", {"a/b/memory.max": 8 * GIB, "a/memory.max": 6 * GIB}, 6144, id="limit-of-a-parent"),
+    pytest.param("0::/", {"memory.max": 5 * GIB}, 5120, id="container"),
+    pytest.param("5:cpu:/x\n4:memory:/docker/1f\n0::/", {"memory/memory.limit_in_bytes": 7 * GIB}, 7168, id="v1-container"),
+    pytest.param("4:memory:/a", {"memory/a/memory.limit_in_bytes": 2**63 - 4096}, 16384, id="v1-no-limit"),
+])
+def test_the_build_knows_the_lowest_limit_of_its_memory(tmp_path, cgroup, limits, mib):
+    files = {f"sys/fs/cgroup/{name}": limit for name, limit in limits.items()}
+    files["proc/meminfo"] = "MemTotal:       67108864 kB\nMemAvailable:   16777216 kB"
+    if cgroup:
+        files["proc/self/cgroup"] = cgroup
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{text}\n")
+    assert int(subprocess.check_output([REPOSITORY / "config/release/memory.sh", tmp_path])) == mib
