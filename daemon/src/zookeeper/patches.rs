@@ -4,11 +4,24 @@
 //! while kqd names the two crates as the client does. Their types are therefore the same only if the patches apply.
 
 use std::any::TypeId;
+use std::sync::Once;
+use tracing::Level;
 
 /// A warning, if the client opens its own connections.
 pub fn check_sockets() -> Result<(), String> {
     let consequence = "cannot reach ZooKeeper while DNS is down, and tries the addresses of a name one after another";
     check::<async_net::TcpStream, kq_connect::async_net::TcpStream>("async-net", "daemon/sockets", consequence)
+}
+
+/// Logs the warning once. kqd checks its settings before it has a logger, and another program may have none.
+pub fn warn(warning: &str) {
+    static LOGGED: Once = Once::new();
+    static PRINTED: Once = Once::new();
+    if tracing::enabled!(Level::WARN) {
+        LOGGED.call_once(|| tracing::warn!("{warning}"));
+    } else {
+        PRINTED.call_once(|| eprintln!("kqd: warning: {warning}"));
+    }
 }
 
 /// An error, if the client would log in with the system's default ticket cache instead of the configured principal.

@@ -14,7 +14,6 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ParsedCertificate;
 use std::io;
 use std::net::TcpStream;
-use std::sync::Once;
 use std::time::Duration;
 use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions, TlsOptions};
 
@@ -33,15 +32,14 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(1);
 /// [`kerberos::set_zookeeper_login`]. If `security.tls` is set, the caller must use [`Connector::secure_connect`].
 /// The connector's `Debug` output shows the password.
 ///
-/// In a workspace that lacks kq's patch of `async-net`, the first call logs a warning.
+/// In a workspace that lacks kq's patch of `async-net`, it logs a warning, or prints one if there is no logger.
 ///
 /// # Errors
 /// Returns a one-line message if a store cannot be loaded, or if this build cannot use the Kerberos login.
 pub fn zookeeper_connector(security: &ZooKeeperSecurity) -> Result<Connector, String> {
-    static WARNING: Once = Once::new();
     match patches::check_sockets() {
         Ok(()) => kq_connect::async_net::set_connect(open_socket),
-        Err(warning) => WARNING.call_once(|| tracing::warn!("{warning}")),
+        Err(warning) => patches::warn(&warning),
     }
 
     let mut connector = Client::connector();
