@@ -27,6 +27,8 @@ pub struct DirHealth {
     pub synced_at: Option<Millis>,
     /// The start of a write or sync that has taken longer than `log.dir.stall.timeout.ms`, and has not ended.
     pub stalled_since: Option<Millis>,
+    /// During that stall, appends still reach the page cache.
+    pub only_syncs_stall: bool,
     /// The median duration of the recent probe writes, without their wait in a queue.
     pub probe_ms: Millis,
     /// `None` is unknown.

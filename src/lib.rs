@@ -17,6 +17,7 @@
 //!  2  log  security  change_log                   storage over Disk; ACLs, SASL, quotas; summaries
 //!  1  wire  record  config                        formats
 //!  1  removal                                     why records may go, and whether they are set aside
+//!  1  flow                                        how much may be queued for a log directory, and for how long
 //!  1  placement                                   which broker gets a replica
 //!  0  types  error  planted  metrics  log_message  random  collections
 //! ```
@@ -35,6 +36,8 @@ pub mod config;
 pub mod engine;
 pub mod error;
 pub mod event;
+#[doc(hidden)]
+pub mod flow;
 pub mod group;
 #[doc(hidden)]
 pub mod health;

@@ -122,6 +122,7 @@ metrics! {
         "Reasons why a mirror cannot copy topics, settings, groups or ACLs; 0 except on the controller.";
     REVERSED_TOPICS: Gauge "kqd_reversed_topics", "Topics that are fenced, or whose mirror has been reversed.";
     ADOPTED_TOPICS: Gauge "kqd_adopted_topics", "Tiered topics of another cluster that were restored in place.";
+    COMMIT_SETS: Gauge "kqd_commit_sets", "Partitions in which one in-sync replica need not have flushed a committed record.";
     TABLE_ROWS: Gauge "kqd_table_rows", "Entries of mirrors, tiered storage and delegation tokens in the metadata.";
 
     GUARD_RAILS: Gauge "kqd_guard_rails", "Topic policy settings, and topics with deletion.protection.enable.";

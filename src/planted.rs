@@ -93,6 +93,14 @@ flaws! {
     ShortLogServed,
     /// A leader accepts a batch that may be the retry of a damaged one.
     DamagedBatchRetried,
+    /// A crashed replica is elected as if it had synced every committed record, although its partition has a commit set.
+    UnsyncedMemberElected,
+    /// With a commit set, a new controller elects a replica before it can know whether that has crashed.
+    ElectedBeforeReport,
+    /// The leader takes a follower's fetch offset for its synced one, as earlier releases do.
+    FetchedTakenForSynced,
+    /// The leader gives up its commit set before all members have synced the committed records.
+    CommitSetDroppedEarly,
 }
 
 #[cfg(feature = "flaws")]

@@ -130,6 +130,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
         initial_credentials: formatted_users,
         initial_features: formatted_features,
         startup_topics: topics,
+        tuning: kq::flow::Tuning::DEFAULT,
     };
     let cores = network::cores();
     let storage_results = mailbox.sender(Completion::Storage);

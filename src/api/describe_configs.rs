@@ -6,6 +6,7 @@ mod v0;
 
 use super::{Api, Context, loggers, required_fields};
 use crate::broker::Broker;
+use crate::config::internal::CommitRule;
 use crate::config::table::KnownName;
 use crate::config::{self, Described};
 use crate::error::ErrorCode;
@@ -100,7 +101,11 @@ pub(super) fn handle(
         };
         // An empty list of keys means all of them, as null does.
         let keys = resource.configuration_keys.unwrap_or_default();
-        let known = settings.into_iter().map(|setting| config_result(setting, synonyms, docs));
+        let rule = unset_commit_rule(broker, resource.resource_type, &resource.resource_name, &keys);
+        let known = settings
+            .into_iter()
+            .chain(rule.filter(|_| code.is_none()))
+            .map(|setting| config_result(setting, synonyms, docs));
         let custom = custom_configs(broker, resource.resource_type, &resource.resource_name).filter(|_| code.is_none());
         let configs = known.chain(custom).filter(|config| keys.is_empty() || keys.contains(&config.name)).collect();
         DescribeConfigsResult {
@@ -113,6 +118,16 @@ pub(super) fn handle(
     });
     let response = DescribeConfigsResponse { results: results.collect(), ..Default::default() };
     cx.to.reply(&response, out);
+}
+
+/// The `flush.replicas` that a topic inherits, for a client that names it. Its default depends on the cluster.
+fn unset_commit_rule(broker: &Broker, kind: i8, topic: &str, keys: &[Str<'_>]) -> Option<Described> {
+    let [name, _] = CommitRule::SETTINGS;
+    let state = &broker.state;
+    let overrides = state.image.overrides(ResourceType::Topic, topic);
+    let is_wanted = kind == ResourceType::Topic.code() && keys.iter().any(|key| **key == *name);
+    (is_wanted && !overrides.contains_key(name))
+        .then(|| config::describe_commit_rule(&state.settings, state.image.default_commit_rule()))
 }
 
 /// All settings of a resource.

@@ -9,6 +9,7 @@
 
 mod aborted;
 mod follower;
+mod leader_hints;
 mod old_records;
 mod read_replica;
 mod remote;
@@ -17,11 +18,12 @@ pub(super) mod replication;
 mod session;
 
 pub use follower::completes_fetch;
+pub(super) use replication::ServedFetch;
 
 use super::{Api, Context, required_fields};
 use crate::broker::clients::{Measure, Role};
 use crate::broker::{Access, Caller, WAIT_MS_MAX, WakeReason};
-use crate::broker::{Broker, Delayed, LeadershipChecks, LiveBroker, ReplyTo, SessionKey, SessionPart, cx};
+use crate::broker::{Broker, Delayed, LeadershipChecks, ReplyTo, SessionKey, SessionPart, cx};
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, Read, StorageQuery};
 use crate::message;
@@ -30,8 +32,10 @@ use crate::security::acl::{Operation, ResourceKind};
 use crate::step::Effect;
 use crate::types::{LogId, Millis, Uuid};
 use crate::wire::{Records, Str};
+use leader_hints::add_leader_hints;
 use read_replica::preferred_read_replica;
 use replica::{diverging, replica_for};
+use replication::FetchRequest as CompleteRequest;
 
 pub enum Fetch {}
 
@@ -189,7 +193,7 @@ enum SessionMode {
     Continue(i32),
 }
 
-pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: FetchRequest<'_>, out: &mut Vec<Effect<'_>>) {
+pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: CompleteRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let (node, broker_epoch) = match cx.to.version {
         ..=14 => (request.replica_id, -1),
         _ => (request.replica_state.replica_id, request.replica_state.replica_epoch),
@@ -552,25 +556,7 @@ fn send_response(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionP
     let earlier = out.len();
     fetch.to.reply(&response, out);
     remote::attach(fetch.remote, &mut out[earlier..]);
-}
-
-/// Adds the current leader and its endpoint for partitions that this node no longer leads (KIP-951).
-fn add_leader_hints(broker: &Broker, listener: usize, response: &mut FetchResponse<'_>) {
-    let moved = [ErrorCode::NotLeaderOrFollower, ErrorCode::FencedLeaderEpoch].map(ErrorCode::code);
-    let mut hints = broker.cache().leader_hints(listener);
-    for topic in &mut response.responses {
-        for part in topic.partitions.iter_mut().filter(|part| moved.contains(&part.error_code)) {
-            if let Some((leader_id, leader_epoch)) = hints.leader_of(topic.topic_id, part.partition_index) {
-                part.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
-            }
-        }
-    }
-    response.node_endpoints = hints.referenced().map(endpoint).collect();
-}
-
-fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
-    let LiveBroker { id, endpoint, rack, .. } = of;
-    NodeEndpoint { node_id: id, host: endpoint.host.into(), port: i32::from(endpoint.port), rack: rack.map(Into::into) }
+    old_records::await_end_of_turn(broker, fetch.to.conn, out);
 }
 
 /// Adds a partition. A new topic gets room for its partitions among those that are added `next`.

@@ -386,7 +386,7 @@ macro_rules! table {
 
 table! {
     produce::Produce,
-    fetch::Fetch,
+    fetch::ServedFetch,
     list_offsets::ListOffsetsFromV0,
     metadata::Metadata,
     offset_commit::OffsetCommitFromV1,

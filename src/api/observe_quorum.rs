@@ -80,7 +80,7 @@ pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut V
     let received = read.map_err(|e| e.to_string()).and_then(|response| {
         let mut received = response.messages.iter();
         received
-            .try_for_each(|received| broker.metadata.on_quorum_message(cx!(broker, out), &received.message))
+            .try_for_each(|received| broker.metadata.on_quorum_message(cx!(broker, out), &received.message).map(drop))
             .map_err(|e| e.to_string())
     });
     if let Err(reason) = received {

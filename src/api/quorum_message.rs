@@ -29,6 +29,7 @@ mod reporting {
             message: Bytes<'a> [0..],
             // The problems of a dedicated controller, which no client can ask.
             problems: Vec<HealthProblem<'a>> [0.., tag 0],
+            supports_commit_sets: bool [0.., tag 1],
         }
     }
 }
@@ -52,7 +53,12 @@ pub(super) fn handle_frame(
     }
     let ReplyTo { conn, slot, .. } = to;
     match broker.metadata.on_quorum_message(cx!(broker, out), &request.message) {
-        Ok(()) => out.push(Effect::Reply { conn, slot, chunks: Vec::new(), throttle_ms: 0 }),
+        Ok(sender) => {
+            if let Some(node) = sender {
+                broker.metadata.set_commit_set_support(node, request.supports_commit_sets);
+            }
+            out.push(Effect::Reply { conn, slot, chunks: Vec::new(), throttle_ms: 0 });
+        }
         Err(e) => out.push(Effect::close_invalid(conn, format!("invalid quorum message: {e}"))),
     }
     Ok(())
@@ -63,7 +69,7 @@ pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     for (node, message) in broker.metadata.take_quorum_messages() {
         let is_for_controller = !broker.state.settings.cluster.roles.broker && broker.status().controller == Some(node);
         let problems = if is_for_controller { own_problems(broker) } else { Vec::new() };
-        let request = reporting::QuorumMessageRequest { message: message.into(), problems };
+        let request = reporting::QuorumMessageRequest { message: message.into(), problems, supports_commit_sets: true };
         out.push(Effect::Send { node, channel: PeerChannel::Quorum, frame: frame(0, 0, &request) });
     }
 }

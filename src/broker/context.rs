@@ -65,6 +65,7 @@ pub struct NodeState {
     pub(crate) dir_health: SmallMap<usize, crate::health::DirHealth>,
     /// See [`Input::LogSizes`](crate::step::Input::LogSizes).
     pub(crate) log_sizes: Vec<(LogId, u64)>,
+    pub(crate) tuning: crate::flow::Tuning,
     /// When each broker was last fenced without a controlled shutdown.
     pub(super) failed_at: BTreeMap<NodeId, Millis>,
 }
@@ -231,10 +232,11 @@ pub(crate) enum Event {
     FollowerPositionsLost(LogId),
     /// A local follower has a new leader or position.
     FollowerChanged(LogId),
-    /// A local follower has written, and if necessary flushed, what it fetched.
+    /// A local follower has written what it fetched, or has synced more of it. `is_synced`: no sync is needed any more.
     FollowerPersisted {
         log: LogId,
         leader: NodeId,
+        is_synced: bool,
     },
     /// A local follower cannot use the batch that its leader has sent for this offset.
     BadBatchFetched {

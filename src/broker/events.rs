@@ -87,7 +87,9 @@ impl Broker {
                 self.fetch.followers.reapply_follower_positions(cx!(self, out), &mut self.replicas, log);
             }
             Event::FollowerChanged(log) => self.fetch.fetcher.mark_changed(log),
-            Event::FollowerPersisted { log, leader } => self.fetch.fetcher.mark_persisted(log, leader),
+            Event::FollowerPersisted { log, leader, is_synced } => {
+                self.fetch.fetcher.mark_persisted(log, leader, is_synced)
+            }
             Event::RemoteRoleChanged(log) => self.remote.on_role_changed(cx!(self, out), &self.replicas, log),
             Event::OffsetMovedToRemote { log, leader_local_start } => {
                 self.remote.on_offset_moved(cx!(self, out), log, leader_local_start);

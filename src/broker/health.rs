@@ -12,9 +12,9 @@ use super::{MetadataLog, NodeState, ReplicaManager};
 use crate::log_message::list;
 
 use crate::collections::{SharedSort, SmallMap};
+use crate::flow::Tuning;
 use crate::health::{CertificateExpiry, DirHealth, Problem};
 use crate::log::DiskSpace;
-use crate::meta::healing::UNHEALTHY_PROBE_DIVISOR;
 use crate::meta::mirror::State as MirrorState;
 use crate::metrics::{self, Sink};
 use crate::types::{Millis, NodeId};
@@ -70,7 +70,7 @@ enum DirProblem {
 }
 
 impl DirProblem {
-    fn of(dir: &DirHealth, synced_age_ms: Millis, stall_timeout_ms: Millis) -> Option<DirProblem> {
+    fn of(dir: &DirHealth, synced_age_ms: Millis, stall_timeout_ms: Millis, tuning: &Tuning) -> Option<DirProblem> {
         let is_low = |space: DiskSpace| space.usable_bytes < space.total_bytes / 100 * FREE_PERCENT_MIN;
         if dir.stalled_since.is_some() {
             Some(DirProblem::Stalled)
@@ -81,7 +81,7 @@ impl DirProblem {
         } else if synced_age_ms / 2 > stall_timeout_ms {
             // The margin covers the intervals between probes and between reports.
             Some(DirProblem::Unsynced)
-        } else if dir.probe_ms > stall_timeout_ms / UNHEALTHY_PROBE_DIVISOR {
+        } else if dir.probe_ms > tuning.lasting_ms {
             Some(DirProblem::Slow)
         } else {
             dir.space.is_some_and(is_low).then_some(DirProblem::NearlyFull)
@@ -111,6 +111,8 @@ impl HealthView<'_> {
         if self.state.settings.cluster.is_cluster() && self.status.is_ready() {
             problems.extend(self.contact_problems());
         }
+        problems.extend(self.replicas.stalled_writes_problem(self.state));
+        problems.extend(self.replicas.handover_warning(self.state));
         problems.extend(self.replicas.loss_problem(self.state));
         problems.extend(self.repairs.problems(self.state, self.replicas));
         problems.extend(self.evidence.registry_error.iter().map(|error| {
@@ -201,8 +203,12 @@ impl HealthView<'_> {
             ),
             false => ("check the disk with `dmesg`".to_owned(), "add space, or see what uses it with `du`"),
         };
-        for dir in self.online_dirs() {
-            let found = DirProblem::of(dir, self.synced_age_ms(dir), state.internal.healing.stall_timeout_ms);
+        for (&index, dir) in state.dir_health.iter().filter(|(index, _)| !dirs.offline.contains(*index)) {
+            let found =
+                DirProblem::of(dir, self.synced_age_ms(dir), state.internal.healing.stall_timeout_ms, &state.tuning);
+            if found.is_none_or(|found| found == DirProblem::NearlyFull) {
+                problems.extend(self.replicas.backlog_warning(state, index, &dir.path));
+            }
             let (kind, what, hint) = match found {
                 Some(DirProblem::Stalled) => ("disk_stalled", "has a write or sync that hangs", inspect.as_str()),
                 Some(DirProblem::Unsynced) => ("disk_unsynced", "has no recent synced write", inspect.as_str()),
@@ -217,7 +223,9 @@ impl HealthView<'_> {
                 None => continue,
             };
             let problem = self.problem(kind, format!("log directory {} {what}", dir.path), hint);
-            problems.push(Problem { is_warning: found == Some(DirProblem::NearlyFull), ..problem });
+            let is_warning = found == Some(DirProblem::NearlyFull)
+                || (found == Some(DirProblem::Slow) && self.replicas.are_syncs_spared(state, index));
+            problems.push(Problem { is_warning, ..problem });
         }
         problems
     }
@@ -305,13 +313,13 @@ mod tests {
     #[test]
     fn a_directory_reports_its_most_basic_problem() {
         let mut dir = DirHealth::default();
-        assert_eq!(DirProblem::of(&dir, 2_000, 1_000), None);
+        assert_eq!(DirProblem::of(&dir, 2_000, 1_000, &Tuning::DEFAULT), None);
         dir.space = Some(DiskSpace { total_bytes: 1_000, usable_bytes: 149 });
-        assert_eq!(DirProblem::of(&dir, 0, 1_000), Some(DirProblem::NearlyFull));
-        assert_eq!(DirProblem::of(&dir, 3_000, 1_000), Some(DirProblem::Unsynced));
+        assert_eq!(DirProblem::of(&dir, 0, 1_000, &Tuning::DEFAULT), Some(DirProblem::NearlyFull));
+        assert_eq!(DirProblem::of(&dir, 3_000, 1_000, &Tuning::DEFAULT), Some(DirProblem::Unsynced));
         dir.is_full = true;
-        assert_eq!(DirProblem::of(&dir, 3_000, 1_000), Some(DirProblem::Full));
+        assert_eq!(DirProblem::of(&dir, 3_000, 1_000, &Tuning::DEFAULT), Some(DirProblem::Full));
         dir.stalled_since = Some(1);
-        assert_eq!(DirProblem::of(&dir, 3_000, 1_000), Some(DirProblem::Stalled));
+        assert_eq!(DirProblem::of(&dir, 3_000, 1_000, &Tuning::DEFAULT), Some(DirProblem::Stalled));
     }
 }

@@ -168,7 +168,9 @@ impl Broker {
             Input::Recovered { log, generation, findings } => replicas.set_findings(log, generation, findings),
             Input::StartReason { log, start } => replicas.set_start_reason(log, start),
             Input::DirFailed { dir } => replicas.dir_failed(cx, dir),
-            Input::DirHealth { dir, health } => {
+            Input::DirHealth { dir, mut health } => {
+                let holds_up_metadata = metadata.quorum().is_some_and(|quorum| quorum.waits_for_disk());
+                replicas.judge_stall(cx, dir, &mut health, holds_up_metadata);
                 self.health.watched_since.get_or_insert(self.state.now);
                 self.state.dir_health.insert(dir, *health);
                 self.report_dir_changes(out);
@@ -197,6 +199,7 @@ impl Broker {
             Input::Disconnected { conn } => self.on_disconnect(conn, out),
             Input::PeerLost { node, channel, loss } => self.on_peer_lost(node, channel, loss, out),
             Input::FetchProgress { node } => self.fetch.fetcher.on_progress(cx.now, node),
+            Input::ResponsesSent { conn } => self.fetch.old_reads.end_turn(conn),
             Input::Remote(result) => self.remote.on_result(cx, result),
             Input::Scrub(event) => self.repairs.on_event(cx, replicas, metadata, *event),
             Input::SetAside(event) => self.set_aside.on_event(cx, replicas, *event),

@@ -35,7 +35,6 @@ mod step_aside;
 pub(crate) mod telemetry;
 mod topic_creation;
 mod txn;
-mod window;
 
 pub use crate::compat::group::GroupResult;
 pub use crate::compat::renamed::broker::*;
@@ -58,7 +57,9 @@ pub(crate) use cluster::{
 pub(crate) use context::{Cx, NodeState, cx};
 pub(crate) use continuation::to_mirrors;
 pub(crate) use coordinator::{GroupCoordinator, PartitionEnds};
-pub(crate) use fetch::{Backlog, FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch};
+pub(crate) use fetch::{
+    FetchPart, FollowerFetchRequest, OldReads, PendingFetch, ResponseFreshness, SentFetch, SyncedPart,
+};
 pub(crate) use metadata_log::MetadataLog;
 pub(crate) use metrics::request_failure_note;
 pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};
@@ -203,7 +204,6 @@ impl Broker {
                 sessions: Sessions::new(slots, seed[0] ^ seed[1].rotate_left(17)),
                 followers: fetch::FollowerFetchSessions::default(),
                 fetcher: fetch::ReplicaFetcher::default(),
-                round_trips: Default::default(),
                 windows: Default::default(),
                 old_reads: Default::default(),
             },
@@ -245,6 +245,7 @@ impl Broker {
                 changes: RefCell::default(),
                 dir_health: Default::default(),
                 log_sizes: Vec::new(),
+                tuning: crate::flow::Tuning::DEFAULT,
                 failed_at: Default::default(),
                 internal: crate::config::internal::InternalSettings::of(&settings),
                 parsed_groups: RefCell::default(),

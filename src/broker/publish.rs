@@ -10,7 +10,7 @@ use crate::event::Level;
 use crate::log_message::LogMessage;
 use crate::meta::mirror::MirroredTopicField;
 use crate::meta::tables::TableRecord;
-use crate::meta::{Image, MetadataRecord, Reply, ResourceType};
+use crate::meta::{Image, MetadataRecord, NO_LEADER, Reply, ResourceType};
 use crate::step::Effect;
 use crate::types::{LogId, TopicId};
 use std::collections::BTreeSet;
@@ -138,7 +138,9 @@ impl Broker {
             MetadataRecord::PartitionChange(r) => {
                 opening = self.replicas.reconcile_partition(cx!(self, out), r.topic_id, r.partition_id);
                 let partition = self.state.image.partition(r.topic_id, r.partition_id);
-                let is_needed = partition.is_some_and(|partition| partition.needs_log_end_of(self.state.node));
+                let is_member = self.state.image.commit_set(r.topic_id, r.partition_id).contains(&self.state.node);
+                let is_needed = partition
+                    .is_some_and(|it| it.needs_log_end_of(self.state.node) || (is_member && it.leader == NO_LEADER));
                 self.cluster.lifecycle.report_log_ends(self.state.now, is_needed);
             }
             MetadataRecord::Table(TableRecord::MirroredTopic(
@@ -147,6 +149,7 @@ impl Broker {
             )) => self.replicas.update_mirror_state(cx!(self, out), topic),
             MetadataRecord::Table(TableRecord::Demotion(..)) => self.replicas.check_all_isrs(),
             MetadataRecord::Table(TableRecord::Handovers(..)) => self.replicas.check_handovers(self.state.now),
+            MetadataRecord::Table(TableRecord::CommitDefaults(..)) => self.replicas.check_all_commit_sets(&self.state),
             MetadataRecord::FeatureLevel(_) => self.check_cluster_id(out),
             _ => {}
         }

@@ -81,7 +81,7 @@ impl SetAside {
     }
 
     pub fn discard(&mut self, cx: &mut Cx<'_, '_>, (dir, folder): (usize, String), removal: Removal) {
-        let is_recent = |at: &Millis| cx.now - *at < cx.state.internal.healing.stall_timeout_ms;
+        let is_recent = |at: &Millis| cx.now - *at < 3 * cx.state.internal.healing.probe_interval_ms();
         if !self.discarded_at.get(&(dir, folder.clone())).is_some_and(is_recent) {
             self.discarded_at.insert((dir, folder.clone()), cx.now);
             send(cx, SetAsideCommand::Discard { dir, folder, removal });
@@ -140,7 +140,7 @@ impl SetAside {
             && let Some(removal) = Removal::of_full_disk(stray.cause, missing)
         {
             missing = missing.saturating_sub(stray.bytes);
-            self.made_room_at.insert(dir, cx.now + cx.state.internal.healing.stall_timeout_ms / 2);
+            self.made_room_at.insert(dir, cx.now + cx.state.internal.healing.probe_interval_ms() * 3 / 2);
             self.discard(cx, (dir, stray.folder.clone()), removal);
         }
     }

@@ -131,6 +131,7 @@ conversions! {
 | step::Effect::FindRecord { .. }
         | step::Effect::Source(_)
         | step::Effect::Telemetry(_)
+        | step::Effect::AwaitSent { .. }
         | step::Effect::Admit { .. } => return None,
     }
 }

@@ -1,6 +1,7 @@
 //! DescribeConfigs: every setting with its value, its source and its synonyms in Kafka's order (KIP-226).
 
 use super::broker::BrokerSettings;
+use super::internal::CommitRule;
 use super::setting::{Dynamic, Setting};
 use super::{group_config, table, topic};
 use crate::collections::SharedSort;
@@ -95,6 +96,17 @@ pub fn describe_topic(settings: &BrokerSettings, overrides: &BTreeMap<String, St
     };
     let shown = |setting: &&Setting| setting.listed || overrides.contains_key(setting.name);
     topic::all().iter().filter(shown).map(describe).collect()
+}
+
+/// Describes `flush.replicas` for a topic that does not set it.
+pub(crate) fn describe_commit_rule(settings: &BrokerSettings, default: CommitRule) -> Described {
+    let [of_topic, of_broker] = CommitRule::SETTINGS;
+    let mut synonyms = broker_synonyms(settings, table::find(of_broker).expect("the setting is declared"));
+    for synonym in synonyms.iter_mut().filter(|synonym| synonym.source == Source::Default) {
+        synonym.value = Some(default.name().to_owned());
+    }
+    let setting = topic::all().iter().find(|setting| setting.name == of_topic).expect("the setting is declared");
+    described(setting, synonyms.first().and_then(|first| first.value.clone()), false, synonyms)
 }
 
 /// Describes every config of a group with these overrides, sorted by name. A group can have configs without existing.

@@ -4,7 +4,7 @@
 //! Each field is read through a [key](super::key), which the build checks against the setting's declaration.
 
 use super::guard_rails::TopicLimits;
-use super::key::{DISK_PERCENT, setting};
+use super::key::{DISK_PERCENT, declared, setting};
 use super::remote::TopicRemoteSettings;
 use super::security::TokenSettings;
 use super::setting::list;
@@ -67,6 +67,11 @@ pub(crate) struct HealingSettings {
 }
 
 impl HealingSettings {
+    /// The time between two looks at a log directory: every 5 s, and at least three times in a stall timeout.
+    pub fn probe_interval_ms(&self) -> Millis {
+        (self.stall_timeout_ms / 3).clamp(1, 5_000)
+    }
+
     /// The reserve of a file system of this size.
     pub fn reserve_of(&self, total_bytes: u64) -> u64 {
         reserve_bytes(self.reserve_bytes, total_bytes)
@@ -100,6 +105,38 @@ impl HealingSettings {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct InternalTopicSettings {
     pub remote: TopicRemoteSettings,
+    /// `flush.replicas`. `None` leaves the choice to the metadata.
+    pub commit_rule: Option<CommitRule>,
+}
+
+/// Which members of the ISR must have synced a record before it is committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CommitRule {
+    All,
+    AllButOne,
+}
+
+impl CommitRule {
+    /// The name of the topic's setting, and that of the broker's.
+    pub const SETTINGS: [&str; 2] = [declared!(Topic, "flush.replicas"), declared!(Broker, "log.flush.replicas")];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            CommitRule::All => "all",
+            CommitRule::AllButOne => "all-but-one",
+        }
+    }
+
+    pub fn parse(text: &str) -> Option<CommitRule> {
+        [CommitRule::All, CommitRule::AllButOne].into_iter().find(|rule| rule.name() == text.trim())
+    }
+
+    /// The rule that a topic with these overrides, or its broker, has been given.
+    pub fn configured(broker: &BrokerSettings, overrides: &BTreeMap<String, String>) -> Option<CommitRule> {
+        let [of_topic, of_broker] = CommitRule::SETTINGS;
+        let own = overrides.get(of_topic).and_then(|text| CommitRule::parse(text));
+        own.or_else(|| CommitRule::parse(broker.layers().into_iter().find_map(|layer| layer.get(of_broker))?))
+    }
 }
 
 /// The settings of one group that are not fields of [`GroupSettings`](super::GroupSettings).
@@ -154,7 +191,7 @@ impl InternalTopicSettings {
             "__consumer_offsets" | "__transaction_state" | "__share_group_state" => TopicRemoteSettings::default(),
             _ => TopicRemoteSettings::in_force(broker, overrides, topic),
         };
-        InternalTopicSettings { remote }
+        InternalTopicSettings { remote, commit_rule: CommitRule::configured(broker, overrides) }
     }
 }
 

@@ -51,6 +51,7 @@ pub use broker::BrokerSettings;
 pub use change::{Op, apply_op, check_length};
 pub use client::ClientSettings;
 pub use cluster::{ClusterSettings, ReplicaSelector, ReplicaSettings, VOTERS_MAX, Voter};
+pub(crate) use describe::describe_commit_rule;
 pub use describe::{Described, Source, Synonym, describe_broker, describe_group, describe_topic};
 pub use error::{ConfigError, excerpt};
 pub use group::{ConsumerGroupSettings, GroupSettings, MigrationPolicy};

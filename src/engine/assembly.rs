@@ -28,6 +28,7 @@ pub fn assemble<D: Disk>(mut config: EngineConfig, machine: Machine<D>) -> (Engi
     config.log_dirs.stopped_epoch = storage.stopped_broker_epoch();
     config.log_dirs.has_lost_usage = storage.has_lost_usage();
     config.log_dirs.epochs = storage.dir_epochs();
+    storage.set_tuning(config.tuning);
     storage.watch_dirs();
     storage.use_log_checkpoints();
     if !has_peers(&config.settings) {

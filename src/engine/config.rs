@@ -3,6 +3,7 @@
 use crate::broker::{Broker, Endpoint};
 use crate::config::BrokerSettings;
 use crate::event::Level;
+use crate::flow::Tuning;
 use crate::log::DirEpoch;
 use crate::meta::{InitialCredential, InitialFeatures, NewTopic};
 use crate::security::sasl::{GssAcceptor, TokenValidator};
@@ -41,6 +42,8 @@ pub struct EngineConfig {
     pub initial_features: InitialFeatures,
     /// Topics to create once the node is ready.
     pub startup_topics: Vec<NewTopic>,
+    /// Only a simulation changes it.
+    pub tuning: Tuning,
 }
 
 /// What the driver has found in `log.dirs`.
@@ -84,6 +87,7 @@ impl EngineConfig {
             initial_credentials: Vec::new(),
             initial_features: InitialFeatures::default(),
             startup_topics: Vec::new(),
+            tuning: Tuning::DEFAULT,
         }
     }
 
@@ -91,6 +95,8 @@ impl EngineConfig {
         let mut broker = Broker::new(self.settings, self.cluster_id, self.endpoints, self.seed);
         let Broker { state, metadata, replicas, security, .. } = &mut broker;
         (state.cluster_name, state.log_level) = (self.cluster_name, self.log_level);
+        state.tuning = self.tuning;
+        metadata.set_tuning(self.tuning);
         if let Some(entropy) = self.entropy {
             security.sessions.set_entropy(entropy);
             metadata.set_entropy(entropy);

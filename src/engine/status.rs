@@ -7,13 +7,25 @@ use crate::event::Level;
 use crate::group::CoordinatorStats;
 use crate::health::Problem;
 use crate::meta::feature;
+use crate::replica::Durability;
 use crate::share::SHARE_STATE_TOPIC;
-use crate::types::{ConnId, Epoch, Partition, TopicId};
+use crate::types::{ConnId, Epoch, NodeId, Offset, Partition, TopicId};
 
 /// A read-only view of an [`Engine`](super::Engine).
 #[derive(Clone, Copy)]
 pub struct Status<'e> {
     pub(super) broker: &'e Broker,
+}
+
+/// See [`Status::commits`].
+#[derive(Clone, Copy, Debug)]
+pub struct Commits<'e> {
+    pub topic: TopicId,
+    pub partition: Partition,
+    pub high_watermark: Offset,
+    pub isr: &'e [NodeId],
+    /// All but one of these have synced the committed records. If there are none, the whole ISR has.
+    pub commit_set: &'e [NodeId],
 }
 
 impl<'e> Status<'e> {
@@ -111,6 +123,17 @@ impl<'e> Status<'e> {
         let replicas = &self.broker.replicas;
         let leader = replicas.leader_at(replicas.find(topic, partition)?, -1).ok()?;
         Some((leader.epoch, leader.generation))
+    }
+
+    /// What each partition that this node leads has promised to be on disk.
+    pub fn commits(&self) -> impl Iterator<Item = Commits<'e>> {
+        let broker = self.broker;
+        broker.replicas.all_hosted().filter_map(move |(_, hosted)| {
+            let leader = hosted.leader().ok().filter(|leader| leader.durability() == Durability::Disk)?;
+            let (topic, partition) = (hosted.name.topic_id, hosted.name.partition);
+            let commit_set = broker.state.image.commit_set(topic, partition);
+            Some(Commits { topic, partition, high_watermark: leader.high_watermark(), isr: leader.isr(), commit_set })
+        })
     }
 
     /// The end offset of the metadata that this node has applied.

@@ -142,7 +142,10 @@ impl<D: Disk> Log<D> {
         for batch in batches {
             let head = head_of(&batch);
             assert_eq!(head.base_offset, end, "appended batches must follow the log end offset without a gap");
-            if end != segment.base && segment.must_roll(&head, pending, now, roll_ms, &self.config) {
+            if end != segment.base
+                && segment.must_roll(&head, pending, now, roll_ms, &self.config)
+                && !(self.is_roll_postponed() && segment.can_hold(&head, pending))
+            {
                 break;
             }
             pending.batches += 1;

@@ -82,6 +82,7 @@ pub struct Log<D: Disk> {
     pub(super) side_writes: Vec<SideWrite<D::File>>,
     /// The roll whose files a worker is creating. Nothing is appended meanwhile.
     pub(super) pending_roll: Option<PendingRoll<D>>,
+    pub(super) roll_race: Option<Arc<super::roll::RollRace>>,
     /// Changes to the directory that were handed to the flusher, oldest first.
     pub(super) deferred: Vec<Weak<DeferredWrite<D>>>,
 }
@@ -196,6 +197,7 @@ impl<D: Disk> Log<D> {
             indexed_aborts: None,
             side_writes: Vec::new(),
             pending_roll: None,
+            roll_race: None,
             deferred: Vec::new(),
         }
     }

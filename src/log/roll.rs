@@ -1,4 +1,7 @@
 //! Rolls the active segment, in two steps so that a worker can create the files.
+//!
+//! The worker first syncs the old segment, which takes long on a busy disk. The roll can be postponed until that has ended,
+//! and the segment then grows beyond its limits.
 
 use super::deferred::Deferred;
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
@@ -9,12 +12,22 @@ use super::segment::{Segment, open_or_create};
 use super::side_writes::IndexFile;
 use crate::types::Millis;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 /// Minimum time since a segment was created or opened before the periodic check rolls it for record age.
 const ROLL_AGAIN_MS: Millis = 3_600_000;
 
 /// The blocking part of a roll.
-pub(crate) type PendingRoll<D> = Arc<Deferred<DiskResult<RollFiles<<D as Disk>::File>>>>;
+/// It has no files if it was postponed.
+pub(crate) type PendingRoll<D> = Arc<Deferred<DiskResult<Option<RollFiles<<D as Disk>::File>>>>>;
+
+/// What the log and the worker know of each other during a roll.
+#[derive(Debug, Default)]
+pub(super) struct RollRace {
+    /// Set by the first of them to decide: the worker creates the files, or the log postpones the roll.
+    is_decided: AtomicBool,
+    has_synced: AtomicBool,
+}
 
 /// The old segment's indexes and the new segment's file.
 #[derive(Clone)]
@@ -106,8 +119,14 @@ impl<D: Disk> Log<D> {
         let (disk, dir, config) = (self.disk.clone(), self.dir.clone(), Arc::clone(&self.config));
         let tail = self.unsynced_tail();
         self.has_begun_roll = true;
-        let roll = Deferred::shared(move || -> DiskResult<RollFiles<D::File>> {
-            tail.map_or(Ok(()), |tail| tail.sync())?;
+        let race = Arc::clone(self.roll_race.insert(Arc::default()));
+        let roll = Deferred::shared(move || -> DiskResult<Option<RollFiles<D::File>>> {
+            let synced = tail.map_or(Ok(()), |tail| tail.sync());
+            race.has_synced.store(true, SeqCst);
+            synced?;
+            if race.is_decided.swap(true, SeqCst) {
+                return Ok(None);
+            }
             if let Some(file) = oversized {
                 file.set_len(u64::from(old_size))?;
             }
@@ -121,7 +140,7 @@ impl<D: Disk> Log<D> {
             loop {
                 match create() {
                     Err(error) if remedy(&disk, &error) => {}
-                    created => break created,
+                    created => break created.map(Some),
                 }
             }
         });
@@ -129,11 +148,24 @@ impl<D: Disk> Log<D> {
         roll
     }
 
+    /// Gives up the pending roll, unless its files are being created. Returns whether so.
+    pub(crate) fn postpone_roll(&mut self) -> bool {
+        let race = self.roll_race.as_ref().filter(|_| self.pending_roll.is_some());
+        let is_postponed = race.is_some_and(|race| !race.is_decided.swap(true, SeqCst));
+        self.pending_roll.take_if(|_| is_postponed).is_some()
+    }
+
+    /// Whether a roll would still have to wait for the sync that has made the last one too slow.
+    pub(crate) fn is_roll_postponed(&self) -> bool {
+        self.pending_roll.is_none() && self.roll_race.as_ref().is_some_and(|race| !race.has_synced.load(SeqCst))
+    }
+
     /// Makes the new segment the active one. Blocks unless the work of [`Log::begin_roll`] has run. The rest of
     /// the old segment's indexes is queued as [side writes](super::side_writes).
     pub(crate) fn finish_roll(&mut self, now: Millis) -> DiskResult<()> {
         let Some(roll) = self.pending_roll.take() else { return Ok(()) };
-        let RollFiles { index, time_index, next, preallocated } = roll.run()?;
+        self.roll_race = None;
+        let RollFiles { index, time_index, next, preallocated } = roll.run()?.expect("a pending roll is not postponed");
         let base = self.end;
         let old = self.active_mut();
         old.seal();

@@ -196,6 +196,12 @@ impl Segment {
             || head.last_offset - self.base > i64::from(i32::MAX)
     }
 
+    /// Whether the format allows another batch, whatever the settings say.
+    pub(super) fn can_hold(&self, head: &BatchSummary, pending: Pending) -> bool {
+        u64::from(self.size) + u64::from(pending.bytes) + u64::from(head.size) <= SEGMENT_BYTES_MAX
+            && head.last_offset - self.base <= i64::from(i32::MAX)
+    }
+
     /// The time from the first batch to `timestamp`, or since creation if either timestamp is missing.
     #[inline]
     pub(super) fn age(&self, timestamp: Millis, now: Millis) -> i64 {

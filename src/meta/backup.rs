@@ -3,6 +3,7 @@
 use super::MetadataRecord;
 use super::backup_state::{BackupField, set};
 use super::codec::fields::{Text, row};
+use super::commit_set::default_rule_record;
 use super::image::{Image, Overrides, ResourceType, TopicImage};
 use super::kind::Kind;
 use super::rows::TableRow;
@@ -263,6 +264,7 @@ impl Image {
         let mut records = Vec::from_iter(state.copied_from.map(|id| set(BackupField::CopiedFrom(Some(id)))));
         records.extend(state.heartbeat_ms.map(|ms| set(BackupField::Heartbeat(Some(ms)))));
         records.extend(state.restores.iter().map(|command| set(BackupField::Restore((command.clone(), true)))));
+        records.extend(self.commit_defaults().is_all_but_one.then(|| default_rule_record(self.default_commit_rule())));
         let live = self.topics().filter_map(|topic| TopicBackup::of(self, broker, topic));
         for topic in live.chain(TopicBackup::all(self).filter(|deleted| !deleted.is_purging)) {
             let row = TopicBackup { waited_ms: None, ..topic };

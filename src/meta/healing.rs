@@ -19,11 +19,7 @@ row! {
     }
 }
 
-/// Nothing is slow that takes less than the stall timeout divided by this.
-pub(crate) const SLOW_FLOOR_DIVISOR: Millis = 30;
-/// Requests may time out in a directory whose probes take longer than the stall timeout divided by this.
-pub(crate) const UNHEALTHY_PROBE_DIVISOR: Millis = 5;
-/// A slow broker takes this many times as long as the median of the others.
+/// A slow broker takes this many times as long as a peer.
 pub(crate) const SLOW_FACTOR: Millis = 5;
 
 /// The size of an ISR that does not need a slow replica.
@@ -61,8 +57,10 @@ pub(crate) struct HealthReport {
     /// The leaders that have answered no fetch for a long time, and those that answer.
     pub unreachable: Vec<NodeId>,
     pub reachable: Vec<NodeId>,
-    /// The time that each follower takes to acknowledge records.
+    /// The time for which commits wait for each follower.
     pub round_trips_ms: BTreeMap<NodeId, Millis>,
+    /// The same for this broker's own disk, in the partitions that it leads.
+    pub own_wait_ms: Option<Millis>,
     /// The replicas with known damage.
     pub damaged: BTreeSet<(TopicId, Partition)>,
     /// The local bytes of the largest replicas.
@@ -73,6 +71,8 @@ pub(crate) struct HealthReport {
     pub used_topics: Vec<TopicId>,
     pub moved: MovedBytes,
     pub offers: Vec<super::handover::Offer>,
+    pub commit_sets: Vec<super::commit_set::CommitSetChange>,
+    pub final_ends: super::commit_set::FinalEnds,
     /// Only those that are yet to be recorded.
     pub shortened_starts: Vec<super::topic_history::ShortenedStart>,
 }
@@ -92,6 +92,10 @@ impl HealthReport {
         self.dirs.iter().filter(|dir| dir.is_stalled)
     }
 
+    pub fn lagging_dirs(&self) -> impl Iterator<Item = Uuid> {
+        self.dirs.iter().filter(|dir| dir.is_lagging).map(|dir| dir.id)
+    }
+
     pub fn slowest_dir(&self) -> Option<&DirReport> {
         self.dirs.iter().max_by_key(|dir| dir.probe_ms)
     }
@@ -103,6 +107,8 @@ pub(crate) struct DirReport {
     pub id: Uuid,
     pub path: String,
     pub is_stalled: bool,
+    /// Its unsynced backlog has reached the limit in bytes or in time.
+    pub is_lagging: bool,
     pub is_full: bool,
     pub is_cordoned: bool,
     pub has_metadata: bool,

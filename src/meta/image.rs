@@ -1,5 +1,6 @@
 //! The metadata image: cluster state built by replaying records. Only [`Image::apply`] changes it.
 
+use super::commit_set::COMMIT_SETS_FEATURE;
 use super::directory;
 use super::record::{BrokerFeature, PartitionChangeRecord, PartitionRecord};
 use super::replication_index::{ReplicationIndex, factor_of};
@@ -340,6 +341,7 @@ impl Image {
                     self.names.remove(&topic.name);
                     self.tables.topic_usage.forget(&topic.id);
                     self.tables.handovers.forget(&topic.id);
+                    self.tables.commit_sets.forget(&topic.id);
                     self.partition_count -= topic.partitions.len();
                     self.replication.remove_topic(topic.id, &topic.partitions);
                     self.configs.remove(&(ResourceType::Topic, topic.name));
@@ -394,6 +396,10 @@ impl Image {
                 // This needs no record, so it also holds if the controller is of that broker's release.
                 if !r.features.iter().any(|feature| feature.name == USAGE_FEATURE) {
                     self.tables.topic_usage = Default::default();
+                }
+                // Such a broker commits without regard to the sets, so they could mislead an election after its upgrade.
+                if !r.features.iter().any(|feature| feature.name == COMMIT_SETS_FEATURE) {
+                    self.tables.commit_sets = Default::default();
                 }
                 self.last_broker_epoch = self.last_broker_epoch.max(r.broker_epoch);
                 self.brokers.insert(r.broker_id, broker);

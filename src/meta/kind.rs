@@ -99,6 +99,8 @@ impl Kind {
             }
             // Grace periods belong to this cluster, and a topic that is being purged cannot be restored.
             Kind::Table(Table::BackupState | Table::RemoteTopic) => (Converted, Untouched),
+            // A restored cluster keeps the promise of the original, but has other voters.
+            Kind::Table(Table::CommitDefaults) => (Converted, Untouched),
             // Each cluster has its own `kq apply`.
             Kind::Table(Table::Owners) => (Restored, Untouched),
             Kind::Table(Table::RestoredTopic) => (Consulted, Untouched),
@@ -113,7 +115,8 @@ impl Kind {
                 | Table::HealingMoves
                 | Table::TopicHistory
                 | Table::Handovers
-                | Table::DirEpochs,
+                | Table::DirEpochs
+                | Table::CommitSets,
             ) => (Omitted, Untouched),
         }
     }

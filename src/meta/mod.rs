@@ -6,6 +6,7 @@ pub(crate) mod backup;
 pub(crate) mod backup_state;
 mod cluster_id;
 pub(crate) mod codec;
+pub(crate) mod commit_set;
 pub(crate) mod controller;
 pub(crate) mod delegation_token;
 mod dir_epochs;

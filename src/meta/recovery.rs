@@ -2,9 +2,10 @@
 //!
 //! One node becomes the only voter of a new formation, from the latest surviving metadata. The other survivors drop
 //! their metadata and fetch it from that node. The lost voters may have committed changes that no survivor has, so the
-//! recovered metadata trusts no leader and no ISR, and skips every number that those changes may have used.
+//! recovered metadata trusts no leader, ISR or commit set, and skips every number that those changes may have used.
 
 use super::backup_state::{self, BackupField};
+use super::commit_set::commit_set_record;
 use super::quorum::{StoredRaftLog, epoch_of, formation_of};
 use super::record::PartitionRecord;
 use super::{Image, MetadataRecord, NO_LEADER, decode_records, directory, encode_records, local_log};
@@ -157,6 +158,7 @@ pub(super) fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis
     let skip_ids = |last: i64| last.max(elapsed_ms.saturating_mul(1000).min(i64::MAX / 2)).saturating_add(LOST_IDS);
     let epoch_min = Epoch::try_from(elapsed_ms / 1000).unwrap_or(Epoch::MAX).min(Epoch::MAX / 2);
     let mut records = image.snapshot();
+    let mut dropped_sets = Vec::new();
     for record in &mut records {
         match record {
             MetadataRecord::RegisterBroker(broker) => (broker.fenced, broker.in_controlled_shutdown) = (true, false),
@@ -165,10 +167,15 @@ pub(super) fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis
                     *epoch = epoch_min.max(*epoch).saturating_add(LOST_EPOCHS);
                 }
                 await_survivors(partition, survivors);
+                let (topic, index) = (partition.topic_id, partition.partition_id);
+                if partition.isr.is_empty() && !image.commit_set(topic, index).is_empty() {
+                    dropped_sets.push(commit_set_record(topic, index, &[]));
+                }
             }
             _ => {}
         }
     }
+    records.append(&mut dropped_sets);
     records.push(MetadataRecord::unregister(-1, skip_ids(image.last_broker_epoch())));
     records.push(MetadataRecord::producer_ids(-1, skip_ids(image.next_producer_id())));
     if let Some(writes) = image.backup_writes() {

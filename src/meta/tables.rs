@@ -12,6 +12,7 @@ use super::backup::{RestoredTopicRow, TopicBackup};
 use super::backup_state::{BackupState, ClusterKey};
 use super::codec::fields::{Row, Text, parse_key};
 use super::codec::{bad_field, stored_field, unknown_record};
+use super::commit_set::{CommitDefaults, CommitSets};
 use super::delegation_token::{OwnedTokens, TokenRow};
 use super::dir_epochs::DirEpochs;
 use super::handover::Handovers;
@@ -156,6 +157,10 @@ tables! {
     handovers: Handovers(TopicId, Handovers) = 107, secret: false;
     /// When the log directories of each broker have last served.
     dir_epochs: DirEpochs(NodeId, DirEpochs) = 108, secret: false;
+    /// What decides the commit rule besides the settings.
+    commit_defaults: CommitDefaults(ClusterKey, CommitDefaults) = 109, secret: false;
+    /// The replicas of which one need not have synced a committed record. A rollback needs this table to be empty.
+    commit_sets: CommitSets(TopicId, CommitSets) = 110, secret: false;
 }
 
 impl Tables {

@@ -2,7 +2,8 @@
 //! tracks the high watermark.
 //!
 //! - It fetches only when its whole log meets the durability setting, so the leader can treat the fetch offset as an
-//!   acknowledgement. A transaction marker must be synced under any setting.
+//!   acknowledgement. A transaction marker must be synced under any setting. Only a leader that also reads the synced offset
+//!   gets a fetch from beyond that.
 //! - Leader and follower must be in the same leader epoch (KIP-320). The log is truncated by epoch, never to the high
 //!   watermark (KIP-101), repeatedly until the logs agree (KIP-279).
 //! - A response is used only if it matches the current fetch position.
@@ -101,6 +102,8 @@ pub struct Follower {
     not_before: Millis,
     /// Whether fetched data had gaps because the leader compacted its log first.
     saw_gap: bool,
+    /// Its fetches go beyond the synced offset, and so does its high watermark.
+    fetches_ahead: bool,
 }
 
 impl Follower {
@@ -136,6 +139,7 @@ impl Follower {
             trim_requested: leader_log_start,
             not_before: Millis::MIN,
             saw_gap: false,
+            fetches_ahead: false,
         }
     }
 
@@ -205,6 +209,11 @@ impl Follower {
         if now < self.not_before { None } else { self.current_position() }
     }
 
+    /// Like [`Follower::position`] as soon as everything is written, with the offset that meets the durability setting.
+    pub(crate) fn position_ahead(&self, now: Millis) -> Option<(Position, Offset)> {
+        self.written_position().filter(|_| now >= self.not_before).map(|position| (position, self.local.safe()))
+    }
+
     /// Makes the leader answer the next fetch even if it has no records, by forgetting its high watermark.
     pub(crate) fn request_answer(&mut self) {
         self.leader_high_watermark = -1;
@@ -221,9 +230,12 @@ impl Follower {
     }
 
     fn current_position(&self) -> Option<Position> {
+        self.written_position().filter(|position| self.local.safe() >= position.offset)
+    }
+
+    fn written_position(&self) -> Option<Position> {
         let local = &self.local;
-        let all_safe = local.safe() >= local.end && local.appended == local.end;
-        all_safe.then(|| Position {
+        (local.appended == local.end).then(|| Position {
             offset: local.end,
             last_epoch: local.epochs.latest(),
             epoch: self.epoch,
@@ -239,10 +251,10 @@ impl Follower {
         requested: &Position,
         response: &FetchPartitionResponse<'a>,
     ) -> Step<'a> {
-        self.handle_fetched(now, requested, response, false)
+        self.handle_at(now, self.current_position(), requested, response, false)
     }
 
-    /// Like [`Follower::handle_response`]. `is_verified`: every complete batch has already passed [`batch::check`].
+    /// Like [`Follower::handle_response`], also while the log is being synced. `is_verified`: every complete batch has already passed [`batch::check`].
     pub(crate) fn handle_fetched<'a>(
         &mut self,
         now: Millis,
@@ -250,7 +262,19 @@ impl Follower {
         response: &FetchPartitionResponse<'a>,
         is_verified: bool,
     ) -> Step<'a> {
-        let open = self.current_position().map(|position| (position.offset, position.last_epoch, position.epoch));
+        self.fetches_ahead = true;
+        self.handle_at(now, self.written_position(), requested, response, is_verified)
+    }
+
+    fn handle_at<'a>(
+        &mut self,
+        now: Millis,
+        position: Option<Position>,
+        requested: &Position,
+        response: &FetchPartitionResponse<'a>,
+        is_verified: bool,
+    ) -> Step<'a> {
+        let open = position.map(|position| (position.offset, position.last_epoch, position.epoch));
         let is_open = open == Some((requested.offset, requested.last_epoch, requested.epoch));
         if !is_open && !Flaw::LateAnswerTaken.is_planted() {
             return Step::Nothing;
@@ -281,7 +305,7 @@ impl Follower {
             return Step::Restart(base, response.batches);
         }
         let step = self.copy(now, response.batches, is_verified);
-        self.local.commit(self.leader_high_watermark.min(self.local.safe()));
+        self.commit();
         step
     }
 
@@ -293,7 +317,7 @@ impl Follower {
     /// The new log start offset, if the leader's has advanced. It is capped at the high watermark, and each value is
     /// returned once.
     pub fn trim_due(&mut self) -> Option<Offset> {
-        let start = self.leader_log_start.min(self.local.high_watermark);
+        let start = self.leader_log_start.min(self.local.durable_high_watermark());
         let due = start > self.trim_requested.max(self.local.start);
         due.then(|| {
             self.trim_requested = start;
@@ -349,8 +373,17 @@ impl Follower {
     }
 
     fn advance(&mut self) -> Moved {
-        let high_watermark = self.local.commit(self.leader_high_watermark.min(self.local.safe()));
+        let high_watermark = self.commit();
         self.local.moved(high_watermark)
+    }
+
+    fn commit(&mut self) -> bool {
+        let is_ahead = self.fetches_ahead && self.local.durability == Durability::Disk;
+        self.local.commit(self.leader_high_watermark.min(if is_ahead {
+            self.local.appended
+        } else {
+            self.local.safe()
+        }))
     }
 
     /// Notes the leader epoch of the batch at `offset`, before the batch is applied. Returns whether it is new.

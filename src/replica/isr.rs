@@ -7,12 +7,11 @@
 //!   change is committed.
 //! - A response applies only to the pending proposal.
 
+use super::progress::Progress;
 use crate::error::ErrorCode;
 use crate::planted::Flaw;
 use crate::types::{Epoch, Millis, NodeId, Offset};
 
-/// A follower that fetches less often than this is not considered nearly caught up.
-const NEARLY_CAUGHT_UP_MS: Millis = 1_000;
 /// The wait before a refused follower is proposed again. It doubles with each refusal.
 const BACKOFF_MS: Millis = 50;
 
@@ -43,72 +42,6 @@ pub struct IsrChange {
     /// The new ISR, with the broker epoch from each member's latest fetch (KIP-903). The epoch is -1 if unknown, and
     /// for the leader, whose epoch the sender of the request fills in.
     pub isr: Vec<(NodeId, i64)>,
-}
-
-/// A follower's progress in this leader epoch.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Progress {
-    pub node: NodeId,
-    broker_epoch: i64,
-    /// Its latest fetch offset, below which its log meets the durability setting. -1 before its first fetch.
-    pub fetched: Offset,
-    /// Its log start offset. -1 before its first fetch.
-    start: Offset,
-    /// When it was last caught up to the leader's log end.
-    caught_up_at: Millis,
-    /// The leader's log end offset and the time at its latest fetch.
-    leader_end_at_fetch: (Offset, Millis),
-    /// Whether it has reached the leader's log end as of a recent previous fetch.
-    nearly_caught_up: bool,
-    /// Whether it is about to join the ISR and already holds back the high watermark as if it had been proposed. Either
-    /// another change is in flight, or it has yet to reach the high watermark, which would otherwise always stay ahead
-    /// of it.
-    joining: bool,
-    /// The wait after the controller's latest refusal to add it, or 0.
-    backoff_ms: Millis,
-    may_join_at: Millis,
-}
-
-impl Progress {
-    fn unknown(node: NodeId, caught_up_at: Millis) -> Progress {
-        Progress {
-            node,
-            broker_epoch: -1,
-            fetched: -1,
-            start: -1,
-            caught_up_at,
-            leader_end_at_fetch: (-1, Millis::MIN),
-            nearly_caught_up: false,
-            joining: false,
-            backoff_ms: 0,
-            may_join_at: Millis::MIN,
-        }
-    }
-
-    /// Records a fetch at `offset`. `end` is the leader's log end offset.
-    fn fetched(&mut self, now: Millis, broker_epoch: i64, offset: Offset, end: Offset) {
-        if broker_epoch > self.broker_epoch {
-            self.end_backoff();
-        }
-        // It has reached the leader's log end as of its previous fetch.
-        let reached_previous_end = offset >= self.leader_end_at_fetch.0 && self.leader_end_at_fetch.0 >= 0;
-        if offset >= end || reached_previous_end {
-            let since = if offset >= end { now } else { self.leader_end_at_fetch.1 };
-            self.caught_up_at = self.caught_up_at.max(since);
-        }
-        self.nearly_caught_up = offset >= end
-            || (reached_previous_end && now.saturating_sub(self.leader_end_at_fetch.1) <= NEARLY_CAUGHT_UP_MS);
-        (self.leader_end_at_fetch, self.fetched, self.broker_epoch) = ((end, now), offset, broker_epoch);
-        self.start = self.start.max(0);
-    }
-
-    fn end_backoff(&mut self) {
-        (self.backoff_ms, self.may_join_at) = (0, Millis::MIN);
-    }
-
-    fn is_behind(&self, now: Millis, lag_max_ms: i64, end: Offset) -> bool {
-        self.fetched != end && now.saturating_sub(self.caught_up_at) > lag_max_ms
-    }
 }
 
 #[derive(Debug)]
@@ -150,7 +83,7 @@ impl Isr {
     pub(super) fn check_invariants(&self, end: Offset) {
         let is_follower = |node: &&NodeId| self.followers.iter().any(|follower| follower.node == **node);
         assert!(self.members.iter().filter(is_follower).count() + 1 >= self.members.len(), "the ISR has only replicas");
-        assert!(self.followers.iter().all(|follower| follower.fetched <= end), "no follower is ahead of its leader");
+        assert!(self.followers.iter().all(|follower| follower.appended <= end), "no follower is ahead of its leader");
     }
 
     /// Whether this node is the only replica.
@@ -167,7 +100,7 @@ impl Isr {
         let has_reported_range =
             |follower: &&Progress| follower.node == node && follower.fetched >= 0 && follower.start >= 0;
         let follower = self.followers.iter().find(has_reported_range)?;
-        self.members.contains(&node).then_some((follower.start, follower.fetched))
+        self.members.contains(&node).then_some((follower.start, follower.appended))
     }
 
     /// The pending proposal.
@@ -200,16 +133,26 @@ impl Isr {
         self.min = min_isr.min(self.followers.len() + 1);
     }
 
-    /// The lowest offset reached by the maximal ISR, where this node has reached `own`. `None` while the ISR is below
-    /// the minimum, because nothing can be committed then (KIP-966).
-    pub(super) fn committed(&self, own: Offset) -> Option<Offset> {
+    pub(super) fn can_spare_sync(&self) -> bool {
+        super::can_spare_sync(self.members.len(), self.min)
+    }
+
+    /// Whether a change is in flight or about to be proposed.
+    pub(super) fn is_changing(&self) -> bool {
+        self.pending.is_some() || self.followers.iter().any(|follower| follower.joining)
+    }
+
+    pub(super) fn have_members_synced(&self, offset: Offset) -> bool {
+        self.member_followers().all(|follower| follower.fetched >= offset)
+    }
+
+    /// The lowest offset reached by the maximal ISR and by `others`, where this node has reached `own`. `None` while the ISR
+    /// is below the minimum, because nothing can be committed then (KIP-966).
+    pub(super) fn committed(&self, own: Offset, others: &[NodeId]) -> Option<Offset> {
         if self.is_under_min() && !Flaw::TooFewCommit.is_planted() {
             return None;
         }
-        let counts = |follower: &&Progress| match Flaw::JoiningNotCounted.is_planted() {
-            false => self.counts(follower),
-            true => self.members.contains(&follower.node),
-        };
+        let counts = |follower: &&Progress| self.counts(follower) || others.contains(&follower.node);
         Some(self.followers.iter().filter(counts).map(|follower| follower.fetched).fold(own, Offset::min))
     }
 
@@ -226,8 +169,11 @@ impl Isr {
         in_sync.map(|follower| follower.start).fold(own, Offset::min)
     }
 
-    fn counts(&self, follower: &Progress) -> bool {
-        follower.joining || self.is_maximal_member(follower.node)
+    pub(super) fn counts(&self, follower: &Progress) -> bool {
+        match Flaw::JoiningNotCounted.is_planted() {
+            false => follower.joining || self.is_maximal_member(follower.node),
+            true => self.members.contains(&follower.node),
+        }
     }
 
     /// Whether the high watermark waits for a follower.
@@ -240,13 +186,13 @@ impl Isr {
             || self.pending.as_ref().is_some_and(|p| p.change.isr.iter().any(|(joining, _)| *joining == node))
     }
 
-    /// Records a follower's fetch at `offset`.
+    /// Records a follower's fetch offset, and how far it has synced.
     pub(super) fn fetched(
         &mut self,
         now: Millis,
         node: NodeId,
         broker_epoch: i64,
-        offset: Offset,
+        offsets: (Offset, Offset),
         end: Offset,
     ) -> Result<(), ErrorCode> {
         let follower = self.followers.iter_mut().find(|follower| follower.node == node);
@@ -255,9 +201,18 @@ impl Isr {
             Some(follower) if broker_epoch < follower.broker_epoch => Err(ErrorCode::NotLeaderOrFollower),
             None => Err(ErrorCode::NotLeaderOrFollower),
             Some(follower) => {
-                follower.fetched(now, broker_epoch, offset, end);
+                follower.fetched(now, broker_epoch, offsets, end);
                 Ok(())
             }
+        }
+    }
+
+    /// Only the records that its last fetch has shown to match count.
+    pub(super) fn synced(&mut self, now: Millis, node: NodeId, broker_epoch: i64, synced: Offset, end: Offset) {
+        if let Some(follower) = self.followers.iter_mut().find(|it| (it.node, it.broker_epoch) == (node, broker_epoch))
+        {
+            follower.fetched = follower.fetched.max(synced.min(follower.appended));
+            follower.confirm(now, end);
         }
     }
 
@@ -370,6 +325,7 @@ impl Isr {
                 follower.end_backoff();
                 // It may have removed itself from the ISR, so its earlier progress must not hold back the high
                 // watermark.
+                follower.unconfirmed = None;
                 (follower.nearly_caught_up, follower.leader_end_at_fetch, follower.caught_up_at) =
                     (false, (-1, Millis::MIN), Millis::MIN);
             }
@@ -392,7 +348,7 @@ impl Isr {
         let mut ends = Vec::new();
         for f in &mut self.followers {
             if !self.members.contains(&f.node) && proposal.isr.contains(&(f.node, f.broker_epoch)) {
-                (f.fetched, f.nearly_caught_up, f.joining) = (-1, false, false);
+                f.forget_position();
                 f.backoff_ms = f.backoff_ms.saturating_mul(2).min(max_ms).max(BACKOFF_MS);
                 f.may_join_at = now.saturating_add(f.backoff_ms);
                 ends.push(f.may_join_at);
@@ -411,10 +367,7 @@ impl Isr {
             ErrorCode::IneligibleReplica | ErrorCode::OperationNotAttempted => {
                 self.pending = None;
                 let joining = |f: &&mut Progress| !self.members.contains(&f.node);
-                self.followers
-                    .iter_mut()
-                    .filter(joining)
-                    .for_each(|f| (f.fetched, f.nearly_caught_up, f.joining) = (-1, false, false));
+                self.followers.iter_mut().filter(joining).for_each(Progress::forget_position);
                 Refused::Dropped
             }
             // The controller has newer state, which will arrive through the metadata log.

@@ -4,11 +4,13 @@
 //! Invariants, after every call:
 //! - the high watermark and the log start offset never decrease;
 //! - records above the high watermark are neither visible to consumers nor acknowledged for acks=all;
-//! - with [`Durability::Disk`], the high watermark never advances past the synced offset;
-//! - with either durability, it never advances past a transaction marker that is not synced;
+//! - with [`Durability::Disk`], the high watermark never advances past the synced offset, unless a commit set allows one
+//!   unsynced member;
+//! - with [`Durability::PageCache`], it never advances past a transaction marker that is not synced;
 //! - the high watermark never passes the offset that any member of the maximal ISR has fetched in this leader epoch,
 //!   and does not advance while the ISR is smaller than `min.insync.replicas` (KIP-966).
 
+use super::commit_set::CommitSet;
 use super::epochs::{Assigned, Epochs};
 use super::follower::Follower;
 use super::isr::{Assignment, Isr, IsrChange, LeaderState, Refused};
@@ -95,6 +97,9 @@ pub struct Leader {
     since: Millis,
     pub(super) local: Local,
     pub(super) isr: Isr,
+    pub(super) commit_set: CommitSet,
+    /// One member of the commit set need not have synced a record.
+    pub(super) spares_sync: bool,
     /// Upper bound on the number of producers known only from a rejected first batch.
     rejected_producers: usize,
 }
@@ -111,16 +116,18 @@ impl Leader {
         high_watermark: Offset,
         durability: Durability,
     ) -> Self {
-        Leader::lead(now, log, generation, assignment, Local::new(opened, high_watermark, durability))
+        let follower = Follower::new(log, generation, -1, -1, opened, high_watermark, durability);
+        Leader::lead(now, follower, assignment, CommitSet::default())
     }
 
     /// Turns a follower into the leader, in a new leader epoch.
     pub fn take_over(now: Millis, follower: Follower, assignment: &Assignment) -> Self {
         assert!(assignment.leader_epoch > follower.epoch, "a new leader needs a newer leader epoch");
-        Leader::lead(now, follower.log, follower.generation, assignment, follower.local)
+        Leader::lead(now, follower, assignment, CommitSet::default())
     }
 
-    fn lead(now: Millis, log: LogId, generation: u32, assignment: &Assignment, local: Local) -> Self {
+    pub(crate) fn lead(now: Millis, follower: Follower, assignment: &Assignment, commit_set: CommitSet) -> Self {
+        let Follower { log, generation, local, .. } = follower;
         let mut leader = Leader {
             log,
             generation,
@@ -130,10 +137,12 @@ impl Leader {
             since: now,
             local,
             isr: Isr::new(now, assignment),
+            commit_set,
+            spares_sync: false,
             rejected_producers: 0,
         };
         // A sole ISR member can commit its whole log now. There may be no later append to trigger that.
-        leader.advance();
+        leader.recount();
         leader
     }
 
@@ -235,19 +244,20 @@ impl Leader {
 
     /// Whether every replica that can be elected has confirmed to this leader that it has exactly its log.
     pub(crate) fn is_matched_by_isr(&self) -> bool {
-        self.isr.committed(self.end()) == Some(self.end())
+        self.isr.committed(self.end(), &self.commit_set.members) == Some(self.end())
     }
 
     /// Changes the durability setting. Records that are already acknowledged stay acknowledged.
     pub fn set_durability(&mut self, durability: Durability) -> Moved {
         self.local.durability = durability;
+        self.update_commit_rule();
         self.advance_and_sync()
     }
 
     /// Changes `min.insync.replicas`.
     pub fn set_min_isr(&mut self, min_isr: usize) -> Moved {
         self.isr.set_min(min_isr);
-        self.advance()
+        self.recount()
     }
 
     /// Checks a batch's producer epoch and sequence, and assigns its offsets. The caller must append it next.
@@ -366,10 +376,28 @@ impl Leader {
         broker_epoch: i64,
         offset: Offset,
     ) -> Result<Moved, ErrorCode> {
+        self.fetched_ahead(now, node, broker_epoch, offset, offset)
+    }
+
+    /// Like [`Leader::fetched_by`], for a follower that has synced only the records below `synced`.
+    pub(crate) fn fetched_ahead(
+        &mut self,
+        now: Millis,
+        node: NodeId,
+        broker_epoch: i64,
+        offset: Offset,
+        synced: Offset,
+    ) -> Result<Moved, ErrorCode> {
         assert!(offset <= self.local.end, "a follower cannot be ahead of its leader");
         // Compare with the appended offset: a follower cannot fetch batches that are still being written.
-        self.isr.fetched(now, node, broker_epoch, offset, self.local.appended)?;
+        self.isr.fetched(now, node, broker_epoch, (offset, synced), self.local.appended)?;
         Ok(self.advance())
+    }
+
+    /// Records a sync that a follower has completed since its last fetch.
+    pub(crate) fn synced_by(&mut self, now: Millis, node: NodeId, broker_epoch: i64, synced: Offset) -> Moved {
+        self.isr.synced(now, node, broker_epoch, synced, self.local.appended);
+        self.advance()
     }
 
     /// The pending ISR change. Joining replicas already count, since the controller may have accepted it.
@@ -439,12 +467,13 @@ impl Leader {
 
     /// Recomputes the high watermark, because a follower that was about to join may no longer hold it back.
     pub fn recount(&mut self) -> Moved {
+        self.update_commit_rule();
         self.advance()
     }
 
     /// Whether the high watermark waits for a follower.
     pub fn waits_for(&self, node: NodeId) -> bool {
-        self.isr.waits_for(node)
+        self.isr.waits_for(node) || (self.commit_set.members.contains(&node) && self.has_replica(node))
     }
 
     /// Applies the ISR from a successful AlterPartition response. A response with a stale epoch is ignored.
@@ -452,7 +481,7 @@ impl Leader {
         if leader_epoch != self.epoch || !self.isr.accepted(partition_epoch, isr) {
             return Moved::default();
         }
-        self.advance()
+        self.recount()
     }
 
     /// Handles an ISR change that was rejected or whose response was lost.
@@ -475,7 +504,7 @@ impl Leader {
         } else if !self.isr.published(now, assignment) {
             return Moved::default();
         }
-        self.advance()
+        self.recount()
     }
 
     /// The latest known partition epoch.
@@ -489,8 +518,7 @@ impl Leader {
     }
 
     fn advance(&mut self) -> Moved {
-        let safe = self.local.safe();
-        let upto = if self.isr.has_no_followers() { Some(safe) } else { self.isr.committed(safe) };
+        let upto = if self.isr.has_no_followers() { Some(self.local.safe()) } else { self.committable() };
         let high_watermark = upto.is_some_and(|upto| self.local.commit(upto));
         Moved { high_watermark, sync: false }
     }

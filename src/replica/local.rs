@@ -92,6 +92,14 @@ impl Local {
         }
     }
 
+    /// The high watermark, as far as this replica meets the durability setting. Others may have synced more.
+    pub(super) fn durable_high_watermark(&self) -> Offset {
+        match self.durability {
+            Durability::Disk => self.high_watermark.min(self.synced.max(self.start)),
+            Durability::PageCache { .. } => self.high_watermark,
+        }
+    }
+
     /// The first marker that is in the page cache but not on disk.
     fn first_unsynced_marker(&self) -> Option<Offset> {
         self.unsynced_markers.front().copied().filter(|marker| *marker < self.appended)

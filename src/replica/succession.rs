@@ -40,6 +40,13 @@ impl Leader {
         self.has_acknowledged(node) || self.isr.is_member_within(node, now, lag_ms, self.appended())
     }
 
+    /// The number of acknowledged records that the best successor lacks.
+    pub(crate) fn successor_lag(&self) -> Offset {
+        let ends = self.isr.followers().iter().filter_map(|follower| self.in_sync_range(follower.node));
+        let reached = ends.map(|(_, end)| end).fold(self.high_watermark(), Offset::max);
+        (self.acknowledged_end() - reached).max(0)
+    }
+
     /// An earlier leader may have acknowledged any record from before this epoch.
     fn acknowledged_end(&self) -> Offset {
         self.produced.acknowledged_end.max(self.epoch_start)

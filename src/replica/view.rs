@@ -52,6 +52,16 @@ impl ReplicaView<'_> {
         self.local().high_watermark
     }
 
+    /// The part of the committed records that a crash cannot remove from this replica, under its durability setting.
+    pub(crate) fn durable_high_watermark(&self) -> Offset {
+        self.local().durable_high_watermark()
+    }
+
+    /// The offset below which records meet the durability setting.
+    pub(crate) fn safe(&self) -> Offset {
+        self.local().safe()
+    }
+
     /// Producer state, with the open and aborted transactions.
     pub fn producers(&self) -> &Producers {
         &self.local().producers

@@ -228,6 +228,10 @@ pub enum Effect<'a> {
     Source(SourceRequest),
     /// Forward a client's metrics to the collector.
     Telemetry(TelemetryPush),
+    /// Step with `Input::ResponsesSent` once the responses so far have left this machine.
+    AwaitSent {
+        conn: ConnId,
+    },
     /// Let a new connection proceed, or repeat `Input::Accepted` after the delay.
     Admit {
         conn: ConnId,

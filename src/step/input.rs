@@ -125,6 +125,10 @@ pub enum Input<'a> {
         /// With this, the checksums of a fetch response are not computed again.
         verified: Option<VerifiedFetch>,
     },
+    /// Answers `Effect::AwaitSent`.
+    ResponsesSent {
+        conn: ConnId,
+    },
     /// A part of a large response from a leader has arrived.
     FetchProgress {
         node: NodeId,

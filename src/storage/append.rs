@@ -49,7 +49,7 @@ impl<D: Disk> StorageManager<D> {
 
     pub(super) fn run_gathered_syncs(&mut self, now: Millis) {
         for dir in 0..self.dirs.len() {
-            for (log, generation) in self.dirs[dir].gathering.take_due(now) {
+            for (log, generation) in self.dirs[dir].gathering.take_due(now, &self.tuning.gather) {
                 self.run_or_hold(now, log, Held::Sync { generation });
             }
         }

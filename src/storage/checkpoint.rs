@@ -39,6 +39,7 @@ impl<D: Disk> StorageManager<D> {
             in_use: Arc::clone(&state.in_use),
             flusher: Arc::clone(&state.flusher),
             wal_limits: self.wal_limits,
+            bypass: self.tuning.bypass,
             tasks: std::mem::take(&mut state.tasks),
             jobs: 1,
         };

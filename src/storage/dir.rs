@@ -2,7 +2,6 @@
 
 use super::delete::DirRemoval;
 use super::flush::{Flusher, LogOffset, Task};
-use super::gather::Gathering;
 use super::ignore_missing;
 use super::log_checkpoints::CheckpointQueue;
 use super::recover::OpenJob;
@@ -11,6 +10,7 @@ use super::set_aside::Strays;
 use super::wal::{self, Background};
 use crate::collections::CollectMap;
 use crate::event::StorageError;
+use crate::flow::Gathering;
 use crate::log::checkpoint::{
     CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LastRun, MetaProperties, Offsets, RECOVERY_POINTS,
     read_last_run, read_offsets, remove_clean_shutdown, write_clean_shutdown_of, write_offsets,

@@ -13,8 +13,9 @@ use super::probe::Probe;
 use super::recover::OpenJob;
 use super::reserve::{Purpose, make_room, release_part};
 use super::truncate::TruncatedLog;
-use super::wal::{Limits, Load, Request, RoundReport, WriteAheadLog, sync_tails};
+use super::wal::{Limits, Request, RoundReport, WriteAheadLog, sync_tails};
 use super::write::WriteJob;
+use crate::flow::{BypassTuning, Load};
 use crate::log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, RECOVERY_POINTS, write_offsets};
 use crate::log::start_reasons::{self, StartReasons};
 use crate::log::{
@@ -26,11 +27,6 @@ use crate::planted::Flaw;
 use crate::types::{LogId, Offset};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
-
-/// The number of files from which one `syncfs` may be faster than syncing each.
-const SYNCFS_FILES: usize = 16;
-/// The number of rounds after which `syncfs` is timed again although it was slower.
-const RETRY_ROUNDS: u32 = 64;
 
 /// A log, its generation, and an offset in it.
 pub(super) type LogOffset = (LogId, u32, Offset);
@@ -100,14 +96,13 @@ pub(super) enum Task<D: Disk> {
 pub(super) struct Flusher<D: Disk> {
     wal: WriteAheadLog<D::File>,
     failure: Option<DiskError>,
-    costs: SyncCosts,
     /// As last written.
     start_reasons: Option<StartReasons>,
 }
 
 impl<D: Disk> Flusher<D> {
     pub fn new() -> Self {
-        Flusher { wal: WriteAheadLog::default(), failure: None, costs: SyncCosts::default(), start_reasons: None }
+        Flusher { wal: WriteAheadLog::default(), failure: None, start_reasons: None }
     }
 
     /// Empties and removes the write-ahead log, after the last round.
@@ -135,6 +130,7 @@ pub(super) struct FlushJob<D: Disk> {
     pub in_use: Arc<InUseMark>,
     pub flusher: Arc<Mutex<Flusher<D>>>,
     pub wal_limits: Limits,
+    pub bypass: BypassTuning,
     pub tasks: Vec<Task<D>>,
     /// The number of jobs that are merged in this one.
     pub jobs: u64,
@@ -278,10 +274,10 @@ impl<D: Disk> FlushJob<D> {
         }
         if result.failure.is_none() {
             flusher.wal.set_limits(self.wal_limits);
-            let bypassing = flusher.wal.take_bypassing(&mut appends, load);
+            let bypassing = flusher.wal.take_bypassing(&mut appends, load, &self.bypass);
             let has_appends = !appends.is_empty();
             let synced = dirty_set.sync_with(disk, &mut flusher, appends, &bypassing, &cancelled);
-            flusher.wal.note_round(started, disk.elapsed_us(), load);
+            flusher.wal.note_round(started, disk.elapsed_us(), load, &self.bypass);
             match synced.and_then(|()| flusher.wal.end_round(disk, requests, has_appends)) {
                 Ok(report) => result.wal = Some(report),
                 Err(error) => result.failure = Some(error),
@@ -362,24 +358,6 @@ impl<D: Disk> FlushResult<D> {
     }
 }
 
-/// The recent cost of each way to sync. `syncfs` also waits for other programs' dirty data on the same file system.
-#[derive(Debug, Default)]
-struct SyncCosts {
-    file_us: u64,
-    file_system_us: u64,
-    rounds: u32,
-}
-
-impl SyncCosts {
-    fn prefers_syncfs(&mut self, files: usize) -> bool {
-        if files < SYNCFS_FILES {
-            return false;
-        }
-        self.rounds = (self.rounds + 1) % RETRY_ROUNDS;
-        self.rounds == 1 || self.file_system_us <= self.file_us * files as u64
-    }
-}
-
 /// Everything that a round has to sync.
 struct DirtySet<D: Disk> {
     files: Vec<D::File>,
@@ -417,26 +395,20 @@ impl<D: Disk> DirtySet<D> {
             sync_tails(bypassing)?;
         }
         let tails = std::mem::take(&mut self.tails);
-        self.sync(disk, &mut flusher.costs)?;
+        self.sync(disk)?;
         tails.iter().try_for_each(|tail| tail.check())
     }
 
-    fn sync(self, disk: &D, costs: &mut SyncCosts) -> DiskResult<()> {
-        let count = self.files.len() + self.dirs.len();
+    /// Only a start uses `syncfs`, because that also waits for all that other programs have written to the file system.
+    fn sync(self, disk: &D) -> DiskResult<()> {
         let install_epochs = || self.epochs.iter().try_for_each(|epochs| ignore_missing(epochs.put_in_place(disk)));
-        let started = disk.elapsed_us();
-        if (self.everything || costs.prefers_syncfs(count)) && disk.try_sync_file_system() {
+        if self.everything && disk.try_sync_file_system() {
             install_epochs()?;
             if !self.epochs.is_empty() && !disk.try_sync_file_system() {
                 sync_each_log(disk)?;
             }
-            // A large round says little about smaller ones, so `syncfs` stays in use until a round finds it slower.
-            let us = disk.elapsed_us() - started;
-            let was_faster = self.everything || us <= costs.file_us * count as u64;
-            costs.file_system_us = if was_faster { 0 } else { us };
             return Ok(());
         }
-        let started = disk.elapsed_us();
         if self.files.len() > 1 {
             self.files.iter().for_each(DiskFile::start_writeback);
         }
@@ -449,10 +421,6 @@ impl<D: Disk> DirtySet<D> {
         if self.everything && !self.epochs.is_empty() {
             // The directories in which the epoch files were renamed are not listed either.
             sync_each_log(disk)?;
-        }
-        if count > 0 && !self.everything {
-            let us = (disk.elapsed_us() - started) / count as u64;
-            costs.file_us = if costs.file_us == 0 { us } else { (costs.file_us * 7 + us) / 8 };
         }
         Ok(())
     }
@@ -475,22 +443,11 @@ mod tests {
             in_use: dir.in_use.clone(),
             flusher: dir.flusher.clone(),
             wal_limits: Limits::default(),
+            bypass: crate::flow::Tuning::DEFAULT.bypass,
             tasks,
             jobs: 1,
         }
         .run()
-    }
-
-    #[test]
-    fn many_files_are_synced_with_the_faster_method() {
-        let mut costs = SyncCosts { file_us: 100, file_system_us: 0, rounds: 0 };
-        assert!(!costs.prefers_syncfs(15));
-        assert!(costs.prefers_syncfs(16));
-        costs.file_system_us = 50_000;
-        assert!(!costs.prefers_syncfs(32));
-        assert!(costs.prefers_syncfs(1000));
-        let tried = (0..RETRY_ROUNDS).filter(|_| costs.prefers_syncfs(32)).count();
-        assert_eq!(tried, 1, "the slower way is timed again now and then");
     }
 
     #[test]
@@ -506,10 +463,10 @@ mod tests {
     }
 
     #[test]
-    fn without_a_successful_syncfs_each_file_decides() {
+    fn each_file_of_a_large_round_decides() {
         let dir = LogDir::load("/data".into(), MemoryDisk::new(), None).unwrap();
-        assert_eq!(round(&dir, SYNCFS_FILES + 1, &[]).failure, None);
-        dir.disk.fail_sync(SYNCFS_FILES as u64 + 1);
-        assert!(round(&dir, SYNCFS_FILES + 1, &[]).failure.is_some());
+        assert_eq!(round(&dir, 17, &[]).failure, None);
+        dir.disk.fail_sync(17);
+        assert!(round(&dir, 17, &[]).failure.is_some());
     }
 }

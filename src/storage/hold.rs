@@ -262,9 +262,10 @@ impl<D: Disk> StorageManager<D> {
             Held::SyncIfDirty { generation } => self.sync_if_dirty(log, generation),
             Held::Effect(effect) => _ = self.change_log(now, *effect),
             Held::Retain(CleanRequest { generation, cleanup, tombstones }) => {
-                self.roll_before_cleaning(now, log, generation, cleanup.upto());
-                let effect = Effect::Retain { log, generation, cleanup, tombstones };
-                self.run_or_hold(now, log, Held::Effect(Box::new(effect)));
+                if self.roll_before_cleaning(now, log, generation, cleanup.upto()) {
+                    let effect = Effect::Retain { log, generation, cleanup, tombstones };
+                    self.run_or_hold(now, log, Held::Effect(Box::new(effect)));
+                }
             }
             Held::Snapshot { generation, offset, bytes } => {
                 if let Ok((dir, open)) = self.open_log(log, generation) {
@@ -295,6 +296,15 @@ impl<D: Disk> StorageManager<D> {
             let Some(operation) = held.pop_front() else { return };
             self.run(now, log, operation);
         }
+    }
+
+    /// Runs what a postponed roll has held, except the cleaning that would roll the log on the event loop.
+    pub(super) fn release_without_roll(&mut self, now: Millis, log: LogId) {
+        let Some(Hold { mut held, .. }) = self.holds.by_log.remove(&log) else { return };
+        held.retain(
+            |operation| !matches!(operation, Held::Effect(effect) if matches!(**effect, Effect::Retain { .. })),
+        );
+        self.release(now, log, held);
     }
 
     /// Job `id` has run. The event loop may have finished it already.

@@ -21,7 +21,6 @@ mod delete;
 mod detach;
 mod dir;
 mod flush;
-mod gather;
 mod hold;
 mod job;
 mod log_checkpoints;
@@ -60,6 +59,7 @@ use crate::change_log::ChangeLog;
 use crate::config::BrokerSettings;
 use crate::config::internal::InternalSettings;
 use crate::event::{Level, LogName, Opened, QueryResult, StorageError};
+use crate::flow::Tuning;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskResult, Log, Truncation, WholeLog};
 use crate::removal::{Cause, LogStart};
 use crate::step::{Effect, Input};
@@ -121,6 +121,7 @@ pub struct StorageManager<D: Disk> {
     /// Appends and index writes are jobs.
     uses_writers: bool,
     wal_limits: wal::Limits,
+    tuning: Tuning,
     /// `None` if the node takes no log checkpoints.
     checkpoint_interval_bytes: Option<u64>,
     timers: Timers,
@@ -144,6 +145,8 @@ struct Timers {
     sweep_at: Option<Millis>,
     /// When checkpoints that failed on a full disk are written again.
     retry_at: Option<Millis>,
+    /// When a roll may have held appends for too long.
+    roll_at: Option<Millis>,
 }
 
 struct Entry<D: Disk> {
@@ -212,12 +215,14 @@ impl<D: Disk> StorageManager<D> {
             holds: hold::Holds::default(),
             uses_writers: false,
             checkpoint_interval_bytes: None,
-            wal_limits: wal::Limits { total_bytes: internal.write_ahead_max_bytes, scales_bulk: false },
+            wal_limits: wal::Limits { total_bytes: internal.write_ahead_max_bytes },
+            tuning: Tuning::DEFAULT,
             timers: Timers {
                 checkpoint_delay_ms: internal.checkpoint_delay_ms,
                 checkpoint_at: None,
                 sweep_at: None,
                 retry_at: None,
+                roll_at: None,
             },
             is_standalone: !settings.cluster.is_cluster(),
             refuses_damaged_metadata: false,
@@ -278,10 +283,12 @@ impl<D: Disk> StorageManager<D> {
         self.timers.checkpoint_delay_ms = delay_ms;
     }
 
-    /// Lets the small loads of a simulation bypass a small write-ahead log, and reach log checkpoints.
-    #[doc(hidden)]
-    pub fn scale_bulk_thresholds(&mut self) {
-        self.wal_limits.scales_bulk = true;
+    pub fn set_tuning(&mut self, tuning: Tuning) {
+        self.tuning = tuning;
+    }
+
+    /// Lets the small loads of a simulation reach log checkpoints.
+    pub fn scale_checkpoint_interval(&mut self) {
         self.checkpoint_interval_bytes =
             self.checkpoint_interval_bytes.and(Some(log_checkpoints::SCALED_INTERVAL_BYTES));
     }
@@ -334,6 +341,7 @@ impl<D: Disk> StorageManager<D> {
             Effect::Reply { .. }
             | Effect::Source(_)
             | Effect::Telemetry(_)
+            | Effect::AwaitSent { .. }
             | Effect::Admit { .. }
             | Effect::Close { .. }
             | Effect::Again { .. }
@@ -446,6 +454,7 @@ impl<D: Disk> StorageManager<D> {
         [self.timers.checkpoint_at, self.timers.sweep_at, self.timers.retry_at, self.changes.deadline()]
             .into_iter()
             .flatten()
+            .chain(self.timers.roll_at)
             .chain(self.watch.check_at)
             .chain(self.moves.deadline())
             .chain(self.dirs.iter().filter_map(|dir| dir.reserve.sample_at))
@@ -453,13 +462,14 @@ impl<D: Disk> StorageManager<D> {
             .chain(self.cleaner.deadline())
             .chain(self.scrubber.deadline())
             .chain(self.dirs.iter().filter(|dir| dir.online).filter_map(|dir| dir.wal.deadline()))
-            .chain(self.dirs.iter().filter_map(|dir| dir.gathering.deadline()))
+            .chain(self.dirs.iter().filter_map(|dir| dir.gathering.deadline(&self.tuning.gather)))
             .min()
     }
 
     /// Writes checkpoints and removes deleted segments, as far as that is due.
     pub fn tick(&mut self, now: Millis) {
         self.holds.now = now;
+        self.postpone_slow_rolls(now);
         self.check_dirs(now);
         if self.timers.checkpoint_at.take_if(|at| *at <= now).is_some() {
             self.checkpoint_recovery_points();

@@ -20,8 +20,8 @@ const WORKING_BYTES: u64 = 1 << 20;
 const PART_BYTES: u64 = 512 << 10;
 /// The least that is appended between two samples.
 const SAMPLE_BYTES_MIN: u64 = 64 << 10;
-/// How often a full directory is sampled within `log.dir.stall.timeout.ms`.
-const SAMPLES_PER_STALL_TIMEOUT: Millis = 30;
+/// How often a full directory is sampled between two probes.
+const SAMPLES_PER_PROBE: Millis = 10;
 
 /// The state of one directory's reserve.
 #[derive(Default)]
@@ -231,7 +231,7 @@ impl<D: Disk> StorageManager<D> {
 
     fn apply_sample(&mut self, now: Millis, dir: usize, space: DiskSpace) {
         let (reserve_bytes, budget) = (self.healing.reserve_of(space.total_bytes), self.sample_budget(space));
-        let pause_ms = (self.healing.stall_timeout_ms / SAMPLES_PER_STALL_TIMEOUT).clamp(10, 1_000);
+        let pause_ms = (self.healing.probe_interval_ms() / SAMPLES_PER_PROBE).max(10);
         let state = &mut self.dirs[dir];
         let (was_full, was_low, free) = (state.health.is_full, state.reserve.is_low, space.usable_bytes);
         // The margin keeps temporary files from switching the state back and forth.

@@ -1,31 +1,50 @@
 //! Segment rolls. A job creates the next segment's files, and the log's appends are [held](super::hold) until it is
-//! done. The log stays readable.
+//! done, or until that has taken too long and the roll is postponed. The log stays readable.
 
 use super::hold::{Awaited, Held};
 use super::job::{Work, Worker};
 use super::reserve::release_part;
+use super::watch::Queue;
 use super::{StorageManager, storage_error};
 use crate::event::Appended;
-use crate::log::{Disk, DiskError, DiskErrorKind};
+use crate::log::{Disk, DiskError, DiskErrorKind, Log};
 use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis, Offset};
 use std::collections::VecDeque;
 
 impl<D: Disk> StorageManager<D> {
-    /// Starts the roll that retention or compaction would otherwise do on the event loop.
-    pub(super) fn roll_before_cleaning(&mut self, now: Millis, log: LogId, generation: u32, upto: Offset) {
+    /// Starts the roll that retention or compaction would otherwise do on the event loop. Returns false if they have to wait
+    /// for their next turn, because the disk is too busy for a roll.
+    pub(super) fn roll_before_cleaning(&mut self, now: Millis, log: LogId, generation: u32, upto: Offset) -> bool {
         if self.holds.contains(log) || self.cleaner.is_swapping(log, 0) {
-            return;
+            return true;
         }
         let clock = self.record_clock;
-        let Ok((dir, open)) = self.open_log(log, generation) else { return };
+        let Ok((dir, open)) = self.open_log(log, generation) else { return true };
         // A roll for compaction alone frees nothing.
         let frees_space = open.config().delete || !open.config().compact;
         match open.must_roll_for_cleaning(now, clock, upto) {
+            Ok(true) if open.is_roll_postponed() => return false,
             // Cleaning reports a failed mark.
             Ok(true) if self.dirs[dir].mark_in_use().is_ok() => self.spawn_roll(log, generation, frees_space),
             Ok(_) => {}
             Err(error) => self.disk_failed(dir, &error),
+        }
+        true
+    }
+
+    /// Lets the appends go on that have waited too long for the sync of a full segment.
+    pub(super) fn postpone_slow_rolls(&mut self, now: Millis) {
+        if self.timers.roll_at.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        let rolls = self.holds.jobs().filter(|(log, queue, _)| matches!(queue, Queue::Rolls) && *log != META_LOG);
+        for (log, due) in rolls.map(|(log, _, job)| (log, job.since + self.tuning.slow_ms)).collect::<Vec<_>>() {
+            if due > now {
+                self.timers.roll_at = Some(self.timers.roll_at.map_or(due, |at| at.min(due)));
+            } else if self.log_mut(log).is_some_and(Log::postpone_roll) {
+                self.release_without_roll(now, log);
+            }
         }
     }
 
@@ -37,6 +56,7 @@ impl<D: Disk> StorageManager<D> {
         let Ok((dir, open)) = self.open_log(log, generation) else { return };
         let files = open.begin_roll_with(move |disk: &D, error: &DiskError| frees_space && release_part(disk, error));
         let id = self.holds.begin(log, generation, Awaited::Roll);
+        self.timers.roll_at.get_or_insert(self.holds.now + self.tuning.slow_ms);
         self.spawn(Worker::Roller(dir), Work::Roll { log, id, files });
     }
 

@@ -10,14 +10,13 @@ use super::flush::{FlushResult, Task};
 use super::probe::Probe;
 use crate::config::BrokerSettings;
 use crate::config::internal::HealingSettings;
-use crate::event::{DirUse, Level};
+use crate::event::DirUse;
 use crate::log::{Disk, DiskErrorKind};
 use crate::step::Input;
 use crate::types::{META_LOG, Millis};
 use std::collections::VecDeque;
 use std::path::Path;
 
-const PROBES_PER_TIMEOUT: Millis = 3;
 /// The number of probes whose median is reported.
 const RECENT_PROBES: usize = 5;
 
@@ -46,6 +45,7 @@ pub(super) struct Watch {
     checked_at: Option<Millis>,
     probe_at: Millis,
     timeout_ms: Millis,
+    interval_ms: Millis,
     dirs: Vec<DirWatch>,
     /// The writes and rolls whose end may end a stall.
     stalled_jobs: Vec<u64>,
@@ -73,10 +73,11 @@ impl Watch {
     }
 
     pub fn configure(&mut self, settings: &BrokerSettings) {
-        self.timeout_ms = HealingSettings::of(settings).stall_timeout_ms.max(1);
+        let healing = HealingSettings::of(settings);
+        (self.timeout_ms, self.interval_ms) = (healing.stall_timeout_ms.max(1), healing.probe_interval_ms());
         self.detached.configure(settings.queued_max_request_bytes);
         if let Some(at) = self.checked_at {
-            self.probe_at = self.probe_at.min(at + self.interval_ms());
+            self.probe_at = self.probe_at.min(at + self.interval_ms);
             self.check_by(self.probe_at);
         }
     }
@@ -97,10 +98,6 @@ impl Watch {
 
     fn check_by(&mut self, time: Millis) {
         self.check_at = self.check_at.map(|at| at.min(time));
-    }
-
-    fn interval_ms(&self) -> Millis {
-        (self.timeout_ms / PROBES_PER_TIMEOUT).max(1)
     }
 }
 
@@ -145,7 +142,7 @@ impl<D: Disk> StorageManager<D> {
         let (previous, late_ms) = (self.watch.checked_at.replace(now), now - due);
         let is_probe_due = self.watch.probe_at <= now;
         if is_probe_due {
-            self.watch.probe_at = now + self.watch.interval_ms();
+            self.watch.probe_at = now + self.watch.interval_ms;
         }
         self.watch.check_at = Some(self.watch.probe_at);
         self.watch.stalled_jobs.clear();
@@ -246,7 +243,7 @@ impl<D: Disk> StorageManager<D> {
         all
     }
 
-    /// Returns whether a stall has begun or ended.
+    /// Returns whether the node needs a report: a stall has begun or ended, or it is one that the node may be tolerating.
     fn update_stall(&mut self, now: Millis, dir: usize) -> bool {
         let (heads, timeout_ms) = (self.watch.dirs[dir].heads, self.watch.timeout_ms);
         let oldest = heads.iter().flatten().map(|head| head.since).min();
@@ -257,24 +254,19 @@ impl<D: Disk> StorageManager<D> {
         } else if let Some(since) = oldest {
             self.watch.check_by(since.saturating_add(timeout_ms));
         }
+        let mut writes = heads[Queue::Writes as usize..].iter().flatten();
+        let only_syncs_stall = stalled_since.is_some() && writes.all(|job| now - job.since < self.tuning.slow_ms);
+        if only_syncs_stall {
+            self.watch.check_by(now + self.tuning.slow_ms);
+        }
+
         let health = &mut self.dirs[dir].health;
-        let path = &health.path;
-        let event = match (health.stalled_since, stalled_since) {
-            (None, Some(_)) => {
-                let message = format!(
-                    "log directory {path} is stalled: a write or sync has not ended for {timeout_ms} ms (hint: check \
-                     the disk and the kernel log, then run kq cluster health)"
-                );
-                (Level::Error, message)
-            }
-            (Some(since), None) => {
-                (Level::Info, format!("log directory {path} responds again after {} ms", now - since))
-            }
-            _ => return false,
-        };
-        health.stalled_since = stalled_since;
-        self.out.log_events.push(event);
-        true
+        let had_only_stalled_syncs = std::mem::replace(&mut health.only_syncs_stall, only_syncs_stall);
+        let has_changed = health.stalled_since.is_some() != stalled_since.is_some();
+        if has_changed {
+            health.stalled_since = stalled_since;
+        }
+        has_changed || had_only_stalled_syncs
     }
 
     fn probed(&mut self, now: Millis, dir: usize, probe: Probe) {

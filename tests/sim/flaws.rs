@@ -64,6 +64,10 @@ flaws! {
     flaw_handover_skipped: HandoverSkipped, "handover";
     flaw_cut_at_high_watermark: CutAtHighWatermark, "diverged-leader";
     flaw_too_few_commit: TooFewCommit, "below-min-isr";
+    flaw_unsynced_member_elected: UnsyncedMemberElected, "lagging-cut";
+    flaw_elected_before_report: ElectedBeforeReport, "lagging-unknown";
+    flaw_fetched_taken_for_synced: FetchedTakenForSynced, "replication";
+    flaw_commit_set_dropped_early: CommitSetDroppedEarly, "lagging-shrink";
     flaw_damage_untold: DamageUntold, "lost-synced-data";
     flaw_unclean_stop_trusted: UncleanStopTrusted, "lost-page-cache";
     flaw_leader_start_obeyed: LeaderStartObeyed, "unexplained-start";

@@ -7,6 +7,7 @@ use crate::rng::Rng;
 use kq::config::BrokerSettings;
 use kq::engine::{Effect, Input};
 use kq::event::{Level, LogName, Opened, Tombstones};
+use kq::flow::Tuning;
 use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
 use kq::log::memory::MemoryDisk;
 use kq::log::{Disk, DiskResult, LogConfig};
@@ -26,7 +27,9 @@ const COMPACTED: usize = 0;
 const KEYS: usize = 2;
 const SCRIPT_LOGS: usize = 3;
 /// With syncs this slow, a few rounds of large appends make the flusher bypass the write-ahead log.
-const BULK_SYNC_US: u64 = 130_000;
+const BULK_SYNC_US: u64 = 2_500;
+/// It makes an append of 272 bytes a large one.
+const TUNING_DIVISOR: u64 = 64;
 
 static SETTINGS: LazyLock<BrokerSettings> = LazyLock::new(BrokerSettings::default);
 
@@ -99,7 +102,8 @@ impl Driver {
         let disks = [MemoryDisk::new(), MemoryDisk::new()];
         let mut manager = load(&disks).expect("empty disks");
         manager.limit_write_ahead_log(limit_bytes);
-        manager.scale_bulk_thresholds();
+        manager.scale_checkpoint_interval();
+        manager.set_tuning(Tuning::scaled_down(TUNING_DIVISOR));
         let (jobs, logs, errors) = (Vec::new(), Vec::new(), Vec::new());
         Driver {
             manager,
@@ -455,10 +459,7 @@ fn play(seed: u64, fault: Fault) -> Driver {
     let is_bulk = seed % 4 == 3;
     let (limit_kib, segment_bytes) = if is_bulk { (32, 1 << 20) } else { (limit_kib, segment_bytes) };
     let mut driver = Driver::new(rng, limit_kib << 10, segment_bytes);
-    if is_bulk {
-        driver.is_bulk = true;
-        driver.disks.iter().for_each(|disk| disk.set_sync_us(BULK_SYNC_US));
-    }
+    driver.is_bulk = is_bulk;
     driver.manager.set_checkpoint_delay(*driver.rng.pick(&[100, 60_000]));
     if driver.rng.one_in(2) {
         driver.manager.use_writers();
@@ -472,6 +473,9 @@ fn play(seed: u64, fault: Fault) -> Driver {
         Fault::FailSync { dir, sync } => driver.disks[dir].fail_sync(sync.saturating_sub(driver.disks[dir].syncs())),
     }
     driver.warm_up(SCRIPT_LOGS);
+    if is_bulk {
+        driver.disks.iter().for_each(|disk| disk.set_sync_us(BULK_SYNC_US));
+    }
     // A seed's cost grows with the square of its script's length, so each has one of the long steps.
     let long: [Step; 3] = [Driver::recreate, Driver::compact, Driver::move_and_return];
     let mut steps: Vec<Step> = vec![

@@ -9,7 +9,7 @@
 use super::file_cache::FileCache;
 use super::progress::Progress;
 use super::real::disk_error;
-use super::writeback::Writeback;
+use super::writeback::{Watch, Writeback};
 use crate::runtime::thread_pool::ThreadPool;
 use kq::log::{DiskError, DiskErrorKind, DiskResult, SyncGuard};
 use rustix::fd::{AsRawFd, OwnedFd};
@@ -57,10 +57,12 @@ pub(super) struct Handle {
     location: Mutex<Location>,
     /// The file was used since the cache last looked at it.
     was_used: AtomicBool,
-    /// The [`Writeback`] epoch of the last write, or 0 after a sync.
-    written: AtomicU64,
-    /// The value of `written` when the file was last closed without a sync.
-    closed_unsynced: AtomicU64,
+    /// The file was written since this handle last synced or closed it.
+    is_written: AtomicBool,
+    /// It has done neither yet, and an earlier process may have left unsynced writes.
+    is_inherited: AtomicBool,
+    /// The file was closed with unsynced writes.
+    watch: Mutex<Option<Watch>>,
 }
 
 struct Location {
@@ -184,9 +186,9 @@ impl Handle {
             file: Mutex::new(Some(Arc::new(file))),
             location: Mutex::new(Location { path: Arc::clone(&relative), identity: None, is_unlinked: false }),
             was_used: AtomicBool::new(true),
-            // Another handle or an earlier process may have left unsynced writes.
-            written: AtomicU64::new(dir.writeback.epoch()),
-            closed_unsynced: AtomicU64::new(0),
+            is_written: AtomicBool::new(false),
+            is_inherited: AtomicBool::new(true),
+            watch: Mutex::new(None),
         });
         lock(&dir.handles).insert((relative, id), Arc::downgrade(&handle));
         dir.cache.insert(id, Arc::downgrade(&handle));
@@ -209,7 +211,7 @@ impl Handle {
     pub fn modify(self: &Arc<Self>, change: impl FnOnce(&File) -> DiskResult<()>) -> DiskResult<()> {
         let file = self.descriptor()?;
         let result = change(&file);
-        self.written.fetch_max(self.dir.writeback.epoch(), Ordering::SeqCst);
+        self.is_written.store(true, Ordering::SeqCst);
         result
     }
 
@@ -220,12 +222,11 @@ impl Handle {
             Err(error) if error.kind == DiskErrorKind::NotFound => None,
             file => file?,
         };
-        if self.was_closed_unsynced() && self.dir.sync_file_system() {
-            return Ok(());
-        }
         self.dir.writeback.check()?;
         let Some(file) = file else { return Ok(()) };
-        self.written.store(0, Ordering::SeqCst);
+        self.is_written.store(false, Ordering::SeqCst);
+        self.is_inherited.store(false, Ordering::SeqCst);
+        let _watch = lock(&self.watch).take();
         self.sync_data(&file)
     }
 
@@ -243,9 +244,12 @@ impl Handle {
             *lock(&self.file) = Some(file);
             return false;
         }
-        let written = self.written.swap(0, Ordering::SeqCst);
-        if self.dir.writeback.before_close(written, || self.sync_data(&file)) {
-            self.closed_unsynced.store(written, Ordering::SeqCst);
+        let is_inherited = self.is_inherited.swap(false, Ordering::SeqCst);
+        if self.is_written.swap(false, Ordering::SeqCst) {
+            let watch = self.dir.writeback.close_written(&file, || self.sync_data(&file));
+            let _earlier = std::mem::replace(&mut *lock(&self.watch), watch);
+        } else if is_inherited {
+            self.dir.writeback.close_inherited(|| self.sync_data(&file));
         }
         self.close(file, &location);
         true
@@ -299,14 +303,6 @@ impl Handle {
     fn mark_unlinked(&self, location: &mut Location) {
         location.is_unlinked = true;
         self.dir.cache.mark_unlinked(self.id);
-    }
-
-    /// Whether a handle of this file was closed with writes that no `syncfs` has covered since.
-    fn was_closed_unsynced(&self) -> bool {
-        let Some(synced) = self.dir.writeback.closed_unsynced_after() else { return false };
-        let path = Arc::clone(&lock(&self.location).path);
-        let is_unsynced = |handle: &Handle| handle.closed_unsynced.load(Ordering::SeqCst) > synced;
-        is_unsynced(self) || self.dir.handles_at(&path).iter().any(|other| is_unsynced(other.as_ref()))
     }
 
     fn sync_data(&self, file: &File) -> DiskResult<()> {

@@ -176,6 +176,7 @@ impl EffectExecutor {
                 let Some(effect) = self.storage.submit(self.now, effect, &mut pass) else { continue };
                 match effect {
                     Effect::Reply { conn, slot, chunks, throttle_ms } => self.reply(conn, slot, chunks, throttle_ms),
+                    Effect::AwaitSent { conn } => self.network.act(conn, Action::ReportSent),
                     Effect::Close { conn, kind, reason } => {
                         self.metrics.protocol_errors += 1;
                         log_close(self.connections.peek(conn), kind, &reason);

@@ -77,6 +77,7 @@ impl EventLoop {
                     self.step(Input::FetchProgress { node });
                 }
             }
+            Event::Sent(conn) => self.step(Input::ResponsesSent { conn }),
             Event::Handshaken(link) if is_peer(link.id) => executor.peers.on_handshaken(link, &mut executor.network),
             Event::Handshaken(link) => self.finish_handshake(link),
             Event::Cold { conn, file, position, length } => executor.warm(conn, file, position, length),

@@ -6,7 +6,7 @@ use crate::api::delete_records::{
     DeleteRecords, DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 use crate::api::describe_producers::{DescribeProducers, DescribeProducersResponse, PartitionResponse, TopicResponse};
-use crate::api::fetch::{Fetch, FetchResponse, FetchTopic, FetchableTopicResponse, PartitionData};
+use crate::api::fetch::{FetchResponse, FetchTopic, FetchableTopicResponse, PartitionData, ServedFetch};
 use crate::api::list_offsets::ListOffsetsFromV0;
 use crate::api::list_offsets::from_v0::{ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse};
 use crate::api::offset_for_leader_epoch::{
@@ -82,7 +82,7 @@ fn produce_error(topic: &TopicProduceData<'_>, code: ErrorCode) -> TopicProduceR
 }
 
 /// The handler checks READ for a consumer, because a session has partitions that the request does not name.
-impl Authorize for Fetch {
+impl Authorize for ServedFetch {
     fn authorize<'a>(
         access: &Access<'_>,
         version: i16,

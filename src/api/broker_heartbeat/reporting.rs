@@ -4,6 +4,7 @@ use super::LogEnd;
 use crate::collections::CollectMap;
 use crate::log::DiskSpace;
 use crate::message;
+use crate::meta::commit_set::{CommitSetChange, FinalEnd};
 use crate::meta::handover::{Offer, OfferKind};
 use crate::meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX};
 use crate::meta::topic_history::ShortenedStart;
@@ -39,6 +40,23 @@ message! {
         disk_bytes: i64 [0.., tag 4],
         offers: Vec<HandoverOffer> [0.., tag 5],
         shortened_starts: Vec<ReplicaStart> [0.., tag 6],
+        commit_sets: Vec<CommitSetProposal> [0.., tag 7],
+        final_ends: Vec<FinalLogEnd> [0.., tag 8],
+        // -1 if it is unknown.
+        own_wait_ms: i64 [0.., tag 9, default -1],
+    }
+    struct CommitSetProposal {
+        topic_id: Uuid [0..],
+        partition_index: i32 [0..],
+        partition_epoch: i32 [0..],
+        takes_isr: bool [0..],
+    }
+    struct FinalLogEnd {
+        topic_id: Uuid [0..],
+        partition_index: i32 [0..],
+        leader_epoch: i32 [0..],
+        last_epoch: i32 [0..],
+        end_offset: i64 [0..],
     }
     struct ReplicaStart {
         topic_id: Uuid [0..],
@@ -71,6 +89,7 @@ message! {
         file_system: i64 [0..],
         epoch: i64 [0.., tag 0, default -1],
         has_outdated_logs: bool [0.., tag 1],
+        is_lagging: bool [0.., tag 2],
     }
     struct DamagedReplica {
         topic_id: Uuid [0..],
@@ -90,6 +109,7 @@ impl<'a> Health<'a> {
             id: dir.id,
             path: dir.path.as_str().into(),
             is_stalled: dir.is_stalled,
+            is_lagging: dir.is_lagging,
             is_full: dir.is_full,
             is_cordoned: dir.is_cordoned,
             has_metadata: dir.has_metadata,
@@ -119,7 +139,23 @@ impl<'a> Health<'a> {
             partition_index: start.partition,
             offset: start.offset.unwrap_or(-1),
         });
+        let commit_sets = report.commit_sets.iter().map(|change| CommitSetProposal {
+            topic_id: change.topic,
+            partition_index: change.partition,
+            partition_epoch: change.partition_epoch,
+            takes_isr: change.takes_isr,
+        });
+        let final_ends = report.final_ends.iter().map(|(&(topic_id, partition_index), reported)| FinalLogEnd {
+            topic_id,
+            partition_index,
+            leader_epoch: reported.leader_epoch,
+            last_epoch: reported.end.0,
+            end_offset: reported.end.1,
+        });
         Health {
+            commit_sets: commit_sets.collect(),
+            final_ends: final_ends.collect(),
+            own_wait_ms: report.own_wait_ms.unwrap_or(-1),
             dirs: dirs.collect(),
             unreachable_leaders: report.unreachable.clone(),
             reachable_leaders: report.reachable.clone(),
@@ -146,6 +182,7 @@ impl<'a> Health<'a> {
             id: dir.id,
             path: dir.path.into_owned(),
             is_stalled: dir.is_stalled,
+            is_lagging: dir.is_lagging,
             is_full: dir.is_full,
             is_cordoned: dir.is_cordoned,
             has_metadata: dir.has_metadata,
@@ -174,7 +211,20 @@ impl<'a> Health<'a> {
             partition: start.partition_index,
             offset: (start.offset >= 0).then_some(start.offset),
         });
+        let commit_sets = self.commit_sets.iter().map(|proposal| CommitSetChange {
+            topic: proposal.topic_id,
+            partition: proposal.partition_index,
+            partition_epoch: proposal.partition_epoch,
+            takes_isr: proposal.takes_isr,
+        });
+        let final_ends = self.final_ends.iter().map(|log| {
+            let reported = FinalEnd { leader_epoch: log.leader_epoch, end: (log.last_epoch, log.end_offset) };
+            ((log.topic_id, log.partition_index), reported)
+        });
         HealthReport {
+            commit_sets: commit_sets.collect(),
+            final_ends: final_ends.collect_map(),
+            own_wait_ms: (self.own_wait_ms >= 0).then_some(self.own_wait_ms),
             dirs: dirs.collect(),
             unreachable: self.unreachable_leaders,
             reachable: self.reachable_leaders,

@@ -1,11 +1,11 @@
 //! Handles follower fetches, which always use a session. `broker::fetch` holds the session state.
 
-use super::replication::{FetchResponse, PartitionStart};
-use super::{EpochEndOffset, FetchRequest, FetchableTopicResponse, PartitionData};
+use super::replication::{FetchRequest, FetchResponse, PartitionStart, SyncedOffset};
+use super::{EpochEndOffset, FetchableTopicResponse, PartitionData};
 use crate::api::Context;
 use crate::broker::WakeReason;
 use crate::broker::{
-    Backlog, Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, cx, diverging_epoch,
+    Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, SyncedPart, cx, diverging_epoch,
     is_prefix_of_leader,
 };
 use crate::error::ErrorCode;
@@ -45,12 +45,24 @@ pub(super) fn handle(
             max_bytes: part.partition_max_bytes.max(0) as u32,
         })
     });
+    let part = |it: &SyncedOffset| SyncedPart {
+        topic: it.topic_id,
+        partition: it.partition_index,
+        epoch: it.leader_epoch,
+        offset: it.offset,
+    };
+    let mut syncs = request.kq_synced.iter().map(part).peekable();
+    let with_synced = |position: FetchPosition| {
+        let synced = syncs.next_if(|it| (it.topic, it.partition) == (position.topic, position.partition));
+        (position, synced.map_or(position.offset, |it| it.offset))
+    };
     let wanted = FollowerFetchRequest {
         to: cx.to,
         node,
         broker_epoch,
         session: (request.session_id, request.session_epoch),
-        positions: positions.collect(),
+        positions: positions.map(with_synced).collect(),
+        syncs: syncs.collect(),
         deadline: cx.now.saturating_add(i64::from(request.max_wait_ms.max(0))),
         min_bytes: request.min_bytes.max(0) as u64,
         max_bytes: request.max_bytes.max(0) as u32,
@@ -87,16 +99,18 @@ fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect
         }
     };
     let mut fetch = DelayedFollowerFetch { request: wanted, session, parts: Vec::new(), refused: Vec::new() };
-    for position in std::mem::take(&mut fetch.request.positions) {
+    for synced in std::mem::take(&mut fetch.request.syncs) {
+        record_sync(broker, &fetch.request, synced, out);
+    }
+    for (position, synced) in std::mem::take(&mut fetch.request.positions) {
         match leader_for(broker, fetch.request.node, &position) {
             Ok(leader) => {
                 let (log, is_prefix) = (leader.log, is_prefix_of_leader(leader, &position));
-                broker.fetch.followers.set_position(fetch.request.node, log, position);
-                broker.fetch.round_trips.on_position(broker.state.now, fetch.request.node, log);
-                broker.fetch.windows.on_position(&broker.state, fetch.request.node, log);
+                broker.fetch.followers.set_position(fetch.request.node, log, position, synced);
+                broker.fetch.windows.on_progress(&broker.state, fetch.request.node, log, Some(position.offset), synced);
                 if is_prefix {
                     // Only a previous incarnation of the node is rejected here, and sending it data is harmless.
-                    let has = (position.start, position.offset);
+                    let has = (position.start, synced, position.offset);
                     let _ = broker.replicas.record_follower_fetch(
                         cx!(broker, out),
                         log,
@@ -113,6 +127,16 @@ fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect
         }
     }
     try_complete(broker, fetch, out);
+}
+
+fn record_sync(broker: &mut Broker, request: &FollowerFetchRequest, synced: SyncedPart, out: &mut Vec<Effect<'_>>) {
+    let log = broker.replicas.find(synced.topic, synced.partition);
+    let Some(log) = log.filter(|_| synced.epoch >= 0) else { return };
+    broker.fetch.followers.set_synced(request.node, log, synced);
+    if broker.replicas.leader_at(log, synced.epoch).is_ok() {
+        broker.fetch.windows.on_progress(&broker.state, request.node, log, None, synced.offset);
+        broker.replicas.record_follower_sync(cx!(broker, out), log, request.node, request.broker_epoch, synced.offset);
+    }
 }
 
 /// The state of a follower fetch that is being served.
@@ -132,7 +156,8 @@ struct PartitionResult {
     data: PartitionData<'static>,
     /// More records may be available than `data` holds.
     more: bool,
-    backlog: Option<Backlog>,
+    /// The records count against the follower's window.
+    is_backlog: bool,
 }
 
 /// The local leader for a follower's fetch. Both must be in the same leader epoch.
@@ -161,15 +186,17 @@ fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut 
         let (data, read) = check(broker, node, &open.position);
         let (allowed_at, quota_bytes) = broker.replicas.follower_quota(cx!(broker, out), log, node);
         let more = read.is_some();
-        let lag_bytes =
-            read.map_or(0, |read| broker.replicas.estimate_bytes(&broker.state, log, read.upto - read.offset));
-        let backlog = Backlog::of(&broker.state, lag_bytes, is_awaited(broker, node, log));
+        let lag_bytes = read
+            .filter(|_| {
+                !is_awaited(broker, node, log) || broker.replicas.hosted(log).is_some_and(|it| it.has_overdue_commits())
+            })
+            .map_or(0, |read| broker.replicas.estimate_bytes(&broker.state, log, read.upto - read.offset));
+        let is_backlog = lag_bytes > broker.state.tuning.light_bytes;
         if allowed_at > broker.state.now && more {
             // Throttled: respond when the quota allows more, so that the follower fetches again.
             fetch.request.deadline = fetch.request.deadline.min(allowed_at);
-        } else if let Some(read) = read
-            && backlog.is_none_or(|backlog| budget.take(backlog, lag_bytes.min(read.max_bytes.into())))
-        {
+        } else if let Some(read) = read.filter(|_| !is_backlog || budget > 0) {
+            budget = budget.saturating_sub(lag_bytes.min(read.max_bytes.into()));
             reads.push(Read {
                 at_least_one: reads.is_empty(),
                 skip_empty: false,
@@ -179,7 +206,7 @@ fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut 
             part_indexes.push(fetch.parts.len());
         }
         let generation = broker.replicas.hosted(log).map_or(0, |hosted| hosted.generation);
-        fetch.parts.push(PartitionResult { log, generation, pending: open, data, more, backlog });
+        fetch.parts.push(PartitionResult { log, generation, pending: open, data, more, is_backlog });
     }
     if reads.is_empty() {
         return respond_or_delay(broker, fetch, out);
@@ -348,18 +375,21 @@ fn start_to_send(
 }
 
 fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
-    let mut response = FetchResponse { session_id: fetch.session, ..Default::default() };
+    let kq_reads_synced = fetch.request.session.1 == 0;
+    let mut response = FetchResponse { session_id: fetch.session, kq_reads_synced, ..Default::default() };
     let node = fetch.request.node;
     for (position, code) in fetch.refused {
         add(&mut response, &position, error_partition(&position, code));
     }
-    for PartitionResult { log, pending: open, data, more, backlog, .. } in fetch.parts {
+    for PartitionResult { log, pending: open, data, more, is_backlog, .. } in fetch.parts {
         let start = start_to_send(broker, log, &open.position, &data);
         if completes_fetch(&data) {
             broker.replicas.record_bytes_sent(cx!(broker, out), log, node, super::bytes_of(&data));
             broker.fetch.followers.complete(node, log);
-            if super::bytes_of(&data) > 0 {
-                on_records_sent(broker, node, log, backlog, super::bytes_of(&data));
+            if is_backlog && super::bytes_of(&data) > 0 {
+                let leader = broker.replicas.leader_at(log, -1);
+                let awaits_sync = !leader.is_ok_and(|leader| leader.spared_member(broker.state.node) == Some(node));
+                broker.fetch.windows.on_sent(&broker.state, node, log, super::bytes_of(&data), awaits_sync);
             }
             add(&mut response, &open.position, data);
             response.kq_log_starts.extend(start);
@@ -380,22 +410,6 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
 /// Whether writes wait for the node's replica.
 fn is_awaited(broker: &Broker, node: NodeId, log: LogId) -> bool {
     broker.replicas.leader_at(log, -1).is_ok_and(|leader| leader.waits_for(node))
-}
-
-fn on_records_sent(broker: &mut Broker, node: NodeId, log: LogId, backlog: Option<Backlog>, bytes: u64) {
-    let is_awaited = is_awaited(broker, node, log);
-    let Broker { state, fetch, .. } = broker;
-    if let Some(backlog) = backlog {
-        fetch.windows.on_sent(state, node, log, backlog, bytes);
-    }
-    if is_awaited {
-        fetch.old_reads.on_replication(state);
-    }
-
-    // Other replicas than those that writes wait for may be throttled. A slow broker is timed until it keeps up.
-    if is_awaited || state.image.is_slow_broker(node) {
-        fetch.round_trips.on_sent(state.now, node, log, state.internal.healing.stall_timeout_ms);
-    }
 }
 
 fn add(response: &mut FetchResponse<'static>, position: &FetchPosition, data: PartitionData<'static>) {

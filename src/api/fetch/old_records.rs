@@ -1,17 +1,20 @@
 //! Recognizes a consumer that is far behind, and makes it give way to replication.
 
 use super::DelayedFetch;
-use crate::broker::Broker;
+use crate::broker::{Broker, OldReads};
 use crate::event::Read;
+use crate::step::Effect;
+use crate::types::ConnId;
 
 /// Limits the response of a fetch that reads old records, because nothing can overtake it once it is sent. Returns
 /// whether the fetch has to wait for its turn.
 #[inline]
 pub(super) fn must_wait(broker: &Broker, fetch: &mut DelayedFetch, reads: &[Read]) -> bool {
     let state = &broker.state;
-    let Some(threshold) = broker.fetch.old_reads.threshold_bytes(state).filter(|_| !fetch.reads_old_records) else {
+    if fetch.reads_old_records || !broker.replicas.is_replicating(state) {
         return false;
-    };
+    }
+    let threshold = OldReads::threshold_bytes(state);
     let lags = reads.iter().map(|read| broker.replicas.estimate_bytes(state, read.log, read.upto - read.offset));
     if lags.fold(0, u64::saturating_add) <= threshold {
         return false;
@@ -22,5 +25,13 @@ pub(super) fn must_wait(broker: &Broker, fetch: &mut DelayedFetch, reads: &[Read
     fetch.max_bytes = fetch.max_bytes.min(largest_read.saturating_mul(2).max(threshold as u32));
     fetch.min_bytes = fetch.min_bytes.min(1);
     fetch.reads_old_records = true;
-    broker.fetch.windows.late_at().is_some_and(|at| state.now - at < state.internal.healing.stall_timeout_ms)
+    broker.replicas.is_replication_late(state)
+}
+
+/// Asks to learn when a consumer's turn ends. Call it after the response.
+#[inline]
+pub(super) fn await_end_of_turn(broker: &Broker, conn: ConnId, out: &mut Vec<Effect<'_>>) {
+    if broker.fetch.old_reads.has_turn(conn) {
+        out.push(Effect::AwaitSent { conn });
+    }
 }

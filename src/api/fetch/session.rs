@@ -1,6 +1,7 @@
 //! Applies a consumer's Fetch request to its fetch session (KIP-227).
 
-use super::{FetchPartition, FetchRequest, SessionMode};
+use super::replication::FetchRequest;
+use super::{FetchPartition, SessionMode};
 use crate::api::Context;
 use crate::broker::{Broker, Caller, SessionKey, SessionPart, next_epoch};
 use crate::error::ErrorCode;

@@ -2,11 +2,9 @@
 //! responses.
 
 use super::{request, response};
-use crate::api::fetch::replication::{ReplicaFetch, leader_start};
-use crate::api::fetch::{
-    Fetch, FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState, completes_fetch,
-};
-use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, cx};
+use crate::api::fetch::replication::{FetchRequest, ReplicaFetch, SyncedOffset, leader_start};
+use crate::api::fetch::{Fetch, FetchPartition, FetchTopic, PartitionData, ReplicaState, completes_fetch};
+use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, SyncedPart, cx};
 use crate::error::ErrorCode;
 use crate::event::PeerChannel;
 use crate::record::batch;
@@ -40,12 +38,25 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
 
 fn next(broker: &mut Broker, out: &mut Vec<Effect<'_>>) -> Option<(NodeId, Vec<u8>)> {
     let replica_state = ReplicaState { replica_id: broker.state.node, replica_epoch: broker.status().broker_epoch };
-    let (node, sent, parts) =
+    let (node, sent, (parts, syncs)) =
         broker.fetch.fetcher.next_fetch(cx!(broker, out), &broker.replicas, &broker.cluster.peers)?;
     let settings = &broker.state.settings.cluster.replica;
     // The first response carries the session id, so it must not wait for data.
     let begins = sent.session.0 == 0;
+    let unsynced = parts.iter().filter(|part| part.synced < part.position.offset).map(|part| SyncedPart {
+        topic: part.topic,
+        partition: part.partition,
+        epoch: part.position.epoch,
+        offset: part.synced,
+    });
+    let synced_offset = |part: SyncedPart| SyncedOffset {
+        topic_id: part.topic,
+        partition_index: part.partition,
+        leader_epoch: part.epoch,
+        offset: part.offset,
+    };
     let body = FetchRequest {
+        kq_synced: unsynced.chain(syncs).map(synced_offset).collect(),
         replica_state,
         max_wait_ms: if begins { 0 } else { settings.fetch_wait_max_ms },
         min_bytes: settings.fetch_min_bytes,
@@ -55,7 +66,7 @@ fn next(broker: &mut Broker, out: &mut Vec<Effect<'_>>) -> Option<(NodeId, Vec<u
         topics: by_topic(&parts),
         ..FetchRequest::default()
     };
-    Some((node, request::<Fetch>(sent.correlation_id, &body)))
+    Some((node, request::<ReplicaFetch>(sent.correlation_id, &body)))
 }
 
 /// Groups consecutive partitions of the same topic, preserving their order.
@@ -117,7 +128,7 @@ fn handle_response<'a>(
         broker.fetch.fetcher.on_fetch_error(cx!(broker, out), node, code);
         return Ok(());
     }
-    broker.fetch.fetcher.set_fetch_session_id(node, sent, fetched.session_id);
+    broker.fetch.fetcher.set_fetch_session_id(node, sent, fetched.session_id, fetched.kq_reads_synced);
     let mut starts = fetched.kq_log_starts.into_iter().peekable();
     for topic in fetched.responses {
         for data in topic.partitions {
@@ -166,9 +177,9 @@ fn handle_partition<'a>(
             .then_some((diverging.epoch, diverging.end_offset)),
         batches,
     };
-    // A log that is being reopened or must flush first ignores the response, so it has to fetch again.
+    // A log that is being reopened or written ignores the response, so it has to fetch again.
     let is_accepted = broker.replicas.hosted(part.log).is_some_and(|hosted| match &hosted.state {
-        State::Following(follower) => follower.position(now).is_some(),
+        State::Following(follower) => follower.position_ahead(now).is_some(),
         _ => false,
     });
     broker.replicas.apply_fetch_response(cx!(broker, out), part.log, part.position, partition, start, is_verified);

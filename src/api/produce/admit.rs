@@ -1,5 +1,5 @@
-//! Delays a request before its append, during a handover or while its disk has too many unsynced bytes. The request
-//! blocks later Produce requests on its connection meanwhile, so that batches keep their order.
+//! Delays a request before its append, during a handover or while its log directory has too many uncommitted bytes.
+//! The request blocks later Produce requests on its connection meanwhile, so that batches keep their order.
 
 use super::validate::{Checks, owned, request_bytes, validate_and_append};
 use super::{ProduceRequest, Sender};
@@ -25,7 +25,7 @@ pub(super) fn find_wait(
 
     match broker.replicas.wait_for_handover(&broker.state, &batches) {
         None if !checks.has_had_turn && !broker.connections.is_overloaded() => {
-            broker.replicas.wait_for_syncs(&broker.state, sender.to.conn, &batches)
+            broker.replicas.wait_for_turn(&broker.state, sender.to.conn, &batches)
         }
         wait => wait,
     }
@@ -40,7 +40,7 @@ pub(super) fn delay(
     mut checks: Checks,
     out: &mut Vec<Effect<'_>>,
 ) {
-    checks.has_had_turn |= matches!(wait, AppendWait::Syncs { .. });
+    checks.has_had_turn |= matches!(wait, AppendWait::Turn { .. });
     let deadline = broker.state.now.saturating_add(wait_ms(request.timeout_ms, true));
     broker.connections.acquire(OrderingClass::Produce, sender.to.conn, sender.to.slot, request_bytes(&request));
     let delayed = Box::new(DelayedAppend { sender, request: owned(request), checks });

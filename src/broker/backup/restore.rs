@@ -7,9 +7,11 @@ use super::restore_topic::{self, Scope, TopicRestorer};
 use super::{BackupResult, Decided, Parts, RestoreResult, Task, refusal_of};
 use crate::broker::continuation::to_backups;
 use crate::broker::{Callback, Cx, Pool};
+use crate::config::internal::CommitRule;
 use crate::error::ErrorCode;
 use crate::meta::Controller;
 use crate::meta::backup_state::{BackupField, set};
+use crate::meta::commit_set::default_rule_record;
 use crate::meta::{MetadataRecord, Refusal, SECURITY_CHANGES_MAX, SecurityChange};
 use crate::remote::{Store, StoreResult};
 use crate::types::{Millis, TopicId, Uuid};
@@ -194,9 +196,12 @@ impl Restorer {
         let configs: Vec<_> = configs.map(|(kind, name, values)| (kind, name.to_owned(), values.clone())).collect();
         let operation = resume(self.id, Outcome::Decided);
         let owners = cx.image.missing_owner_records(&topics.backup.image);
+        // A restore never weakens the rule of the topics that are here already.
+        let has_promised_all = topics.backup.image.default_commit_rule() == CommitRule::All;
+        let rule = Vec::from_iter(has_promised_all.then(|| default_rule_record(CommitRule::All)));
         let decide = |controller: &mut Controller| {
             let (records, reply) = controller.decide_restore_configs(configs);
-            Ok(([records, owners].concat(), reply))
+            Ok(([records, owners, rule].concat(), reply))
         };
         parts.decide(cx, decide, operation);
         Phase::SettingConfigs(topics)

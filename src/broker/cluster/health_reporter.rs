@@ -4,9 +4,8 @@ use crate::broker::fetch::Fetch;
 use crate::broker::repair::Repairs;
 use crate::broker::{Cx, NodeState, ReplicaManager};
 use crate::collections::CollectMap;
-use crate::meta::healing::{
-    DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX, SLOW_FACTOR, SLOW_FLOOR_DIVISOR,
-};
+use crate::flow::Backlog;
+use crate::meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX, SLOW_FACTOR};
 use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -43,6 +42,8 @@ impl HealthReporter {
         }
         self.report.used_topics = used_topics;
         self.report.offers = replicas.offers(cx.state);
+        self.report.commit_sets = replicas.commit_set_changes(cx.state);
+        self.report.final_ends = replicas.final_ends(cx.state);
         self.report.shortened_starts = replicas.unrecorded_starts(cx.state);
     }
 
@@ -66,8 +67,8 @@ impl HealthReporter {
         let damaged = damaged.take(REPORTED_REPLICAS_MAX).collect();
         let mut report =
             HealthReport { dirs: dir_reports(state, replicas), unreachable, reachable, damaged, ..Default::default() };
-        report.round_trips_ms =
-            fetch.round_trips.medians_ms(state.now.saturating_sub(state.internal.healing.stall_timeout_ms));
+        report.round_trips_ms = replicas.commit_waits(state);
+        report.own_wait_ms = report.round_trips_ms.remove(&state.node);
         let (written, sent) = replicas.network_bytes();
         report.moved = MovedBytes { written, sent, disk: self.count_disk_bytes(state, replicas) };
         let recipient = (cx.status.controller, cx.status.broker_epoch);
@@ -75,7 +76,7 @@ impl HealthReporter {
         let has_sizes = knows_sizes && cx.status.is_ready();
         if has_sizes && (self.sizes_sent_to != recipient || self.sizes_due <= state.now) {
             self.sizes_sent_to = recipient;
-            self.sizes_due = state.now.saturating_add(state.internal.healing.stall_timeout_ms);
+            self.sizes_due = state.now.saturating_add(3 * state.internal.healing.probe_interval_ms());
             add_largest_sizes(state, replicas, &mut report);
         }
         report
@@ -84,7 +85,7 @@ impl HealthReporter {
     /// The load on a fast log directory does not explain the waits in a slow one, so it is left out.
     fn count_disk_bytes(&mut self, state: &NodeState, replicas: &ReplicaManager) -> u64 {
         let slowest_ms = state.dir_health.values().map(|health| health.probe_ms).max().unwrap_or(0);
-        let has_slow_dir = slowest_ms > state.internal.healing.stall_timeout_ms / SLOW_FLOOR_DIVISOR;
+        let has_slow_dir = slowest_ms > state.tuning.slow_ms;
         for (index, health) in state.dir_health.iter() {
             let total = replicas.appended_bytes(*index) + health.loaded_bytes;
             let before = self.dir_bytes.insert(*index, total).unwrap_or(0);
@@ -112,6 +113,7 @@ fn dir_reports(state: &NodeState, replicas: &ReplicaManager) -> Vec<DirReport> {
             id: replicas.dirs().id_if_online(*index)?,
             path: health.path.clone(),
             is_stalled: health.stalled_since.is_some(),
+            is_lagging: replicas.backlog(*index).is_some_and(Backlog::is_at_limit),
             is_full: health.is_full,
             is_cordoned: !replicas.dirs().is_for_partitions(*index)
                 || replicas.is_cordoned(&state.settings, &health.path),

@@ -5,6 +5,7 @@
 //! - A response examines only partitions that have changed, so idle partitions cost nothing.
 //! - A node's requests are served in order, so a later request cannot affect the response to an earlier one.
 
+use super::SyncedPart;
 use super::contact::FollowerContact;
 use crate::broker::continuation::StorageCall;
 use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
@@ -46,8 +47,10 @@ pub struct FollowerFetchRequest {
     pub broker_epoch: i64,
     /// Session id and session epoch. Epoch 0 starts a new session.
     pub session: (i32, i32),
-    /// Positions for partitions that are new to the session or whose last fetch was completed.
-    pub positions: Vec<FetchPosition>,
+    /// Positions for partitions that are new to the session or whose last fetch was completed, each with its synced offset.
+    pub positions: Vec<(FetchPosition, Offset)>,
+    /// The partitions that have synced more of what they had at their last position.
+    pub syncs: Vec<SyncedPart>,
     /// When the response is due at the latest.
     pub deadline: Millis,
     /// Respond as soon as this many bytes are available.
@@ -59,6 +62,7 @@ pub struct FollowerFetchRequest {
 #[derive(Clone, Copy, Debug)]
 pub struct PendingFetch {
     pub position: FetchPosition,
+    synced: Offset,
     order: u64,
 }
 
@@ -152,14 +156,21 @@ impl FollowerFetchSessions {
     }
 
     /// Records a follower's position.
-    pub fn set_position(&mut self, node: NodeId, log: LogId, position: FetchPosition) {
+    pub fn set_position(&mut self, node: NodeId, log: LogId, position: FetchPosition, synced: Offset) {
         self.forget(node, &position);
         self.complete(node, log);
         let Some(follower) = self.by_node.get_mut(&node) else { return };
         follower.logs.insert((position.topic, position.partition), log);
         follower.last_order += 1;
-        follower.pending.insert(log, PendingFetch { position, order: follower.last_order });
+        follower.pending.insert(log, PendingFetch { position, synced, order: follower.last_order });
         follower.due.insert(log);
+    }
+
+    pub fn set_synced(&mut self, node: NodeId, log: LogId, synced: SyncedPart) {
+        let pending = self.by_node.get_mut(&node).and_then(|follower| follower.pending.get_mut(&log));
+        if let Some(pending) = pending.filter(|pending| pending.position.epoch == synced.epoch) {
+            pending.synced = pending.synced.max(synced.offset);
+        }
     }
 
     /// Takes the pending fetches that may have something to return, oldest first.
@@ -205,10 +216,10 @@ impl FollowerFetchSessions {
         }
     }
 
-    /// The pending fetches for a log, as node, broker epoch and position.
-    pub fn positions_for(&self, log: LogId) -> Vec<(NodeId, i64, FetchPosition)> {
+    /// The pending fetches for a log, each with its node and broker epoch.
+    pub fn positions_for(&self, log: LogId) -> Vec<(NodeId, i64, PendingFetch)> {
         let pending = |(node, follower): (&NodeId, &FollowerSession)| {
-            Some((*node, follower.broker_epoch, follower.pending.get(&log)?.position))
+            Some((*node, follower.broker_epoch, *follower.pending.get(&log)?))
         };
         self.by_node.iter().filter_map(pending).collect()
     }
@@ -311,10 +322,11 @@ impl FollowerFetchSessions {
     /// Reapplies the pending fetch positions after the leader has lost its follower state. Followers have no reason to
     /// resend them.
     pub fn reapply_follower_positions(&self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
-        for (node, broker_epoch, position) in self.positions_for(log) {
+        for (node, broker_epoch, PendingFetch { position, synced, .. }) in self.positions_for(log) {
             if replicas.leader_at(log, position.epoch).is_ok_and(|leader| is_prefix_of_leader(leader, &position)) {
                 // Only a previous incarnation of the node is rejected here.
-                let _ = replicas.record_follower_fetch(cx, log, node, broker_epoch, (position.start, position.offset));
+                let has = (position.start, synced, position.offset);
+                let _ = replicas.record_follower_fetch(cx, log, node, broker_epoch, has);
             }
         }
     }
@@ -357,6 +369,7 @@ mod tests {
             broker_epoch: 1,
             session: (0, 0),
             positions: Vec::new(),
+            syncs: Vec::new(),
             deadline: 0,
             min_bytes: 1,
             max_bytes: 1,
@@ -371,8 +384,8 @@ mod tests {
             known_offsets: (0, 0),
             max_bytes: 1,
         };
-        sessions.set_position(2, LogId(1), position);
-        sessions.set_position(2, LogId(5), position);
+        sessions.set_position(2, LogId(1), position, 0);
+        sessions.set_position(2, LogId(5), position, 0);
         assert_eq!(sessions.take_due(2).iter().map(|(log, _)| *log).collect::<Vec<_>>(), [LogId(5)]);
         sessions.forget(2, &position);
         assert!(sessions.positions_for(LogId(5)).is_empty());

@@ -5,15 +5,14 @@ mod follower_sessions;
 mod follower_windows;
 mod old_reads;
 mod replica_fetcher;
-mod round_trips;
 mod session_cache;
 
 pub use contact::{CONTACT_CHECKS, contact_timeout_ms};
 pub use follower_sessions::{
     FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, diverging_epoch, is_prefix_of_leader,
 };
-pub(crate) use follower_windows::Backlog;
-pub use replica_fetcher::{FetchPart, ReplicaFetcher, ResponseFreshness, SentFetch};
+pub(crate) use old_reads::OldReads;
+pub use replica_fetcher::{FetchPart, ReplicaFetcher, ResponseFreshness, SentFetch, SyncedPart};
 pub use session_cache::{Session, SessionKey, SessionPart, Sessions, next_epoch};
 
 #[derive(Debug)]
@@ -21,7 +20,6 @@ pub struct Fetch {
     pub sessions: Sessions,
     pub followers: FollowerFetchSessions,
     pub fetcher: ReplicaFetcher,
-    pub(crate) round_trips: round_trips::RoundTrips,
     pub(crate) windows: follower_windows::FollowerWindows,
     pub(crate) old_reads: old_reads::OldReads,
 }

@@ -1,40 +1,32 @@
 //! Puts replication to in-sync followers before consumers of old records.
 //!
 //! TCP shares a full link equally among its connections, so a dozen such consumers leave a follower almost nothing. While
-//! replication is late, they take turns, and only a few have a response on its way. A turn ends with the consumer's next
-//! fetch, so they still use whatever replication leaves, on a link of any speed.
+//! replication is late, they take turns, and only a few have a response on its way. A turn ends once that has been
+//! sent, so they still use whatever replication leaves, on a link of any speed.
 
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
-use crate::broker::window::QueueLimits;
 use crate::types::{ConnId, Millis};
 use std::collections::VecDeque;
 
 /// One in this many consumers has a turn, which is their guaranteed share.
 const CONSUMERS_PER_TURN: usize = 8;
-/// A turn ends after this many queue times, because its consumer may be slow or done.
+/// A turn ends after this many queue times, because its consumer may not be reading.
 const TURN_QUEUES: Millis = 2;
 /// A consumer reads old records if it lags by this many of the smallest windows. Its responses are no larger.
 const OLD_FLOORS: u64 = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct OldReads {
-    /// Until when this broker counts as replicating to in-sync followers.
-    replicating_until: Millis,
     /// The consumers that have a turn, each with its end, oldest first.
     turns: VecDeque<(ConnId, Millis)>,
     waiting: VecDeque<(ConnId, Token)>,
 }
 
 impl OldReads {
-    pub fn on_replication(&mut self, state: &NodeState) {
-        self.replicating_until = state.now.saturating_add(state.internal.healing.stall_timeout_ms);
-    }
-
-    /// The lag in bytes from which a consumer reads old records. `None` if there is no replication to give way to.
-    #[inline]
-    pub fn threshold_bytes(&self, state: &NodeState) -> Option<u64> {
-        (state.now < self.replicating_until).then(|| OLD_FLOORS * QueueLimits::of(state).floor_bytes)
+    /// The lag in bytes from which a consumer reads old records.
+    pub fn threshold_bytes(state: &NodeState) -> u64 {
+        OLD_FLOORS * state.tuning.floor_bytes
     }
 
     pub fn delay_until_turn(&mut self, cx: &mut Cx<'_, '_>, conn: ConnId, operation: Callback<WakeReason>) {
@@ -43,7 +35,11 @@ impl OldReads {
         self.waiting.push_back((conn, token));
     }
 
-    /// The consumer has received its last response.
+    pub fn has_turn(&self, conn: ConnId) -> bool {
+        self.turns.iter().any(|(other, _)| *other == conn)
+    }
+
+    /// The consumer's last response has been sent.
     #[inline]
     pub fn end_turn(&mut self, conn: ConnId) {
         if !self.turns.is_empty() {
@@ -67,5 +63,5 @@ impl OldReads {
 }
 
 fn turn_ms(state: &NodeState) -> Millis {
-    TURN_QUEUES * QueueLimits::of(state).queue_ms
+    TURN_QUEUES * state.tuning.queue_ms
 }

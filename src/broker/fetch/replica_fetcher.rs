@@ -2,9 +2,11 @@
 //! again after that fetch is completed.
 //!
 //! One fetch to each leader is always in flight, waiting there for data. The next is sent once the data from the last
-//! one is persisted (written, and flushed if the topic requires it), or after a bounded wait without those partitions.
-//! Partitions that become ready later go in a second fetch, which makes the leader answer the first. A partition with an
-//! error backs off without delaying the others.
+//! one is written, or after a bounded wait without those partitions. Partitions that become ready later go in a second
+//! fetch, which makes the leader answer the first. A partition with an error backs off without delaying the others.
+//!
+//! A position says how much of it is synced, and a later fetch reports the rest. A leader of an earlier release would take
+//! the fetch offset for the synced one, so it gets a position only after the sync.
 
 use super::contact::LeaderContact;
 use super::next_epoch;
@@ -14,8 +16,8 @@ use crate::broker::replica_manager::{Damage, HostedPartition, ReplicaManager, St
 use crate::error::ErrorCode;
 use crate::event::{Level, PeerChannel};
 use crate::meta::Image;
-use crate::replica::Position;
-use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
+use crate::replica::{Follower, Position, ReplicaView};
+use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
@@ -23,8 +25,8 @@ use std::ops::Bound;
 const FETCHES_MAX: usize = 2;
 /// Maximum time that a partition with unpersisted data delays the next fetch, in milliseconds.
 const PERSIST_WAIT_MS: i64 = 100;
-/// The same after a response below [`SMALL_RESPONSE_BYTES`], so that a slow sync does not add to the latency of the other
-/// partitions. After larger ones, the disk sets the pace.
+/// The same after a response below [`SMALL_RESPONSE_BYTES`]. That wait includes the sync, because one that is so quick
+/// then needs no fetch of its own.
 const SHORT_PERSIST_WAIT_MS: i64 = 1;
 const SMALL_RESPONSE_BYTES: usize = 64 << 10;
 /// Backoff after a connection failure, in milliseconds.
@@ -60,6 +62,12 @@ struct LeaderFetchState {
     unpersisted: BTreeSet<LogId>,
     /// End of that delay; 0 if there is none.
     persist_deadline: Millis,
+    /// The last response was small.
+    awaits_syncs: bool,
+    /// The leader has confirmed in this session that it reads the synced offsets.
+    reads_synced: bool,
+    /// Logs that may have synced more than their position in `positions` says.
+    synced: BTreeSet<LogId>,
     /// Number of unpersisted logs that have already used up the delay.
     slow: usize,
     /// Partitions in backoff, with its end. A stale entry is harmless: an unchanged position is not sent twice.
@@ -94,12 +102,27 @@ pub struct FetchPart {
     pub topic: TopicId,
     pub partition: Partition,
     pub position: Position,
+    /// The offset below which the leader has been told that the log meets its durability setting.
+    pub synced: Offset,
     pub max_bytes: i32,
+    generation: u32,
     /// This broker's epoch at the time.
     broker_epoch: i64,
     /// Sequence number of the request that carried it.
     request_seq: u64,
 }
+
+/// How far a follower has synced a partition in a leader epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SyncedPart {
+    pub topic: TopicId,
+    pub partition: Partition,
+    pub epoch: Epoch,
+    pub offset: Offset,
+}
+
+/// The positions of a fetch, and the syncs of the partitions that keep theirs.
+type FetchParts = (Vec<FetchPart>, Vec<SyncedPart>);
 
 impl ReplicaFetcher {
     /// Marks a log whose leader or position has changed, so that its position is sent.
@@ -107,12 +130,13 @@ impl ReplicaFetcher {
         self.changed.insert(log);
     }
 
-    /// Marks a follower's data as persisted, so that it can fetch again.
-    pub fn mark_persisted(&mut self, log: LogId, leader: NodeId) {
-        if let Some(state) = self.leaders.get_mut(&leader)
-            && state.unpersisted.remove(&log)
-        {
+    /// Marks a follower's data as written, so that it can fetch again or report its sync.
+    pub fn mark_persisted(&mut self, log: LogId, leader: NodeId, is_synced: bool) {
+        let Some(state) = self.leaders.get_mut(&leader).filter(|state| is_synced || state.reads_synced) else { return };
+        if state.unpersisted.remove(&log) {
             state.due.insert(log);
+        } else if state.reads_synced && !state.due.contains(&log) {
+            state.synced.insert(log);
         }
     }
 
@@ -157,7 +181,8 @@ impl ReplicaFetcher {
 impl LeaderFetchState {
     fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
         let timeout = self.sent.front().map(|sent| sent.at.saturating_add(timeout_ms));
-        let persist = (!self.unpersisted.is_empty() && self.persist_deadline > 0).then_some(self.persist_deadline);
+        let is_waiting = !self.unpersisted.is_empty() || !self.due.is_empty();
+        let persist = (is_waiting && self.persist_deadline > 0).then_some(self.persist_deadline);
         let reconnect = (self.not_before > 0).then_some(self.not_before);
         let backoff = self.backoffs.first().map(|(at, _)| *at);
         [timeout, persist, reconnect, backoff].into_iter().flatten().min()
@@ -166,6 +191,23 @@ impl LeaderFetchState {
     /// Discards the session. The next fetch starts a new one.
     fn reset_session(&mut self) {
         (self.session, self.positions) = ((0, 0), BTreeMap::new());
+        self.reads_synced = false;
+    }
+
+    /// The syncs that the leader has yet to learn of. Sending the positions again would make their responses stale.
+    fn take_syncs(&mut self, replicas: &ReplicaManager) -> Vec<SyncedPart> {
+        let report = |log: LogId| {
+            let hosted = replicas.hosted(log)?;
+            let State::Following(follower) = &hosted.state else { return None };
+            let sent = self.positions.get_mut(&(hosted.name.topic_id, hosted.name.partition))?;
+            let offset = ReplicaView::Follower(follower).safe().min(sent.position.offset);
+            let is_current = (sent.generation, sent.position.epoch) == (hosted.generation, follower.epoch);
+            (is_current && offset > sent.synced && !hosted.suspension.is_stalled).then(|| {
+                sent.synced = offset;
+                SyncedPart { topic: sent.topic, partition: sent.partition, epoch: follower.epoch, offset }
+            })
+        };
+        std::mem::take(&mut self.synced).into_iter().filter_map(report).collect()
     }
 
     /// Whether another fetch may be sent.
@@ -183,7 +225,7 @@ impl ReplicaFetcher {
         cx: &Cx<'_, '_>,
         replicas: &ReplicaManager,
         peers: &PeerAddresses,
-    ) -> Option<(NodeId, &SentFetch, Vec<FetchPart>)> {
+    ) -> Option<(NodeId, &SentFetch, FetchParts)> {
         let mut next = self.leaders.first_key_value().map(|(node, _)| *node);
         let (node, parts) = loop {
             let node = next?;
@@ -195,7 +237,7 @@ impl ReplicaFetcher {
         self.correlation_id = self.correlation_id.wrapping_add(1) & i32::MAX;
         let correlation_id = self.correlation_id;
         let state = self.leaders.get_mut(&node)?;
-        state.positions.extend(parts.iter().map(|part| ((part.topic, part.partition), *part)));
+        state.positions.extend(parts.0.iter().map(|part| ((part.topic, part.partition), *part)));
         let session = state.session;
         if session.0 > 0 {
             state.session.1 = next_epoch(session.1);
@@ -212,14 +254,14 @@ impl ReplicaFetcher {
         if let Some(next) = state.sent.front_mut() {
             next.at = now;
         }
-        state.persist_deadline = now.saturating_add(PERSIST_WAIT_MS);
+        (state.persist_deadline, state.awaits_syncs) = (now.saturating_add(PERSIST_WAIT_MS), false);
         Some(sent)
     }
 
     /// Shortens the wait for the data of the response that was just taken, if there is little of it.
     pub(crate) fn note_response_size(&mut self, now: Millis, node: NodeId, bytes: usize) {
         if let Some(state) = self.leaders.get_mut(&node).filter(|_| bytes < SMALL_RESPONSE_BYTES) {
-            state.persist_deadline = now.saturating_add(SHORT_PERSIST_WAIT_MS);
+            (state.persist_deadline, state.awaits_syncs) = (now.saturating_add(SHORT_PERSIST_WAIT_MS), true);
         }
     }
 
@@ -236,9 +278,10 @@ impl ReplicaFetcher {
     }
 
     /// Records the id of a session that the leader has created.
-    pub fn set_fetch_session_id(&mut self, node: NodeId, sent: &SentFetch, id: i32) {
+    pub fn set_fetch_session_id(&mut self, node: NodeId, sent: &SentFetch, id: i32, reads_synced: bool) {
         if let Some(state) = self.leaders.get_mut(&node).filter(|_| sent.session.0 == 0) {
             state.session = (id, 1);
+            state.reads_synced = reads_synced;
         }
     }
 
@@ -279,7 +322,7 @@ impl ReplicaFetcher {
             // The log is being truncated or is no longer a follower.
             return self.mark_changed(log);
         };
-        let (ready, retry_at) = (follower.position(now).is_some(), follower.retry_at());
+        let (ready, retry_at) = (follower.position_ahead(now).is_some(), follower.retry_at());
         let Some(state) = self.leaders.get_mut(&node) else { return };
         if retry_at > now {
             state.backoffs.insert((retry_at, log));
@@ -331,7 +374,7 @@ impl ReplicaFetcher {
         replicas: &ReplicaManager,
         peers: &PeerAddresses,
         node: NodeId,
-    ) -> Option<Vec<FetchPart>> {
+    ) -> Option<FetchParts> {
         let (broker_epoch, reachable) = (cx.status.broker_epoch, peers.has_address(node, PeerChannel::Fetch));
         let replica = &cx.settings.cluster.replica;
         let state = self.leaders.get_mut(&node)?;
@@ -356,9 +399,14 @@ impl ReplicaFetcher {
             }
             _ => None,
         };
+        let reads_synced = state.reads_synced;
+        let position_of = |follower: &Follower, hosted: &HostedPartition| {
+            let may_fetch_ahead = || reads_synced && replicas.may_fetch_ahead(cx.state, hosted);
+            follower.position_ahead(cx.now).filter(|(position, synced)| *synced >= position.offset || may_fetch_ahead())
+        };
         // Most logs are removed as they are persisted, so avoid scanning the whole set after every step.
         while let Some(log) = state.unpersisted.first()
-            && follower(log).is_none_or(|(follower, _)| follower.position(cx.now).is_some())
+            && follower(log).is_none_or(|(follower, hosted)| position_of(follower, hosted).is_some())
         {
             state.due.extend(state.unpersisted.pop_first());
         }
@@ -366,6 +414,10 @@ impl ReplicaFetcher {
         let waits = state.unpersisted.len();
         state.slow = if state.persist_deadline == 0 { waits } else { state.slow.min(waits) };
         if state.sent.is_empty() && waits > state.slow {
+            return None;
+        }
+        let is_syncing = |log: &LogId| follower(log).is_some_and(|(follower, _)| follower.position(cx.now).is_none());
+        if state.awaits_syncs && state.persist_deadline > 0 && reads_synced && state.due.iter().any(is_syncing) {
             return None;
         }
         let followed = replicas.followed_from(node);
@@ -378,7 +430,7 @@ impl ReplicaFetcher {
         let mut parts = Vec::new();
         state.due.retain(|log| {
             let Some((follower, hosted)) = follower(log) else { return false };
-            let Some(position) = follower.position(cx.now) else {
+            let Some((position, synced)) = position_of(follower, hosted) else {
                 // It is rescheduled when its backoff ends or its append or flush completes.
                 match follower.retry_at() {
                     at if at > cx.now => state.backoffs.insert((at, *log)),
@@ -400,23 +452,30 @@ impl ReplicaFetcher {
             if sent_part
                 .is_none_or(|sent_part| (sent_part.position, sent_part.broker_epoch) != (position, broker_epoch))
             {
-                let (topic, partition) = key;
-                let count = state.request_seq;
+                let ((topic, partition), generation, request_seq) = (key, hosted.generation, state.request_seq);
+                let log = *log;
                 parts.push(FetchPart {
-                    log: *log,
+                    log,
                     topic,
                     partition,
                     position,
+                    synced,
                     max_bytes,
+                    generation,
                     broker_epoch,
-                    request_seq: count,
+                    request_seq,
                 });
+                state.synced.remove(&log);
+            } else {
+                state.synced.insert(*log);
             }
             false
         });
-        // While a fetch is in flight, send a second one only for new positions.
-        let is_due =
-            !parts.is_empty() || (state.sent.is_empty() && (followed.is_some() || state.contact.needs_probe()));
-        is_due.then_some(parts)
+        let syncs = if state.synced.is_empty() { Vec::new() } else { state.take_syncs(replicas) };
+        // While a fetch is in flight, send a second one only with news.
+        let is_due = !parts.is_empty()
+            || !syncs.is_empty()
+            || (state.sent.is_empty() && (followed.is_some() || state.contact.needs_probe()));
+        is_due.then_some((parts, syncs))
     }
 }

@@ -17,23 +17,21 @@ use crate::broker::DeferredRequest;
 use crate::broker::context::StartupState;
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, Token, Waiting};
+use crate::collections::SmallMap;
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
-use crate::event::{DisconnectReason, Opened, StorageError};
+use crate::event::{DisconnectReason, StorageError};
 use crate::meta::Controller;
 use crate::meta::quorum::{
-    BadMessage, Entry, Index, Quorum, QuorumConfig, QuorumStatus, Ready, Restored, SnapshotData, Term, epoch_of,
+    BadMessage, Entry, Index, Quorum, QuorumStatus, Ready, Restored, SnapshotData, Term, epoch_of,
 };
 use crate::meta::{self, Command, Image, MetaLog, MetadataRecord, Refusal, Reply, SecurityChange, record::BadRecord};
 use crate::step::Effect;
 use crate::types::ConnId;
-use crate::types::{Millis, NodeId, Offset, Uuid};
+use crate::types::{Millis, NodeId, Offset};
 use std::collections::BTreeMap;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-
-/// Number of leader heartbeats per election timeout. Each one wakes every node.
-const HEARTBEATS_PER_TIMEOUT: i64 = 3;
 
 /// The metadata log and this node's progress in it.
 #[derive(Debug)]
@@ -86,6 +84,8 @@ pub struct MetadataLog {
     outbox: Vec<(NodeId, Vec<u8>)>,
     /// Quorum nodes that refused the last connection attempt.
     refused: BTreeSet<NodeId>,
+    /// What each quorum node has said in its last message.
+    supports_commit_sets: SmallMap<NodeId, bool>,
     /// The controller that the log named last.
     logged_controller: Option<NodeId>,
     /// How often the local controller has become active.
@@ -134,6 +134,7 @@ impl MetadataLog {
             in_flight: None,
             outbox: Vec::new(),
             refused: BTreeSet::new(),
+            supports_commit_sets: SmallMap::new(),
             logged_controller: None,
             activations: 0,
         }
@@ -223,17 +224,18 @@ impl MetadataLog {
         self.applied as Offset + 1
     }
 
-    /// Handles a Raft message from another node.
+    /// Handles a Raft message from another node, and returns its sender.
     ///
     /// # Errors
     /// The message is not valid for this quorum.
-    pub fn on_quorum_message(&mut self, cx: &mut Cx<'_, '_>, bytes: &[u8]) -> Result<(), BadMessage> {
+    pub fn on_quorum_message(&mut self, cx: &mut Cx<'_, '_>, bytes: &[u8]) -> Result<Option<NodeId>, BadMessage> {
+        let mut from = None;
         if let Some(quorum) = self.quorum_mut() {
-            let from = quorum.receive(cx.now, bytes)?;
+            from = quorum.receive(cx.now, bytes)?;
             self.refused.retain(|id| Some(*id) != from);
             cx.emit(Event::DriveQuorum);
         }
-        Ok(())
+        Ok(from)
     }
 
     /// Handles a lost or failed connection to another quorum node.
@@ -280,29 +282,6 @@ impl MetadataLog {
             log.tick(cx.now);
             cx.emit(Event::DriveQuorum);
         }
-    }
-
-    /// Restores the quorum from the contents of the metadata log.
-    fn open_quorum(&self, cx: &Cx<'_, '_>, directory: Uuid, opened: &Opened) -> Result<(Quorum, Restored), BadRecord> {
-        let cluster = &cx.state.file_settings.cluster;
-        let election_ms = cluster.quorum_fetch_timeout_ms.max(HEARTBEATS_PER_TIMEOUT);
-        let config = QuorumConfig {
-            node: cx.node,
-            cluster: Uuid::from_text(&cx.state.cluster_id).unwrap_or_default(),
-            directory,
-            damaged: opened.damaged,
-            again: cx.status.startup != StartupState::Metadata,
-            accepted: self.accept_damaged,
-            address: cluster.controller_address.clone().filter(|_| cluster.roles.controller),
-            founders: cluster.founders(cx.node),
-            servers: bootstrap_servers(cx.settings).into_keys().collect(),
-            alone: !cluster.is_cluster(),
-            joins: cluster.quorum_auto_join,
-            election_ms,
-            heartbeat_ms: election_ms / HEARTBEATS_PER_TIMEOUT,
-            seed: self.seed,
-        };
-        Quorum::open(config, cx.now, &opened.content)
     }
 
     /// Builds the initial image from the entries known to be committed.
@@ -395,6 +374,7 @@ impl MetadataLog {
         }
         let token = cx.purgatory.put(Waiting::Controller(operation), None);
         self.submitted_requests.extend(request.map(|request| (token, request)));
+        self.controller.set_voter_support(self.voter_support(cx));
         submit(&mut self.controller, cx.now, token);
         cx.emit(Event::DriveQuorum);
     }
@@ -466,6 +446,7 @@ impl MetadataLog {
                 self.controller.activate(cx.now, cx.image.clone(), self.metadata_end());
                 self.activations += 1;
                 self.record_cluster_id(cx);
+                self.controller.apply_initial_commit_rule();
                 self.controller.set_elected_at_startup(!cx.status.is_ready());
                 if self.accept_damaged {
                     self.controller.skip_producer_ids(cx.node);

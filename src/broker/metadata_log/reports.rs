@@ -1,7 +1,9 @@
-//! Passes the brokers' health reports to the local controller.
+//! Passes the brokers' health reports, and what the voters support, to the local controller.
 
 use super::MetadataLog;
 use crate::broker::context::{Cx, Event};
+use crate::flow::Tuning;
+use crate::meta::controller::VoterSupport;
 use crate::meta::healing::HealthReport;
 use crate::types::NodeId;
 
@@ -9,6 +11,28 @@ impl MetadataLog {
     pub(crate) fn check_invariants(&self) {
         if self.active.is_some() {
             self.controller.check_healing_invariants();
+        }
+    }
+
+    pub(crate) fn set_tuning(&mut self, tuning: Tuning) {
+        self.controller.set_tuning(tuning);
+    }
+
+    pub(crate) fn set_commit_set_support(&mut self, node: NodeId, has_support: bool) {
+        self.supports_commit_sets.insert(node, has_support);
+    }
+
+    /// A broker that is also a voter shows its support when it registers.
+    pub(super) fn voter_support(&self, cx: &Cx<'_, '_>) -> VoterSupport {
+        let voters = self.quorum().map_or(&[][..], |quorum| quorum.voters()).iter().map(|voter| voter.node());
+        let others: Vec<NodeId> = voters.filter(|id| *id != cx.node).collect();
+        let lacking = others.iter().find(|id| self.supports_commit_sets.get(id) == Some(&false));
+        let unknown =
+            others.iter().find(|id| !self.supports_commit_sets.contains_key(id) && cx.image.broker(**id).is_none());
+        match (lacking, unknown) {
+            (Some(id), _) => VoterSupport::Lacking(*id),
+            (None, Some(id)) => VoterSupport::Unknown(*id),
+            (None, None) => VoterSupport::Complete,
         }
     }
 
@@ -20,6 +44,9 @@ impl MetadataLog {
         if self.is_controller_active() && !is_full {
             self.controller.record_shortened_starts(id, epoch, &report.shortened_starts);
             self.controller.on_offers(id, epoch, std::mem::take(&mut report.offers));
+            let (changes, ends) = (std::mem::take(&mut report.commit_sets), std::mem::take(&mut report.final_ends));
+            self.controller.set_voter_support(self.voter_support(cx));
+            self.controller.on_commit_sets(id, epoch, changes, ends);
             self.controller.record_usage(cx.now, &used_topics);
             self.controller.record_dir_epochs(id, epoch, &report.dirs);
             cx.emit(Event::DriveQuorum);

@@ -1,10 +1,10 @@
 //! Storage of the metadata log: loading it at startup, write completions and failure handling.
 
-use super::MetadataLog;
+use super::{MetadataLog, bootstrap_servers};
 use crate::broker::context::StartupState;
 use crate::broker::context::{Cx, Event};
 use crate::event::{Appended, Level, Opened, StorageError, Tombstones};
-use crate::meta::quorum::{self, Quorum, Restored, Write};
+use crate::meta::quorum::{self, Quorum, QuorumConfig, Restored, Write};
 use crate::meta::record::BadRecord;
 use crate::meta::zookeeper::LocalCopy;
 use crate::meta::{MetaLog, local_log};
@@ -18,6 +18,9 @@ use std::sync::Arc;
 /// Range of the exponential backoff after a failed snapshot write, in milliseconds. It starts low because observers get
 /// no updates from a leader without a snapshot.
 const SNAPSHOT_BACKOFF_MS: std::ops::RangeInclusive<Millis> = 250..=30_000;
+
+/// Number of leader heartbeats per election timeout. Each one wakes every node.
+const HEARTBEATS_PER_TIMEOUT: i64 = 3;
 
 impl MetadataLog {
     /// Reports whether the directory of the Raft log is stalled.
@@ -84,6 +87,31 @@ impl MetadataLog {
                 cx.emit(Event::DriveQuorum);
             }
         }
+    }
+
+    /// Restores the quorum from the contents of the metadata log.
+    fn open_quorum(&self, cx: &Cx<'_, '_>, directory: Uuid, opened: &Opened) -> Result<(Quorum, Restored), BadRecord> {
+        let cluster = &cx.state.file_settings.cluster;
+        let election_ms = cluster.quorum_fetch_timeout_ms.max(HEARTBEATS_PER_TIMEOUT);
+        let config = QuorumConfig {
+            node: cx.node,
+            cluster: Uuid::from_text(&cx.state.cluster_id).unwrap_or_default(),
+            directory,
+            damaged: opened.damaged,
+            again: cx.status.startup != StartupState::Metadata,
+            accepted: self.accept_damaged,
+            address: cluster.controller_address.clone().filter(|_| cluster.roles.controller),
+            founders: cluster.founders(cx.node),
+            servers: bootstrap_servers(cx.settings).into_keys().collect(),
+            alone: !cluster.is_cluster(),
+            joins: cluster.quorum_auto_join,
+            election_ms,
+            heartbeat_ms: election_ms / HEARTBEATS_PER_TIMEOUT,
+            seed: self.seed,
+        };
+        let (mut quorum, restored) = Quorum::open(config, cx.now, &opened.content)?;
+        quorum.deliver_unsynced_after(cx.state.tuning.queue_ms);
+        Ok((quorum, restored))
     }
 
     pub fn stopped_cleanly(&self) -> bool {

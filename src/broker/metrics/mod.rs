@@ -179,6 +179,7 @@ fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
         (&metrics::ADOPTED_TOPICS, state.image.adopted_topics() as u64),
         (&metrics::SHARE_GROUPS_WITH_WAITS, state.image.groups_with_waits().count() as u64),
         (&metrics::GUARD_RAILS, state.image.guard_rail_count() as u64),
+        (&metrics::COMMIT_SETS, state.image.commit_set_count() as u64),
         (&metrics::TABLE_ROWS, state.image.tables().row_count() as u64),
     ] {
         slice.count(metric, value);

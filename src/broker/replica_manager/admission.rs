@@ -1,7 +1,8 @@
 //! Decides whether a producer's request may be appended now. It waits during a [handover](super::handover), and if it
-//! would add to too many [unsynced](super::unsynced) bytes.
+//! would exceed a window or a pace of the [flow control](crate::flow).
 
 use super::ReplicaManager;
+use super::flow::Gate;
 use super::space::is_internal;
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::purgatory::{Callback, PartitionStatus, Waiting};
@@ -12,14 +13,14 @@ use crate::types::{ConnId, LogId, Millis};
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum AppendWait {
     Handover(LogId),
-    Syncs { dir: usize, bytes: u64 },
+    Turn { gate: Gate, bytes: u64 },
 }
 
 impl ReplicaManager {
     /// Whether any request may have to wait.
     #[inline]
     pub(crate) fn may_delay_appends(&self) -> bool {
-        self.unsynced.is_congested || self.handovers.is_active()
+        self.flow.is_congested || self.handovers.is_active()
     }
 
     /// `batches` has the log and the size of each batch of the request.
@@ -27,23 +28,23 @@ impl ReplicaManager {
         batches.iter().map(|(log, _)| *log).find(|log| self.is_paused(state, *log)).map(AppendWait::Handover)
     }
 
-    pub(crate) fn wait_for_syncs(
+    pub(crate) fn wait_for_turn(
         &mut self,
         state: &NodeState,
         conn: ConnId,
         batches: &[(LogId, u64)],
     ) -> Option<AppendWait> {
-        let mut by_dir: SmallMap<usize, u64> = SmallMap::new();
+        let mut by_gate: SmallMap<Gate, u64> = SmallMap::new();
         for &(log, bytes) in batches {
             if let Some(hosted) = self.hosted(log).filter(|hosted| hosted.leader().is_ok() && !hosted.is_suspended())
-                && let Some(dir) = hosted.dir.filter(|_| !is_internal(state, hosted))
+                && !is_internal(state, hosted)
             {
-                *by_dir.get_or_insert_default(dir) += bytes;
+                hosted.gates().for_each(|gate| *by_gate.get_or_insert_default(gate) += bytes);
             }
         }
-        let (dir, bytes) =
-            by_dir.into_iter().find(|(dir, bytes)| self.unsynced.is_over_limit(state, *dir, conn, *bytes))?;
-        Some(AppendWait::Syncs { dir, bytes })
+        let (gate, bytes) =
+            by_gate.into_iter().find(|(gate, bytes)| self.flow.must_wait(state, *gate, conn, *bytes))?;
+        Some(AppendWait::Turn { gate, bytes })
     }
 
     pub(crate) fn delay_append(
@@ -57,7 +58,7 @@ impl ReplicaManager {
         let token = cx.purgatory.put(Waiting::Partitions { parts, open: 1, operation }, Some(deadline));
         match wait {
             AppendWait::Handover(log) => self.handovers.enqueue(log, token),
-            AppendWait::Syncs { dir, bytes } => self.unsynced.enqueue(dir, token, bytes),
+            AppendWait::Turn { gate, bytes } => self.flow.enqueue(gate, token, bytes),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The one append path of a leader, for producers' batches and coordinators' batches alike.
 
+use super::flow::Appender;
 use super::space::lacks_space;
-use super::unsynced::Appender;
 use super::{ReplicaManager, SequenceRange};
 use crate::broker::backup::is_being_restored;
 use crate::broker::context::Cx;
@@ -63,7 +63,7 @@ impl ReplicaManager {
         let leader = hosted.leader_mut()?;
         let accepted = leader.accept_internal(cx.now, &header, &batch);
         let end = append(cx, leader, accepted, &header, batch.into()).end;
-        self.count_accepted(cx, (topic, log), accepted, size, Appender::Uncounted);
+        self.count_accepted(cx, (topic, log), accepted, size, Appender::Coordinator);
         Ok(end)
     }
 
@@ -196,7 +196,7 @@ impl ReplicaManager {
     ) {
         self.traffic.count_accepted(topic, accepted, bytes);
         if let Accepted::Append { base, end, .. } = accepted {
-            self.count_unsynced(cx.state, log, (base, end), bytes as u64, appender);
+            self.count_appended(cx.state, log, (base, end), bytes as u64, appender);
         }
     }
 

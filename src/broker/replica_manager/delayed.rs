@@ -93,6 +93,10 @@ impl ReplicaManager {
         if moved.sync {
             cx.out.push(Effect::Sync { log, generation: hosted.generation });
         }
+        if leader.has_followers() && leader.has_outdated_commit_set() {
+            self.commit_sets.due.insert(log);
+        }
+        self.count_committed(cx.state, log);
         self.complete_queue(cx, log, |hosted| &mut hosted.until_appended, appended);
         if moved.high_watermark {
             self.complete_queue(cx, log, |hosted| &mut hosted.until_committed, high_watermark);

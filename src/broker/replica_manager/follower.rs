@@ -1,7 +1,7 @@
 //! Follower replicas: applies the leader's fetch responses to the local logs.
 
+use super::flow::Appender;
 use super::loss::Loss;
-use super::unsynced::Appender;
 use super::{Damage, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::removal::LogStart;
@@ -121,10 +121,7 @@ impl ReplicaManager {
         if let Some(first) = batches.first() {
             let offsets = (first.base, follower.end());
             let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
-            let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
-            let is_in_sync = known.is_some_and(|known| known.isr.contains(&cx.node));
-            let appender = if is_in_sync { Appender::Leader } else { Appender::Uncounted };
-            self.count_unsynced(cx.state, log, offsets, bytes, appender);
+            self.count_appended(cx.state, log, offsets, bytes, Appender::Leader);
         }
         cx.out.extend(batches.into_iter().map(|ReplicatedBatch { base, epoch, bytes }| Effect::Append {
             log,

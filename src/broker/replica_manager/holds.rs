@@ -48,7 +48,8 @@ impl HostedPartition {
 
     /// The offset below which retention and compaction may work.
     pub(super) fn cleanable_end(&self, state: &NodeState) -> Offset {
-        let (holds, end) = (&self.remote.holds, self.known_high_watermark());
+        let end = self.open_replica().map_or(self.high_watermark, |(replica, _)| replica.durable_high_watermark());
+        let holds = &self.remote.holds;
         let Some((at, hold_ms)) = holds.began.filter(|_| !holds.is_released.load(Relaxed) && self.may_roll_back())
         else {
             return end;

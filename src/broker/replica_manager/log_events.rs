@@ -163,9 +163,9 @@ impl ReplicaManager {
         moved.sync = moved.sync || self.request_sync_for_window(log);
         let hosted = self.expect_hosted(log);
         let flush_at = hosted.flush_deadline();
-        let (leads, safe_for) = match &hosted.state {
+        let (leads, written) = match &hosted.state {
             State::Online(_) => (true, None),
-            State::Following(follower) => (false, follower.position(cx.now).map(|_| follower.leader)),
+            State::Following(follower) => (false, follower.position_ahead(cx.now).map(|at| (follower.leader, at))),
             State::Opening | State::Offline(_) => unreachable!("only an open log makes progress"),
         };
         let generation = hosted.generation;
@@ -173,8 +173,8 @@ impl ReplicaManager {
         if leads {
             return self.on_leader_progress(cx, log, moved);
         }
-        if let Some(leader) = safe_for {
-            cx.emit(Event::FollowerPersisted { log, leader });
+        if let Some((leader, (position, synced))) = written {
+            cx.emit(Event::FollowerPersisted { log, leader, is_synced: synced >= position.offset });
         }
         if moved.sync {
             cx.out.push(Effect::Sync { log, generation });

@@ -13,7 +13,7 @@ use crate::planted::Flaw;
 use crate::removal::{FormerReplica, Removal, Retention};
 use crate::replica::{Assignment, Durability, Follower, Leader, Moved};
 use crate::step::Effect;
-use crate::types::{LogId, NodeId, Offset, Partition, TopicId};
+use crate::types::{LogId, NodeId, Partition, TopicId};
 
 /// The effective `min.insync.replicas` of a partition.
 pub(super) fn effective_min_isr(settings: &TopicSettings, partition: Option<&PartitionImage>) -> usize {
@@ -148,7 +148,8 @@ impl ReplicaManager {
         }
         self.fail_waiters(cx, log, code);
         let opening = std::mem::take(&mut self.expect_hosted_mut(log).until_open);
-        self.count_synced(cx.state, log, Offset::MAX);
+        self.close_flow(cx.state, log);
+        self.commit_sets.due.insert(log);
         self.hosted[log.0 as usize] = None;
         self.resignations.forget(log);
         self.shortened.remove(&log);
@@ -245,7 +246,8 @@ impl ReplicaManager {
     pub(super) fn take_role(&mut self, cx: &mut Cx<'_, '_>, log: LogId, mut opened: Opened) {
         self.accept_loss_if_elected(cx, log);
         opened.producers.mark_all_active(cx.now);
-        self.count_synced(cx.state, log, Offset::MAX);
+        self.close_flow(cx.state, log);
+        let commit_set = self.commit_set_of(cx.state, log);
         let hosted = self.expect_hosted(log);
         let (generation, durability) = (hosted.generation, hosted.durability());
         let known = if hosted.high_watermark >= 0 { hosted.high_watermark } else { opened.high_watermark };
@@ -256,8 +258,8 @@ impl ReplicaManager {
             ShouldLead::Yes => {
                 // With a single replica, everything in the log after recovery is committed.
                 let high_watermark = if assignment.replicas.len() == 1 { opened.end } else { known };
-                let leader = Leader::new(cx.now, log, generation, &assignment, opened, high_watermark, durability);
-                State::Online(Box::new(leader))
+                let replica = Follower::new(log, generation, epoch, leader, opened, high_watermark, durability);
+                State::Online(Box::new(Leader::lead(cx.now, replica, &assignment, commit_set)))
             }
             ShouldLead::No | ShouldLead::AfterEpochBump | ShouldLead::AfterRemoteCheck => {
                 let mut follower = Follower::new(log, generation, epoch, leader, opened, known, durability);
@@ -282,7 +284,7 @@ impl ReplicaManager {
         let Some(hosted) = self.hosted(log) else { return };
         let (assignment, leader, leads) = self.role_of(cx, hosted);
         let (epoch, registered) = (assignment.leader_epoch, self.replication.registered);
-        let earlier = hosted.role_epoch();
+        let (earlier, commit_set) = (hosted.role_epoch(), self.commit_set_of(cx.state, log));
         let hosted = self.expect_hosted_mut(log);
         if assignment.isr.contains(&cx.node) {
             hosted.in_sync_epoch = epoch;
@@ -299,6 +301,7 @@ impl ReplicaManager {
         let stays = matches!(&hosted.state, State::Online(known) if known.epoch == epoch) && leads != ShouldLead::No;
         match std::mem::replace(&mut hosted.state, State::Opening) {
             State::Online(mut known) if leads == ShouldLead::Yes || stays => {
+                known.set_commit_set(commit_set);
                 let moved = known.assigned(cx.now, &assignment);
                 hosted.state = State::Online(known);
                 self.update_role_index(cx, log);
@@ -313,7 +316,7 @@ impl ReplicaManager {
             }
             State::Following(known) if leads == ShouldLead::Yes && epoch > known.epoch => {
                 hosted.expire_rejected_producers(cx.now);
-                let mut leader = Leader::take_over(cx.now, *known, &assignment);
+                let mut leader = Leader::lead(cx.now, *known, &assignment, commit_set);
                 leader.expect_first(&std::mem::take(&mut hosted.rejected_producers));
                 hosted.state = State::Online(Box::new(leader));
                 self.update_role_index(cx, log);
@@ -350,6 +353,7 @@ impl ReplicaManager {
             }
             (hosted.settings, hosted.internal) = (settings.clone(), internal);
             self.reconfigure_remote(cx, log, internal.remote);
+            self.commit_sets.due.insert(log);
             let hosted = self.expect_hosted_mut(log);
             let durability = hosted.durability();
             // Under the new settings the controller considers the replica complete, although it crashed under weaker

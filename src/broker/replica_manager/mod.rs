@@ -3,9 +3,11 @@
 mod admission;
 mod append;
 mod cleanup;
+mod commit_sets;
 mod crash;
 mod damage;
 mod delayed;
+mod flow;
 mod follower;
 mod handover;
 mod healing_throttle;
@@ -31,7 +33,6 @@ mod tiered;
 mod traffic;
 mod transactions;
 mod truncation;
-mod unsynced;
 
 pub(crate) use admission::AppendWait;
 pub use append::{AppendInfo, BatchRejection, validation_rules};
@@ -70,12 +71,15 @@ pub struct ReplicaManager {
     replication: replication::Replication,
     isolation: isolation::Isolation,
     has_stalled_dir: bool,
+    /// The directories whose syncs hang while no client waits for them.
+    tolerated_stalls: BTreeSet<usize>,
     proposals: isr::IsrProposals,
     resignations: isr_self_removal::Resignations,
     pre_leadership_batches: pre_leadership::PreLeadershipBatches,
     rejected_sequences: RejectedSequences,
     traffic: traffic::Traffic,
-    unsynced: unsynced::UnsyncedDirs,
+    flow: flow::Flow,
+    commit_sets: commit_sets::CommitSets,
     handovers: handover::Handovers,
     flush_watch: BTreeSet<(Millis, LogId)>,
     retention_at: Option<Millis>,
@@ -100,7 +104,8 @@ impl ReplicaManager {
             self.proposals.deadline(),
             self.dirs.deadline(),
             self.outdated_dirs.save_at,
-            self.unsynced.admit_at,
+            self.flow.deadline(),
+            (!self.commit_sets.due.is_empty()).then_some(Millis::MIN),
             self.handovers.deadline(),
         ];
         [flush, self.retention_at, self.compaction.deadline(), self.reopen_at].into_iter().chain(timers).flatten().min()
@@ -118,9 +123,7 @@ impl ReplicaManager {
         if self.reopen_at.is_some_and(|at| at <= cx.now) {
             self.retry_failed_opens(cx);
         }
-        if self.unsynced.is_congested || self.unsynced.admit_at.is_some() {
-            self.unsynced.admit(cx);
-        }
+        self.tick_flow(cx);
         if self.handovers.deadline().is_some_and(|at| at <= cx.now) {
             self.poll_handovers(cx);
         }
@@ -129,6 +132,9 @@ impl ReplicaManager {
         }
         self.tick_replication(cx);
         self.poll_isr_checks(cx);
+        if !self.commit_sets.due.is_empty() {
+            self.review_commit_sets(cx);
+        }
     }
 
     pub fn dirs(&self) -> &log_dirs::LogDirs {

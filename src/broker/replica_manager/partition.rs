@@ -104,7 +104,7 @@ pub struct HostedPartition {
     /// The last leader epoch in which this node led, if it stopped cleanly without a successor, as it does when a whole
     /// cluster stops. Records up to that epoch may have been acknowledged although no other replica has them.
     pub(super) stopped_in_epoch: Option<Epoch>,
-    pub(super) unsynced: super::unsynced::UnsyncedLog,
+    pub(super) flow: super::flow::LogFlow,
     pub(super) loss: Option<super::loss::Loss>,
     /// What the log lacked when it was opened in this generation.
     pub(super) findings: Option<(u32, Findings)>,
@@ -151,7 +151,7 @@ impl HostedPartition {
             mirror_state: None,
             remote: RemoteState::default(),
             stopped_in_epoch: None,
-            unsynced: Default::default(),
+            flow: Default::default(),
             loss: None,
             findings: None,
             start_reason: None,
@@ -216,7 +216,7 @@ impl HostedPartition {
             log: replica.log(),
             generation: self.generation,
             checkpoint: LogCheckpoint { offset: replica.end(), producers: replica.producers().encode_whole() },
-            high_watermark: replica.high_watermark(),
+            high_watermark: replica.durable_high_watermark(),
             is_urgent,
         })
     }

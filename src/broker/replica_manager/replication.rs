@@ -7,7 +7,8 @@ use crate::broker::context::{Cx, Event};
 use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::meta::Image;
-use crate::replica::Throttle;
+use crate::planted::Flaw;
+use crate::replica::{Moved, Throttle};
 use crate::step::Effect;
 use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::BTreeSet;
@@ -41,6 +42,7 @@ impl ReplicaManager {
     /// belong to a previous incarnation. Returns whether it has just appeared.
     pub fn brokers_changed(&mut self, cx: &Cx<'_, '_>, has_crashed: bool) -> bool {
         self.check_all_isrs();
+        self.check_all_commit_sets(cx.state);
         let has_appeared = cx.state.is_registered() && !std::mem::replace(&mut self.replication.registered, true);
         if has_appeared {
             self.judge_earlier_replicas(cx, has_crashed);
@@ -106,7 +108,8 @@ impl ReplicaManager {
             && image.partition(name.topic_id, name.partition).is_some_and(|known| !known.isr.contains(&node))
     }
 
-    /// Records a follower's fetch at `offset`. Its log must match the leader's below that offset.
+    /// Records a follower's fetch at `offset`, of which it has `synced` a part. Its log must match the leader's below that
+    /// offset.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER if the node is not a known replica.
@@ -116,28 +119,55 @@ impl ReplicaManager {
         log: LogId,
         node: NodeId,
         broker_epoch: i64,
-        (start, offset): (Offset, Offset),
+        (start, synced, offset): (Offset, Offset, Offset),
     ) -> Result<(), ErrorCode> {
         let hosted = self.hosted_mut(log).ok_or(ErrorCode::NotLeaderOrFollower)?;
         let leader = hosted.leader_mut()?;
-        let moved = leader.fetched_by(cx.now, node, broker_epoch, offset)?;
+        let synced = if Flaw::FetchedTakenForSynced.is_planted() { offset } else { synced };
+        let moved = leader.fetched_ahead(cx.now, node, broker_epoch, offset, synced)?;
         leader.set_follower_start(node, start);
-        if leader.may_grow_by(node) {
+        self.on_follower_progress(cx, log, node, moved);
+        self.complete_delete_records(cx, log);
+        Ok(())
+    }
+
+    /// Records that a follower has synced more of what it had at its last fetch.
+    pub fn record_follower_sync(
+        &mut self,
+        cx: &mut Cx<'_, '_>,
+        log: LogId,
+        node: NodeId,
+        broker_epoch: i64,
+        synced: Offset,
+    ) {
+        if let Some(leader) = self.hosted_mut(log).and_then(|hosted| hosted.leader_mut().ok()) {
+            let moved = leader.synced_by(cx.now, node, broker_epoch, synced);
+            self.on_follower_progress(cx, log, node, moved);
+        }
+    }
+
+    fn on_follower_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, node: NodeId, moved: Moved) {
+        let Ok(leader) = self.expect_hosted(log).leader() else { return };
+        let may_grow = leader.may_grow_by(node);
+        if leader.has_outdated_commit_set() {
+            self.commit_sets.due.insert(log);
+        }
+        if may_grow {
             self.schedule_isr_check(log);
         }
         if moved.high_watermark {
             self.on_leader_progress(cx, log, moved);
         }
-        self.complete_delete_records(cx, log);
-        Ok(())
     }
 
     /// Updates the sets of led and followed logs after a role change.
     pub(super) fn update_role_index(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         self.update_remote_role(cx, log);
         if self.hosted(log).is_some_and(|hosted| hosted.open_replica().is_none()) {
-            self.count_synced(cx.state, log, Offset::MAX);
+            self.close_flow(cx.state, log);
         }
+        self.count_committed(cx.state, log);
+        self.commit_sets.due.insert(log);
         let issued = cx.image.next_producer_id();
         let partition = self.hosted(log).and_then(|h| cx.image.partition(h.name.topic_id, h.name.partition));
         if partition.is_some_and(|known| known.recovering && known.leader == cx.node)
@@ -193,10 +223,19 @@ impl ReplicaManager {
     /// Checkpoints the high watermarks of replicated partitions if any has changed. A single replica needs none,
     /// because its whole log is committed.
     pub(super) fn save_high_watermarks(&mut self, cx: &mut Cx<'_, '_>) {
+        // After a crash, a log that ends below its checkpoint counts as damaged.
+        let durable = |log: LogId, hosted: &HostedPartition| match hosted.open_replica() {
+            Some((replica, _)) => replica.durable_high_watermark(),
+            None => {
+                let checkpointed = &self.replication.checkpointed;
+                let index = checkpointed.binary_search_by_key(&log, |(other, _)| *other);
+                index.map_or(-1, |index| checkpointed[index].1.min(hosted.high_watermark))
+            }
+        };
         let offsets: Vec<(LogId, Offset)> = self
             .all_hosted()
             .filter(|(_, hosted)| !matches!(&hosted.state, State::Online(leader) if !leader.has_followers()))
-            .map(|(log, hosted)| (log, hosted.known_high_watermark()))
+            .map(|(log, hosted)| (log, durable(log, hosted)))
             .filter(|(_, offset)| *offset >= 0)
             .collect();
         if offsets != self.replication.checkpointed {

@@ -37,7 +37,7 @@ impl ReplicaManager {
     /// Counts record bytes in a response to a consumer.
     pub(crate) fn count_consumed(&mut self, log: LogId, bytes: u64) {
         let Some(hosted) = self.hosted_mut(log) else { return };
-        hosted.unsynced.has_consumers = true;
+        hosted.flow.has_consumers = true;
         let topic = hosted.name.topic_id;
         if let Some(traffic) = self.traffic.topics.get_mut(&topic) {
             traffic.bytes_out += bytes;
@@ -52,7 +52,7 @@ impl ReplicaManager {
     }
 
     pub(crate) fn appended_bytes(&self, dir: usize) -> u64 {
-        self.unsynced.appended_bytes(dir)
+        self.flow.appended_bytes(dir)
     }
 
     /// `None` if this process has never had a replica of the topic.

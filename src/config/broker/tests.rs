@@ -292,6 +292,7 @@ const EFFECTS_ELSEWHERE: &[&str] = &[
     "log.write.ahead.max.bytes",
     "log.dir.reserve.bytes",
     "log.dir.stall.timeout.ms",
+    "log.flush.replicas",
     "log.scrub.bytes.per.second",
     "log.scrub.interval.ms",
     "log.set.aside.grace.ms",

@@ -10,6 +10,7 @@ use super::elect::{ElectionMode, PartitionChangeBuilder};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
+use crate::meta::commit_set::commit_set_record;
 use crate::meta::image::{Image, PartitionImage, TopicImage};
 use crate::meta::isr_intent::{IsrIntent, IsrOutcome, UNCHECKED_BROKER_EPOCH};
 use crate::meta::record::PartitionChangeRecord;
@@ -70,6 +71,9 @@ impl Controller {
             topic.name
         );
         // The other followers may have truncated those records already.
+        if !self.state.commit_set(part.topic, index).is_empty() {
+            records.push(commit_set_record(part.topic, index, &[]));
+        }
         records.push(MetadataRecord::PartitionChange(PartitionChangeRecord {
             partition_id: index,
             topic_id: part.topic,
@@ -106,7 +110,7 @@ impl Controller {
         }
         let name = topic.name.clone();
         let rules = self.replication_policy(&name);
-        let mut change = PartitionChangeBuilder::new(part.topic, part.partition, partition, &rules);
+        let mut change = PartitionChangeBuilder::new(&self.state, (part.topic, part.partition), partition, &rules);
         change.isr = part.isr.iter().map(|(id, _)| *id).collect();
         change.recovering = part.recovering;
         if rules.settings.unclean_leader_election_enable {

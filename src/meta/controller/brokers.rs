@@ -22,6 +22,7 @@ use crate::meta::topic_usage::LOST_USAGE_FEATURE;
 use crate::meta::{MetadataRecord, NO_LEADER, directory};
 use crate::planted::Flaw;
 use crate::types::{Millis, NodeId, Offset, Partition, Uuid};
+use std::collections::BTreeSet;
 
 /// How long a broker has to reconnect after losing its connection before it is fenced.
 const RECONNECT_GRACE_MS: i64 = 500;
@@ -387,8 +388,10 @@ impl Controller {
     fn remove_from_partitions(&mut self, id: NodeId, leave: RemovalReason<'_>) -> Vec<MetadataRecord> {
         let mut records = self.update_single_replica_partitions(id, leave);
         let crashed = matches!(leave, RemovalReason::UncleanRestart(..));
-        let is_affected = |p: &PartitionImage| {
-            let counted = p.leader == id || p.isr.contains(&id) || (crashed && p.elr.contains(&id));
+        let commit_sets = self.state.commit_sets_of(id).filter(|_| crashed).collect::<BTreeSet<_>>();
+        let is_affected = |topic: &TopicImage, index: Partition, p: &PartitionImage| {
+            let is_trusted = p.elr.contains(&id) || commit_sets.contains(&(topic.id, index));
+            let counted = p.leader == id || p.isr.contains(&id) || (crashed && is_trusted);
             counted && (p.replicas != [id] || matches!(leave, RemovalReason::Fenced))
         };
         let available = self.available_brokers(id);
@@ -409,7 +412,7 @@ impl Controller {
                 change.isr.retain(|member| *member != id);
             }
         };
-        records.extend(elect::change_without(self, &|_, _, p| is_affected(p), alter, None, Some(id)));
+        records.extend(elect::change_without(self, &is_affected, alter, None, Some(id)));
         records
     }
 

@@ -5,6 +5,7 @@ use super::elect::{BuiltChange, Cleanness};
 use super::replication_policy::ReplicationPolicy;
 use crate::config::BrokerSettings;
 use crate::event::Level;
+use crate::flow::Tuning;
 use crate::meta::healing::HealthReport;
 use crate::meta::{Image, MetadataRecord};
 use crate::types::{Millis, NodeId, Partition, Uuid};
@@ -14,6 +15,7 @@ pub(super) trait Context {
     /// The time of the current command or tick.
     fn now(&self) -> Millis;
     fn settings(&self) -> &BrokerSettings;
+    fn tuning(&self) -> &Tuning;
     /// The metadata, with the records that are not committed yet.
     fn image(&self) -> &Image;
     /// A broker's latest health report, unless it is stale.
@@ -46,6 +48,10 @@ impl Context for Controller {
 
     fn settings(&self) -> &BrokerSettings {
         &self.settings
+    }
+
+    fn tuning(&self) -> &Tuning {
+        &self.tuning
     }
 
     fn image(&self) -> &Image {

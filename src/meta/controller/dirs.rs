@@ -106,7 +106,8 @@ impl Controller {
             return Err(ErrorCode::LeaderNotAvailable);
         }
         let rules = self.replication_policy(&name);
-        let mut change = PartitionChangeBuilder::new(assignment.topic, assignment.partition, known, &rules);
+        let mut change =
+            PartitionChangeBuilder::new(&self.state, (assignment.topic, assignment.partition), known, &rules);
         if rules.settings.unclean_leader_election_enable {
             change.mode = ElectionMode::Unclean;
         }

@@ -2,7 +2,9 @@
 
 use super::Controller;
 use super::command::{DryRun, FeatureUpdate, LevelChange, Refusal, Registration, Reply};
+use crate::config::internal::CommitRule;
 use crate::error::ErrorCode;
+use crate::meta::commit_set::default_rule_record;
 use crate::meta::feature::{
     Feature, SHARE, STREAMS, TRANSACTION, equals_highest_level, level_records, unsupported_reason,
 };
@@ -20,6 +22,14 @@ impl Controller {
             let levels = self.initial_features.levels();
             let records = levels.flat_map(|(feature, level)| level_records(feature.name, level)).collect();
             self.apply(records);
+        }
+    }
+
+    /// Gives a cluster that has never had a broker or a topic the commit rule of new clusters.
+    pub(crate) fn apply_initial_commit_rule(&mut self) {
+        let is_new = self.state.last_broker_epoch() == 0 && self.state.topic_count() == 0;
+        if is_new && self.state.default_commit_rule() != CommitRule::AllButOne {
+            self.apply(vec![default_rule_record(CommitRule::AllButOne)]);
         }
     }
 
@@ -51,6 +61,7 @@ impl Controller {
     /// Likewise, a broker without streams groups could become their coordinator.
     pub(super) fn check_feature_support(&self, registration: &Registration) -> Result<(), Refusal> {
         self.check_table_support(registration)?;
+        self.check_commit_set_support(registration)?;
         self.check_recorded_level(TRANSACTION.name, registration)?;
         self.check_recorded_level(SHARE.name, registration)?;
         self.check_recorded_level(STREAMS.name, registration)

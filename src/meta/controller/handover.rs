@@ -34,7 +34,7 @@ impl Controller {
         let Some((known, partition)) = self.state.topic_by_id(topic).zip(current) else { return Vec::new() };
 
         let policy = self.replication_policy(&known.name);
-        let mut change = PartitionChangeBuilder::new(topic, index, partition, &policy);
+        let mut change = PartitionChangeBuilder::new(&self.state, (topic, index), partition, &policy);
         let is_preferred = self.state.successor(topic, index) == partition.replicas.first().copied();
         // A leader that cannot wait is followed by a replica that has its records, if there is one.
         if is_preferred

@@ -20,7 +20,7 @@ impl Controller {
             return;
         }
         self.now = now;
-        if self.observer.receive(now, id, epoch, report, &self.settings) {
+        if self.observer.receive(now, id, epoch, report, &self.tuning) {
             self.review_brokers();
         }
     }

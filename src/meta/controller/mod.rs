@@ -11,6 +11,7 @@ mod alter;
 mod backup;
 mod brokers;
 mod command;
+mod commit_sets;
 mod commit_wait;
 mod context;
 pub(crate) mod cordon;
@@ -55,6 +56,7 @@ pub use command::{
     IsrChange, LevelChange, LogEnds, MorePartitions, NewTopic, OngoingReassignment, PartitionResult,
     PartitionSelection, PartitionState, Reassignment, Refusal, Registration, Reply,
 };
+pub(crate) use commit_sets::VoterSupport;
 pub use replication_policy::static_config_features;
 pub(crate) use replication_policy::static_min_isr;
 pub(crate) use tables::broker_without_tables;
@@ -69,6 +71,7 @@ use crate::config::security::TokenSettings;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
 use crate::event::Level;
+use crate::flow::Tuning;
 use crate::types::{Millis, NodeId, Offset, Uuid};
 use brokers::Session;
 use command::CommittedBatch;
@@ -121,6 +124,8 @@ pub struct Controller {
     elections: Elections,
     /// From each broker's last heartbeat.
     stop_offers: SmallMap<NodeId, handover::StopOffers>,
+    voter_support: VoterSupport,
+    tuning: Tuning,
     /// Number of unclean elections performed by this controller.
     pub unclean_elections: u64,
 
@@ -162,6 +167,8 @@ impl Controller {
             observer: Observer::default(),
             elections: Elections::default(),
             stop_offers: SmallMap::new(),
+            voter_support: VoterSupport::default(),
+            tuning: Tuning::DEFAULT,
             unclean_elections: 0,
 
             token_check_at: None,
@@ -177,6 +184,10 @@ impl Controller {
         }
         self.settings = settings;
         self.with_healer(|healer, cx| healer.wake(cx, cx.now()));
+    }
+
+    pub(crate) fn set_tuning(&mut self, tuning: Tuning) {
+        self.tuning = tuning;
     }
 
     /// Makes this node the active controller, starting from the state committed below `end`. Every broker gets a full
@@ -367,6 +378,7 @@ impl Controller {
 
     fn decide_configs(&mut self, now: Millis, changes: Vec<ConfigChange>) -> (Vec<MetadataRecord>, Reply) {
         let refusal = self.check_config_size(&changes).or_else(|| self.check_flush_change(&changes));
+        let refusal = refusal.or_else(|| self.check_commit_rule_change(&changes));
         if let Some(refusal) = refusal.or_else(|| self.check_wait_change(&changes)) {
             return (Vec::new(), Reply::Refused(refusal));
         }

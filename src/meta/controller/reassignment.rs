@@ -65,7 +65,7 @@ impl Controller {
             .partition(topic.id, index)
             .ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
         let rules = self.replication_policy(&name);
-        let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+        let mut change = PartitionChangeBuilder::new(&self.state, (topic.id, index), partition, &rules);
         let is_manual = budget.is_some();
         let may_be_unclean = is_manual && rules.settings.unclean_leader_election_enable;
         if may_be_unclean {

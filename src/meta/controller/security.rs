@@ -14,6 +14,7 @@ use crate::config::security::{InitialUser, Mechanism};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
+use crate::meta::commit_set::COMMIT_SETS_FEATURE;
 use crate::meta::feature::{HANDOVER_FEATURE, LAG_TIMES_FEATURE};
 use crate::meta::feature::{
     IDENTITY_FEATURE, RECONCILE_FEATURE, REPAIR_FEATURE, SLOW_REPLICAS_FEATURE, SWITCH_FEATURE,
@@ -59,6 +60,7 @@ pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (
         REVERSAL_FEATURE,
         REPAIR_FEATURE,
         WAITS_FEATURE,
+        COMMIT_SETS_FEATURE,
         SLOW_REPLICAS_FEATURE,
         IDENTITY_FEATURE,
         SWITCH_FEATURE,

@@ -17,6 +17,7 @@
 
 mod addresses;
 mod bootstrap;
+mod debug;
 mod election_timeout;
 mod formation;
 mod lost_entries;
@@ -27,6 +28,7 @@ mod raft_logging;
 mod ready;
 mod reconfiguration;
 mod recovery;
+mod slow_disk;
 mod snapshot_chunks;
 mod stall;
 mod store;
@@ -91,6 +93,7 @@ pub struct Quorum {
     persisted_term: Term,
     /// See [`Quorum::set_stalled`].
     is_stalled: bool,
+    unsynced_delivery: slow_disk::UnsyncedDelivery,
     /// Whether the voter set and this node's peer id still have to be written to the Raft log.
     base_unwritten: bool,
     /// Whether the Raft log is non-empty.
@@ -124,6 +127,7 @@ pub struct Quorum {
 /// A write that is not known to be on disk yet, and the work that waits for it.
 struct PendingWrite {
     mark: u64,
+    since: Millis,
     /// The last raft-rs `Ready` number that this write covers.
     number: u64,
     term: Term,
@@ -203,7 +207,7 @@ impl Quorum {
         }
         let raft = self.ticked.saturating_add(self.ticks_to_event().saturating_mul(self.tick_ms));
         let chunk_retry = self.incoming.as_ref().map(|incoming| incoming.retry_at);
-        [self.hello_deadline(), chunk_retry].into_iter().flatten().chain([raft]).min()
+        [self.hello_deadline(), chunk_retry, self.unsynced_deadline()].into_iter().flatten().chain([raft]).min()
     }
 
     /// Fires the timers that are due.
@@ -413,7 +417,7 @@ impl Quorum {
         if self.node.has_ready() {
             self.take_ready(now, &mut ready, &mut messages);
         }
-        let applied = self.applied();
+        let applied = self.deliver_unsynced(&mut ready);
         while let Some((_, check_id)) = self.confirmed_checks.pop_front_if(|(index, _)| *index <= applied) {
             ready.confirmed = check_id;
         }
@@ -503,7 +507,14 @@ impl Quorum {
             WriteContents::Entries(entries) if !replaces_all => raft_log::encode(now, None, entries, &hard),
             _ => raft_log::encode(now, Some((self.peer, store.base())), store.entries(), &hard),
         };
-        self.pending_writes.push_back(PendingWrite { mark: self.marks, number, term: hard.term, messages, snapshot });
+        self.pending_writes.push_back(PendingWrite {
+            mark: self.marks,
+            since: now,
+            number,
+            term: hard.term,
+            messages,
+            snapshot,
+        });
         let replaces_all = std::mem::replace(&mut self.written, true) && replaces_all;
         Write { count: raft_log::count(&batch), batch, mark: self.marks, replaces_all }
     }
@@ -561,22 +572,6 @@ impl Quorum {
         } else {
             self.responses.push((to, bytes));
         }
-    }
-}
-
-impl std::fmt::Debug for Quorum {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let raft = &self.node.raft;
-        let voters: Vec<Peer> = self.voters.iter().map(|voter| voter.peer).collect();
-        write!(
-            f,
-            "Quorum({} {:?} of {voters:?} in term {}, leader {:?}, ",
-            self.peer,
-            raft.state,
-            raft.term,
-            self.leader()
-        )?;
-        write!(f, "applied {})", self.applied())
     }
 }
 

@@ -114,6 +114,7 @@ impl Quorum {
             pending_writes: VecDeque::new(),
             persisted_term,
             is_stalled: false,
+            unsynced_delivery: Default::default(),
             base_unwritten: content.peer != peer,
             written: !raft_log.is_empty(),
             released: Vec::new(),

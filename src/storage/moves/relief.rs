@@ -71,7 +71,7 @@ impl<D: Disk> Moves<D> {
         if let Some((log, to)) = self.relief.current.take() {
             let has_failed = cx.entry(log).is_some_and(|entry| entry.dir != to);
             let backoff_ms = if has_failed { cx.healing.delay_ms } else { 0 };
-            self.relief.not_before = now.saturating_add(backoff_ms.max(cx.healing.stall_timeout_ms / 2));
+            self.relief.not_before = now.saturating_add(backoff_ms.max(cx.healing.probe_interval_ms() * 3 / 2));
         }
         now >= self.relief.not_before
     }

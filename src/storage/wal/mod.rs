@@ -6,17 +6,15 @@
 //!
 //! Whatever the write-ahead log cannot take syncs its own files: a large append, a log with new files or epochs, and
 //! everything while it is full. So does the metadata log, which offline commands can therefore read without a replay.
-//! Under a bulk load, whole rounds [bypass] it unless that is slower.
+//! Under a bulk load, whole rounds [bypass](crate::flow::Bypass) it unless that is slower.
 
 mod background;
-mod bypass;
 mod entries;
 mod format;
 mod replay;
 mod writer;
 
 pub(super) use background::{Background, BackgroundJob, BackgroundResult};
-pub(super) use bypass::{Bypass, Load};
 pub(super) use replay::{DAMAGED_FILE, Replayed, replay};
 pub(super) use writer::{Request, RoundReport, WriteAheadLog, sync_tails};
 
@@ -26,33 +24,12 @@ use format::BLOCK_BYTES;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Limits {
     pub total_bytes: u64,
-    /// The thresholds of a bulk load follow `total_bytes`, so that simulated loads reach them.
-    pub scales_bulk: bool,
 }
 
 impl Limits {
     /// The largest append that is copied. A larger one is worth a sync of its own, and is then written only once.
     pub fn append_bytes(self) -> u64 {
         if self.total_bytes == 0 { 0 } else { (self.file_bytes() / 4).min(128 << 10) }
-    }
-
-    /// The average size of appends from which a bypass may be faster: more than one batch of the default `batch.size`.
-    fn bulk_append_bytes(self) -> u64 {
-        if self.scales_bulk { self.append_bytes() * 17 / 128 } else { 17 << 10 }
-    }
-
-    /// The average size of rounds from which a bypass may be faster. In smaller ones, appends hardly wait for each other.
-    fn bulk_round_bytes(self) -> u64 {
-        if self.scales_bulk { 0 } else { 64 << 10 }
-    }
-
-    /// The bytes per second that paced background jobs are sure to keep up with.
-    fn bulk_rate(self) -> u64 {
-        match self.total_bytes {
-            0 => u64::MAX,
-            bytes if self.scales_bulk => bytes / 6,
-            _ => 20 << 20,
-        }
     }
 
     fn file_bytes(self) -> u64 {

@@ -1,10 +1,11 @@
 //! The flusher's side of the write-ahead log: it writes entries, and decides when to grow and when to checkpoint.
 
+use super::Limits;
 use super::background::{NewFile, Step};
 use super::format::unused_block;
 use super::format::{Control, append_bytes, encode_entry, entry_bytes, put_append, put_cancel};
 use super::replay::remove_files;
-use super::{Bypass, Limits, Load};
+use crate::flow::{Bypass, BypassTuning, Load};
 use crate::log::checkpoint::add_write_ahead_mark;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, TailAppend, UnsyncedTail};
 use crate::planted::Flaw;
@@ -103,9 +104,14 @@ impl<F: DiskFile> WriteAheadLog<F> {
     }
 
     /// Takes out the appends of a round if they are to sync their segments, because that is faster.
-    pub fn take_bypassing(&mut self, appends: &mut Vec<TailAppend<F>>, load: Load) -> Vec<Arc<UnsyncedTail<F>>> {
+    pub fn take_bypassing(
+        &mut self,
+        appends: &mut Vec<TailAppend<F>>,
+        load: Load,
+        tuning: &BypassTuning,
+    ) -> Vec<Arc<UnsyncedTail<F>>> {
         self.bypassed += if self.bypass.is_on() { load.appends } else { 0 };
-        if !self.bypass.applies_to(load, self.limits) {
+        if !self.bypass.applies_to(load, tuning) {
             return Vec::new();
         }
 
@@ -113,8 +119,10 @@ impl<F: DiskFile> WriteAheadLog<F> {
     }
 
     /// Records how long a round with this load took.
-    pub fn note_round(&mut self, started_us: u64, ended_us: u64, load: Load) {
-        self.bypass.note_round(started_us, ended_us, load, self.limits);
+    pub fn note_round(&mut self, started_us: u64, ended_us: u64, load: Load, tuning: &BypassTuning) {
+        if self.limits.total_bytes > 0 {
+            self.bypass.note_round(started_us, ended_us, load, tuning);
+        }
     }
 
     /// Makes appends durable, and returns those that have to sync their segments instead.

@@ -6,8 +6,10 @@
 //! 4. Health is not good while service is out, and becomes good after the faults.
 //! 5. Memory, files and objects do not leak ([`leaks`]).
 //! 6. Load alone causes no automatic action ([`marks`]).
+//! 7. Committed records are on enough disks at all times ([`commits`]).
 
 mod bucket;
+pub mod commits;
 pub mod exemptions;
 pub mod groups;
 pub mod invariants;

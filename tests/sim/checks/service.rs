@@ -8,7 +8,7 @@ use crate::scenario::Part;
 use crate::workloads::client::Topic;
 use crate::workloads::producer::Producer;
 use crate::world::client_conn::{AnyClient, ClientConn};
-use crate::world::host::Role;
+use crate::world::host::{Host, Role};
 use crate::world::{Cluster, FOREVER_MS, SETTLE_MS_MAX};
 use kq::health::Problem;
 use kq::types::{Millis, NodeId};
@@ -24,8 +24,6 @@ const WINDOW_MS: Millis = 300;
 const UNNOTICED_MS: Millis = 1_200;
 /// The number of metadata records in a window, once the cluster has adapted to a lasting fault.
 const QUIET_ENTRIES_MAX: i64 = 20;
-/// The rate from which a broker may count as busy, in bytes per second for each millisecond of the stall timeout.
-const BUSY_RATE_FACTOR: Millis = 200;
 
 impl Cluster {
     /// Waits until every client that depends on the cluster's service has succeeded again.
@@ -77,7 +75,7 @@ impl Cluster {
         // Narrow links come in every degree, and a broker counts as slow only at five times the others' time.
         let factor = if fault == Part::NarrowLinks { 5 } else { 3 };
         let (when, started_at, mut acks) = (format!("into a lasting {fault:?} of n{}", h + 1), self.now, Vec::new());
-        let moved_before = self.bytes_through_fault(h);
+        let moved_before = self.moved_bytes();
         while self.oracle.violation.is_none() {
             let (latency_ms, entries) = self.watch_writes(&mut acks);
             let is_overdue = self.now > started_at + SETTLE_MS_MAX;
@@ -85,8 +83,8 @@ impl Cluster {
                 _ if self.now < started_at + REACTION_MS => continue,
                 (None, _) => "writes fail".to_owned(),
                 (Some(ms), Some(usual)) if ms > factor * usual + 10 => {
-                    let moved = self.bytes_through_fault(h).saturating_sub(moved_before);
-                    if Exemption::BusyBroker.when(is_overdue && self.is_busy_rate(moved, self.now - started_at)) {
+                    if Exemption::BusyBroker.when(is_overdue && self.is_busier(h, &moved_before, self.now - started_at))
+                    {
                         break;
                     }
                     format!("writes take {ms} ms instead of {usual}")
@@ -116,18 +114,19 @@ impl Cluster {
         }
     }
 
-    /// The bytes of records that a host has sent while it has narrow links, or has read from its slow disk.
-    fn bytes_through_fault(&self, h: usize) -> u64 {
-        let counts = self.faults.conditions().filter_map(|condition| match condition {
-            Condition::Narrow(..) => Some(self.hosts[h].sent_bytes),
-            Condition::SlowDisk { dir, sync_ms: Some(_), .. } => self.hosts[h].loaded_bytes.get(dir).copied(),
-            _ => None,
-        });
-        counts.sum()
+    /// The bytes of records that each broker's disks have moved, and those that it has sent.
+    fn moved_bytes(&self) -> Vec<[u64; 2]> {
+        let moved = |host: &Host| [host.appended_bytes + host.loaded_bytes.values().sum::<u64>(), host.sent_bytes];
+        self.hosts[..self.brokers].iter().map(moved).collect()
     }
 
-    fn is_busy_rate(&self, bytes: u64, ms: Millis) -> bool {
-        bytes as Millis * 1_000 / ms >= BUSY_RATE_FACTOR * self.scenario.settings["log.dir.stall.timeout.ms"]
+    /// Whether no other broker has had a like load, so that the controller cannot tell this one from a busy one.
+    fn is_busier(&self, h: usize, before: &[[u64; 2]], ms: Millis) -> bool {
+        let after = self.moved_bytes();
+        let rate = |host: usize, kind: usize| after[host][kind].saturating_sub(before[host][kind]) * 1_000 / ms as u64;
+        let idle_rate = self.scenario.tuning().idle_rate;
+        let exceeds = |peer: usize| (0..2).any(|kind| rate(h, kind) > idle_rate.max(2 * rate(peer, kind)));
+        h < self.brokers && (0..self.brokers).filter(|peer| *peer != h).all(exceeds)
     }
 
     fn is_disk_out(&self, h: usize) -> bool {

@@ -15,6 +15,7 @@ use kq::log::memory::MemoryDisk;
 use kq::log::{Disk, DiskErrorKind, parse_dir_name};
 use kq::meta::METADATA_TOPIC;
 use kq::record::batches;
+use kq::storage::Worker;
 use kq::types::{Millis, Offset};
 
 /// How often the jobs of a hung disk are looked at.
@@ -31,6 +32,9 @@ impl Faults {
             },
             Condition::SlowWrites { host, ms } if host == h && matches!(event, StorageEvent::Write(_)) => {
                 Some(now + (-now).rem_euclid(ms))
+            }
+            Condition::HeldSyncs(host) if host == h => {
+                matches!(event, StorageEvent::Run(Worker::Flusher(_) | Worker::Roller(_))).then_some(now + HUNG_POLL_MS)
             }
             _ => None,
         })

@@ -60,6 +60,8 @@ pub enum Condition {
         dir: usize,
         sync_ms: Option<Millis>,
     },
+    /// A host's syncs wait, and its writes do not.
+    HeldSyncs(usize),
     FullDisk {
         host: usize,
         dir: usize,

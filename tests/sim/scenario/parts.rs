@@ -55,6 +55,10 @@ parts! {
         LazyFlush 50,
         /// The brokers' `min.insync.replicas` differ, and change at each restart.
         UnequalMinIsr 8,
+        /// Commits wait for the syncs of the whole ISR, as in an upgraded cluster.
+        AllSync 30,
+        /// A slow disk soon has as many unsynced bytes as it may.
+        SmallBacklog 25,
     }
     Workload {
         /// More producers, with any `acks`, beside the idempotent one that each partition of the first topic has.
@@ -141,7 +145,7 @@ pub const LASTING: &[Part] =
 
 /// The first parts are drawn only with the second.
 const NEEDS: &[(&[Part], Part)] = &[
-    (&[SelfHealing, NoWriteAheadLog, PageCache, LazyFlush, UnequalMinIsr], RandomSettings),
+    (&[SelfHealing, NoWriteAheadLog, PageCache, LazyFlush, UnequalMinIsr, SmallBacklog], RandomSettings),
     (&[LazyFlush], OneBroker),
     (&[WaitingRecords, DeadLetters], ShareGroup),
     (&[TieredTopics, Restore, BucketErrors, BucketOutage], Bucket),

@@ -3,7 +3,7 @@
 use super::Part::{self, *};
 use super::Scenario;
 use super::parts::DESTRUCTIVE;
-use super::scripts::{bucket, coordinators, load, mistakes, repair, replication, storage, zookeeper};
+use super::scripts::{bucket, commit_sets, coordinators, load, mistakes, repair, replication, storage, zookeeper};
 use crate::operators::mirror::{diverged_source, failback};
 use kq::types::Millis;
 
@@ -23,7 +23,7 @@ pub struct Preset {
 pub const NODE: &[Part] = &[SeveralDirs, SpareCores, NetworkThreads, RandomSettings, NoWriteAheadLog];
 const CRASHES: &[Part] = &[Kill, PowerCut, PowerCutOfAll, Restart];
 const CLUSTER: &[Part] =
-    &[ZooKeeper, SpareBrokers, Reassign, CriticalCrash, RollingCrash, Pause, Isolation, Split, Latency];
+    &[ZooKeeper, SpareBrokers, AllSync, Reassign, CriticalCrash, RollingCrash, Pause, Isolation, Split, Latency];
 
 pub const RANDOM: Preset = Preset { name: "", always: &[], sometimes: None, pace: 1, run: crate::run::play, one_in: 1 };
 
@@ -97,7 +97,7 @@ pub const PRESETS: &[Preset] = &[
     preset(
         "lasting",
         &[Producers, LastingFault],
-        &[NODE, &[ZooKeeper, SpareBrokers, DedicatedControllers, Commits]],
+        &[NODE, &[ZooKeeper, SpareBrokers, DedicatedControllers, Commits, AllSync, SmallBacklog]],
         10,
     ),
     preset("configs", &[ChangeConfigs], &[NODE, &[ZooKeeper]], 50),
@@ -113,6 +113,9 @@ pub const PRESETS: &[Preset] = &[
     script(preset("late-answer", &[DedicatedControllers], &[NODE], 8), replication::late_answer),
     script(preset("diverged-leader", &[DedicatedControllers], &[NODE], 8), replication::diverged_leader),
     script(preset("quick-restart", &[DedicatedControllers], &[NODE], 8), replication::quick_restart),
+    script(preset("lagging-cut", &[DedicatedControllers], &[NODE, &[ZooKeeper]], 6), commit_sets::cut_while_lagging),
+    script(preset("lagging-shrink", &[DedicatedControllers], &[NODE], 12), commit_sets::shrink_while_lagging),
+    script(preset("lagging-unknown", &[DedicatedControllers], &[NODE], 8), commit_sets::crash_unknown_to_controller),
     script(preset("below-min-isr", &[DedicatedControllers], &[NODE], 8), replication::below_min_isr),
     script(
         preset("lost-page-cache", &[DedicatedControllers, RandomSettings, PageCache], &[NODE], 10),
@@ -160,10 +163,18 @@ pub const PRESETS: &[Preset] = &[
     script(preset("short-sole-replica", &[OneBroker], &[NODE, &[Retention]], 6), mistakes::short_sole_replica),
     script(preset("damaged-retry", &[OneBroker], &[NODE], 4), mistakes::damaged_retry),
     script(preset("lost-zookeeper", &[ZooKeeper], &[NODE, &[OneBroker]], 20), zookeeper::lost_metadata),
-    load_script(preset("backfill", &[], &[&[SpareCores, DedicatedControllers]], 40), load::backfill),
-    load_script(preset("bulk-load", &[DedicatedControllers], &[&[SpareCores, OneBroker]], 40), load::bulk_load),
-    load_script(preset("catch-up", &[], &[&[SpareCores, DedicatedControllers]], 40), load::catch_up),
-    load_script(preset("handover", &[SpareBrokers], &[&[SpareCores, DedicatedControllers]], 15), load::handover),
+    load_script(preset("backfill", &[], &[&[SpareCores, AllSync, DedicatedControllers]], 40), load::backfill),
+    load_script(
+        preset("bulk-load", &[DedicatedControllers], &[&[SpareCores, AllSync, OneBroker]], 40),
+        load::bulk_load,
+    ),
+    load_script(preset("catch-up", &[], &[&[SpareCores, AllSync, DedicatedControllers]], 40), load::catch_up),
+    load_script(
+        preset("handover", &[SpareBrokers], &[&[SpareCores, AllSync, DedicatedControllers]], 15),
+        load::handover,
+    ),
+    load_script(preset("full-stop", &[], &[&[SpareCores, AllSync, DedicatedControllers]], 40), load::full_stop),
+    load_script(preset("busy-rejoin", &[], &[&[SpareCores, AllSync, DedicatedControllers]], 60), load::busy_rejoin),
     script(
         preset("full-metadata-disk", &[], &[&[SpareCores, DedicatedControllers]], 25),
         replication::full_metadata_disk,

@@ -2,6 +2,7 @@
 
 use super::{Part, Scenario, stream};
 use crate::world::host::{CONTROLLER_PORT, DATA_PORT, Role};
+use kq::flow::Tuning;
 use kq::types::Millis;
 use std::collections::BTreeMap;
 
@@ -86,6 +87,15 @@ pub fn draw(seed: u64, is_random: bool, pace: Millis) -> BTreeMap<&'static str, 
 }
 
 impl Scenario {
+    /// The rules of flow control, scaled down like the settings.
+    pub fn tuning(&self) -> Tuning {
+        let mut tuning = Tuning::scaled_down((SCALE / self.pace).max(1) as u64);
+        if self.has(Part::SmallBacklog) {
+            tuning.backlog_bytes_max = 2_000 + self.stream(Part::SmallBacklog).below(30_000_u64);
+        }
+        tuning
+    }
+
     /// A single node without a quorum of its own.
     pub fn is_standalone(&self) -> bool {
         self.roles.len() == 1 && !self.has(Part::ZooKeeper) && !self.stream("standalone").one_in(4)
@@ -131,6 +141,7 @@ impl Scenario {
             (Part::Racks, format!("broker.rack=rack{}", h % (2 + self.stream(Part::Racks).below(2_usize)))),
             (Part::Bucket, bucket),
             (Part::SelfHealing, "self.healing.enable=true".to_owned()),
+            (Part::AllSync, "log.flush.replicas=all".to_owned()),
             (Part::NoWriteAheadLog, "log.write.ahead.max.bytes=0".to_owned()),
             (Part::PageCache, format!("log.flush.interval.messages={}", i64::MAX)),
             (Part::UnequalMinIsr, format!("min.insync.replicas={}", 1 + (h as u64 + incarnation) % 2)),

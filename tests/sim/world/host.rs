@@ -90,6 +90,7 @@ pub struct Host {
     pub has_bad_disk: bool,
     /// The bytes of records in all its responses.
     pub sent_bytes: u64,
+    pub appended_bytes: u64,
     /// The bytes that fetches have loaded from each disk since the last start.
     pub loaded_bytes: BTreeMap<usize, u64>,
     /// A fault has destroyed synced data of this host, so its logs may be found damaged.
@@ -152,6 +153,7 @@ impl Host {
             extra_settings: "",
             has_bad_disk: false,
             sent_bytes: 0,
+            appended_bytes: 0,
             loaded_bytes: BTreeMap::new(),
             has_lost_data: false,
             must_notice_damage: false,
@@ -250,6 +252,7 @@ impl Cluster {
         let placeholder = settings.cluster.new_cluster_id().filter(|_| host.cluster_id.is_none());
         let cluster_id = host.cluster_id.or(placeholder).unwrap_or(self.formatted_id);
         let mut config = node_config(&settings, cluster_id, [self.rng.bits(), self.rng.bits()]);
+        config.tuning = self.scenario.tuning();
         config.is_cluster_id_placeholder = placeholder.is_some();
         config.accepts_lost_logs = std::mem::take(&mut host.accepts_lost_logs);
         let real_paths: Vec<PathBuf> = settings.log_dirs.iter().map(PathBuf::from).collect();
@@ -294,7 +297,7 @@ impl Cluster {
             dirs.iter().flat_map(LogDir::partitions).any(|name| !name.starts_with(METADATA_TOPIC));
         let has_spare_cores = self.scenario.has(Part::SpareCores);
         let (node, mut manager) = assemble(config, Machine { dirs, unusable_dirs, real_paths, has_spare_cores });
-        manager.scale_bulk_thresholds();
+        manager.scale_checkpoint_interval();
         Ok((node, manager))
     }
 

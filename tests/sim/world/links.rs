@@ -4,7 +4,8 @@
 use super::net::{Direction, Packet};
 use super::{Cluster, Event};
 use crate::faults::Link;
-use kq::types::Millis;
+use kq::engine::Input;
+use kq::types::{ConnId, Millis};
 use std::collections::{BTreeMap, VecDeque};
 
 /// One direction of a node's link.
@@ -99,6 +100,15 @@ impl Cluster {
 
         if was_idle {
             self.at(self.now + 1, Event::Transmit);
+        }
+    }
+
+    /// Tells a node once its responses have left on a connection.
+    pub(super) fn report_sent(&mut self, host: usize, incarnation: u64, conn: u64) {
+        if self.links.as_ref().is_some_and(|links| links.flows.contains_key(&(conn, Direction::ToClient))) {
+            self.at(self.now + 1, Event::AwaitSent { host, incarnation, conn });
+        } else if self.hosts[host].incarnation == incarnation {
+            self.step(host, Input::ResponsesSent { conn: ConnId(conn) });
         }
     }
 

@@ -12,6 +12,7 @@ mod step;
 pub mod storage;
 mod volume;
 
+use crate::checks::commits::SyncedEnds;
 use crate::checks::invariants::InvariantChecker;
 use crate::checks::oracle::Oracle;
 use crate::coverage::{self, Counter};
@@ -59,6 +60,7 @@ pub enum Event {
     Bucket(BucketRequest),
     MoveReplica { host: usize, incarnation: u64 },
     Gone { host: usize, incarnation: u64, conn: u64 },
+    AwaitSent { host: usize, incarnation: u64, conn: u64 },
     Start { host: usize },
     KillIfRunning { host: usize, incarnation: u64 },
     Inject { fault: Part, rng: Rng },
@@ -103,6 +105,7 @@ pub struct Cluster {
     pub topics: Vec<Topic>,
     pub oracle: Oracle,
     pub invariants: InvariantChecker,
+    pub synced_ends: SyncedEnds,
     /// Clients may start new work.
     pub busy: bool,
     /// Clients of this kind do nothing at all.
@@ -139,6 +142,7 @@ impl Cluster {
             clients: Vec::new(),
             topics: Vec::new(),
             oracle: Oracle::new(brokers > 1),
+            synced_ends: SyncedEnds::default(),
             invariants: InvariantChecker::default(),
             busy: true,
             is_silenced: |_| false,
@@ -269,6 +273,7 @@ impl Cluster {
             | Event::Remote { host, .. }
             | Event::MoveReplica { host, .. }
             | Event::Gone { host, .. }
+            | Event::AwaitSent { host, .. }
             | Event::LateRequest { host, .. }
             | Event::ZkPoll { host, .. }
             | Event::ZkDelivery { host, .. } => *host,
@@ -294,6 +299,7 @@ impl Cluster {
             Event::Bucket(request) => self.apply_to_bucket(request),
             Event::MoveReplica { host, incarnation } => self.move_replica(host, incarnation),
             Event::Gone { host, incarnation, conn } => self.gone(host, incarnation, conn),
+            Event::AwaitSent { host, incarnation, conn } => self.report_sent(host, incarnation, conn),
             Event::Start { host } => self.start(host),
             Event::KillIfRunning { host, incarnation } => self.kill_if_running(host, incarnation),
             Event::Inject { fault, rng } => self.inject_next(fault, rng),

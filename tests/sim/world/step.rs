@@ -76,6 +76,10 @@ impl Cluster {
                     }
                 }
                 Some(Effect::Reply { conn, slot, chunks, .. }) => self.replied(h, conn.0, slot, chunks),
+                Some(Effect::AwaitSent { conn }) => {
+                    let incarnation = self.hosts[h].incarnation;
+                    self.at(self.now, Event::AwaitSent { host: h, incarnation, conn: conn.0 });
+                }
                 Some(Effect::Close { conn, kind, reason }) => self.close(h, conn.0, kind, &reason),
                 Some(Effect::Peer { node, channel, address: Some(address) }) => {
                     process.addresses.insert((node, channel), address);
@@ -110,6 +114,7 @@ impl Cluster {
         let Some(process) = &mut self.hosts[h].process else { return };
         process.store.end_pass(now);
         self.after_step(h);
+        self.check_commits(h);
     }
 
     /// Delivers storage's inputs to the node, and schedules its jobs.
@@ -139,6 +144,7 @@ impl Cluster {
                 self.at(at, Event::Storage { host: h, incarnation, event });
             }
             for batch in written {
+                self.hosts[h].appended_bytes += batch.bytes.len() as u64;
                 match self.invariants.check_append(h, &batch) {
                     Ok(First::InEpoch) => self.enter_state(h, DelicateState::Election),
                     Ok(First::No) => {}
@@ -152,6 +158,7 @@ impl Cluster {
             for input in inputs {
                 self.trace(|| format!("n{} {input:?}", h + 1));
                 self.check_storage_input(h, &input);
+                self.note_synced(h, &input);
                 if let Some(state) = DelicateState::of_input(&input) {
                     self.enter_state(h, state);
                 }

@@ -104,7 +104,9 @@ impl Harness {
                 Event::Handshaken(link) => peers.on_handshaken(link, network),
                 Event::Closed(conn, reason) => peers.on_closed(*now, conn, reason),
                 Event::Progress(id) => _ = peers.on_progress(*now, id),
-                Event::LargeLogin(_) | Event::Cold { .. } => panic!("an event of an accepted connection"),
+                Event::LargeLogin(_) | Event::Sent(_) | Event::Cold { .. } => {
+                    panic!("an event of an accepted connection")
+                }
             }
         }
         self.poll();

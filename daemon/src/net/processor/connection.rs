@@ -8,6 +8,7 @@ use crate::net::network::THREAD_CORES_MIN;
 use crate::net::outbound::{Outbound, WriteEnd};
 use crate::net::peers::QUEUE_BYTES_MAX;
 use crate::net::transport::Transport;
+use crate::net::unsent::limit_kernel_queue;
 use crate::runtime::clock::since_boot_us;
 use crate::tls::Session;
 use kq::config::BrokerSettings;
@@ -76,6 +77,8 @@ pub struct Connection {
     pub(super) uses_acks_zero: bool,
     /// The socket has failed. The requests that had arrived are read within the usual limits, and get no response.
     is_draining: bool,
+    /// Report [`Event::Sent`] once the ready responses are sent.
+    reports_sent: bool,
     /// End once the ready responses are sent.
     is_closing: bool,
     /// [`Event::Closed`] has been reported.
@@ -131,6 +134,7 @@ impl Connection {
             awaits_writable: false,
             uses_acks_zero: false,
             is_draining: false,
+            reports_sent: false,
             is_closing: false,
             has_ended: false,
             is_dirty: false,
@@ -184,6 +188,10 @@ impl Connection {
             Action::Unreadable => {
                 self.out.discard_pending();
                 self.end(CloseReason::Ended, cx);
+            }
+            Action::ReportSent => {
+                limit_kernel_queue(&self.out.socket);
+                self.reports_sent = true;
             }
             Action::Close => self.is_closing = true,
             Action::Remove => unreachable!("the processor removes connections"),
@@ -283,6 +291,10 @@ impl Connection {
             self.out.discard_queued();
         } else if !self.is_cold && !self.awaits_writable {
             self.write(cx);
+        }
+        if self.reports_sent && !self.out.has_unsent() {
+            self.reports_sent = false;
+            cx.events.push(Event::Sent(self.id));
         }
         if self.is_closing && (self.is_draining || !self.out.has_unsent()) {
             self.end(CloseReason::Ended, cx);

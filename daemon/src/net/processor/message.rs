@@ -35,6 +35,8 @@ pub enum Action {
     Warmed,
     /// Answers [`Event::Cold`]: the range cannot be read.
     Unreadable,
+    /// Send the ready responses, then report [`Event::Sent`].
+    ReportSent,
     /// Send the ready responses, then report [`Event::Closed`].
     Close,
     /// Close the socket now.
@@ -48,6 +50,8 @@ pub enum Event {
     LargeLogin(ConnId),
     /// Another node's response has been arriving for a while.
     Progress(ConnId),
+    /// Answers [`Action::ReportSent`].
+    Sent(ConnId),
     /// The TLS handshake has succeeded, and the processor gives the connection back.
     Handshaken(Box<Connection>),
     /// The next response waits until this range is in the page cache.

@@ -10,6 +10,8 @@ use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::{Cx, Event, NodeState};
 use crate::broker::purgatory::{PartitionStatus, Token};
 use crate::event::Level;
+use crate::flow::Backlog;
+use crate::health::Problem;
 use crate::meta::handover::{Offer, OfferKind};
 use crate::replica::Leader;
 use crate::types::{LogId, Millis, NodeId};
@@ -46,6 +48,8 @@ impl Timing {
 pub(super) struct Handovers {
     /// The handovers that the controller has asked for, each with the time at which its stage began.
     pending: BTreeMap<LogId, (Stage, Millis)>,
+    /// Since when there has been one.
+    pending_since: Millis,
     /// All pending handovers share one attempt, and the back-off after it.
     attempt_end: Millis,
     failed_attempts: u32,
@@ -113,6 +117,17 @@ impl ReplicaManager {
         offers
     }
 
+    /// Names the first handover that stays pending.
+    pub(crate) fn handover_warning(&self, state: &NodeState) -> Option<Problem> {
+        let is_late = state.now - self.handovers.pending_since >= state.tuning.wait_span_ms();
+        let name = &self.hosted(*self.handovers.pending.keys().next().filter(|_| is_late)?)?.name;
+        let successor = state.image.successor(name.topic_id, name.partition)?;
+        let cause = format!("the handover of {} to broker {successor} stays pending", name.dir_name());
+        let hint =
+            format!("`kq topic describe {}` shows the replicas; check that broker's disk and network", name.topic);
+        Some(Problem { node: state.node, kind: "handover_pending", is_warning: true, cause, hint })
+    }
+
     pub(super) fn poll_handovers(&mut self, cx: &mut Cx<'_, '_>) {
         self.add_requested_handovers(cx);
         let mut pending = std::mem::take(&mut self.handovers.pending);
@@ -151,6 +166,9 @@ impl ReplicaManager {
         }
 
         let handovers = &mut self.handovers;
+        if count == 0 {
+            handovers.pending_since = cx.now;
+        }
         if handovers.pending.len() > count && (count == 0 || cx.now >= handovers.attempt_end) {
             handovers.attempt_end = cx.now + Timing::of(cx.state).attempt_ms;
             handovers.failed_attempts = 0;
@@ -206,7 +224,8 @@ impl ReplicaManager {
     ) -> Option<OfferKind> {
         let timing = Timing::of(cx.state);
         let is_marked = cx.image.tables().demotions.get_or_default(&cx.node).cause.is_some();
-        let has_fault = is_marked || !hosted.damaged_ranges.is_empty();
+        let is_lagging = hosted.dir.and_then(|dir| self.backlog(dir)).is_some_and(Backlog::is_at_limit);
+        let has_fault = is_marked || is_lagging || !hosted.damaged_ranges.is_empty();
         let was_paused = matches!(handover.0, Stage::Paused);
         let is_near = was_paused || leader.is_nearly_caught_up(successor, cx.now, timing.lag_ms);
         let is_safe = leader.has_acknowledged(successor);

@@ -1,5 +1,5 @@
 //! The handover of all partitions before a controlled shutdown. It always proceeds, so the partitions that lag pause at
-//! once. The others pause only for the last moment.
+//! once. The others pause only for the last moment. It waits for as long as their successors gain, up to a limit.
 
 use super::{Timing, can_wait, followers, offer};
 use crate::broker::context::{Cx, Event, NodeState};
@@ -7,13 +7,35 @@ use crate::broker::replica_manager::ReplicaManager;
 use crate::event::Level;
 use crate::meta::handover::{Offer, OfferKind};
 use crate::replica::Leader;
-use crate::types::Millis;
+use crate::types::{Millis, Offset};
+
+/// A stop waits for at most this many deadlines, which is a minute by default. That leaves half of the time that
+/// `kq cluster stop` and the Helm chart allow for closing the logs.
+const DEADLINES_MAX: Millis = 20;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stop {
-    CatchingUp { deadline: Millis },
-    Paused { deadline: Millis, since: Millis },
+    CatchingUp { wait: Wait },
+    Paused { wait: Wait, since: Millis },
     Offered { since: Millis },
+}
+
+/// A deadline that moves whenever the successors gain.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Wait {
+    deadline: Millis,
+    limit: Millis,
+    /// The acknowledged records that they lacked at the last look, in the partitions that are paused.
+    lag: Offset,
+}
+
+impl Wait {
+    fn note_lag(&mut self, state: &NodeState, lag: Offset) {
+        if lag < self.lag {
+            self.deadline = (state.now + Timing::of(state).deadline_ms).min(self.limit);
+        }
+        self.lag = lag;
+    }
 }
 
 impl Stop {
@@ -43,7 +65,9 @@ impl ReplicaManager {
         if !cluster.is_cluster() || !cluster.controlled_shutdown_enable || !cx.status.is_ready() {
             return cx.emit(Event::ReadyToStop);
         }
-        self.handovers.stop = Some(Stop::CatchingUp { deadline: cx.now + Timing::of(cx.state).deadline_ms });
+        let deadline_ms = Timing::of(cx.state).deadline_ms;
+        let wait = Wait { deadline: cx.now + deadline_ms, limit: cx.now + DEADLINES_MAX * deadline_ms, lag: 0 };
+        self.handovers.stop = Some(Stop::CatchingUp { wait });
         self.poll_handovers(cx);
     }
 
@@ -63,18 +87,21 @@ impl ReplicaManager {
 
     pub(super) fn advance_stop(&mut self, cx: &mut Cx<'_, '_>) {
         let timing = Timing::of(cx.state);
-        if let Some(Stop::CatchingUp { deadline }) = self.handovers.stop
-            && (cx.now >= deadline - timing.lag_ms
-                || self.count_leaders(cx, |it| !has_near_successor(cx.state, it)) == 0)
-        {
-            self.handovers.stop = Some(Stop::Paused { deadline, since: cx.now });
+        if let Some(Stop::CatchingUp { mut wait }) = self.handovers.stop {
+            let far = self.waiting_leaders(cx).filter(|leader| !has_near_successor(cx.state, leader));
+            wait.note_lag(cx.state, far.map(Leader::successor_lag).sum());
+            let is_over = wait.lag == 0 || cx.now >= wait.deadline - timing.lag_ms;
+            self.handovers.stop =
+                Some(if is_over { Stop::Paused { wait, since: cx.now } } else { Stop::CatchingUp { wait } });
         }
-        let Some(Stop::Paused { deadline, since }) = self.handovers.stop else { return };
+        let Some(Stop::Paused { mut wait, since }) = self.handovers.stop else { return };
+        wait.note_lag(cx.state, self.waiting_leaders(cx).map(Leader::successor_lag).sum());
+        self.handovers.stop = Some(Stop::Paused { wait, since });
 
         // If all followers have the log, the controller is free to spread the leaders.
         let uneven = self.count_leaders(cx, |leader| !followers(leader).all(|node| leader.has_produced(node)));
         let lagging = self.count_leaders(cx, |leader| !has_complete_successor(leader));
-        if (uneven > 0 && cx.now < since + timing.grace_ms) || (lagging > 0 && cx.now < deadline) {
+        if (uneven > 0 && cx.now < since + timing.grace_ms) || (lagging > 0 && cx.now < wait.deadline) {
             return;
         }
         if lagging > 0 {
@@ -88,9 +115,13 @@ impl ReplicaManager {
         cx.emit(Event::ReadyToStop);
     }
 
-    /// Counts among the leaders that wait for a successor.
     fn count_leaders(&self, cx: &Cx<'_, '_>, holds: impl Fn(&Leader) -> bool) -> usize {
+        self.waiting_leaders(cx).filter(|leader| holds(leader)).count()
+    }
+
+    /// The leaders that wait for a successor.
+    fn waiting_leaders<'a>(&'a self, cx: &'a Cx<'_, '_>) -> impl Iterator<Item = &'a Leader> {
         let waiting = self.replication.led.iter().filter(|log| self.hosted(**log).is_some_and(|it| can_wait(cx, it)));
-        waiting.filter(|log| self.replaceable_leader(cx.state, **log).is_some_and(&holds)).count()
+        waiting.filter_map(|log| self.replaceable_leader(cx.state, *log))
     }
 }

@@ -7,6 +7,9 @@
 //! known leader is back. That replica may lack acknowledged records, so the partition is marked as recovering and an
 //! error is logged. Within the ISR and within the ELR, the best [rank](super::rank) comes first.
 //!
+//! With a [commit set](crate::meta::commit_set), a crashed replica may lack committed records, so it leads only as the
+//! longer log of two members.
+//!
 //! Unlike in Kafka, the last ISR member stays in the ISR when its broker is fenced. The effect is the same: it and the
 //! ELR members have every acknowledged record, and the first of them to return may lead.
 
@@ -16,6 +19,7 @@ mod handover;
 use super::rank::Rank;
 use super::unclean::Absence;
 use crate::collections::SharedSort;
+use crate::meta::commit_set::commit_set_record;
 use crate::meta::controller::replication_policy::ReplicationPolicy;
 use crate::meta::handover::{Offer, successor_record};
 use crate::meta::image::PartitionImage;
@@ -23,6 +27,7 @@ use crate::meta::record::PartitionChangeRecord;
 use crate::meta::rows::TableRow;
 use crate::meta::topic_history::{TopicHistory, TopicHistoryField};
 use crate::meta::{Image, LEADER_UNCHANGED, MetadataRecord, NO_LEADER, directory};
+use crate::planted::Flaw;
 use crate::types::{Epoch, NodeId, Partition, TopicId, Uuid};
 
 /// How a change chooses the leader.
@@ -73,13 +78,16 @@ pub(in crate::meta::controller) struct PartitionChangeBuilder<'a> {
     pub offer: Option<Offer>,
     elr: Vec<NodeId>,
     last_known: Vec<NodeId>,
+    commit_set: Vec<NodeId>,
+    /// Whether `commit_set` has to be written.
+    has_new_commit_set: bool,
 }
 
 impl<'a> PartitionChangeBuilder<'a> {
     /// Starts from the current state of the partition.
     pub fn new(
-        topic: TopicId,
-        index: Partition,
+        image: &Image,
+        (topic, index): (TopicId, Partition),
         was: &'a PartitionImage,
         rules: &'a ReplicationPolicy,
     ) -> PartitionChangeBuilder<'a> {
@@ -100,7 +108,22 @@ impl<'a> PartitionChangeBuilder<'a> {
             offer: None,
             elr: was.elr.clone(),
             last_known: was.last_known_elr.clone(),
+            commit_set: image.commit_set(topic, index).to_vec(),
+            has_new_commit_set: false,
         }
+    }
+
+    /// Follows the leader, which has seen its ISR sync every committed record. The ELR's members may never have.
+    pub fn replace_commit_set(&mut self, members: Vec<NodeId>) {
+        (self.commit_set, self.has_new_commit_set) = (members, true);
+        self.elr.clear();
+    }
+
+    /// The remaining members still have at most one among them that has not synced.
+    fn retain_in_commit_set(&mut self, stays: impl Fn(NodeId) -> bool) {
+        let before = self.commit_set.len();
+        self.commit_set.retain(|id| stays(*id));
+        self.has_new_commit_set |= self.commit_set.len() < before;
     }
 
     /// Empties the ISR and the ELR, because the replica on `id` is damaged and is elected all the same.
@@ -119,6 +142,8 @@ impl<'a> PartitionChangeBuilder<'a> {
 
     /// Returns `None` if nothing changes. `may_lead` takes a broker and the log directory of its replica.
     pub fn build(mut self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> Option<BuiltChange> {
+        let lost = self.lost;
+        self.retain_in_commit_set(|id| Some(id) != lost);
         let successor = self.awaited_successor(may_lead);
         if successor.is_none() || !self.removing.contains(&self.current.leader) {
             self.complete_reassignment();
@@ -146,6 +171,7 @@ impl<'a> PartitionChangeBuilder<'a> {
                     self.isr = vec![id];
                     self.elr.clear();
                     self.last_known.clear();
+                    self.retain_in_commit_set(|_| false);
                     self.recovering = true;
                     cleanness = Cleanness::Unclean;
                     // The replicas that a reassignment was waiting for may never catch up.
@@ -185,10 +211,13 @@ impl<'a> PartitionChangeBuilder<'a> {
             topic_id: self.topic,
             ..PartitionChangeRecord::default()
         };
-        let record = (record != unchanged).then_some(record);
+        // The leader reads the commit set when the partition epoch changes.
+        let record = (record != unchanged || self.has_new_commit_set).then_some(record);
+        let commit_set = self.has_new_commit_set.then_some(self.commit_set);
         let partition = (self.topic, self.index);
         (record.is_some() || successor.is_some()).then_some(BuiltChange {
             partition,
+            commit_set,
             record,
             cleanness,
             successor,
@@ -208,7 +237,8 @@ impl<'a> PartitionChangeBuilder<'a> {
         if isr.is_empty() || replicas.is_empty() || !remaining(&self.adding).iter().all(|id| isr.contains(id)) {
             return;
         }
-        if self.leaves_too_few(&replicas) {
+        // The leader gives up the commit set once the new replicas have synced.
+        if self.leaves_too_few(&replicas) || self.commit_set.iter().any(|id| !replicas.contains(id)) {
             return;
         }
         (self.isr, self.replicas) = (isr, replicas);
@@ -264,7 +294,12 @@ impl<'a> PartitionChangeBuilder<'a> {
     fn elect(&self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> ElectionResult {
         let may_lead = |id: NodeId| may_lead(id, self.directory(id));
         // A partition may have no leader because of a crash that only the former controller knew of.
-        let is_known = |id: NodeId| self.current.leader != NO_LEADER || self.policy.logs.has_reported(id);
+        let tolerates_crash = self.commit_set.is_empty() || Flaw::ElectedBeforeReport.is_planted();
+        let is_known = |id: NodeId| {
+            id == self.current.leader
+                || (self.current.leader != NO_LEADER && tolerates_crash)
+                || self.policy.logs.has_reported(id)
+        };
         let is_sound = |id: NodeId| may_lead(id) && is_known(id) && !self.has_crashed(id);
         let in_sync = |id: NodeId| self.isr.contains(&id) && self.replicas.contains(&id) && is_sound(id);
         // A replica that is being removed leads only if no other replica can.
@@ -277,7 +312,9 @@ impl<'a> PartitionChangeBuilder<'a> {
         let leader = Some(self.current.leader).filter(|id| in_sync(*id));
         let member = [preferred, leader, first(&in_sync)].into_iter().flatten().min_by_key(|id| self.rank(*id));
         // A crashed ISR member may have many records that the ELR lacks, written with `acks=1`.
-        let must_compare = member.is_none() && self.isr.iter().any(|id| may_lead(*id) && self.has_crashed(*id));
+        let can_compare = self.commit_set.is_empty() || self.commit_set.iter().filter(|id| may_lead(**id)).count() > 1;
+        let must_compare =
+            member.is_none() && can_compare && self.isr.iter().any(|id| may_lead(*id) && self.has_crashed(*id));
         let eligible = first(&|id| self.elr.contains(&id) && is_sound(id) && !must_compare);
         // An ISR that cannot take writes is replaced as if its brokers were fenced.
         let takes_writes = |id: NodeId| self.rank(id).takes_writes();
@@ -304,6 +341,7 @@ impl<'a> PartitionChangeBuilder<'a> {
             ElectionMode::UncleanNow | ElectionMode::UncleanAnyReplica => false,
             _ if awaits_survivor => return None,
             ElectionMode::Unclean => absent().any(|absence| absence == Absence::Starting),
+            _ if self.commit_set.len() > 1 => return None,
             _ if last_known.iter().any(|id| may_lead(*id)) => absent().next().is_some(),
             _ => return None,
         };
@@ -329,6 +367,7 @@ impl<'a> PartitionChangeBuilder<'a> {
 #[derive(Debug)]
 pub(in crate::meta::controller) struct BuiltChange {
     partition: (TopicId, Partition),
+    commit_set: Option<Vec<NodeId>>,
     pub record: Option<PartitionChangeRecord>,
     pub cleanness: Cleanness,
     /// The replica that is elected once the leader offers the partition.
@@ -347,7 +386,11 @@ impl BuiltChange {
         let history = self
             .unverified_epoch
             .map(|epoch| TopicHistory::record(topic, TopicHistoryField::UnverifiedEpoch((index, Some(epoch)))));
-        self.record.map(MetadataRecord::PartitionChange).into_iter().chain(handover).chain(history).collect()
+        let commit_set = self.commit_set.map(|members| commit_set_record(topic, index, &members));
+        [commit_set, self.record.map(MetadataRecord::PartitionChange), handover, history]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 }
 

@@ -16,6 +16,7 @@ pub(super) use unclean::BrokerLogs;
 use super::command::LogEnds;
 use crate::collections::SmallMap;
 use crate::config::BrokerSettings;
+use crate::meta::commit_set::FinalEnds;
 use crate::types::{Millis, NodeId};
 use std::sync::Arc;
 
@@ -26,6 +27,7 @@ const UNCLEAN_INTERVAL_MS: Millis = 300_000;
 pub(super) struct Elections {
     /// The log ends from each broker's last heartbeat.
     log_ends: Arc<SmallMap<NodeId, LogEnds>>,
+    final_ends: Arc<SmallMap<NodeId, FinalEnds>>,
     ranks: Arc<LeaderRanks>,
     /// When the ranks last changed.
     ranked_at: Millis,
@@ -74,12 +76,17 @@ impl Elections {
 
     /// Takes the log ends of a heartbeat, and returns whether they may allow an election.
     pub fn set_log_ends(&mut self, id: NodeId, ends: LogEnds) -> bool {
-        let has_ends = !ends.is_empty();
+        let has_ends = !ends.is_empty() || self.final_ends.get(&id).is_some_and(|ends| !ends.is_empty());
         let previous = Arc::make_mut(&mut self.log_ends).insert(id, ends);
         has_ends || previous.is_none_or(|ends| !ends.is_empty())
     }
 
+    pub fn set_final_ends(&mut self, id: NodeId, ends: FinalEnds) {
+        Arc::make_mut(&mut self.final_ends).insert(id, ends);
+    }
+
     pub fn forget_log_ends(&mut self, id: NodeId) {
+        Arc::make_mut(&mut self.final_ends).remove(&id);
         Arc::make_mut(&mut self.log_ends).remove(&id);
     }
 }

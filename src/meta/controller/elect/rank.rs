@@ -48,6 +48,8 @@ struct BrokerRanks {
     best: Rank,
     is_slow: bool,
     stalled_dirs: Vec<Uuid>,
+    /// Their unsynced backlog has reached its limit.
+    lagging_dirs: Vec<Uuid>,
     damaged: BTreeSet<(TopicId, Partition)>,
 }
 
@@ -57,14 +59,22 @@ impl LeaderRanks {
             None => Rank::Healthy,
             Some(broker) if broker.stalled_dirs.contains(&directory) => Rank::Stalled,
             Some(broker) if broker.damaged.contains(&partition) => broker.best.max(Rank::Damaged),
+            Some(broker) if broker.lagging_dirs.contains(&directory) => broker.best.max(Rank::Demoted),
             Some(broker) => broker.best,
         }
     }
 
+    /// Whether a replica belongs only in an ISR that needs it.
+    fn is_slow(&self, id: NodeId, directory: Uuid) -> bool {
+        self.0.get(&id).is_some_and(|broker| broker.is_slow || broker.lagging_dirs.contains(&directory))
+    }
+
     /// Whether a running broker's fault can hold up writes, so that the partitions need a look even without a change.
     pub fn blocks_writes(&self, cx: &dyn Context) -> bool {
-        let blocks =
-            |broker: &BrokerRanks| !broker.best.takes_writes() || !broker.stalled_dirs.is_empty() || broker.is_slow;
+        let blocks = |broker: &BrokerRanks| {
+            let has_bad_dir = !broker.stalled_dirs.is_empty() || !broker.lagging_dirs.is_empty();
+            !broker.best.takes_writes() || has_bad_dir || broker.is_slow
+        };
         self.0.iter().any(|(id, broker)| blocks(broker) && cx.is_active_broker(*id))
     }
 
@@ -138,7 +148,7 @@ impl Elections {
                     Rank::Unreachable => is_cut_off(*id),
                     _ => self.is_kept_out(cx, *id, partition.directory(*id)),
                 };
-                let is_slow = |id: &NodeId| self.ranks.0.get(id).is_some_and(|broker| broker.is_slow);
+                let is_slow = |id: &NodeId| self.ranks.is_slow(*id, partition.directory(*id));
                 let is_affected = returns
                     || rank(leader) != Rank::Healthy
                     || partition.isr.iter().any(|id| blocks_writes(id) || is_slow(id));
@@ -146,7 +156,7 @@ impl Elections {
                     continue;
                 }
                 let rules = &*policy.get_or_insert_with(|| cx.replication_policy(&topic.name));
-                let mut change = PartitionChangeBuilder::new(key.0, key.1, partition, rules);
+                let mut change = PartitionChangeBuilder::new(cx.image(), key, partition, rules);
                 if returns {
                     change.mode = ElectionMode::Preferred;
                 }
@@ -197,6 +207,7 @@ pub(in crate::meta::controller) fn current_ranks(cx: &dyn Context, observer: &Ob
         // A fault counts until the broker retracts it.
         if let Some(report) = observer.report_within(cx, id, Millis::MAX) {
             ranks.stalled_dirs = report.stalled_dirs().map(|dir| dir.id).collect();
+            ranks.lagging_dirs = report.lagging_dirs().collect();
             ranks.damaged.clone_from(&report.damaged);
             // Without its metadata log, a broker does not learn of new leaders.
             if report.stalled_dirs().any(|dir| dir.has_metadata || ranks.stalled_dirs.len() == report.dirs.len()) {

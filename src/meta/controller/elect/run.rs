@@ -53,7 +53,7 @@ fn elect_one(
         return Err(Refusal::new(ErrorCode::ElectionNotNeeded, message));
     }
     let rules = cx.replication_policy(name);
-    let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+    let mut change = PartitionChangeBuilder::new(cx.image(), (topic.id, index), partition, &rules);
     let is_demoted = partition.replicas.first().is_some_and(|id| change.rank(*id) != Rank::Healthy);
     change.mode = match election {
         Election::Preferred => ElectionMode::Preferred,
@@ -75,14 +75,14 @@ fn elect_one(
         }
         let is_clean = intact.iter().any(|id| partition.isr.contains(id) || partition.elr.contains(id));
         if !is_clean && let Some(damaged) = longest_damaged(&rules.logs, (topic.id, index), &intact, &damaged)? {
-            let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+            let mut change = PartitionChangeBuilder::new(cx.image(), (topic.id, index), partition, &rules);
             change.mode = ElectionMode::UncleanNow;
             change.give_up_members(damaged);
             built = change.build(&|id, _| id == damaged);
         }
     }
     if built.is_none() && election == Election::Unclean {
-        let mut change = PartitionChangeBuilder::new(topic.id, index, partition, &rules);
+        let mut change = PartitionChangeBuilder::new(cx.image(), (topic.id, index), partition, &rules);
         change.mode = ElectionMode::UncleanAnyReplica;
         built = change.build(&|id, directory| cx.may_serve(id, directory));
     }
@@ -170,7 +170,7 @@ pub(in crate::meta::controller) fn change_without(
         let mut known = None;
         for (index, partition) in (0..).zip(&topic.partitions).filter(|(index, p)| wanted(topic, *index, p)) {
             let rules = known.get_or_insert_with(|| cx.replication_policy(&topic.name));
-            let mut change = PartitionChangeBuilder::new(topic.id, index, partition, rules);
+            let mut change = PartitionChangeBuilder::new(cx.image(), (topic.id, index), partition, rules);
             change.leaving = without;
             if rules.settings.unclean_leader_election_enable {
                 change.mode = ElectionMode::Unclean;

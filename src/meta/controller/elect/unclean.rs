@@ -6,6 +6,7 @@
 
 use super::Elections;
 use crate::collections::SmallMap;
+use crate::meta::commit_set::FinalEnds;
 use crate::meta::controller::command::LogEnds;
 use crate::meta::controller::context::Context;
 use crate::meta::directory::is_online;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 pub(in crate::meta::controller) struct BrokerLogs {
     /// The log ends from each broker's last heartbeat.
     ends: Arc<SmallMap<NodeId, LogEnds>>,
+    final_ends: Arc<SmallMap<NodeId, FinalEnds>>,
     inactive: Vec<InactiveBroker>,
     /// For how long each broker has been unfenced under this controller.
     serving_ms: Vec<(NodeId, Millis)>,
@@ -47,6 +49,12 @@ impl BrokerLogs {
 
     pub fn end(&self, id: NodeId, partition: (TopicId, Partition)) -> Option<(Epoch, Offset)> {
         self.ends.get(&id)?.get(&partition).copied()
+    }
+
+    /// The end that a member of the commit set has reported while there was no leader in this epoch.
+    pub fn final_end(&self, id: NodeId, partition: (TopicId, Partition), epoch: Epoch) -> Option<(Epoch, Offset)> {
+        let reported = self.final_ends.get(&id)?.get(&partition)?;
+        (reported.leader_epoch == epoch).then_some(reported.end)
     }
 
     /// Whether this controller has had a heartbeat from the broker.
@@ -93,6 +101,7 @@ impl Elections {
         });
         let serving_ms = cx.serving_ms();
         let session_timeout_ms = cx.settings().cluster.broker_session_timeout_ms;
-        BrokerLogs { ends: self.log_ends.clone(), inactive: inactive.collect(), serving_ms, session_timeout_ms }
+        let (ends, final_ends) = (self.log_ends.clone(), self.final_ends.clone());
+        BrokerLogs { ends, final_ends, inactive: inactive.collect(), serving_ms, session_timeout_ms }
     }
 }

@@ -156,5 +156,5 @@ fn has_rows_to_remove(cx: &dyn Context) -> bool {
 
 /// The time after which every current report reflects a change on a disk.
 fn report_lag_ms(cx: &dyn Context, settings: HealingSettings) -> Millis {
-    settings.stall_timeout_ms.saturating_add(cx.settings().cluster.broker_session_timeout_ms).saturating_mul(2)
+    (3 * settings.probe_interval_ms()).saturating_add(cx.settings().cluster.broker_session_timeout_ms).saturating_mul(2)
 }

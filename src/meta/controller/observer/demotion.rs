@@ -11,11 +11,9 @@ use crate::log_message::LogMessage;
 use crate::meta::feature::SLOW_REPLICAS_FEATURE;
 use crate::meta::healing::{Demotion, DemotionField};
 use crate::meta::rows::TableRow;
-use crate::types::{Millis, NodeId};
+use crate::types::NodeId;
 
-/// The time without a fault after which a first automatic mark ends, in stall timeouts.
-const GOOD_PERIOD_TIMEOUTS: Millis = 8;
-/// Each further demotion doubles that period, up to this many times.
+/// Each further demotion doubles the time without a fault after which an automatic mark ends, up to this many times.
 const DOUBLINGS_MAX: u32 = 5;
 
 /// An automatic mark that is set or removed, with the line for the log.
@@ -44,12 +42,14 @@ pub(in crate::meta::controller) fn slow_mark(image: &Image, id: NodeId, is_slow:
 }
 
 impl Observer {
-    /// One problem for each demoted broker. It is a warning unless the fault may still be there.
+    /// One problem for each demoted broker, which is a warning unless the fault may still be there, and a warning for each
+    /// other one that is slow.
     pub fn problems(&self, cx: &dyn Context) -> Vec<Problem> {
         let marks = cx.image().tables().demotions.iter().filter(|(id, _)| cx.image().broker(**id).is_some());
         let problems = marks.map(|(&node, mark)| {
             let history = self.histories.get(&node);
             let is_faulty = history.is_some_and(|history| history.is_unreachable || history.slow_since.is_some());
+            let is_faulty = is_faulty || self.slow_probes(cx, node).is_some();
             let (cause, when) = match &mark.cause {
                 Some(cause) => (format!("demoted because {cause}"), "once its disk and network work"),
                 None => ("demoted by an operator".to_owned(), "after the maintenance"),
@@ -57,7 +57,9 @@ impl Observer {
             let hint = format!("{when}, run `kq broker promote {node}`");
             Problem { node, kind: "broker_demoted", is_warning: mark.cause.is_none() || !is_faulty, cause, hint }
         });
-        problems.collect()
+        let others =
+            cx.image().brokers().filter(|it| it.is_active() && !cx.image().tables().demotions.contains(&it.id));
+        problems.chain(others.filter_map(|broker| self.slowness_warning(cx, broker.id))).collect()
     }
 
     /// Marks a broker that has a fault, and removes the mark after a period without one.
@@ -67,12 +69,12 @@ impl Observer {
         id: NodeId,
         history: &mut FaultHistory,
         fault: Option<String>,
-        stall_timeout_ms: Millis,
     ) -> Option<MarkChange> {
         let is_marked = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
-        let period_ms = |doublings: u32| stall_timeout_ms.saturating_mul(GOOD_PERIOD_TIMEOUTS << doublings);
+        let period_ms = |doublings: u32| (2 * cx.tuning().memory_ms) << doublings;
         let is_suspected = fault.is_some() || history.suspected_since.is_some() || history.slow_since.is_some();
-        let is_good = !is_suspected && cx.is_active_broker(id);
+        // Nothing waits for a broker that is out of the ISRs, but its disk may be as slow as before.
+        let is_good = !is_suspected && cx.is_active_broker(id) && self.slow_probes(cx, id).is_none();
         history.good_since = is_good.then_some(history.good_since.unwrap_or(cx.now()));
         if let Some(cause) = fault {
             // A mark is of no use without a healthy broker to take over.

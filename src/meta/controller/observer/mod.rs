@@ -8,8 +8,8 @@ mod throughput;
 pub(super) use demotion::{operator_marks, slow_mark};
 
 use crate::collections::SmallMap;
-use crate::config::internal::HealingSettings;
 use crate::config::{BrokerSettings, excerpt};
+use crate::flow::Tuning;
 use crate::meta::controller::context::Context;
 use crate::meta::healing::HealthReport;
 use crate::types::{Millis, NodeId};
@@ -45,9 +45,6 @@ struct FaultHistory {
     /// Since when it and one other broker have failed to reach each other.
     broken_link_since: Option<Millis>,
     slow_since: Option<Millis>,
-    /// When it, or all of its followers, last had a load that explains long waits.
-    busy_at: Option<Millis>,
-    disk_busy_at: Option<Millis>,
     good_since: Option<Millis>,
     /// The number of recent automatic demotions.
     demotions: u32,
@@ -69,22 +66,16 @@ impl Observer {
 
     /// Takes a broker's report, and returns whether the brokers are due for a review. A report without sizes keeps the
     /// previous ones.
-    pub fn receive(
-        &mut self,
-        now: Millis,
-        id: NodeId,
-        epoch: i64,
-        mut report: HealthReport,
-        settings: &BrokerSettings,
-    ) -> bool {
+    pub fn receive(&mut self, now: Millis, id: NodeId, epoch: i64, mut report: HealthReport, tuning: &Tuning) -> bool {
         let previous = self.reports.remove(&id).filter(|previous| previous.epoch == epoch);
         if previous.is_none() {
             self.throughput.retain(|other| other != id);
         }
-        self.throughput.record(now, id, &report, HealingSettings::of(settings).stall_timeout_ms);
+        self.throughput.record(now, id, report.moved, tuning.load_span_ms());
 
         let previous = previous.map(|previous| previous.report).unwrap_or_default();
         let is_urgent = previous.damaged != report.damaged
+            || !previous.lagging_dirs().eq(report.lagging_dirs())
             || !previous.stalled_dirs().map(|dir| dir.id).eq(report.stalled_dirs().map(|dir| dir.id));
         if report.other_bytes_max.is_none() {
             (report.sizes, report.other_bytes_max) = (previous.sizes, previous.other_bytes_max);
@@ -103,16 +94,15 @@ impl Observer {
 
     /// Judges one broker. Its [`Observer::conclude`] comes before the next broker's review, which depends on it.
     pub fn review(&self, cx: &dyn Context, id: NodeId) -> Review {
-        let stall_timeout_ms = HealingSettings::of(cx.settings()).stall_timeout_ms;
         let mut history = self.histories.get(&id).copied().unwrap_or_default();
         let unreachable = self.judge_reachability(cx, id, &mut history);
         let broken_link = self.judge_links(cx, id, &mut history);
-        let slow = self.judge_speed(cx, id, &mut history, stall_timeout_ms);
+        let slow = self.judge_speed(cx, id, &mut history);
         let stalled = self.report(cx, id).and_then(|report| report.stalled_dirs().next());
         let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
         let (is_slow, slow) = (slow.as_ref().is_some_and(|slow| slow.delays_writes), slow.map(|slow| slow.cause));
         let fault = stalled.or(unreachable).or(broken_link).or(slow);
-        let mark = self.judge_mark(cx, id, &mut history, fault, stall_timeout_ms);
+        let mark = self.judge_mark(cx, id, &mut history, fault);
         Review { id, history, mark, is_slow }
     }
 

@@ -1,124 +1,141 @@
-//! Finds a broker whose disk or network is persistently much slower than those of the others.
+//! Finds a broker that commits keep waiting for, while a peer carries a like load with ease.
 //!
-//! Load alone causes long waits too, so a broker is slow only while it also moves [few bytes](super::throughput), or
-//! while its disk is unhealthy under a load that another broker carries with ease.
+//! Each leader reports how long its commits wait for each member. A broker is compared only with the members of the same
+//! reports, so brokers that share no partition are judged apart.
 
 use super::{FaultHistory, Observer};
 use crate::config::excerpt;
+use crate::health::Problem;
 use crate::meta::controller::context::Context;
-use crate::meta::healing::{SLOW_FACTOR, SLOW_FLOOR_DIVISOR, UNHEALTHY_PROBE_DIVISOR};
+use crate::meta::healing::{HealthReport, SLOW_FACTOR};
 use crate::types::{Millis, NodeId};
+use std::collections::BTreeSet;
 
-/// A bulk load delays all followers of a sound leader, so without other leaders to compare, it is slow only
-/// beyond this many times the floor.
-const LEADER_FLOORS: Millis = 2;
-/// It must stay slow for the stall timeout divided by this. Each report is already the median of five measurements.
-const PERIOD_DIVISOR: Millis = 5;
-/// A load is comparable with one that is up to this many times as high.
-const COMPARABLE_LOAD_FACTOR: u64 = 2;
+/// A load is like one that is up to this many times as high.
+const LIKE_LOAD_FACTOR: u64 = 2;
 
 pub(super) struct Slowness {
     pub cause: String,
     /// It is also slow as a follower.
     pub delays_writes: bool,
+    /// The brokers that have no such delay.
+    peers: Vec<NodeId>,
 }
 
-fn median(mut values: Vec<Millis>) -> Option<Millis> {
-    values.sort_unstable();
-    values.get(values.len() / 2).copied()
+fn probe_ms(report: &HealthReport) -> Millis {
+    report.slowest_dir().map_or(0, |dir| dir.probe_ms)
+}
+
+fn is_far_below(ms: Millis, slow_ms: Millis) -> bool {
+    ms.saturating_mul(SLOW_FACTOR) <= slow_ms
+}
+
+/// Whether a broker's own view of its disk is far better than a wait of `slow_ms`.
+fn has_idle_disk(report: &HealthReport, slow_ms: Millis) -> bool {
+    is_far_below(probe_ms(report).max(report.own_wait_ms.unwrap_or(0)), slow_ms)
 }
 
 impl Observer {
-    pub(super) fn judge_speed(
-        &self,
-        cx: &dyn Context,
-        id: NodeId,
-        history: &mut FaultHistory,
-        stall_timeout_ms: Millis,
-    ) -> Option<Slowness> {
+    /// Returns the reason to demote a broker.
+    pub(super) fn judge_speed(&self, cx: &dyn Context, id: NodeId, history: &mut FaultHistory) -> Option<Slowness> {
         let since = history.slow_since.take().unwrap_or(cx.now());
-        let floor_ms = stall_timeout_ms / SLOW_FLOOR_DIVISOR;
-
-        let load = |id: NodeId| self.throughput.load(id, stall_timeout_ms);
-        if load(id).is_disk_busy {
-            history.disk_busy_at = Some(cx.now());
-        }
-        // The followers of a sound leader may all be busy with other brokers' traffic.
-        let followers = self.report(cx, id).map(|report| &report.round_trips_ms).filter(|trips| !trips.is_empty());
-        if load(id).is_busy() || followers.is_some_and(|trips| trips.keys().all(|id| load(*id).is_disk_busy)) {
-            history.busy_at = Some(cx.now());
-        }
-
-        let slowness = self.slow_disk(cx, id, floor_ms).or_else(|| self.slow_replication(cx, id, floor_ms))?;
-        // Records that it sends from the page cache do not explain why it is slow to store others.
-        let busy_at = if slowness.delays_writes { history.disk_busy_at } else { history.busy_at };
-        // The reports have the waits of a load for up to a stall timeout after its end.
-        let is_busy = busy_at.is_some_and(|at| cx.now().saturating_sub(at) <= stall_timeout_ms);
-        if is_busy && !self.is_too_slow_for_load(cx, id, stall_timeout_ms) {
+        let slowness = self.slowness(cx, id)?;
+        if !slowness.peers.iter().any(|peer| self.has_like_load(cx, *peer, id)) {
             return None;
         }
 
         history.slow_since = Some(since);
-        // The other brokers take over the load, which must not get them demoted in turn.
-        let mut marks = cx.image().tables().demotions.iter();
-        let is_first = marks.all(|(other, mark)| {
-            let is_in_the_way = mark.cause.is_some() && (mark.is_slow || !slowness.delays_writes);
-            !is_in_the_way || *other == id || !cx.is_active_broker(*other)
-        });
-        (is_first && cx.now().saturating_sub(since) >= stall_timeout_ms / PERIOD_DIVISOR).then_some(slowness)
+        let is_lasting = cx.now().saturating_sub(since) >= cx.tuning().lasting_ms;
+        (is_lasting && leaves_enough_peers(cx, id, &slowness)).then_some(slowness)
     }
 
-    /// Whether requests may time out on its disk, although another broker's disk is fast under a comparable load.
-    fn is_too_slow_for_load(&self, cx: &dyn Context, id: NodeId, stall_timeout_ms: Millis) -> bool {
-        let probe_ms = self.report(cx, id).and_then(|report| report.slowest_dir()).map_or(0, |dir| dir.probe_ms);
-        if probe_ms <= stall_timeout_ms / UNHEALTHY_PROBE_DIVISOR {
-            return false;
-        }
-        let rate_min = self.throughput.mean_disk_rate(id) / COMPARABLE_LOAD_FACTOR;
-        self.peer_reports(cx, id).any(|(peer, report)| {
-            let is_fast = report.slowest_dir().is_some_and(|dir| dir.probe_ms <= probe_ms / SLOW_FACTOR);
-            is_fast && self.throughput.mean_disk_rate(peer) / report.dirs.len() as u64 >= rate_min
-        })
+    /// The warning about a slow broker that is not demoted.
+    pub(super) fn slowness_warning(&self, cx: &dyn Context, node: NodeId) -> Option<Problem> {
+        let cause = self.slowness(cx, node).map(|slowness| slowness.cause).or_else(|| self.slow_probes(cx, node))?;
+        let hint =
+            format!("unless its load explains that, run `kq broker demote {node}` and check its disk and network");
+        Some(Problem { node, kind: "broker_slow", is_warning: true, cause, hint })
     }
 
-    fn slow_disk(&self, cx: &dyn Context, id: NodeId, floor_ms: Millis) -> Option<Slowness> {
-        let dir = self.report(cx, id)?.slowest_dir().filter(|dir| dir.probe_ms > floor_ms)?;
-        let others_ms =
-            median(self.peer_reports(cx, id).filter_map(|(_, report)| Some(report.slowest_dir()?.probe_ms)).collect())?;
-        (dir.probe_ms >= others_ms.saturating_mul(SLOW_FACTOR)).then(|| {
-            let (path, probe_ms) = (excerpt(&dir.path), dir.probe_ms);
-            let cause = format!(
-                "synced writes took {probe_ms} ms in log directory {path}, and {others_ms} ms on other brokers"
-            );
-            Slowness { cause, delays_writes: true }
-        })
+    /// Describes a disk that is much slower than another broker's, whether or not a client waits for it.
+    pub(super) fn slow_probes(&self, cx: &dyn Context, id: NodeId) -> Option<String> {
+        let dir = self.report(cx, id)?.slowest_dir().filter(|dir| dir.probe_ms > cx.tuning().slow_ms)?;
+        let is_faster = |report: &HealthReport| is_far_below(probe_ms(report), dir.probe_ms);
+        self.peer_reports(cx, id).find(|(_, report)| is_faster(report))?;
+        Some(format!("synced writes in log directory {} are much slower than on another broker", excerpt(&dir.path)))
     }
 
-    /// Compares the replication to and from a broker with that between the others.
-    fn slow_replication(&self, cx: &dyn Context, id: NodeId, floor_ms: Millis) -> Option<Slowness> {
-        let (mut as_follower, mut between_others) = (Vec::new(), Vec::new());
-        for (follower, ms) in self.peer_reports(cx, id).flat_map(|(_, report)| &report.round_trips_ms) {
-            if *follower == id { &mut as_follower } else { &mut between_others }.push(*ms);
+    fn slowness(&self, cx: &dyn Context, id: NodeId) -> Option<Slowness> {
+        let own = self.report(cx, id)?;
+        self.slow_member(cx, id, own).or_else(|| self.slow_leader(cx, id, own))
+    }
+
+    /// Whether most leaders that have waited for it, itself included, wait much less for another follower.
+    fn slow_member(&self, cx: &dyn Context, id: NodeId, own: &HealthReport) -> Option<Slowness> {
+        let of_others = self.peer_reports(cx, id).filter_map(|(_, it)| Some((*it.round_trips_ms.get(&id)?, it)));
+        let (mut followed, mut slow, mut is_own_disk_slow, mut peers) = (0, 0, false, Vec::new());
+        for (is_own, (ms, report)) in of_others.map(|it| (false, it)).chain(own.own_wait_ms.map(|ms| (true, (ms, own))))
+        {
+            let is_at_ease = |peer: NodeId, wait_ms: Millis| {
+                is_far_below(wait_ms, ms) && self.report(cx, peer).is_some_and(|it| has_idle_disk(it, ms))
+            };
+            let at_ease = report.round_trips_ms.iter().filter(|(peer, wait_ms)| is_at_ease(**peer, **wait_ms));
+            let before = peers.len();
+            peers.extend(at_ease.map(|(peer, _)| *peer).filter(|_| ms > cx.tuning().slow_ms));
+            if is_own {
+                is_own_disk_slow = peers.len() > before;
+            } else {
+                followed += 1;
+                slow += usize::from(peers.len() > before);
+            }
         }
-        let others_ms = median(between_others);
-        let limit_ms = floor_ms.max(others_ms.unwrap_or(0).saturating_mul(SLOW_FACTOR));
-        let are_most_slow = as_follower.iter().filter(|ms| **ms > limit_ms).count() * 2 > as_follower.len();
-        if let (true, Some(others_ms), Some(ms)) = (are_most_slow, others_ms, median(as_follower)) {
-            let cause = format!("it took {ms} ms to acknowledge records, and other followers {others_ms} ms");
-            return Some(Slowness { cause, delays_writes: true });
-        }
-        // With one follower, either may be at fault. Once it follows, it can be compared with the others.
-        let followers = &self.report(cx, id)?.round_trips_ms;
-        let limit_ms = if others_ms.is_some() { limit_ms } else { floor_ms.saturating_mul(LEADER_FLOORS) };
-        let ms = *followers.values().min().filter(|ms| **ms > limit_ms)?;
-        // The delay is the leader's only if the followers' own disks do not explain it.
-        let has_fast_disk = |id: &NodeId| {
-            let dir = self.report(cx, *id).and_then(|it| it.slowest_dir());
-            dir.is_some_and(|dir| dir.probe_ms <= floor_ms.max(ms / SLOW_FACTOR))
+
+        let cause = match is_own_disk_slow {
+            true => "its synced writes took much longer than those of its followers",
+            false if slow * 2 > followed => "it took much longer to acknowledge records than other followers",
+            false => return None,
         };
-        (followers.len() > 1 && followers.keys().all(has_fast_disk)).then(|| Slowness {
-            cause: format!("its records took at least {ms} ms to reach each of its followers"),
+        Some(Slowness { cause: cause.to_owned(), delays_writes: true, peers })
+    }
+
+    /// Whether it waits for all of its followers, although they and its own disk are at ease. With one follower, either may be at fault.
+    fn slow_leader(&self, cx: &dyn Context, id: NodeId, own: &HealthReport) -> Option<Slowness> {
+        let followers = &own.round_trips_ms;
+        let ms = *followers.values().min().filter(|ms| followers.len() > 1 && **ms > cx.tuning().slow_ms)?;
+        // A follower that waits as long for all of its own followers has a full link too.
+        let has_idle_link = |report: &HealthReport| {
+            let waits = report.round_trips_ms.iter().filter(|(other, _)| **other != id);
+            waits.map(|(_, wait_ms)| *wait_ms).min().is_none_or(|wait_ms| is_far_below(wait_ms, ms))
+        };
+        let is_at_ease =
+            |id: &NodeId| self.report(cx, *id).is_some_and(|it| has_idle_disk(it, ms) && has_idle_link(it));
+        (has_idle_disk(own, ms) && followers.keys().all(is_at_ease)).then(|| Slowness {
+            cause: "its records took long to reach each of its followers".to_owned(),
             delays_writes: false,
+            peers: followers.keys().copied().collect(),
         })
     }
+
+    /// Whether neither the disks nor the link of broker `id` have much more to do than those of `peer`.
+    fn has_like_load(&self, cx: &dyn Context, peer: NodeId, id: NodeId) -> bool {
+        let mut rates = self.throughput.rates(id).into_iter().zip(self.throughput.rates(peer));
+        rates.all(|(own, other)| own <= cx.tuning().idle_rate.max(other.saturating_mul(LIKE_LOAD_FACTOR)))
+    }
+}
+
+/// The brokers that share its partitions take over its load, so at least half of them must stay in service.
+fn leaves_enough_peers(cx: &dyn Context, id: NodeId, slowness: &Slowness) -> bool {
+    let is_out = |other: &&NodeId| {
+        let mark = cx.image().tables().demotions.get_or_default(*other);
+        let is_in_the_way = mark.cause.is_some() && (mark.is_slow || !slowness.delays_writes);
+        **other != id && is_in_the_way && cx.is_active_broker(**other)
+    };
+    if !cx.image().tables().demotions.iter().any(|(other, _)| is_out(&other)) {
+        return true;
+    }
+
+    let partitions = cx.image().topics().flat_map(|topic| &topic.partitions);
+    let group: BTreeSet<&NodeId> =
+        partitions.filter(|it| it.replicas.contains(&id)).flat_map(|it| &it.replicas).collect();
+    group.iter().copied().filter(is_out).count() < group.len() / 2
 }

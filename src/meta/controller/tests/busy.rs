@@ -1,4 +1,4 @@
-//! Long waits mark a broker as slow only if its load does not explain them.
+//! Long waits mark a broker as slow only if a peer carries a like load with ease.
 
 use super::handovers::{BROKER_EPOCH, BROKERS, cluster};
 use crate::meta::Controller;
@@ -7,11 +7,10 @@ use crate::types::{Millis, NodeId};
 
 /// In bytes per second.
 const HIGH_RATE: u64 = 100_000_000;
-/// Far below [`HIGH_RATE`], but above the rate that never counts as busy.
-const LOW_RATE: u64 = 5_000_000;
+/// Below the rate that any sound device moves.
+const IDLE_RATE: u64 = 2_000_000;
 const SHORT_WAIT_MS: Millis = 5;
 const LONG_WAIT_MS: Millis = 2_000;
-const UNHEALTHY_WAIT_MS: Millis = 4_000;
 
 #[derive(Clone, Copy, Debug)]
 enum Device {
@@ -19,12 +18,12 @@ enum Device {
     Link,
 }
 
-/// A load on one device of broker 1.
+/// A load on one device of broker 1, which leads.
 struct Load {
     controller: Controller,
     device: Device,
     moved_bytes: u64,
-    /// The part of the load that each other broker's disk has too, and its wait.
+    /// The part of the load that each other broker has too, and the wait for their disks.
     others_percent: u64,
     others_wait_ms: Millis,
 }
@@ -49,70 +48,56 @@ impl Load {
 
     fn report(&self, id: NodeId, wait_ms: Millis) -> HealthReport {
         let mut report = HealthReport { dirs: vec![DirReport::default()], ..HealthReport::default() };
-        match self.device {
-            _ if id != 1 => {
-                report.dirs[0].probe_ms = self.others_wait_ms;
-                report.moved.disk = self.moved_bytes / 100 * self.others_percent;
-            }
+        let moved = if id == 1 { self.moved_bytes } else { self.moved_bytes / 100 * self.others_percent };
+        let (own_ms, followers_ms) = match self.device {
             Device::Disk => {
-                report.dirs[0].probe_ms = wait_ms;
-                report.moved.written = self.moved_bytes;
-                report.moved.disk = self.moved_bytes;
+                report.moved.disk = moved;
+                (wait_ms, self.others_wait_ms)
             }
             Device::Link => {
-                report.round_trips_ms.insert(2, wait_ms);
-                report.round_trips_ms.insert(3, wait_ms);
-                report.moved.sent = self.moved_bytes;
+                report.moved.sent = moved;
+                (0, wait_ms)
             }
+        };
+        if id == 1 {
+            report.own_wait_ms = Some(own_ms);
+            report.round_trips_ms.extend([(2, followers_ms), (3, followers_ms)]);
         }
         report
     }
 }
 
 #[test]
-fn long_waits_under_load_and_just_after_it_give_no_mark() {
+fn long_waits_under_a_load_that_no_peer_has_give_no_mark() {
     for device in [Device::Disk, Device::Link] {
-        // The low rate is a full load for a cluster that has never sustained more.
-        for rate in [HIGH_RATE, LOW_RATE] {
+        for rate in [HIGH_RATE, 3 * IDLE_RATE] {
             let mut load = Load::on(device);
             assert!(load.run(60, rate, LONG_WAIT_MS).is_empty(), "{device:?} at {rate}");
 
-            // Reports have the waits of a load for a stall timeout after its end.
-            assert!(load.run(15, 0, LONG_WAIT_MS).is_empty(), "{device:?} after {rate}");
+            // Reports have the waits of a load for some time after its end.
+            assert!(load.run(6, 0, LONG_WAIT_MS).is_empty(), "{device:?} after {rate}");
             assert!(load.run(30, 0, SHORT_WAIT_MS).is_empty(), "{device:?} when idle");
         }
     }
 }
 
 #[test]
-fn long_waits_far_below_the_sustained_rate_give_a_mark() {
+fn long_waits_without_a_load_give_a_mark_whatever_came_before() {
     for device in [Device::Disk, Device::Link] {
-        let mut load = Load::on(device);
-        assert!(load.run(60, HIGH_RATE, LONG_WAIT_MS).is_empty(), "{device:?}");
-        assert_eq!(load.run(30, LOW_RATE, LONG_WAIT_MS), [1], "{device:?}");
+        for earlier_rate in [0, HIGH_RATE] {
+            let mut load = Load::on(device);
+            assert!(load.run(60, earlier_rate, SHORT_WAIT_MS).is_empty(), "{device:?}");
+            assert_eq!(load.run(20, IDLE_RATE, LONG_WAIT_MS), [1], "{device:?}");
+        }
     }
 }
 
 #[test]
-fn long_waits_that_appear_only_at_the_end_of_a_load_give_no_mark() {
-    for device in [Device::Disk, Device::Link] {
-        let mut load = Load::on(device);
-        load.run(60, HIGH_RATE, SHORT_WAIT_MS);
-        load.run(6, 0, SHORT_WAIT_MS);
-        assert!(load.run(9, 0, LONG_WAIT_MS).is_empty(), "{device:?}");
-    }
-}
-
-#[test]
-fn load_does_not_excuse_an_unhealthy_disk_if_others_carry_it_with_ease() {
-    for (wait_ms, others_percent, others_wait_ms, expected) in [
-        (UNHEALTHY_WAIT_MS, 100, SHORT_WAIT_MS, vec![1]),
-        (UNHEALTHY_WAIT_MS, 30, SHORT_WAIT_MS, vec![]),
-        (UNHEALTHY_WAIT_MS, 100, LONG_WAIT_MS, vec![]),
-        (LONG_WAIT_MS, 100, SHORT_WAIT_MS, vec![]),
-    ] {
+fn load_does_not_excuse_a_disk_if_others_carry_it_with_ease() {
+    for (others_percent, others_wait_ms, expected) in
+        [(100, SHORT_WAIT_MS, vec![1]), (60, SHORT_WAIT_MS, vec![1]), (30, SHORT_WAIT_MS, vec![]), (100, 1_000, vec![])]
+    {
         let mut load = Load { others_percent, others_wait_ms, ..Load::on(Device::Disk) };
-        let marked = load.run(60, HIGH_RATE, wait_ms);
-        assert_eq!(marked, expected, "{wait_ms} ms, and others {others_wait_ms} ms at {others_percent}%");
+        assert_eq!(load.run(60, HIGH_RATE, LONG_WAIT_MS), expected, "others {others_wait_ms} ms at {others_percent}%");
     }
 }

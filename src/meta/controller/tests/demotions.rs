@@ -10,8 +10,13 @@ use std::sync::Arc;
 const TOPIC: Uuid = Uuid([7; 16]);
 
 fn trio() -> Controller {
+    trios(1)
+}
+
+/// Each group of three brokers has one partition.
+fn trios(count: NodeId) -> Controller {
     let mut image = Image::default();
-    for id in 1..=3 {
+    for id in 1..=3 * count {
         image.apply(&MetadataRecord::register(
             &Registration { id, features: vec![(SLOW_REPLICAS_FEATURE.to_owned(), 1, 1)], ..Registration::default() },
             1,
@@ -19,7 +24,9 @@ fn trio() -> Controller {
         image.apply(&MetadataRecord::unfence(id, 1));
     }
     image.apply(&MetadataRecord::topic("t", TOPIC));
-    image.apply(&MetadataRecord::partition(TOPIC, 0, vec![1, 2, 3]));
+    for index in 0..count {
+        image.apply(&MetadataRecord::partition(TOPIC, index, (1..=3).map(|id| 3 * index + id).collect()));
+    }
     let mut controller = Controller::new(0, Arc::new(BrokerSettings::default()), [3, 4]);
     controller.activate(0, image, 0);
     controller
@@ -50,8 +57,23 @@ fn stalled(report: &mut HealthReport) {
     report.dirs[0].is_stalled = true;
 }
 
-fn slow(report: &mut HealthReport) {
+fn slow_probes(report: &mut HealthReport) {
     report.dirs[0].probe_ms = 1_200;
+}
+
+fn waits_for_own_disk(report: &mut HealthReport) {
+    slow_probes(report);
+    report.own_wait_ms = Some(1_200);
+    report.round_trips_ms.insert(2, 0);
+}
+
+fn waits_for_third(report: &mut HealthReport) {
+    report.round_trips_ms.extend([(2, 0), (3, 1_200)]);
+}
+
+fn waits_for_every_disk(report: &mut HealthReport) {
+    waits_for_own_disk(report);
+    report.round_trips_ms.extend([(2, 1_200), (3, 1_200)]);
 }
 
 fn damaged(report: &mut HealthReport) {
@@ -71,7 +93,7 @@ fn a_faulty_leader_is_replaced() {
 
 #[test]
 fn a_shared_fault_or_a_single_complaint_moves_nothing() {
-    for fault in [stalled, slow, damaged] {
+    for fault in [stalled, waits_for_every_disk, damaged] {
         assert_eq!(run(&mut trio(), 100, &[1, 2, 3], fault), (1, 0, 3));
     }
     assert_eq!(run(&mut trio(), 100, &[3], misses_leader), (1, 0, 3));
@@ -105,8 +127,32 @@ fn a_broker_without_links_demotes_no_other() {
 
 #[test]
 fn a_slow_follower_leaves_the_isr() {
-    assert_eq!(run(&mut trio(), 4, &[3], slow).2, 3);
-    assert_eq!(run(&mut trio(), 8, &[3], slow).2, 2);
+    assert_eq!(run(&mut trio(), 3, &[1], waits_for_third).2, 3);
+    assert_eq!(run(&mut trio(), 5, &[1], waits_for_third).2, 2);
+}
+
+#[test]
+fn a_slow_disk_that_no_client_waits_for_gives_only_a_warning() {
+    let controller = &mut trio();
+    assert_eq!(run(controller, 100, &[3], slow_probes), (1, 0, 3));
+    let problems = controller.problems();
+    let warning = problems.iter().find(|problem| problem.kind == "broker_slow").unwrap();
+    assert!(warning.is_warning && warning.hint.contains("`kq broker demote 3`"));
+}
+
+#[test]
+fn brokers_that_share_no_partition_are_judged_apart() {
+    let mut controller = trios(6);
+    for second in 1..=12 {
+        for id in 1..=18 {
+            let mut report = HealthReport::default();
+            if id % 3 == 1 {
+                report.round_trips_ms.extend([(id + 1, 0), (id + 2, if id < 10 { 1_200 } else { 0 })]);
+            }
+            controller.on_health_report(second * 1_000, id, 1, report);
+        }
+    }
+    assert_eq!(controller.state().tables().demotions.iter().map(|(id, _)| *id).collect::<Vec<_>>(), [3, 6, 9]);
 }
 
 #[test]
@@ -115,7 +161,12 @@ fn the_slowest_of_several_slow_disks_leaves_the_isr() {
     for second in 1..=12 {
         for (id, probe_ms) in [(1, 600), (2, 600), (3, 6_000)] {
             let dirs = vec![DirReport { probe_ms, ..DirReport::default() }];
-            controller.on_health_report(second * 1_000, id, 1, HealthReport { dirs, ..HealthReport::default() });
+            let mut report = HealthReport { dirs, ..HealthReport::default() };
+            if id == 1 {
+                report.own_wait_ms = Some(600);
+                report.round_trips_ms.extend([(2, 600), (3, 6_000)]);
+            }
+            controller.on_health_report(second * 1_000, id, 1, report);
         }
     }
     assert_eq!(controller.state().partition(TOPIC, 0).unwrap().isr, [1, 2]);
@@ -125,7 +176,7 @@ fn the_slowest_of_several_slow_disks_leaves_the_isr() {
 fn slowness_leaves_two_replicas_in_the_isr() {
     let controller = &mut trio();
     controller.apply(vec![MetadataRecord::partition(TOPIC, 0, vec![1, 2])]);
-    assert_eq!(run(controller, 20, &[1], slow), (2, 1, 2));
+    assert_eq!(run(controller, 20, &[1], waits_for_own_disk), (2, 1, 2));
 }
 
 #[test]
@@ -133,11 +184,11 @@ fn leadership_returns_after_a_good_period_that_doubles() {
     let controller = &mut trio();
     controller.apply(vec![MetadataRecord::partition(TOPIC, 0, vec![1, 2])]);
     for period in [120, 240] {
-        assert_eq!(run(controller, 2, &[1], slow).0, 1);
-        assert_eq!(run(controller, 10, &[1], slow).0, 2);
+        assert_eq!(run(controller, 2, &[1], waits_for_own_disk).0, 1);
+        assert_eq!(run(controller, 10, &[1], waits_for_own_disk).0, 2);
         assert!(controller.state().tables().is_empty(), "a mark keeps no older broker out");
-        assert_eq!(run(controller, period - 5, &[], slow).0, 2);
-        assert_eq!(run(controller, 10, &[], slow).0, 1);
+        assert_eq!(run(controller, period - 5, &[], waits_for_own_disk).0, 2);
+        assert_eq!(run(controller, 10, &[], waits_for_own_disk).0, 1);
         assert!(controller.state().tables().demotions.get(&1).is_none());
     }
 }

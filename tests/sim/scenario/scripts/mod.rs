@@ -4,6 +4,7 @@
 //! timing of the core changes.
 
 pub mod bucket;
+pub mod commit_sets;
 pub mod coordinators;
 pub mod load;
 pub mod mistakes;

@@ -1,9 +1,12 @@
 //! Elections among replicas that are back from a crash (rule 12). Any one may have lost the end of its log, so the logs
 //! are compared. The election waits a while for all replicas, and then for as many as a write needs.
+//!
+//! With a commit set, its members take the place of the ISR and the ELR, and two of them must be among the logs.
 
 use super::{ElectionMode, ElectionResult, PartitionChangeBuilder};
 use crate::collections::SharedSort;
 use crate::meta::NO_LEADER;
+use crate::planted::Flaw;
 use crate::types::NodeId;
 use std::cmp::Reverse;
 
@@ -14,13 +17,27 @@ impl PartitionChangeBuilder<'_> {
         was_member && id != self.current.leader && self.policy.logs.end(id, (self.topic, self.index)).is_some()
     }
 
-    /// `None` if no member of the ISR or ELR is live, or if an operator asks for an election that no member can win.
+    /// `None` if no member is live, or if an operator asks for an election that no member can win.
     pub(super) fn elect_after_crash(&self, may_lead: &dyn Fn(NodeId) -> bool) -> Option<ElectionResult> {
-        let is_member = |id: &NodeId| self.isr.contains(id) || self.elr.contains(id);
+        let pair_from = Some(&self.commit_set).filter(|set| set.len() > 1 && !Flaw::UnsyncedMemberElected.is_planted());
+        let is_member = |id: &NodeId| match pair_from {
+            Some(set) => set.contains(id),
+            None => self.isr.contains(id) || self.elr.contains(id),
+        };
         self.replicas.iter().find(|id| is_member(id) && may_lead(**id))?;
         let is_forced = matches!(self.mode, ElectionMode::UncleanNow | ElectionMode::UncleanAnyReplica);
         let logs = &self.policy.logs;
-        let end = |id: NodeId| logs.end(id, (self.topic, self.index)).filter(|(_, end)| *end >= 0 && may_lead(id));
+        // A member that still followed a leader may have gained committed records since any other report.
+        let final_end = |id: NodeId| logs.final_end(id, (self.topic, self.index), self.current.leader_epoch);
+        let last_epoch = self.commit_set.iter().filter_map(|id| Some(final_end(*id)?.0)).max().unwrap_or(-1);
+        let end = |id: NodeId| {
+            let end = match pair_from.is_some() && is_member(&id) {
+                // A log whose records have all been deleted has only its offset to compare.
+                true => final_end(id).map(|(epoch, end)| (if epoch < 0 { last_epoch } else { epoch }, end)),
+                false => logs.end(id, (self.topic, self.index)),
+            };
+            end.filter(|(_, end)| *end >= 0 && may_lead(id))
+        };
         let absence = |id: NodeId| logs.absence(id, self.directory(id)).filter(|_| !may_lead(id));
         let may_report = |id: &NodeId| may_lead(*id) || absence(*id).is_some() || Some(*id) == self.leaving;
         let (mut present, missing): (Vec<NodeId>, Vec<NodeId>) =
@@ -40,6 +57,9 @@ impl PartitionChangeBuilder<'_> {
         // It may also show that the member has lost a whole epoch, which only another member can settle.
         let may_lack_epoch = ahead().any(has_other_epoch) && missing.iter().any(is_member);
         let are_enough = missing.is_empty() || (present.len() >= self.policy.min_isr_for(NO_LEADER) && !may_lack_epoch);
+        let has_pair = pair_from.is_some() && present.iter().filter(|id| is_member(id)).count() > 1;
+        let are_enough =
+            are_enough && (has_pair || self.commit_set.is_empty() || Flaw::UnsyncedMemberElected.is_planted());
         let has_waited_for =
             |other: &NodeId| present.iter().any(|id| is_member(id) && logs.has_waited(*id, absence(*other)));
         let (has_waited, best) = (missing.iter().all(has_waited_for), best.unwrap_or(member));

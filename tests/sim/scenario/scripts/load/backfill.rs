@@ -1,30 +1,30 @@
 //! Consumers of old records fill a leader's link, so its followers lag. The leader is busy, and must not be demoted.
 
-use super::{LIVE_TOPIC, Setup, play};
+use super::{LIVE_TOPIC, Setup, draw, play};
 use crate::scenario::Scenario;
 use crate::workloads::consumer::{Backfill, Consumer};
 use crate::world::client_conn::AnyClient;
-use crate::world::links::{Links, Side};
+use crate::world::links::Side;
 use kq::types::Millis;
+use std::ops::Range;
 
-const SETUP: Setup = Setup { partitions: &[1], disk_bytes_per_ms: 8_000, fetch_bytes: 32 << 10 };
-const LINK_BYTES_PER_MS: usize = 1_000;
-const CONSUMERS: usize = 12;
+const SETUP: Setup = Setup { partitions: &[1], disk_bytes_per_ms: 4_000..16_000, fetch_bytes: 32 << 10 };
+const LINK_BYTES_PER_MS: Range<usize> = 800..2_000;
+const CONSUMERS: Range<usize> = 10..20;
 const CONSUMER_FETCH_BYTES: i32 = 32 << 10;
-/// The producer writes about 90 bytes in a millisecond, and a follower's share of the full link is about 70.
-const PADDING_BYTES: usize = 800;
 const OLD_BYTES: usize = 200 << 10;
 const BACKFILL_MS: Millis = 4_000;
 
 pub fn backfill(scenario: Scenario) -> Result<(), String> {
     play(scenario, SETUP, |cluster| {
-        cluster.links = Some(Links::new(LINK_BYTES_PER_MS));
-        cluster.add_heavy_producer(LIVE_TOPIC, 0, PADDING_BYTES, None);
+        let link_bytes_per_ms = cluster.limit_links(LINK_BYTES_PER_MS);
+        // The producer takes about 9 % of the link, which is more than the share of a follower on the full link.
+        cluster.add_heavy_producer(LIVE_TOPIC, 0, link_bytes_per_ms * 4 / 5, None);
         cluster.expect("the old records are not written", |cluster| cluster.acked_bytes(1) >= OLD_BYTES);
 
         let leader = cluster.leader().unwrap_or(0);
         let backfill = Backfill { end: cluster.log_end(leader), fetch_bytes: CONSUMER_FETCH_BYTES };
-        for _ in 0..CONSUMERS {
+        for _ in 0..draw(&cluster.scenario, "consumers", CONSUMERS) {
             cluster.add_client(AnyClient::Consumer(Consumer::new(LIVE_TOPIC, 0, true).backfilling(backfill)));
         }
 

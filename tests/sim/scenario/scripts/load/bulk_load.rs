@@ -1,13 +1,14 @@
 //! An `acks=1` producer writes faster than the disk syncs. The disk is busy, and must not count as stalled.
 
-use super::{Setup, play};
+use super::{Setup, draw, play};
 use crate::scenario::Scenario;
 use crate::world::Cluster;
+use std::ops::Range;
 
-/// The disk syncs 256 KiB in 131 ms, and 3 MB in a stall timeout.
-const SETUP: Setup = Setup { partitions: &[1, 1], disk_bytes_per_ms: 2_000, fetch_bytes: 256 << 10 };
-/// The producer offers about three times the disk's bandwidth.
-const PADDING_BYTES: usize = 64 << 10;
+/// The disk syncs 3 MB in a stall timeout at most.
+const SETUP: Setup = Setup { partitions: &[1, 1], disk_bytes_per_ms: 1_000..2_000, fetch_bytes: 256 << 10 };
+/// The producer offers at least three times the disk's bandwidth.
+const PADDING_BYTES: Range<usize> = 64 << 10..96 << 10;
 /// Unless the producer is slowed down, each sync is three times as large as the last, and one exceeds 3 MB.
 const TOTAL_BYTES: usize = 9 << 20;
 
@@ -17,7 +18,7 @@ pub fn bulk_load(scenario: Scenario) -> Result<(), String> {
         let busy_before_ms = busiest_disk_ms(cluster);
         let light_before = cluster.acked_bytes(-1);
 
-        cluster.fill_bulk_topic(PADDING_BYTES, TOTAL_BYTES);
+        cluster.fill_bulk_topic(draw(&cluster.scenario, "padding", PADDING_BYTES), TOTAL_BYTES);
         let load_ms = (cluster.now - started_at) as usize;
         let busy_ms = busiest_disk_ms(cluster).saturating_sub(busy_before_ms);
 

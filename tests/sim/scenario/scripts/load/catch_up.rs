@@ -4,17 +4,16 @@
 use super::{LIVE_TOPIC, Setup, play};
 use crate::scenario::Scenario;
 use crate::world::Cluster;
-use crate::world::links::{Links, Side};
+use crate::world::links::Side;
 use kq::types::{Millis, NodeId};
+use std::ops::Range;
 
 /// With three partitions, both other brokers lead a part of each topic.
-const SETUP: Setup = Setup { partitions: &[3, 3], disk_bytes_per_ms: 4_000, fetch_bytes: 96 << 10 };
-const LINK_BYTES_PER_MS: usize = 1_000;
+const SETUP: Setup = Setup { partitions: &[3, 3], disk_bytes_per_ms: 2_500..8_000, fetch_bytes: 96 << 10 };
+const LINK_BYTES_PER_MS: Range<usize> = 800..2_000;
 const PADDING_BYTES: usize = 3_000;
 /// The backlog of each partition, which takes about 16 fetches.
 const BACKLOG_BYTES: usize = 1_500_000;
-/// A third of the time that the whole backlog needs on the link.
-const SATURATED_MS_MIN: Millis = (BACKLOG_BYTES / LINK_BYTES_PER_MS) as Millis;
 
 pub fn catch_up(scenario: Scenario) -> Result<(), String> {
     play(scenario, SETUP, |cluster| {
@@ -26,7 +25,7 @@ pub fn catch_up(scenario: Scenario) -> Result<(), String> {
         // A follower with slow fetches reaches the high watermark only during a pause of the producers.
         cluster.busy = false;
         cluster.await_idle();
-        cluster.links = Some(Links::new(LINK_BYTES_PER_MS));
+        let link_bytes_per_ms = cluster.limit_links(LINK_BYTES_PER_MS);
         cluster.hosts[host].stays_down = false;
         cluster.start(host);
         cluster.expect("the broker does not rejoin the live topic's ISRs", |cluster| is_in_live_isrs(cluster, host));
@@ -36,7 +35,8 @@ pub fn catch_up(scenario: Scenario) -> Result<(), String> {
         cluster.expect("the broker does not rejoin all ISRs", |cluster| {
             cluster.invariants.last().is_some_and(|seen| seen.in_sync)
         });
-        cluster.require_saturation(Side::Ingress(host), SATURATED_MS_MIN);
+        // This is a third of the time that the whole backlog needs on the link.
+        cluster.require_saturation(Side::Ingress(host), (BACKLOG_BYTES / link_bytes_per_ms) as Millis);
     })
 }
 

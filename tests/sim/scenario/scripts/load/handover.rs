@@ -6,13 +6,13 @@ use crate::scenario::Scenario;
 use crate::workloads::client::frame;
 use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
-use crate::world::links::Links;
 use kq::api::alter_demotion::AlterDemotionRequest;
 use kq::types::{Millis, NodeId};
+use std::ops::Range;
 
 /// The devices have spare bandwidth, so followers lag by one fetch and sync, far less than the 300 ms that a stop waits.
-const SETUP: Setup = Setup { partitions: &[2], disk_bytes_per_ms: 4_000, fetch_bytes: 32 << 10 };
-const LINK_BYTES_PER_MS: usize = 2_000;
+const SETUP: Setup = Setup { partitions: &[2], disk_bytes_per_ms: 2_000..8_000, fetch_bytes: 32 << 10 };
+const LINK_BYTES_PER_MS: Range<usize> = 1_500..4_000;
 const PRODUCERS_PER_PARTITION: usize = 3;
 const PADDING_BYTES: usize = 100;
 /// Producers send about every 10 ms.
@@ -31,7 +31,7 @@ pub fn handover(mut scenario: Scenario) -> Result<(), String> {
     scenario.load_pace = LOAD_PACE;
     let mut rng = scenario.stream("handover");
     play(scenario, SETUP, |cluster| {
-        cluster.links = Some(Links::new(LINK_BYTES_PER_MS));
+        cluster.limit_links(LINK_BYTES_PER_MS);
         cluster.add_client(AnyClient::Reassigner(Reassigner::scripted()));
         for partition in 0..cluster.topics[LIVE_TOPIC].partitions {
             for _ in 0..PRODUCERS_PER_PARTITION {
@@ -67,6 +67,10 @@ fn lagging_replicas(cluster: &Cluster) -> Option<Replicas> {
 }
 
 fn restart(cluster: &mut Cluster, Replicas { leader, .. }: Replicas) {
+    restart_leader(cluster, leader);
+}
+
+pub(super) fn restart_leader(cluster: &mut Cluster, leader: usize) {
     cluster.hosts[leader].stays_down = true;
     cluster.shut_down(leader);
     await_successor(cluster, leader, "a clean stop");

@@ -1,15 +1,17 @@
 //! Load without any fault, on devices of limited bandwidth. No acknowledged record may be lost, even with `acks=1`, and
-//! no broker or directory may be marked automatically.
+//! no broker or directory may be marked automatically. Each seed draws its loads, volumes and links from ranges.
 
 mod backfill;
 mod bulk_load;
 mod catch_up;
 mod handover;
+mod saturation;
 
 pub use backfill::backfill;
 pub use bulk_load::bulk_load;
 pub use catch_up::catch_up;
 pub use handover::handover;
+pub use saturation::{busy_rejoin, full_stop};
 
 use crate::checks::oracle::Cleanup;
 use crate::operators::admin::Admin;
@@ -18,9 +20,10 @@ use crate::workloads::client::Purpose;
 use crate::workloads::producer::Producer;
 use crate::workloads::topic;
 use crate::world::client_conn::AnyClient;
-use crate::world::links::Side;
+use crate::world::links::{Links, Side};
 use crate::world::{Cluster, FOREVER_MS};
 use kq::types::Millis;
+use std::ops::Range;
 
 /// The factor by which timers are slower. The stall timeout is then 1,500 ms, far above the fraction of a second that a
 /// sync may take under load. A session lasts 900 ms, and a producer sends about two records every 20 ms.
@@ -35,19 +38,24 @@ const SETTINGS: &str = "self.healing.enable=true\nauto.leader.rebalance.enable=f
 struct Setup {
     /// The number of partitions of the live topic and, if there is one, of the bulk topic.
     partitions: &'static [i32],
-    disk_bytes_per_ms: u64,
+    disk_bytes_per_ms: Range<usize>,
     /// `replica.fetch.max.bytes`, scaled down with the links so that a response arrives within a session timeout.
     fetch_bytes: i64,
+}
+
+fn draw(scenario: &Scenario, name: &str, range: Range<usize>) -> usize {
+    range.start + scenario.stream(name).below(range.len())
 }
 
 /// Runs a script while the live topic's clients are busy, and ends with the usual checks.
 fn play(mut scenario: Scenario, setup: Setup, script: impl FnOnce(&mut Cluster)) -> Result<(), String> {
     scenario.settings.insert("replica.fetch.max.bytes", setup.fetch_bytes);
     scenario.settings.insert("log.roll.ms", FOREVER_MS);
+    let disk_bytes_per_ms = draw(&scenario, "disk", setup.disk_bytes_per_ms) as u64;
     let mut cluster = Cluster::new(scenario);
     cluster.oracle.is_fault_free = true;
     for host in &mut cluster.hosts {
-        host.disk_bytes_per_ms = Some(setup.disk_bytes_per_ms);
+        host.disk_bytes_per_ms = Some(disk_bytes_per_ms);
     }
 
     for (index, &partitions) in setup.partitions.iter().enumerate() {
@@ -72,6 +80,13 @@ impl Cluster {
         for partition in 0..self.topics[topic].partitions {
             self.add_producers(topic, partition);
         }
+    }
+
+    /// Returns the bandwidth of each side in bytes per millisecond.
+    fn limit_links(&mut self, range: Range<usize>) -> usize {
+        let bytes_per_ms = draw(&self.scenario, "link", range);
+        self.links = Some(Links::new(bytes_per_ms));
+        bytes_per_ms
     }
 
     /// Adds an `acks=1` producer of padded records.

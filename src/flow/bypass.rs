@@ -4,25 +4,11 @@
 //! copying them takes a real part of the flusher's time. They return to it if their syncs take longer than the copies
 //! did, or if their rate falls.
 
-use super::Limits;
-
-/// A throttled volume grants its writes in slices of up to 100 ms, and a period must span several.
-const PERIOD_US: u64 = 250_000;
-/// A bypass begins when copying takes this part of the time, and ends when it would take less than the second.
-const BEGIN_PERCENT: u64 = 15;
-const END_PERCENT: u64 = 4;
-/// It takes this many such periods in a row. A stall of the disk causes two at most.
-const BEGIN_PERIODS: usize = 3;
-/// Below this part of the earlier rate, either the bypass slows the producers down, or they no longer need it.
-const RATE_PERCENT_MIN: u64 = 75;
-/// The time that a bypass may lose against the write-ahead log. One slow round must not end it.
-const LOSS_US_MAX: u64 = 500_000;
-/// After such a loss, the write-ahead log is used for this long. The disk or the load may be another one by then.
-const PAUSE_US: u64 = 30_000_000;
+use super::BypassTuning;
 
 /// The appends of one or more rounds.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::storage) struct Load {
+pub(crate) struct Load {
     pub appends: u64,
     pub bytes: u64,
 }
@@ -48,9 +34,9 @@ impl Period {
     }
 
     /// Whether the copies of this period are worth the higher latency of a bypass.
-    fn is_costly(&self, limits: Limits) -> bool {
-        self.transfer_us * 100 >= self.length_us * BEGIN_PERCENT
-            && self.load.bytes >= self.rounds * limits.bulk_round_bytes()
+    fn is_costly(&self, tuning: &BypassTuning) -> bool {
+        self.transfer_us * 100 >= self.length_us * tuning.begin_percent
+            && self.load.bytes >= self.rounds * tuning.round_bytes_min
     }
 
     /// The cost of a period with the write-ahead log, including the later writes of the segments.
@@ -60,7 +46,7 @@ impl Period {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::storage) struct Bypass {
+pub(crate) struct Bypass {
     /// The costly periods since the last other one.
     costly: Vec<Period>,
     /// During a bypass, the median of the periods that began it.
@@ -76,8 +62,8 @@ pub(in crate::storage) struct Bypass {
 
 impl Bypass {
     /// Whether a round with this load syncs its segments. One with many tiny appends never does.
-    pub fn applies_to(&self, load: Load, limits: Limits) -> bool {
-        self.is_on() && load.appends > 0 && load.bytes >= load.appends * limits.bulk_append_bytes() / 2
+    pub fn applies_to(&self, load: Load, tuning: &BypassTuning) -> bool {
+        self.is_on() && load.appends > 0 && load.bytes >= load.appends * tuning.append_bytes_min / 2
     }
 
     pub fn is_on(&self) -> bool {
@@ -94,23 +80,23 @@ impl Bypass {
         self.is_bulk
     }
 
-    pub fn note_round(&mut self, started_us: u64, ended_us: u64, load: Load, limits: Limits) {
+    pub fn note_round(&mut self, started_us: u64, ended_us: u64, load: Load, tuning: &BypassTuning) {
         if load.appends > 0 {
-            self.add_round(ended_us - started_us, load, limits);
+            self.add_round(ended_us - started_us, load);
         }
         self.period.length_us = ended_us - self.period_start_us;
-        if self.period.length_us < PERIOD_US {
+        if self.period.length_us < tuning.period_us {
             return;
         }
 
         let period = std::mem::take(&mut self.period);
         self.period_start_us = ended_us;
-        self.is_bulk = period.load.bytes * 1_000_000 / period.length_us > limits.bulk_rate();
-        let is_large = limits.total_bytes > 0 && period.load.bytes >= period.load.appends * limits.bulk_append_bytes();
+        self.is_bulk = period.load.bytes * 1_000_000 / period.length_us > tuning.bulk_rate;
+        let is_large = period.load.bytes >= period.load.appends * tuning.append_bytes_min;
         match self.baseline {
-            Some(baseline) if is_large => self.check_bypass(&baseline, &period),
-            None if is_large && ended_us >= self.paused_until_us && period.is_costly(limits) => {
-                self.add_costly(period, limits);
+            Some(baseline) if is_large => self.check_bypass(&baseline, &period, tuning),
+            None if is_large && ended_us >= self.paused_until_us && period.is_costly(tuning) => {
+                self.add_costly(period, tuning);
             }
             _ => {
                 self.baseline = None;
@@ -119,23 +105,21 @@ impl Bypass {
         }
     }
 
-    fn add_costly(&mut self, period: Period, limits: Limits) {
+    fn add_costly(&mut self, period: Period, tuning: &BypassTuning) {
         self.costly.push(period);
-        // A simulated load is short.
-        if self.costly.len() == BEGIN_PERIODS || limits.scales_bulk {
+        if self.costly.len() == tuning.begin_periods {
             let mut costly = std::mem::take(&mut self.costly);
             costly.sort_by_key(Period::round_us);
             self.baseline = Some(costly[costly.len() / 2]);
         }
     }
 
-    fn add_round(&mut self, us: u64, load: Load, limits: Limits) {
+    fn add_round(&mut self, us: u64, load: Load) {
         // A bypass can find its segments synced already, which takes no time.
         if !self.is_on() {
             self.fastest_round_us = Some(self.fastest_round_us.map_or(us, |fastest| fastest.min(us)));
         }
-        // A simulated sync takes the same time for any size.
-        let latency_us = self.fastest_round_us.filter(|_| !limits.scales_bulk).unwrap_or(0);
+        let latency_us = self.fastest_round_us.unwrap_or(0);
         self.period.load.appends += load.appends;
         self.period.load.bytes += load.bytes;
         self.period.rounds += 1;
@@ -143,19 +127,19 @@ impl Bypass {
         self.period.transfer_us += us.saturating_sub(latency_us);
     }
 
-    fn check_bypass(&mut self, baseline: &Period, period: &Period) {
+    fn check_bypass(&mut self, baseline: &Period, period: &Period, tuning: &BypassTuning) {
         let add_loss =
             |us: u64, baseline_us: u64| (self.loss_us + us).saturating_sub(baseline.scaled(baseline_us, period));
         let by_syncs = add_loss(period.busy_us, baseline.copying_us());
-        let by_rate = add_loss(period.length_us, baseline.length_us * 100 / RATE_PERCENT_MIN);
+        let by_rate = add_loss(period.length_us, baseline.length_us * 100 / tuning.rate_percent_min);
         let loss_us = by_syncs.max(by_rate);
         // A stall of the disk would have held up the copies too, so its length does not count.
-        self.loss_us = loss_us.min(self.loss_us + PERIOD_US);
-        if self.loss_us > LOSS_US_MAX {
-            self.paused_until_us = self.period_start_us + PAUSE_US;
+        self.loss_us = loss_us.min(self.loss_us + tuning.period_us);
+        if self.loss_us > 2 * tuning.period_us {
+            self.paused_until_us = self.period_start_us + tuning.pause_us;
             self.loss_us = 0;
             self.baseline = None;
-        } else if baseline.scaled(baseline.transfer_us, period) < period.length_us * END_PERCENT / 100 {
+        } else if baseline.scaled(baseline.transfer_us, period) < period.length_us * tuning.end_percent / 100 {
             self.baseline = None;
         }
     }
@@ -165,13 +149,13 @@ impl Bypass {
 mod tests {
     use super::*;
 
-    const LIMITS: Limits = Limits { total_bytes: 128 << 20, scales_bulk: false };
+    const TUNING: &BypassTuning = &crate::flow::Tuning::DEFAULT.bypass;
     const ROUND: Load = Load { appends: 3, bytes: 240_000 };
 
     /// The state for a disk whose smallest sync takes this long.
     fn with_latency(us: u64) -> Bypass {
         let mut bypass = Bypass::default();
-        bypass.note_round(0, us, Load { appends: 1, bytes: 100 }, LIMITS);
+        bypass.note_round(0, us, Load { appends: 1, bytes: 100 }, TUNING);
         bypass
     }
 
@@ -185,9 +169,9 @@ mod tests {
         let mut bypassed_us = 0;
         while now_of(bypass) < end {
             let now = now_of(bypass);
-            let applies = bypass.applies_to(load, LIMITS);
+            let applies = bypass.applies_to(load, TUNING);
             let us = if applies { bypassing_us } else { copying_us };
-            bypass.note_round(now, now + us, load, LIMITS);
+            bypass.note_round(now, now + us, load, TUNING);
             bypassed_us += us * u64::from(applies);
         }
         bypassed_us / 600_000
@@ -207,7 +191,7 @@ mod tests {
         run(&mut bypass, ROUND, 4_000, 2_500);
         for stall_us in [400_000, 5_000_000] {
             let now = now_of(&bypass);
-            bypass.note_round(now, now + stall_us, ROUND, LIMITS);
+            bypass.note_round(now, now + stall_us, ROUND, TUNING);
             assert!(run(&mut bypass, ROUND, 4_000, 2_500) >= 98);
         }
         assert!(run(&mut bypass, ROUND, 4_000, 12_000) <= 4);
@@ -224,7 +208,7 @@ mod tests {
         let start = now_of(bypass);
         let mut has_bypassed = false;
         for now in (start..start + 10_000_000).step_by(interval_us) {
-            bypass.note_round(now, now + round_us, load, LIMITS);
+            bypass.note_round(now, now + round_us, load, TUNING);
             has_bypassed |= bypass.is_on();
         }
         has_bypassed
@@ -240,7 +224,7 @@ mod tests {
         let mut bypass = with_latency(300);
         assert!(!pace(&mut bypass, ROUND, 1_000, 20_000));
         let now = now_of(&bypass);
-        bypass.note_round(now, now + 2_000_000, ROUND, LIMITS);
+        bypass.note_round(now, now + 2_000_000, ROUND, TUNING);
         assert!(!pace(&mut bypass, ROUND, 1_000, 20_000));
     }
 
@@ -254,25 +238,14 @@ mod tests {
     }
 
     #[test]
-    fn a_small_or_absent_log_lowers_no_threshold() {
-        for (total_bytes, load) in [(0, ROUND), (1 << 20, Load { appends: 1, bytes: 3_000 })] {
-            let mut bypass = with_latency(300);
-            for now in (1_000..10_000_000).step_by(1_000) {
-                bypass.note_round(now, now + 1_000, load, Limits { total_bytes, ..LIMITS });
-                assert!(!bypass.is_on());
-            }
-        }
-    }
-
-    #[test]
     fn a_bypass_ends_with_its_load() {
         let mut bypass = with_latency(300);
         run(&mut bypass, ROUND, 4_000, 2_500);
-        assert!(bypass.applies_to(ROUND, LIMITS));
-        assert!(!bypass.applies_to(Load { appends: 1_000, bytes: 240_000 }, LIMITS));
+        assert!(bypass.applies_to(ROUND, TUNING));
+        assert!(!bypass.applies_to(Load { appends: 1_000, bytes: 240_000 }, TUNING));
         for _ in 0..2 {
-            let now = now_of(&bypass) + PERIOD_US;
-            bypass.note_round(now, now + 2_500, ROUND, LIMITS);
+            let now = now_of(&bypass) + TUNING.period_us;
+            bypass.note_round(now, now + 2_500, ROUND, TUNING);
         }
         assert!(!bypass.is_on());
     }

@@ -1,25 +1,15 @@
-//! Lets rounds grow while they [bypass](super::wal) the write-ahead log.
+//! Lets rounds grow while they [bypass](super::Bypass) the write-ahead log.
 //!
 //! Such a round costs nearly the same number of writes whatever its size, and an append during it costs another commit
 //! of the file system's journal. So syncs wait until the producers have sent all that they keep in flight.
 
+use super::tuning::GatherTuning;
 use crate::types::{LogId, Millis};
 use std::collections::BTreeSet;
 
-/// Syncs wait at most this long for more appends, and at most `QUIET_MS` for the next one.
-const WAIT_MS_MAX: Millis = 40;
-const QUIET_MS: Millis = 10;
-/// They also wait no longer than this many rounds took with the write-ahead log. The gathered rounds are no measure,
-/// because waiting makes them longer.
-const WAIT_ROUNDS_MAX: u64 = 4;
-/// A round of this size gains too little from more.
-const ROUND_BYTES_MAX: u64 = 4 << 20;
-/// The same for each of its logs. The producers can then send the next round while this one is synced.
-const LOG_BYTES_MAX: u64 = 512 << 10;
-
 /// The syncs of one directory that wait for a larger round.
 #[derive(Debug, Default)]
-pub(super) struct Gathering {
+pub(crate) struct Gathering {
     is_on: bool,
     /// Logs with their generations.
     syncs: Vec<(LogId, u32)>,
@@ -72,18 +62,18 @@ impl Gathering {
         self.is_on
     }
 
-    pub fn deadline(&self) -> Option<Millis> {
+    pub fn deadline(&self, tuning: &GatherTuning) -> Option<Millis> {
         if self.syncs.is_empty() || (self.is_on && self.released > 0 && self.jobs > 0) {
             return None;
         }
-        let bytes_max = ROUND_BYTES_MAX.min(self.logs.len() as u64 * LOG_BYTES_MAX);
+        let bytes_max = tuning.round_bytes_max.min(self.logs.len() as u64 * tuning.log_bytes_max);
         let is_full = !self.is_on || self.appended >= self.window.map_or(bytes_max, nearly).min(bytes_max);
-        let wait_ms = WAIT_MS_MAX.min((self.copy_round_us * WAIT_ROUNDS_MAX).div_ceil(1_000) as Millis);
-        Some(if is_full { self.began_at } else { (self.began_at + wait_ms).min(self.appended_at + QUIET_MS) })
+        let wait_ms = tuning.wait_ms_max.min((self.copy_round_us * tuning.wait_rounds_max).div_ceil(1_000) as Millis);
+        Some(if is_full { self.began_at } else { (self.began_at + wait_ms).min(self.appended_at + tuning.quiet_ms) })
     }
 
-    pub fn take_due(&mut self, now: Millis) -> Vec<(LogId, u32)> {
-        if self.deadline().is_none_or(|at| at > now) {
+    pub fn take_due(&mut self, now: Millis, tuning: &GatherTuning) -> Vec<(LogId, u32)> {
+        if self.deadline(tuning).is_none_or(|at| at > now) {
             return Vec::new();
         }
         self.released = std::mem::take(&mut self.appended);
@@ -101,6 +91,7 @@ fn nearly(bytes: u64) -> u64 {
 mod tests {
     use super::*;
 
+    const TUNING: &GatherTuning = &crate::flow::Tuning::DEFAULT.gather;
     const LOG: LogId = LogId(1);
 
     /// A gathering at time 100 that has seen one round of five requests.
@@ -110,7 +101,7 @@ mod tests {
         gathering.note_round(0, 0, Some(20_000));
         gathering.note_append(0, 5_000);
         assert!(gathering.hold(0, LOG, 0));
-        assert_eq!(gathering.take_due(QUIET_MS), [(LOG, 0)]);
+        assert_eq!(gathering.take_due(TUNING.quiet_ms, TUNING), [(LOG, 0)]);
         gathering.note_job();
         gathering.note_round(100, 1, Some(20_000));
         assert!(gathering.hold(100, LOG, 0));
@@ -121,47 +112,47 @@ mod tests {
     fn a_round_starts_when_the_producers_have_refilled_their_window() {
         let mut gathering = after_a_round();
         gathering.note_append(100, 4_000);
-        assert_eq!(gathering.take_due(100), []);
+        assert_eq!(gathering.take_due(100, TUNING), []);
         gathering.note_append(101, 1_000);
-        assert_eq!(gathering.take_due(101), [(LOG, 0)]);
+        assert_eq!(gathering.take_due(101, TUNING), [(LOG, 0)]);
     }
 
     #[test]
     fn the_wait_is_bounded() {
         let mut gathering = after_a_round();
-        assert_eq!(gathering.deadline(), Some(100 + QUIET_MS));
+        assert_eq!(gathering.deadline(TUNING), Some(100 + TUNING.quiet_ms));
         (100..200).for_each(|now| gathering.note_append(now, 1));
-        assert_eq!(gathering.deadline(), Some(100 + WAIT_MS_MAX));
+        assert_eq!(gathering.deadline(TUNING), Some(100 + TUNING.wait_ms_max));
     }
 
     #[test]
     fn a_round_with_much_for_each_log_does_not_wait() {
         let mut gathering = Gathering::default();
         gathering.note_round(0, 0, Some(20_000));
-        gathering.note_append(0, LOG_BYTES_MAX);
+        gathering.note_append(0, TUNING.log_bytes_max);
         assert!(gathering.hold(0, LOG, 0));
-        assert_eq!(gathering.deadline(), Some(0));
+        assert_eq!(gathering.deadline(TUNING), Some(0));
         assert!(gathering.hold(0, LogId(2), 0));
-        assert_eq!(gathering.deadline(), Some(QUIET_MS));
+        assert_eq!(gathering.deadline(TUNING), Some(TUNING.quiet_ms));
     }
 
     #[test]
     fn quick_copies_shorten_the_wait() {
         let mut gathering = after_a_round();
         gathering.note_round(100, 0, Some(400));
-        assert_eq!(gathering.deadline(), Some(102));
+        assert_eq!(gathering.deadline(TUNING), Some(102));
     }
 
     #[test]
     fn syncs_wait_for_a_running_round_but_not_after_the_bypass() {
         let mut gathering = after_a_round();
         gathering.note_append(100, 5_000);
-        assert_eq!(gathering.take_due(100), [(LOG, 0)]);
+        assert_eq!(gathering.take_due(100, TUNING), [(LOG, 0)]);
         gathering.note_job();
         assert!(gathering.hold(100, LOG, 0));
-        assert_eq!(gathering.deadline(), None);
+        assert_eq!(gathering.deadline(TUNING), None);
         gathering.note_round(101, 1, None);
-        assert_eq!(gathering.take_due(101), [(LOG, 0)]);
+        assert_eq!(gathering.take_due(101, TUNING), [(LOG, 0)]);
     }
 
     #[test]
@@ -170,6 +161,6 @@ mod tests {
         gathering.note_job();
         gathering.note_round(105, 1, Some(20_000));
         gathering.note_job();
-        assert_eq!(gathering.deadline(), Some(100 + QUIET_MS));
+        assert_eq!(gathering.deadline(TUNING), Some(100 + TUNING.quiet_ms));
     }
 }

@@ -1,0 +1,301 @@
+//! Applies [flow control](crate::flow) to the local replicas. This file counts each log's bytes, and [`watch`] looks at
+//! their replication.
+//!
+//! A topic that acknowledges from the page cache is synced only while clients depend on the directory's syncs.
+
+mod waits;
+mod watch;
+
+use super::{HostedPartition, ReplicaManager, State};
+use crate::broker::context::{Cx, NodeState};
+use crate::broker::purgatory::{PartitionStatus, Token};
+use crate::collections::SmallMap;
+use crate::flow::{Backlog, DirFlow, Ledger, Pace, Turns};
+use crate::replica::{Durability, ReplicaView};
+use crate::types::{ConnId, LogId, Millis, NodeId, Offset};
+
+/// A log in page-cache mode is synced once it has the floor of a window divided by this. By default, that is just too
+/// much for the write-ahead log.
+const PAGE_CACHE_DIVISOR: u64 = 5;
+
+#[derive(Debug, Default)]
+pub(super) struct Flow {
+    /// By the index of the log directory.
+    dirs: Vec<DirFlow>,
+    /// By the broker whose replicas are behind, which may be this one.
+    paces: SmallMap<NodeId, Pace>,
+    watch: watch::Watch,
+    /// A window may be full, a pace may apply, or requests may be waiting.
+    pub is_congested: bool,
+    /// When to admit more requests, even if nothing is committed.
+    admit_at: Option<Millis>,
+}
+
+/// What a producer's request may have to wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Gate {
+    Pace(NodeId),
+    Window(usize),
+}
+
+/// One log's part in its directory's flow.
+#[derive(Debug, Default)]
+pub(super) struct LogFlow {
+    /// The directory that has counted the bytes below.
+    dir: usize,
+    /// In the window: what a leader with followers has not committed, and what no commit waits to be synced.
+    uncommitted: Ledger,
+    unsynced: Ledger,
+    /// In the directory's [`Backlog`].
+    backlog: Ledger,
+    /// In page-cache mode: the offset up to which a sync is due, and what has been appended since.
+    sync_until: Offset,
+    uncounted_bytes: u64,
+    /// The bytes and the records of the last append.
+    last_append: (u64, u64),
+    /// A consumer has read the log since then. In disk mode, it sees only what is synced.
+    pub has_consumers: bool,
+    watched: Option<Box<watch::WatchedLog>>,
+}
+
+/// Who has caused an append.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Appender {
+    /// A producer that waits for no sync, of a partition with a single replica.
+    LoneProducer,
+    Producer,
+    /// It never waits for the window.
+    Coordinator,
+    /// The leader of a local follower. It has a window of its own.
+    Leader,
+}
+
+impl Flow {
+    pub fn deadline(&self) -> Option<Millis> {
+        match (self.admit_at, self.watch.scan_at) {
+            (Some(admit_at), Some(scan_at)) => Some(admit_at.min(scan_at)),
+            (admit_at, scan_at) => admit_at.or(scan_at),
+        }
+    }
+
+    #[inline]
+    fn dir(&mut self, index: usize) -> &mut DirFlow {
+        if self.dirs.len() <= index {
+            self.dirs.resize_with(index + 1, DirFlow::default);
+        }
+        &mut self.dirs[index]
+    }
+
+    pub fn appended_bytes(&self, dir: usize) -> u64 {
+        self.dirs.get(dir).map_or(0, |dir| dir.appended_bytes)
+    }
+
+    pub fn must_wait(&mut self, state: &NodeState, gate: Gate, conn: ConnId, bytes: u64) -> bool {
+        match gate {
+            Gate::Pace(node) => self.paces.get_or_insert_default(node).must_wait(state.now, conn, bytes, &state.tuning),
+            Gate::Window(dir) => self.dir(dir).must_wait(conn, bytes, &state.tuning),
+        }
+    }
+
+    pub fn enqueue(&mut self, gate: Gate, token: Token, bytes: u64) {
+        self.is_congested = true;
+        match gate {
+            Gate::Pace(node) => self.paces.get_or_insert_default(node).turns.enqueue(token, bytes),
+            Gate::Window(dir) => self.dir(dir).turns.enqueue(token, bytes),
+        }
+    }
+
+    /// Continues the requests whose turn has come.
+    fn admit(&mut self, cx: &mut Cx<'_, '_>) {
+        let state = cx.state;
+        let (tuning, mut has_admitted) = (&state.tuning, false);
+        let mut admit = |turns: &mut Turns, mut free_bytes: u64| {
+            while let Some(token) = turns.take_next(&mut free_bytes) {
+                cx.complete_part(token, 0, PartitionStatus::Done);
+                has_admitted = true;
+            }
+        };
+        for (index, dir) in self.dirs.iter_mut().enumerate() {
+            // The replicas of a stalled directory refuse the requests.
+            let is_stalled = state.dir_health.get(&index).is_some_and(|health| health.stalled_since.is_some());
+            let free_bytes = if is_stalled { u64::MAX } else { dir.free_bytes(tuning) };
+            admit(&mut dir.turns, free_bytes);
+        }
+        for pace in self.paces.values_mut().filter(|pace| !pace.turns.is_empty()) {
+            let free_bytes = pace.free_bytes(state.now, tuning);
+            admit(&mut pace.turns, free_bytes);
+        }
+
+        // A request may append nothing, and then no commit follows.
+        let paced_at = self.paces.values().filter(|pace| !pace.turns.is_empty()).map(Pace::free_at).min();
+        self.admit_at = has_admitted.then_some(state.now + 1).or(paced_at);
+        self.is_congested =
+            self.dirs.iter().any(|dir| dir.is_congested(tuning)) || self.paces.values().any(Pace::is_limiting);
+    }
+}
+
+impl HostedPartition {
+    pub(super) fn gates(&self) -> impl Iterator<Item = Gate> {
+        let pace = self.flow.watched.as_ref().and_then(|watched| watched.paced_by);
+        [pace.map(Gate::Pace), self.dir.map(Gate::Window)].into_iter().flatten()
+    }
+
+    /// Whether this leader's commits take longer than any window explains.
+    pub(crate) fn has_overdue_commits(&self) -> bool {
+        self.flow.watched.as_ref().is_some_and(|watched| watched.is_overdue)
+    }
+}
+
+impl ReplicaManager {
+    #[inline]
+    pub(super) fn tick_flow(&mut self, cx: &mut Cx<'_, '_>) {
+        if self.flow.watch.scan_at.is_some_and(|at| at <= cx.now) {
+            self.scan_replication(cx);
+        }
+        if self.flow.is_congested || self.flow.admit_at.is_some() {
+            self.flow.admit(cx);
+        }
+    }
+
+    /// Counts batches that are about to be written at these offsets.
+    #[inline]
+    pub(super) fn count_appended(
+        &mut self,
+        state: &NodeState,
+        log: LogId,
+        offsets: (Offset, Offset),
+        mut bytes: u64,
+        appender: Appender,
+    ) {
+        let (now, tuning) = (state.now, &state.tuning);
+        let hosted = self.hosted[log.0 as usize].as_mut().expect("the partition is hosted");
+        let is_disk_mode = hosted.durability() == Durability::Disk;
+        let has_followers = hosted.leader().is_ok_and(|leader| leader.has_followers());
+        let is_producer = matches!(appender, Appender::LoneProducer | Appender::Producer);
+        let own = &mut hosted.flow;
+        own.last_append = (bytes, offsets.1.abs_diff(offsets.0));
+        if own.uncommitted.is_empty() && own.unsynced.is_empty() && own.backlog.is_empty() {
+            own.dir = hosted.dir.unwrap_or(0);
+        }
+
+        if has_followers {
+            self.flow.watch_append(state, log, own, offsets.0);
+            if is_producer {
+                own.uncommitted.add(offsets, bytes);
+                self.flow.is_congested |= self.flow.dir(own.dir).add(now, bytes, tuning);
+            }
+        }
+
+        let has_consumers = std::mem::take(&mut own.has_consumers);
+        let dir = self.flow.dir(own.dir);
+        dir.appended_bytes += bytes;
+        if is_disk_mode {
+            if appender != Appender::LoneProducer || has_consumers {
+                dir.note_dependence(now, tuning);
+            }
+            if has_followers || appender == Appender::Leader {
+                own.backlog.add(offsets, bytes);
+                dir.backlog.add(now, bytes, tuning);
+                self.flow.is_congested |= dir.backlog.is_full(tuning);
+                return self.flow.watch.start(now, tuning);
+            }
+        } else if !dir.is_depended_on(now) {
+            return;
+        } else {
+            // Small amounts are left to the kernel, so that page-cache mode does not sync for each request.
+            own.uncounted_bytes += bytes;
+            if own.uncounted_bytes < tuning.floor_bytes / PAGE_CACHE_DIVISOR {
+                return;
+            }
+            bytes = std::mem::take(&mut own.uncounted_bytes);
+            own.sync_until = offsets.1;
+        }
+
+        if is_producer {
+            own.unsynced.add(offsets, bytes);
+            let is_full = dir.add(now, bytes, tuning);
+            self.flow.is_congested |= is_full;
+        }
+    }
+
+    /// Whether the caller must start a sync for counted bytes, which page-cache mode would not do by itself.
+    pub(super) fn request_sync_for_window(&mut self, log: LogId) -> bool {
+        let hosted = self.expect_hosted_mut(log);
+        let is_due = hosted.flow.sync_until > 0;
+        match &mut hosted.state {
+            State::Online(leader) => is_due && leader.request_sync(),
+            State::Following(follower) => is_due && follower.request_sync(),
+            State::Opening | State::Offline(_) => false,
+        }
+    }
+
+    /// Counts the bytes below `synced` as synced. A log that closes passes [`Offset::MAX`].
+    pub(super) fn count_synced(&mut self, state: &NodeState, log: LogId, synced: Offset) {
+        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+        let own = &mut hosted.flow;
+        if synced >= own.sync_until {
+            own.sync_until = 0;
+        }
+        if let bytes @ 1.. = own.unsynced.release(synced) {
+            self.flow.dir(own.dir).complete(state.now, bytes, &state.tuning);
+        }
+        if !own.backlog.is_empty() {
+            self.flow.dir(own.dir).backlog.complete(state.now, own.backlog.release(synced));
+        }
+    }
+
+    /// Takes a log's committed bytes out of the window. While commits are overdue or impossible, it waits only for the local
+    /// disk, so that a follower in trouble holds up neither `acks=1` nor the other partitions.
+    #[inline]
+    pub(super) fn count_committed(&mut self, state: &NodeState, log: LogId) {
+        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+        if hosted.flow.uncommitted.is_empty() {
+            return;
+        }
+        let end = match hosted.leader() {
+            Ok(leader) if hosted.has_overdue_commits() || leader.is_under_min_isr() => {
+                leader.high_watermark().max(ReplicaView::Leader(leader).safe())
+            }
+            Ok(leader) => leader.high_watermark(),
+            Err(_) => Offset::MAX,
+        };
+        if let bytes @ 1.. = hosted.flow.uncommitted.release(end) {
+            self.flow.dir(hosted.flow.dir).complete(state.now, bytes, &state.tuning);
+        }
+    }
+
+    /// Takes everything of a log that is closed or removed out of the counts.
+    pub(super) fn close_flow(&mut self, state: &NodeState, log: LogId) {
+        self.count_synced(state, log, Offset::MAX);
+        let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
+        if let bytes @ 1.. = hosted.flow.uncommitted.release(Offset::MAX) {
+            self.flow.dir(hosted.flow.dir).complete(state.now, bytes, &state.tuning);
+        }
+    }
+
+    pub(crate) fn backlog(&self, dir: usize) -> Option<&Backlog> {
+        self.flow.dirs.get(dir).map(|dir| &dir.backlog)
+    }
+
+    /// Whether a follower's directory has room for more records that are not synced.
+    pub(crate) fn may_fetch_ahead(&self, state: &NodeState, hosted: &HostedPartition) -> bool {
+        self.backlog(hosted.flow.dir).is_none_or(|backlog| !backlog.is_full(&state.tuning))
+    }
+
+    /// The approximate size of this many records of a log, or 0 if nothing is known of them.
+    pub(crate) fn estimate_bytes(&self, state: &NodeState, log: LogId, records: Offset) -> u64 {
+        let Some(hosted) = self.hosted(log) else { return 0 };
+        let whole_log = || {
+            let (replica, _) = hosted.open_replica()?;
+            let index = state.log_sizes.binary_search_by_key(&log, |(other, _)| *other).ok()?;
+            Some((state.log_sizes[index].1, replica.end().abs_diff(replica.start())))
+        };
+        let sample = Some(hosted.flow.last_append).filter(|(_, count)| *count > 0).or_else(whole_log);
+        sample.map_or(0, |sample| bytes_of(records, sample))
+    }
+}
+
+/// The size of records that are like those of a sample, which has this many bytes and records.
+fn bytes_of(records: Offset, (bytes, count): (u64, u64)) -> u64 {
+    bytes.saturating_mul(records.max(0) as u64) / count.max(1)
+}

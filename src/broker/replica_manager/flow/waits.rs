@@ -1,0 +1,44 @@
+//! [`CommitWaits`]: times how long commits wait for one broker, in one partition at a time.
+
+use crate::types::{LogId, Millis, Offset};
+use std::collections::VecDeque;
+
+/// The number of measurements whose median counts. It takes more than half of them to make one.
+const SAMPLES: usize = 5;
+
+#[derive(Debug, Default)]
+pub(super) struct CommitWaits {
+    pub timed: Option<Timed>,
+    /// Its partitions had new records at this scan.
+    pub has_traffic: bool,
+    recent_ms: VecDeque<Millis>,
+    measured_at: Millis,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timed {
+    pub log: LogId,
+    pub offset: Offset,
+    pub since: Millis,
+    /// As of the last scan that found the records still waiting.
+    pub waited_ms: Millis,
+}
+
+impl CommitWaits {
+    pub fn add(&mut self, now: Millis, waited_ms: Millis) {
+        self.recent_ms.truncate(SAMPLES - 1);
+        self.recent_ms.push_front(waited_ms);
+        self.measured_at = now;
+    }
+
+    pub fn longest_ms(&self) -> Millis {
+        self.recent_ms.iter().copied().fold(self.timed.map_or(0, |timed| timed.waited_ms), Millis::max)
+    }
+
+    /// `None` unless it is being timed, or has been at or after `since`.
+    pub fn median_ms(&self, since: Millis) -> Option<Millis> {
+        let mut sorted = Vec::from(self.recent_ms.clone());
+        sorted.sort_unstable_by(|a, b| b.cmp(a));
+        sorted.get(SAMPLES / 2).copied().filter(|_| self.timed.is_some() || self.measured_at >= since)
+    }
+}

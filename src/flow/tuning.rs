@@ -1,0 +1,153 @@
+//! Every size and time of flow control, and of the rule that tells a slow broker from a busy one.
+
+use crate::types::Millis;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tuning {
+    /// The time for which bulk traffic may delay live traffic. It spans a round of a throttled volume, which grants its writes
+    /// in slices of up to 100 ms, and a fetch. Replication is looked at this often.
+    pub queue_ms: Millis,
+    /// The smallest window, which is the guaranteed share of bulk traffic. The slowest sound volume takes 100 ms for it.
+    pub floor_bytes: u64,
+    /// The largest window. A device may slow down at any time, as a cloud volume does when it has used up its credits.
+    pub window_bytes_max: u64,
+    /// What a client may append in each `queue_ms` without waiting: three batches of the default `batch.size`.
+    pub light_bytes: u64,
+    /// The time over which a rate is measured, which spans several windows. A window that is empty for so long starts again.
+    pub period_ms: Millis,
+    /// For how long a sign of live traffic or of a full link counts. Periodic jobs run about this often.
+    pub memory_ms: Millis,
+    /// A commit that waits longer is overdue. No window explains that, because it is over three times `queue_ms`.
+    pub slow_ms: Millis,
+    /// A fault that lasts this long is reported or acted on. It spans a heartbeat, so two reports must agree. A follower
+    /// that stores nothing for so long is not waited for.
+    pub lasting_ms: Millis,
+    /// The bytes per second that any sound disk or link moves, so no lower load explains a wait.
+    pub idle_rate: u64,
+    /// The unsynced bytes that a directory may hold while commits go on without it. Linux blocks writers at about a fifth of
+    /// the memory, and a slow volume syncs this much in 10 s.
+    pub backlog_bytes_max: u64,
+    pub gather: GatherTuning,
+    pub bypass: BypassTuning,
+}
+
+/// How long syncs wait for a larger round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GatherTuning {
+    /// The longest wait, which leaves most of `queue_ms` to the round.
+    pub wait_ms_max: Millis,
+    /// Producers that send nothing for this long have no more in flight.
+    pub quiet_ms: Millis,
+    /// The wait is also no longer than this many rounds took with the write-ahead log. The gathered rounds are no measure,
+    /// because waiting makes them longer.
+    pub wait_rounds_max: u64,
+    /// A round of this size gains too little from more.
+    pub round_bytes_max: u64,
+    /// The same for each of its logs. The producers can then send the next round while this one is synced.
+    pub log_bytes_max: u64,
+}
+
+/// When rounds sync their segments instead of writing the write-ahead log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BypassTuning {
+    /// A period spans several slices of a throttled volume. A bypass may lose two against the write-ahead log, so that one
+    /// slow round does not end it.
+    pub period_us: u64,
+    /// It takes this many costly periods in a row. A stall of the disk causes two at most.
+    pub begin_periods: usize,
+    /// A bypass begins when copying takes this part of the time, and ends when it would take less than the second.
+    pub begin_percent: u64,
+    pub end_percent: u64,
+    /// Below this part of the earlier rate, either the bypass slows the producers down, or they no longer need it.
+    pub rate_percent_min: u64,
+    /// After a loss, the write-ahead log is used for this long. The disk or the load may be another one by then.
+    pub pause_us: u64,
+    /// The average size of appends from which a bypass may be faster: more than one batch of the default `batch.size`.
+    pub append_bytes_min: u64,
+    /// The same for rounds. In smaller ones, appends hardly wait for each other.
+    pub round_bytes_min: u64,
+    /// The bytes per second that the paced syncs of segments are sure to keep up with.
+    pub bulk_rate: u64,
+}
+
+impl Tuning {
+    pub const DEFAULT: Tuning = Tuning {
+        queue_ms: 150,
+        floor_bytes: 800 << 10,
+        window_bytes_max: 64 << 20,
+        light_bytes: 50 << 10,
+        period_ms: 1_000,
+        memory_ms: 60_000,
+        slow_ms: 500,
+        lasting_ms: 3_000,
+        idle_rate: 3_000_000,
+        backlog_bytes_max: 256 << 20,
+        gather: GatherTuning {
+            wait_ms_max: 40,
+            quiet_ms: 10,
+            wait_rounds_max: 4,
+            round_bytes_max: 4 << 20,
+            log_bytes_max: 512 << 10,
+        },
+        bypass: BypassTuning {
+            period_us: 250_000,
+            begin_periods: 3,
+            begin_percent: 15,
+            end_percent: 4,
+            rate_percent_min: 75,
+            pause_us: 30_000_000,
+            append_bytes_min: 17 << 10,
+            round_bytes_min: 64 << 10,
+            bulk_rate: 20 << 20,
+        },
+    };
+
+    /// The same rules for a simulation, with all times and sizes divided by `divisor`. Loads are that much lighter, too.
+    pub fn scaled_down(divisor: u64) -> Tuning {
+        let Tuning { gather, bypass, .. } = Tuning::DEFAULT;
+        let time = |ms: Millis| (ms / divisor as Millis).max(1);
+        Tuning {
+            queue_ms: time(Tuning::DEFAULT.queue_ms),
+            floor_bytes: Tuning::DEFAULT.floor_bytes / divisor,
+            window_bytes_max: Tuning::DEFAULT.window_bytes_max / divisor,
+            light_bytes: Tuning::DEFAULT.light_bytes / divisor,
+            period_ms: time(Tuning::DEFAULT.period_ms),
+            memory_ms: time(Tuning::DEFAULT.memory_ms),
+            slow_ms: time(Tuning::DEFAULT.slow_ms),
+            lasting_ms: time(Tuning::DEFAULT.lasting_ms),
+            idle_rate: Tuning::DEFAULT.idle_rate / divisor,
+            backlog_bytes_max: Tuning::DEFAULT.backlog_bytes_max / divisor,
+            gather: GatherTuning {
+                wait_ms_max: time(gather.wait_ms_max),
+                quiet_ms: time(gather.quiet_ms),
+                round_bytes_max: gather.round_bytes_max / divisor,
+                log_bytes_max: gather.log_bytes_max / divisor,
+                ..gather
+            },
+            bypass: BypassTuning {
+                period_us: bypass.period_us / divisor,
+                pause_us: bypass.pause_us / divisor,
+                append_bytes_min: bypass.append_bytes_min / divisor,
+                round_bytes_min: bypass.round_bytes_min / divisor,
+                bulk_rate: bypass.bulk_rate / divisor,
+                ..bypass
+            },
+        }
+    }
+
+    /// For how long a wait stays in the reports, and after which one that goes on is a matter of health.
+    pub fn wait_span_ms(&self) -> Millis {
+        2 * self.lasting_ms
+    }
+
+    /// The time over which loads are compared. It covers the waits that a report has, and the time for which they must last.
+    pub fn load_span_ms(&self) -> Millis {
+        2 * self.wait_span_ms()
+    }
+}
+
+impl Default for Tuning {
+    fn default() -> Self {
+        Tuning::DEFAULT
+    }
+}
