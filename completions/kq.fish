@@ -3377,7 +3377,10 @@ day-retention\t''
 day-reassignment\t''
 day-restart\t''
 day-kill\t''
-day-catch-up\t''"
+day-catch-up\t''
+day-file-copy\t''
+day-busy-restart\t''
+day-lagging\t''"
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l brokers -d 'Number of brokers: 1, or 3 for a replicated cluster, which has its own set of rows' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l only -d 'Measure only this broker' -r -f -a "kqd\t'kq\'s broker'
 kafka\t'Apache Kafka'"

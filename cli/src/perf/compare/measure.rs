@@ -121,6 +121,8 @@ pub enum Measure {
     AbortSyncs,
     /// Duration of an event of the day.
     EventTime,
+    /// The time until a broker or the consumers that were behind have caught up under load.
+    CatchUpTime,
     /// 99th percentile of a light producer's wait with acks=1.
     AcksOneP99,
     /// The longest such wait.
@@ -160,7 +162,7 @@ pub enum Measure {
 use Measure::*;
 
 /// All metrics, in output order.
-pub const MEASURES: [Measure; 76] = [
+pub const MEASURES: [Measure; 77] = [
     RequestsPerSec,
     RecordsPerSec,
     CommitsPerSec,
@@ -220,6 +222,7 @@ pub const MEASURES: [Measure; 76] = [
     TransactionSyncs,
     AbortSyncs,
     EventTime,
+    CatchUpTime,
     AcksOneP99,
     AcksOneLongest,
     AcksAllP99,
@@ -302,6 +305,7 @@ impl Measure {
             TransactionSyncs => "transaction_syncs",
             AbortSyncs => "abort_syncs",
             EventTime => "event_s",
+            CatchUpTime => "catch_up_s",
             AcksOneP99 => "acks_1_p99_ms",
             AcksOneLongest => "acks_1_longest_ms",
             AcksAllP99 => "acks_all_p99_ms",
@@ -384,6 +388,7 @@ impl Measure {
             TransactionSyncs => ("transaction", "syncs"),
             AbortSyncs => ("abort and three writes", "syncs"),
             EventTime => ("duration", "s"),
+            CatchUpTime => ("catching up", "s"),
             AcksOneP99 => ("acks=1 p99", "ms"),
             AcksOneLongest => ("acks=1 longest wait", "ms"),
             AcksAllP99 => ("acks=all p99", "ms"),

@@ -6,6 +6,7 @@ use super::cluster::{DayCluster, Shutdown};
 use super::connection::Acks;
 use super::fill::{BULK, COMPACTED, EXPIRING, HISTORY, INGEST, LOAD_PARTITIONS, MOVED, OBSOLETE, replicas};
 use super::heavy_load::{WriteJob, read_from_start};
+use super::mixed_load;
 use super::rows::Event;
 use crate::client::admin::configs::{Change, Entity, ValidateOnly, alter_configs};
 use crate::client::admin::moves::{ReplicationFactorPolicy, alter_reassignments};
@@ -13,7 +14,9 @@ use crate::client::connection::TopicPartition;
 use crate::client::procedures::scrub::Scrub;
 use crate::failure::Failure;
 use crate::perf::compare::load::MB;
+use crate::perf::compare::measure::Measure;
 use crate::perf::compare::readiness::delete_topic;
+use crate::perf::compare::target::Sample;
 use crate::perf::compare::trio::BROKERS;
 use kq::collections::CollectMap;
 use kq::types::NodeId;
@@ -33,20 +36,25 @@ const GROWTH_BYTES_MAX: u64 = 256 << 20;
 const KILLED_BROKER: NodeId = 2;
 const LAGGING_BROKER: NodeId = 3;
 
-/// Returns the event's rate in MB/s, if it has one.
-pub(super) fn run(cluster: &mut DayCluster<'_>, event: Event, scale: Scale) -> Result<Option<f64>, Failure> {
+/// Returns the figures that only this event has.
+pub(super) fn run(cluster: &mut DayCluster<'_>, event: Event, scale: Scale) -> Result<Sample, Failure> {
+    let rate = |mb_per_sec: f64| Sample::from([(Measure::MbPerSec, mb_per_sec)]);
+    let none = |()| Sample::new();
     match event {
-        Event::Backfill => backfill(cluster).map(Some),
-        Event::BulkLoad => bulk_load(cluster, scale).map(Some),
-        Event::Compaction => compact(cluster).map(|()| None),
-        Event::Scrub => scrub(cluster).map(Some),
-        Event::Retention => expire_and_delete(cluster).map(|()| None),
-        Event::Reassignment => cluster.operate(Intent::Reassign(MOVED), reassign).map(Some),
-        Event::RollingRestart => rolling_restart(cluster).map(|()| None),
-        Event::Kill => restart(cluster, KILLED_BROKER, Shutdown::Kill).map(|()| None),
+        Event::Backfill => backfill(cluster).map(rate),
+        Event::BulkLoad => bulk_load(cluster, scale).map(rate),
+        Event::Compaction => compact(cluster).map(none),
+        Event::Scrub => scrub(cluster).map(rate),
+        Event::Retention => expire_and_delete(cluster).map(none),
+        Event::Reassignment => cluster.operate(Intent::Reassign(MOVED), reassign).map(rate),
+        Event::RollingRestart => rolling_restart(cluster).map(none),
+        Event::Kill => restart(cluster, KILLED_BROKER, Shutdown::Kill).map(none),
         Event::CatchUp => {
-            cluster.operate(Intent::Restart(LAGGING_BROKER), |cluster| catch_up(cluster, scale)).map(Some)
+            cluster.operate(Intent::Restart(LAGGING_BROKER), |cluster| catch_up(cluster, scale)).map(rate)
         }
+        Event::FileCopy => mixed_load::copy_files(cluster, scale).map(none),
+        Event::BusyRestart => mixed_load::restart_under_load(cluster),
+        Event::LaggingConsumers => mixed_load::lagging_consumers(cluster),
     }
 }
 
@@ -181,7 +189,7 @@ fn catch_up(cluster: &mut DayCluster<'_>, scale: Scale) -> Result<f64, Failure> 
     Ok(rate)
 }
 
-fn load_time(cluster: &DayCluster<'_>) -> Duration {
+pub(super) fn load_time(cluster: &DayCluster<'_>) -> Duration {
     Duration::from_secs_f64(cluster.bench.steady_seconds)
 }
 
@@ -216,10 +224,10 @@ fn free_bytes(cluster: &DayCluster<'_>) -> Result<Vec<u64>, Failure> {
     cluster.hosts.all.iter().map(|host| host.free_bytes()).collect()
 }
 
-fn rate_since(began: Instant, bytes: u64) -> f64 {
+pub(super) fn rate_since(began: Instant, bytes: u64) -> f64 {
     bytes as f64 / MB / began.elapsed().as_secs_f64()
 }
 
-fn verify(condition: bool, problem: &str) -> Result<(), Failure> {
+pub(super) fn verify(condition: bool, problem: &str) -> Result<(), Failure> {
     if condition { Ok(()) } else { Err(Failure::new("LOAD", problem)) }
 }

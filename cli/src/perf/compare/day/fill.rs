@@ -23,6 +23,7 @@ use std::time::Instant;
 pub(super) const HISTORY: &str = "history";
 pub(super) const INGEST: &str = "ingest";
 pub(super) const BULK: &str = "bulk";
+pub(super) const STREAM: &str = "stream";
 pub(super) const COMPACTED: &str = "compacted";
 pub(super) const EXPIRING: &str = "expiring";
 pub(super) const OBSOLETE: &str = "obsolete";
@@ -33,6 +34,7 @@ const WIDE: &str = "wide";
 
 /// The partition count of [`HISTORY`], [`INGEST`] and [`BULK`].
 pub(super) const LOAD_PARTITIONS: u32 = 12;
+pub(super) const STREAM_PARTITIONS: u32 = 6;
 const WIDE_PARTITIONS: u32 = 276;
 /// The number of segments per partition in the topics that need closed segments.
 const SEGMENTS: u32 = 8;
@@ -103,6 +105,7 @@ fn topics(scale: Scale) -> Vec<(WriteJob, Layout)> {
         (WriteJob::new(MOVED, brokers, scale.of(200)), Layout::TwoReplicas),
         (WriteJob::new(INGEST, LOAD_PARTITIONS, 0), Layout::OneLeader),
         (WriteJob::new(BULK, LOAD_PARTITIONS, 0), Layout::Spread),
+        (WriteJob::new(STREAM, STREAM_PARTITIONS, 0), Layout::Spread),
         (WriteJob::new(ACKS_ONE_TOPIC, brokers, 0), Layout::Spread),
         (WriteJob::new(ACKS_ALL_TOPIC, brokers, 0), Layout::Spread),
     ]

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 /// The size of a batch's values.
 pub(super) const BATCH_BYTES: u64 = BATCH_RECORDS * VALUE.len() as u64;
-const BATCH_RECORDS: u64 = 100;
+pub(super) const BATCH_RECORDS: u64 = 100;
 const VALUE: &[u8] = &[b'x'; 10_000];
 /// Limit on the number of partitions that are written at once.
 const WRITERS_MAX: usize = 12;

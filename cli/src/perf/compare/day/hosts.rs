@@ -95,6 +95,21 @@ impl Host {
         words.map(String::from).to_vec()
     }
 
+    /// Has another program of this host write and sync a file on its volume, and removes the file.
+    pub fn write_file(&self, megabytes: u32, stop: &AtomicBool) -> Result<(), Failure> {
+        let script = format!(r#"dd if=/dev/zero of="$0" bs=1000000 count={megabytes} conv=fsync && rm "$0""#);
+        let wrapper = self.wrapper();
+        let mut command = Command::new(&wrapper[0]);
+        command.args(&wrapper[1..]).args(["sh", "-c", &script]).arg(self.mount_point.join("copy"));
+        let ended = run(&mut command, SYNC_TIMEOUT, stop)?;
+        if ended.status.success() {
+            return Ok(());
+        }
+        let mut failure = Failure::new("LOAD", format!("cannot write a file in {}", self.mount_point.display()));
+        failure.causes.extend(last_lines(&ended.stderr));
+        Err(failure)
+    }
+
     pub fn free_bytes(&self) -> Result<u64, Failure> {
         free_bytes(&self.mount_point)
     }

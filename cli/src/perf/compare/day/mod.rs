@@ -10,6 +10,7 @@ mod heavy_load;
 mod hosts;
 mod ledger;
 mod light_clients;
+mod mixed_load;
 pub(crate) mod rows;
 mod watcher;
 
@@ -130,7 +131,7 @@ fn measure(
     let mut failures = Vec::new();
     let began = Instant::now();
     match events::run(cluster, event_of(row), scale) {
-        Ok(rate) => sample.extend(rate.map(|rate| (Measure::MbPerSec, rate))),
+        Ok(figures) => sample.extend(figures),
         Err(failure) => failures.push(failure),
     }
     sample.insert(Measure::EventTime, began.elapsed().as_secs_f64());

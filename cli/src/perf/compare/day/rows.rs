@@ -17,6 +17,9 @@ pub(crate) enum Event {
     RollingRestart,
     Kill,
     CatchUp,
+    FileCopy,
+    BusyRestart,
+    LaggingConsumers,
 }
 
 /// The name that selects all day rows.
@@ -54,6 +57,25 @@ const SCRUB_TARGETS: &[(Measure, Goal)] = &[
     (AutomaticActions, ZERO),
     (EventFailures, ZERO),
 ];
+const FILE_COPY_TARGETS: &[(Measure, Goal)] = &[
+    (AcksOneLongest, Within(1_000.0)),
+    (AcksAllLongest, Within(1_000.0)),
+    (EndToEndLongest, Within(1_000.0)),
+    (AcksOneLost, ZERO),
+    (AcksAllLost, ZERO),
+    (AutomaticActions, ZERO),
+    (EventFailures, ZERO),
+];
+const CATCH_UP_TARGETS: &[(Measure, Goal)] = &[
+    (CatchUpTime, Within(20.0)),
+    (AcksOneLongest, NEAR_KAFKA),
+    (AcksAllLongest, NEAR_KAFKA),
+    (EndToEndLongest, NEAR_KAFKA),
+    (AcksOneLost, ZERO),
+    (AcksAllLost, ZERO),
+    (AutomaticActions, ZERO),
+    (EventFailures, ZERO),
+];
 const HEADLINE: &[Measure] =
     &[MbPerSec, PeakMemory, EventTime, AcksOneP99, AcksAllP99, EndToEndP99, AcksOneLost, VolumeRead];
 
@@ -68,6 +90,18 @@ pub(crate) const ROWS: &[Row] = &[
     day_row("day-restart", "a rolling restart", Event::RollingRestart),
     Row { targets: CRASH_TARGETS, ..day_row("day-kill", "kill -9 of a broker, and its restart", Event::Kill) },
     day_row("day-catch-up", "a stopped broker returns and catches up", Event::CatchUp),
+    Row {
+        targets: FILE_COPY_TARGETS,
+        ..day_row("day-file-copy", "another program fills each volume in turn", Event::FileCopy)
+    },
+    Row {
+        targets: CATCH_UP_TARGETS,
+        ..day_row("day-busy-restart", "a broker restarts while a job fills the volumes", Event::BusyRestart)
+    },
+    Row {
+        targets: CATCH_UP_TARGETS,
+        ..day_row("day-lagging", "24 consumers catch up beside a periodic import", Event::LaggingConsumers)
+    },
 ];
 
 /// The day rows among `names`.
