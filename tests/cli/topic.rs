@@ -410,6 +410,7 @@ fn every_output_has_a_schema() {
             replication_factor  integer: number of replicas of partition 0
             internal            boolean: whether this is an internal topic
             durability          string: what acks=all guarantees: on disk, or in the page cache
+            flush_replicas      string or null: the in-sync replicas that flush: all, or all-but-one
             size:
             topic      string: topic name
             partition  integer: partition index

@@ -145,6 +145,13 @@ fn refusal(feature: StoredFeature, version: &str, cluster: &str) -> Failure {
             "configured",
             "would ignore them; or unset the topic.policy settings, and deletion.protection.enable on every topic",
         ),
+        StoredFeature::CommitSets => (
+            "COMMIT_SETS_IN_USE",
+            "flush.replicas=all-but-one",
+            "enabled",
+            "could elect a replica that lacks committed records; or set log.flush.replicas=all for the running cluster, \
+             and unset flush.replicas on every topic",
+        ),
         StoredFeature::AdoptedTopics => (
             "TOPICS_ADOPTED",
             "tiered topics of another cluster",

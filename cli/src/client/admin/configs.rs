@@ -313,9 +313,24 @@ pub fn describe_configs_at(
     entities: &[Entity],
     documented: Documented,
 ) -> Result<Vec<Result<Vec<Setting>, Failure>>, Failure> {
+    describe_named_configs(kafka, to, entities, None, documented)
+}
+
+/// Like [`describe_configs_at`], for only one setting if it has a `name`. kqd lists some only on such a request.
+///
+/// # Errors
+/// Those of [`Kafka::call`].
+pub fn describe_named_configs(
+    kafka: &mut Kafka,
+    to: To,
+    entities: &[Entity],
+    name: Option<&'static str>,
+    documented: Documented,
+) -> Result<Vec<Result<Vec<Setting>, Failure>>, Failure> {
     let resource = |entity: &Entity| {
+        let configuration_keys = name.map(|name| vec![name.into()]);
         let (kind, name) = entity.resource();
-        DescribeConfigsResource { resource_type: kind as i8, resource_name: name.into(), configuration_keys: None }
+        DescribeConfigsResource { resource_type: kind as i8, resource_name: name.into(), configuration_keys }
     };
     let mut all = Vec::new();
     for batch in entities.chunks(RESOURCES_PER_REQUEST_MAX) {

@@ -93,6 +93,9 @@ const SUMMARY: &[Column<TopicDescription>] = &[
     Column::new("durability", "string: what acks=all guarantees: on disk, or in the page cache", |d| {
         json!(d.durability())
     }),
+    Column::wide("flush_replicas", "string or null: the in-sync replicas that flush: all, or all-but-one", |d| {
+        json!(d.commit_rule())
+    }),
 ];
 
 const SETTINGS: &[Column<(String, Setting)>] = &[

@@ -81,6 +81,7 @@ fn evidence(feature: StoredFeature, metrics: &str, data_dirs: &[String]) -> Opti
         StoredFeature::StreamsGroups => (format!("the feature {} is recorded", STREAMS.name), None),
         StoredFeature::ShareWaits => ("a group has such a config".to_owned(), None),
         StoredFeature::GuardRails => ("the cluster or a topic has such a config".to_owned(), None),
+        StoredFeature::CommitSets => ("a partition commits by that rule".to_owned(), None),
         StoredFeature::AdoptedTopics => ("the metadata has such a topic".to_owned(), None),
         StoredFeature::SecurityRecords | StoredFeature::TableRecords | StoredFeature::ReversedMirrors => {
             ("the metadata contains such entries".to_owned(), None)
@@ -98,8 +99,11 @@ fn evidence(feature: StoredFeature, metrics: &str, data_dirs: &[String]) -> Opti
     };
     match metrics.lines().find_map(|line| line.strip_prefix(feature.gauge()?)?.strip_prefix(' ')) {
         Some(value) => (value != "0").then_some(reason),
-        None if feature == StoredFeature::AdoptedTopics => {
-            (::kqd::recovery::describe(data_dirs).ok()??.image.adopted_topics() > 0).then_some(reason)
+        None if matches!(feature, StoredFeature::AdoptedTopics | StoredFeature::CommitSets) => {
+            let image = ::kqd::recovery::describe(data_dirs).ok()??.image;
+            let count =
+                if feature == StoredFeature::CommitSets { image.commit_set_count() } else { image.adopted_topics() };
+            (count > 0).then_some(reason)
         }
         None => find_partition(data_dirs, state_topic?).map(|dir| format!("{} exists", dir.display())),
     }

@@ -30,10 +30,12 @@ pub enum StoredFeature {
     GuardRails,
     /// A metadata log outside `log.dirs`.
     SeparateMetadataDir,
+    /// Partitions in which one in-sync replica need not have flushed a committed record.
+    CommitSets,
 }
 
 impl StoredFeature {
-    const ALL: [StoredFeature; 11] = [
+    const ALL: [StoredFeature; 12] = [
         StoredFeature::Transactions,
         StoredFeature::ShareGroups,
         StoredFeature::SecurityRecords,
@@ -45,6 +47,7 @@ impl StoredFeature {
         StoredFeature::WriteAheadLog,
         StoredFeature::GuardRails,
         StoredFeature::SeparateMetadataDir,
+        StoredFeature::CommitSets,
     ];
 
     /// The gauge of kqd that is not 0 once the cluster uses the feature. ApiVersions lists features even before that.
@@ -60,6 +63,7 @@ impl StoredFeature {
             StoredFeature::AdoptedTopics => Some("kqd_adopted_topics"),
             StoredFeature::WriteAheadLog => Some("kqd_write_ahead_bytes"),
             StoredFeature::GuardRails => Some("kqd_guard_rails"),
+            StoredFeature::CommitSets => Some("kqd_commit_sets"),
             StoredFeature::SeparateMetadataDir => None,
         }
     }
@@ -74,6 +78,7 @@ impl StoredFeature {
             StoredFeature::ReversedMirrors
             | StoredFeature::ShareWaits
             | StoredFeature::WriteAheadLog
+            | StoredFeature::CommitSets
             | StoredFeature::GuardRails => has_gauge(),
             StoredFeature::SeparateMetadataDir => contains(program, kqd::internal::LOCATION_FILE),
             // Release 0.4.0 added both, but had no gauge for this one.

@@ -2,7 +2,7 @@
 
 use super::lookup::split;
 use super::select::full_match_regex;
-use crate::client::admin::configs::{Documented, Entity, Setting, Source, describe_configs};
+use crate::client::admin::configs::{Documented, Entity, Setting, Source, describe_configs, describe_named_configs};
 use crate::client::admin::eligible::Eligible;
 use crate::client::admin::moves::{Reassignment, Reassignments, is_under_min_isr, is_under_replicated};
 use crate::client::connection::{Kafka, To, TopicPartition};
@@ -13,10 +13,14 @@ use kq::client::{Partition, Topic};
 use kq::collections::SharedSort;
 use std::collections::BTreeMap;
 
+const ALL_BUT_ONE: &str = "all-but-one";
+
 /// A topic's metadata and settings.
 pub struct TopicDescription {
     pub topic: Topic,
     settings: Option<Vec<Setting>>,
+    /// Its `flush.replicas`, which may be inherited. `None` if the cluster has no such setting.
+    flush_replicas: Option<String>,
 }
 
 impl TopicDescription {
@@ -28,11 +32,26 @@ impl TopicDescription {
         self.settings.iter().flatten().filter(|setting| setting.source != Source::DEFAULT)
     }
 
+    /// The value of `flush.replicas` that applies while the ISR is full. Other settings can rule out `all-but-one`.
+    pub fn commit_rule(&self) -> Option<&'static str> {
+        let value = |name: &str| self.setting(name)?.value.as_deref();
+        let min_isr: usize = value(kq::declared!(Topic, "min.insync.replicas"))?.parse().ok()?;
+        let is_on_disk = value(kq::declared!(Topic, "flush.messages")) == Some("1");
+        let spares_one = self.flush_replicas.as_ref().filter(|_| is_on_disk)? == ALL_BUT_ONE
+            && min_isr >= 2
+            && self.topic.partitions.iter().any(|partition| partition.replicas.len() > min_isr)
+            && value(kq::declared!(Topic, "unclean.leader.election.enable")) != Some("true");
+        Some(if spares_one { ALL_BUT_ONE } else { "all" })
+    }
+
     /// Describes what acks=all guarantees for this topic. A broker whose default is `flush.messages=1` uses group
     /// commit.
     pub fn durability(&self) -> Option<String> {
         let flush = self.setting(kq::declared!(Topic, "flush.messages"))?;
         Some(match (flush.value.as_deref(), flush.default.as_deref()) {
+            _ if self.commit_rule() == Some(ALL_BUT_ONE) => {
+                "acks=all: on disk on all in-sync replicas but one".to_string()
+            }
             (Some("1"), Some("1")) => "acks=all: on disk (group commit)".to_string(),
             (Some("1"), _) => "acks=all: on disk (flush.messages=1)".to_string(),
             _ => "acks=all: page cache".to_string(),
@@ -120,9 +139,23 @@ pub fn describe(
     Failure::of_many(failures, named.len())?;
     let entities: Vec<Entity> = topics.iter().map(|topic| Entity::Topic(topic.name.clone())).collect();
     let settings = describe_configs(kafka, &entities, Documented::No)?;
-    let described =
-        topics.into_iter().zip(settings).map(|(topic, settings)| TopicDescription { topic, settings: settings.ok() });
+    let mut rules = flush_replicas(kafka, &entities)?.into_iter();
+    let described = topics.into_iter().zip(settings).map(|(topic, settings)| TopicDescription {
+        topic,
+        settings: settings.ok(),
+        flush_replicas: rules.next().flatten(),
+    });
     Ok(described.filter(|d| !with_overrides || d.changed().any(|s| s.source == Source(1))).collect())
+}
+
+/// Empty unless the cluster is kqd.
+fn flush_replicas(kafka: &mut Kafka, topics: &[Entity]) -> Result<Vec<Option<String>>, Failure> {
+    if !kafka.is_kqd() {
+        return Ok(Vec::new());
+    }
+    let name = kq::declared!(Topic, "flush.replicas");
+    let all = describe_named_configs(kafka, To::Any, topics, Some(name), Documented::No)?;
+    Ok(all.into_iter().map(|settings| settings.ok()?.pop()?.value).collect())
 }
 
 /// Returns one row for each partition of the described topics.
