@@ -63,6 +63,39 @@ pub fn power_cuts_of_all(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     });
 }
 
+/// One broker stops syncing while writes go on, and all then lose power. Each pair of brokers returns first in turn, and must
+/// serve every record.
+pub fn power_cuts_while_lagging(stage: &mut Stage, rng: &mut Rng, time: Duration) {
+    let (end, lagging) = (Instant::now() + time, 1 + rng.below(BROKERS));
+    for round in (0..).take_while(|round| *round < BROKERS || Instant::now() < end) {
+        stage.wait_for_full_isr();
+        // The leaders get their commit sets with a heartbeat.
+        stage.wait(SECOND);
+        stage.log(&format!("the syncs of broker {lagging} are held"));
+        let mut strace = match stage.host(lagging).hold_syncs() {
+            Ok(strace) => strace,
+            Err(why) => return stage.history.wrong(why),
+        };
+        stage.wait(Duration::from_millis(1000 + rng.below(1000)));
+        stage.recover(3 * SECOND);
+
+        // A traced process ends only once its tracer lets it, and a stopped one begins no further sync.
+        (1..=BROKERS).for_each(|id| stage.host(id).pause());
+        stage.host(lagging).drives[0].cut_power();
+        if strace.try_wait().is_ok_and(|exit| exit.is_some()) {
+            stage.history.wrong(format!("strace cannot hold the syncs of broker {lagging}"));
+        }
+        let _ = strace.kill().and_then(|()| strace.wait());
+        lose_power(stage, &[1, 2, 3]);
+
+        let last = round % BROKERS + 1;
+        stage.log(&format!("all but broker {last} return"));
+        (1..=BROKERS).filter(|id| *id != last).for_each(|id| stage.start(id));
+        stage.recover(20 * SECOND);
+        stage.heal(10 * SECOND);
+    }
+}
+
 /// After each power cut of all brokers, another one comes back short, and starts first.
 pub fn power_cuts_with_damage(stage: &mut Stage, rng: &mut Rng, time: Duration) {
     let end = Instant::now() + time;

@@ -133,6 +133,18 @@ impl Host {
         self.remount_disks()
     }
 
+    /// Keeps the broker's syncs from starting, for as long as it runs. Its writes still reach the page cache.
+    ///
+    /// # Errors
+    /// Fails if the broker is down, or strace is missing.
+    pub fn hold_syncs(&self) -> Result<Child, String> {
+        let pid = self.child.as_ref().ok_or("the broker is down")?.id().to_string();
+        let mut strace = std::process::Command::new("strace");
+        strace.args(["-f", "-qq", "-o", "/dev/null", "--trace=fsync,fdatasync"]);
+        strace.args(["--inject=fsync,fdatasync:delay_enter=600s", "-p", &pid]);
+        strace.spawn().map_err(|error| format!("cannot run strace: {error}"))
+    }
+
     /// Remounts the disks, with the data that had reached them. The broker must be down.
     ///
     /// # Errors

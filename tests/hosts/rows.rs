@@ -2,7 +2,7 @@
 
 use crate::disks::{
     bad_directory, full_disks, last_standing, one_full_disk, power_cuts, power_cuts_of_one, power_cuts_until_loss,
-    power_cuts_with_damage,
+    power_cuts_while_lagging, power_cuts_with_damage,
 };
 use crate::fault::{self, Fault, Role};
 use crate::quorum::quorum;
@@ -101,6 +101,20 @@ pub const ROWS: &[Row] = &[
         settings: &[],
         hosts: Hosts { disk: LARGE_DISK, ..PLAIN },
         script: power_cuts,
+    },
+    Row {
+        number: "8a",
+        name: "the same, if commits wait for the syncs of all replicas",
+        settings: &["log.flush.replicas=all"],
+        hosts: Hosts { disk: LARGE_DISK, ..PLAIN },
+        script: power_cuts,
+    },
+    Row {
+        number: "8l",
+        name: "power cut of all three while one disk lags, after which each pair returns first",
+        settings: &[],
+        hosts: Hosts { disk: LARGE_DISK, ..PLAIN },
+        script: power_cuts_while_lagging,
     },
     Row {
         number: "8d",
