@@ -12,7 +12,7 @@ x-node: &node
   image: kq
   read_only: true
   restart: unless-stopped
-  stop_grace_period: 1m
+  stop_grace_period: 2m
 
 x-settings: &settings
   KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kq1:9093,2@kq2:9093,3@kq3:9093
