@@ -159,7 +159,9 @@ pub(super) fn check_dynamic(layer: Layer, name: &str, value: &str) -> Result<(),
             "Broker-level log.flush.interval.messages cannot be altered because leader eligibility depends on it.",
         )
         .hint("set it for the whole cluster, or flush.messages for a topic")),
-        (_, Layer::Broker) if guard_rails::LIMITS.contains(&name) => {
+        (_, Layer::Broker)
+            if guard_rails::LIMITS.contains(&name) || name == declared!(Broker, "log.flush.replicas") =>
+        {
             Err(ConfigError::new(format!("{name} cannot be set for one broker.")).hint("set it for the whole cluster"))
         }
         _ if name == LOG_CLEANER_THREADS && value.trim().parse::<i32>() == Ok(0) => {

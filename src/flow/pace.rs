@@ -18,7 +18,7 @@ pub(crate) struct Replicated {
     pub lag: u64,
     /// The part of the lag that is outside the ISRs.
     pub lag_out_of_sync: u64,
-    /// The part of `stored` in partitions whose commits are overdue, if there are any.
+    /// The part of `stored` in partitions whose commits were overdue all through the period, if there are any.
     pub stored_overdue: Option<u64>,
 }
 
@@ -27,7 +27,7 @@ pub(crate) struct Pace {
     pub turns: Turns,
     /// What the broker stores in a period. Long syncs end in only some of them, so it is a moving average.
     stored: u64,
-    /// What it has lately stored in a period of the overdue partitions, or else of all. 0 if it makes no progress.
+    /// What it has lately stored in a period of the overdue partitions. It is 0 for one that hangs, whatever it stored before.
     drained: u64,
     /// The periods since it has stored any of that. A large batch or a long sync can take several.
     idle_periods: u64,
@@ -43,7 +43,10 @@ pub(crate) struct Pace {
 impl Pace {
     pub fn end_period(&mut self, period: Replicated, tuning: &Tuning) {
         self.stored = if self.stored == 0 { period.stored } else { (self.stored + period.stored) / 2 };
-        self.note_drained(period.stored_overdue.unwrap_or(period.stored), tuning);
+        match period.stored_overdue {
+            Some(bytes) => self.note_drained(bytes, tuning),
+            None => (self.drained, self.idle_periods) = (0, 0),
+        }
 
         let is_behind = period.lag_out_of_sync > tuning.light_bytes || period.lag > self.stored;
         let gains_slowly = period.offered > tuning.floor_bytes && period.offered > self.stored / 3 * 2;
@@ -126,7 +129,8 @@ mod tests {
     /// The megabytes that producers may append in the next period, after one with these rates and a long lag.
     fn limit_after(pace: &mut Pace, offered: u64, stored: u64, delays_commits: bool) -> u64 {
         let (offered, stored, lag) = (offered * MB, stored * MB, 1_000 * MB);
-        pace.end_period(Replicated { offered, stored, lag, ..Replicated::default() }, TUNING);
+        let stored_overdue = delays_commits.then_some(stored);
+        pace.end_period(Replicated { offered, stored, lag, stored_overdue, lag_out_of_sync: 0 }, TUNING);
         pace.update(0, delays_commits, TUNING);
         pace.limit / MB
     }
@@ -152,7 +156,15 @@ mod tests {
     fn overdue_commits_are_followed_while_they_advance() {
         let pace = &mut Pace::default();
         assert_eq!([8, 0, 0, 12, 0, 0, 0].map(|stored| limit_after(pace, 100, stored, true)), [4, 4, 4, 2, 2, 2, 0]);
-        assert_eq!(limit_after(&mut Pace::default(), 100, 0, true), 0);
+    }
+
+    #[test]
+    fn a_follower_that_hangs_slows_nobody_down() {
+        let pace = &mut Pace::default();
+        limit_after(pace, 100, 1, false);
+        pace.update(0, true, TUNING);
+        assert!(!pace.is_limiting());
+        assert_eq!(limit_after(pace, 100, 0, true), 0);
     }
 
     #[test]

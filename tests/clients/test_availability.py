@@ -87,6 +87,11 @@ def test_a_slow_controller_leaves_every_role_that_another_node_can_take(tmp_path
     settings = {"log.dir.stall.timeout.ms": "6000", "min.insync.replicas": "1"}
     with three_nodes(tmp_path, settings) as trio:
 
+        def has_left_after_writes():
+            produce(trio, "three", [f"{n}:v" for n in range(30)])
+            rows = trio.partitions("three", other).values()
+            return all(row[2] == others for row in rows)
+
         def controller(seat):
             topics = [{"TopicName": "__cluster_metadata", "Partitions": [{}]}]
             with raw.Conn(seat) as connection:
@@ -100,16 +105,23 @@ def test_a_slow_controller_leaves_every_role_that_another_node_can_take(tmp_path
         create(trio, "two", {}, f"--replica-assignment {slow.number}:{other.number}")
         calls = "fsync,fdatasync,syncfs"
         command = (
-            f"strace -f -qq -o /dev/null -e {calls} --inject={calls}:delay_enter=400ms"
+            f"strace -f -qq -o /dev/null -e {calls} --inject={calls}:delay_enter=800ms"
         )
         strace = subprocess.Popen([*command.split(), "-p", str(slow.process.pid)])
         try:
-            trio.wait_isr("three", others)
+            # While no client waits for it, kq only gives advice.
+            advice = f"kq broker demote {slow.number}".encode()
+            trio.wait_for(
+                lambda: advice in clients.kq(other, "cluster", "health").stderr,
+                "health warns",
+            )
+            trio.wait_isr("three", [1, 2, 3])
+            trio.wait_for(has_left_after_writes, "it leaves the ISRs")
             trio.wait_for(lambda: controller(other) in others, "the controller moves")
             produce(trio, "three", [f"{n}:v" for n in range(30)])
             leader, _, isr = trio.partitions("two", other)[0]
             assert (leader, len(isr)) == (other.number, 2)
-            assert "synced writes took" in kq(trio, "cluster health", code=10)
+            assert "took much longer" in kq(trio, "cluster health", code=10)
             assert all(
                 row[2] == others for row in trio.partitions("three", other).values()
             )
@@ -232,3 +244,22 @@ def test_health_has_the_problems_of_a_standby_controller(tmp_path):
         until(
             lambda: re.search("node 3: log directory .* is full", reasons()), "health"
         )
+
+
+def test_the_commit_rule_is_chosen_for_a_topic_or_the_cluster(tmp_path):
+    def rules():
+        described = kq(trio, "topic describe ledger orders --section summary")
+        return ["but one" in line for line in described.splitlines() if "acks=all" in line]
+
+    with three_nodes(tmp_path, {"min.insync.replicas": "2"}) as trio:
+        create(trio, "ledger", {"flush.replicas": "all"}, "--replica-assignment 1:2:3")
+        create(trio, "orders", {}, "--replica-assignment 1:2:3")
+        until(lambda: rules() == [False, True], "a new cluster spares one sync")
+        refusal = kq(trio, "config set broker 2 log.flush.replicas=all", code=1)
+        assert "cannot be set for one broker" in refusal
+
+        kq(trio, "config set cluster log.flush.replicas=all")
+        kq(trio, "config set topic ledger flush.replicas=all-but-one")
+        until(lambda: rules() == [True, False], "the settings apply")
+        trio.seats[3].stop()
+        until(lambda: rules() == [False, False], "both of two replicas sync")

@@ -9,6 +9,7 @@ use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::{Cx, Event, NodeState};
 use crate::error::ErrorCode;
 use crate::event::Level;
+use crate::flow::Backlog;
 use crate::health::{DirHealth, Problem};
 use crate::types::{LogId, NodeId};
 use std::collections::BTreeSet;
@@ -95,7 +96,8 @@ impl ReplicaManager {
 
     /// Whether partitions commit without a directory's syncs, and none waits for them.
     pub(crate) fn are_syncs_spared(&self, state: &NodeState, dir: usize) -> bool {
-        let mut is_any_spared = false;
+        // At the limit, its replicas have left the ISRs.
+        let mut is_any_spared = self.backlog(dir).is_some_and(Backlog::is_at_limit);
         for (_, hosted) in self.all_hosted().filter(|(_, hosted)| hosted.dir.is_none_or(|own| own == dir)) {
             let is_spared = self.is_sync_spared(state, hosted);
             let is_waited_for = match hosted.open_replica() {

@@ -174,6 +174,7 @@ pub const PRESETS: &[Preset] = &[
         load::handover,
     ),
     load_script(preset("full-stop", &[], &[&[SpareCores, AllSync, DedicatedControllers]], 40), load::full_stop),
+    load_script(preset("hung-follower", &[DedicatedControllers], &[&[SpareCores, AllSync]], 30), load::hung_follower),
     load_script(preset("busy-rejoin", &[], &[&[SpareCores, AllSync, DedicatedControllers]], 60), load::busy_rejoin),
     script(
         preset("full-metadata-disk", &[], &[&[SpareCores, DedicatedControllers]], 25),

@@ -30,6 +30,8 @@ pub(super) struct Watch {
 #[derive(Debug, Default)]
 pub(super) struct WatchedLog {
     pub is_overdue: bool,
+    /// It was so when this period began.
+    was_overdue: bool,
     pub paced_by: Option<NodeId>,
     has_new_records: bool,
     /// The log end at an earlier scan, which is not committed yet, and the time of that scan.
@@ -144,6 +146,7 @@ impl ReplicaManager {
             };
             let (offered, records) = std::mem::take(&mut watched.period);
             let sample = if records > 0 { (offered, records) } else { hosted.flow.last_append };
+            let stays_overdue = std::mem::replace(&mut watched.was_overdue, watched.is_overdue) && watched.is_overdue;
             for replica in leader.positions(state.node) {
                 let before = watched.synced.insert(replica.node, replica.synced).unwrap_or(watched.start);
                 if replica.synced < 0 || is_held_back(state, hosted, replica) {
@@ -156,7 +159,7 @@ impl ReplicaManager {
                 total.stored += stored;
                 total.lag += lag;
                 total.lag_out_of_sync += if replica.is_awaited { 0 } else { lag };
-                if watched.is_overdue && replica.is_awaited {
+                if stays_overdue && replica.is_awaited {
                     *total.stored_overdue.get_or_insert(0) += stored;
                 }
             }

@@ -32,14 +32,14 @@ impl TopicDescription {
         self.settings.iter().flatten().filter(|setting| setting.source != Source::DEFAULT)
     }
 
-    /// The value of `flush.replicas` that applies while the ISR is full. Other settings can rule out `all-but-one`.
+    /// The value of `flush.replicas` that applies now. Other settings or small ISRs can rule out `all-but-one`.
     pub fn commit_rule(&self) -> Option<&'static str> {
         let value = |name: &str| self.setting(name)?.value.as_deref();
         let min_isr: usize = value(kq::declared!(Topic, "min.insync.replicas"))?.parse().ok()?;
         let is_on_disk = value(kq::declared!(Topic, "flush.messages")) == Some("1");
         let spares_one = self.flush_replicas.as_ref().filter(|_| is_on_disk)? == ALL_BUT_ONE
             && min_isr >= 2
-            && self.topic.partitions.iter().any(|partition| partition.replicas.len() > min_isr)
+            && self.topic.partitions.iter().any(|partition| partition.isr.len() > min_isr)
             && value(kq::declared!(Topic, "unclean.leader.election.enable")) != Some("true");
         Some(if spares_one { ALL_BUT_ONE } else { "all" })
     }

@@ -11,7 +11,7 @@ pub use backfill::backfill;
 pub use bulk_load::bulk_load;
 pub use catch_up::catch_up;
 pub use handover::handover;
-pub use saturation::{busy_rejoin, full_stop};
+pub use saturation::{busy_rejoin, full_stop, hung_follower};
 
 use crate::checks::oracle::Cleanup;
 use crate::operators::admin::Admin;

@@ -1,4 +1,4 @@
-//! An operator restarts a broker while `acks=1` producers offer more than the volumes or the links can replicate.
+//! A broker restarts or hangs under a heavy `acks=1` load.
 
 use super::handover::restart_leader;
 use super::{BULK_TOPIC, LIVE_TOPIC, Setup, draw, play};
@@ -19,6 +19,8 @@ const DOWN_MS: Range<usize> = 200..600;
 /// The time in which a broker must be back in the ISRs, as a multiple of its absence. Producers that give it half of the
 /// bandwidth need the factor one, and the rest covers its start and the measurement.
 const REJOIN_FACTOR: Millis = 10;
+/// Shorter than a session.
+const HUNG_MS: Millis = 500;
 
 fn add_load(cluster: &mut Cluster, topic: usize) {
     cluster.limit_links(LINK_BYTES_PER_MS);
@@ -60,6 +62,29 @@ pub fn busy_rejoin(scenario: Scenario) -> Result<(), String> {
         let is_whole = |it: &mut Cluster| it.invariants.last().is_some_and(|it| it.in_sync && it.asked_at > started_at);
         if !cluster.advance_until(limit_ms, is_whole) {
             cluster.oracle.violated(format!("after {limit_ms} ms, {}", cluster.invariants.broken()));
+        }
+    })
+}
+
+/// A follower hangs. Until it leaves the ISR, that must not slow down the `acks=1` producers.
+pub fn hung_follower(scenario: Scenario) -> Result<(), String> {
+    let setup = Setup { partitions: &[1], disk_bytes_per_ms: 8_000..16_000, fetch_bytes: FETCH_BYTES };
+    play(scenario, setup, |cluster| {
+        cluster.oracle.is_fault_free = false;
+        cluster.add_heavy_producer(LIVE_TOPIC, 0, draw(&cluster.scenario, "padding", PADDING_BYTES), None);
+        cluster.advance(cluster.now + draw(&cluster.scenario, "load", LOAD_MS) as Millis);
+        let bytes_in_span = |cluster: &mut Cluster| {
+            let before = cluster.acked_bytes(1);
+            cluster.advance(cluster.now + HUNG_MS);
+            cluster.acked_bytes(1) - before
+        };
+        let usual_bytes = bytes_in_span(cluster);
+
+        let follower = (cluster.leader().unwrap_or(0) + 1) % cluster.brokers;
+        cluster.pause(follower, HUNG_MS);
+        let bytes = bytes_in_span(cluster);
+        if bytes < usual_bytes * 2 / 3 {
+            cluster.oracle.violated(format!("a hung follower leaves acks=1 {bytes} bytes instead of {usual_bytes}"));
         }
     })
 }
