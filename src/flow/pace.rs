@@ -7,8 +7,9 @@
 use super::{Tuning, Turns};
 use crate::types::{ConnId, Millis};
 
-/// Producers give way for this many periods in a row. The next one shows what rate they would have now.
-const GIVE_WAY_PERIODS: u32 = 9;
+/// Producers give way for this many periods, except the last, in which the requests that have waited fill the window. The
+/// next one shows what rate they would have now.
+const GIVE_WAY_PERIODS: u32 = 10;
 
 /// What one broker has done with this leader's records in a period. All are bytes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,12 +50,14 @@ impl Pace {
         }
 
         let is_behind = period.lag_out_of_sync > tuning.light_bytes || period.lag > self.stored;
-        let gains_slowly = period.offered > tuning.floor_bytes && period.offered > self.stored / 3 * 2;
+        let gains_slowly = period.offered > tuning.floor_bytes / 2 && period.offered > self.stored / 3 * 2;
+        let can_gain = self.stored > period.offered / 2;
         let wanted = match self.giving_way {
-            Some((full, periods)) => (periods > 1).then(|| (full, periods - 1)),
-            None => gains_slowly.then_some((period.offered, GIVE_WAY_PERIODS)),
+            // Large batches make single periods uneven, so only a clear drop ends it early.
+            Some((full, periods)) => (periods > 1 && self.stored > full / 4).then(|| (full, periods - 1)),
+            None => (gains_slowly && can_gain).then_some((period.offered, GIVE_WAY_PERIODS)),
         };
-        self.giving_way = wanted.filter(|(full, _)| is_behind && self.stored > full / 2);
+        self.giving_way = wanted.filter(|_| is_behind);
     }
 
     fn note_drained(&mut self, bytes: u64, tuning: &Tuning) {
@@ -83,7 +86,8 @@ impl Pace {
     pub fn update(&mut self, now: Millis, delays_commits: bool, tuning: &Tuning) {
         // A long latency alone makes commits overdue, and halving would then never end.
         let draining = (delays_commits && self.makes_progress()).then(|| self.drained.max(tuning.floor_bytes / 2));
-        let full = [draining, self.giving_way.map(|(full, _)| full)].into_iter().flatten().min();
+        let giving_way = self.giving_way.and_then(|(full, periods)| (periods > 1).then_some(full));
+        let full = [draining, giving_way].into_iter().flatten().min();
         if self.limit == 0 {
             (self.credit, self.credited_at) = (0, now);
         }

@@ -99,7 +99,7 @@ mod tests {
         assert_eq!(fill(window, now, 0, 100_000) / 100_000, 150);
         assert_eq!(fill(window, now, 0, 20_000) / 20_000, 150);
         assert_eq!(fill(window, now, 0, 100), TUNING.floor_bytes);
-        assert_eq!(fill(window, now, 0, 1_000_000), TUNING.window_bytes_max);
+        assert_eq!(fill(window, now, 1, 1_000_000), TUNING.window_bytes_max);
     }
 
     #[test]

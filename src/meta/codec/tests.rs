@@ -200,6 +200,7 @@ fn a_backup_has_only_its_kinds() {
     let expected = [
         Kind::ProducerIds,
         Kind::Table(Table::BackupState),
+        Kind::Table(Table::CommitDefaults),
         Kind::Table(Table::RemoteTopic),
         Kind::Table(Table::Owners),
         Kind::Table(Table::RestoredTopic),

@@ -7,9 +7,9 @@ use crate::world::Cluster;
 use kq::types::Millis;
 use std::ops::Range;
 
-/// Either may be the bottleneck.
-const DISK_BYTES_PER_MS: Range<usize> = 1_000..4_000;
-const LINK_BYTES_PER_MS: Range<usize> = 1_500..6_000;
+/// Either may be the bottleneck. A leader sends each byte twice, and flow control is sized for links of at least 3 MB/s.
+const DISK_BYTES_PER_MS: Range<usize> = 1_500..5_000;
+const LINK_BYTES_PER_MS: Range<usize> = 3_000..8_000;
 const FETCH_BYTES: i64 = 96 << 10;
 /// A producer offers 1 to 3 KB in a millisecond, and its batches fit in a fetch.
 const PADDING_BYTES: Range<usize> = 12 << 10..30 << 10;
