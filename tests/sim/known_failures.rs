@@ -12,23 +12,40 @@ pub struct Known {
     pub name: &'static str,
     /// A run that fails in this way.
     run: &'static str,
-    /// One of these has happened in the run.
+    /// One of these has happened in the run. If there are none, the run must have the same preset.
     after: &'static [Counter],
     /// The message contains one of these.
     signs: &'static [&'static str],
 }
 
-const KNOWN: &[Known] = &[Known {
-    name: "a share group is described with the start offset of a log that has lost records",
-    run: "lost-jobs:5003",
-    after: &[Counter::Exempt(Exemption::PageCacheLoss)],
-    signs: &["before the first delivery after a loss"],
-}];
+const KNOWN: &[Known] = &[
+    Known {
+        name: "a share group is described with the start offset of a log that has lost records",
+        run: "lost-jobs:5003",
+        after: &[Counter::Exempt(Exemption::PageCacheLoss)],
+        signs: &["before the first delivery after a loss"],
+    },
+    Known {
+        name: "a replica gains too slowly on a leader whose link is full of large batches",
+        run: "busy-rejoin:63",
+        after: &[],
+        signs: &["ms, topic-1-"],
+    },
+    Known {
+        name: "a leader with a full link is demoted, because its peers send more than half as much with ease",
+        run: "busy-rejoin:59",
+        after: &[],
+        signs: &["its records took long to reach each of its followers"],
+    },
+];
 
 pub fn find(failure: &Failure) -> Option<&'static Known> {
     KNOWN.iter().find(|known| {
-        known.after.iter().any(|counter| failure.coverage.get(*counter) > 0)
-            && known.signs.iter().any(|sign| failure.message.contains(sign))
+        let is_alike = match known.after {
+            [] => Run::parse(known.run).preset.name == failure.run.preset.name,
+            after => after.iter().any(|counter| failure.coverage.get(*counter) > 0),
+        };
+        is_alike && known.signs.iter().any(|sign| failure.message.contains(sign))
     })
 }
 
