@@ -33,7 +33,7 @@ impl DirFlow {
     }
 
     pub fn complete(&mut self, now: Millis, bytes: u64, tuning: &Tuning) {
-        // If nobody waits, long rounds are better, because they need fewer writes.
+        // If no client waits, long rounds are better, because they need fewer writes.
         let queue_ms = if self.is_depended_on(now) { tuning.queue_ms } else { tuning.lasting_ms };
         let has_drained = self.window.complete(now, bytes, queue_ms, tuning);
         // Many light clients must not outrun the device together.

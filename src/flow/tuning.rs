@@ -1,4 +1,4 @@
-//! Every size and time of flow control, and of the rule that tells a slow broker from a busy one.
+//! Every size and time of flow control, and of the rule that distinguishes a slow broker from a busy one.
 
 use crate::types::Millis;
 

@@ -1,7 +1,7 @@
 //! The commit set of a partition: the ISR under which one member need not have synced a committed record.
 //!
 //! Each of its members has had every committed record, and at most one has not synced it. So a member that has not crashed is
-//! complete, and so is the longer log of any two. Only the leader can tell that this holds for another set, so only it
+//! complete, and so is the longer log of any two. Only the leader can check that this holds for another set, so only it
 //! proposes a change. `tests/model` checks the rules.
 
 use super::backup_state::ClusterKey;
@@ -19,7 +19,7 @@ row! {
     struct CommitDefaults, enum CommitDefaultsField {
         /// The cluster has never promised that every in-sync replica syncs, so that is not its default.
         is_all_but_one: bool => AllButOne("all.but.one"),
-        /// Every voter of the quorum supported commit sets when all were last heard from.
+        /// Every voter of the quorum supported commit sets when all were last in contact.
         have_voters_support: bool => VotersSupport("voters.support"),
     }
 }

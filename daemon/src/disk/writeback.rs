@@ -142,7 +142,8 @@ mod tests {
 
     #[test]
     fn a_written_file_is_watched_until_its_last_handle_is_done() {
-        let (writeback, file) = (Writeback::new(true), tempfile::NamedTempFile::new().unwrap());
+        let writeback = Writeback::new(true);
+        let file = tempfile::NamedTempFile::new().unwrap();
         let inode = file.as_file().metadata().unwrap().ino();
         let [first, second] = [(); 2].map(|()| writeback.close_written(&file.reopen().unwrap(), fail).unwrap());
         drop(first);
@@ -168,7 +169,8 @@ mod tests {
 
     #[test]
     fn on_other_systems_a_file_is_synced_before_it_is_closed() {
-        let (written, inherited) = (Writeback::new(false), Writeback::new(false));
+        let written = Writeback::new(false);
+        let inherited = Writeback::new(false);
         assert!(written.close_written(&tempfile::tempfile().unwrap(), fail).is_none());
         inherited.close_inherited(fail);
         assert_eq!((written.check(), inherited.check()), (fail(), fail()));

@@ -38,7 +38,8 @@ impl Drop for UnsentBytes {
 /// Keeps the kernel from taking megabytes that the link cannot carry yet, so that an empty send queue means that they have left.
 #[allow(unsafe_code, reason = "rustix has no TCP_NOTSENT_LOWAT")]
 pub fn limit_kernel_queue(socket: &OwnedFd) {
-    let (value, length) = (std::ptr::from_ref(&KERNEL_QUEUE_BYTES).cast(), size_of::<libc::c_int>() as libc::socklen_t);
+    let value = std::ptr::from_ref(&KERNEL_QUEUE_BYTES).cast();
+    let length = size_of::<libc::c_int>() as libc::socklen_t;
     // SAFETY: the socket is open, and the call reads `length` bytes of a constant. A failure only leaves the queue long.
     unsafe { libc::setsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, value, length) };
 }

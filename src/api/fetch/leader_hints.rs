@@ -1,4 +1,4 @@
-//! Tells a consumer where a partition has moved.
+//! Gives a consumer a partition's new leader.
 
 use super::{FetchResponse, LeaderIdAndEpoch, NodeEndpoint};
 use crate::broker::{Broker, LiveBroker};

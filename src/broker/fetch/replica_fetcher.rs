@@ -322,7 +322,8 @@ impl ReplicaFetcher {
             // The log is being truncated or is no longer a follower.
             return self.mark_changed(log);
         };
-        let (ready, retry_at) = (follower.position_ahead(now).is_some(), follower.retry_at());
+        let ready = follower.position_ahead(now).is_some();
+        let retry_at = follower.retry_at();
         let Some(state) = self.leaders.get_mut(&node) else { return };
         if retry_at > now {
             state.backoffs.insert((retry_at, log));

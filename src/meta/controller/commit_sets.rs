@@ -15,7 +15,7 @@ use crate::types::NodeId;
 pub(crate) enum VoterSupport {
     #[default]
     Complete,
-    /// This voter has not been heard from.
+    /// This voter has not been in contact.
     Unknown(NodeId),
     Lacking(NodeId),
 }
@@ -64,7 +64,7 @@ impl Controller {
         built.map(|built| self.accept_change(&name, built)).unwrap_or_default()
     }
 
-    /// A voter that is down counts as it did when all were last heard from.
+    /// A voter that is down counts as it did when all were last in contact.
     fn voter_without_commit_sets(&self) -> Option<NodeId> {
         match self.voter_support {
             VoterSupport::Complete => None,

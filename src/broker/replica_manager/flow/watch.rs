@@ -123,7 +123,7 @@ impl ReplicaManager {
         watch.scan_at = (has_backlog || !watch.logs.is_empty()).then_some(now + tuning.queue_ms);
     }
 
-    /// Tells the controller at once when a backlog reaches its limit or is worked off.
+    /// Notifies the controller at once when a backlog reaches its limit or is worked off.
     fn check_backlogs(&mut self, cx: &mut Cx<'_, '_>) {
         let mut lagging = Vec::new();
         for (index, dir) in self.flow.dirs.iter_mut().enumerate() {

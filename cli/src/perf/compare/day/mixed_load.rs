@@ -44,13 +44,15 @@ pub(super) fn copy_files(cluster: &DayCluster<'_>, scale: Scale) -> Result<(), F
 /// The rate is that of the job while the broker catches up.
 pub(super) fn restart_under_load(cluster: &mut DayCluster<'_>) -> Result<Sample, Failure> {
     let job = WriteJob { interval: FULL_INTERVAL, ..WriteJob::new(BULK, LOAD_PARTITIONS, u32::MAX) };
-    let (bootstrap, down_time) = (cluster.bootstrap.clone(), load_time(cluster).mul_f64(DOWN_FRACTION));
+    let bootstrap = cluster.bootstrap.clone();
+    let down_time = load_time(cluster).mul_f64(DOWN_FRACTION);
     let stored = |cluster: &DayCluster<'_>| cluster.hosts.all[RESTARTED_BROKER as usize].topic_bytes(BULK);
     let restart = |cluster: &mut DayCluster<'_>| {
         pause(down_time, &cluster.bench.stop)?;
         cluster.stop(RESTARTED_BROKER, Shutdown::Clean)?;
         pause(down_time, &cluster.bench.stop)?;
-        let (began, before) = (Instant::now(), stored(cluster));
+        let began = Instant::now();
+        let before = stored(cluster);
         cluster.rejoin()?;
         let rate = rate_since(began, stored(cluster) - before);
         Ok(Sample::from([(Measure::CatchUpTime, began.elapsed().as_secs_f64()), (Measure::MbPerSec, rate)]))
