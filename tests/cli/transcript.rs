@@ -39,6 +39,10 @@ fn words(line: &str) -> Vec<String> {
 /// Replaces values that differ between runs (addresses, IDs, paths, times) with fixed placeholders.
 fn normalize(text: &str, broker: Option<&Broker>) -> String {
     let mut text = text.to_string();
+    // The resolver's answer for an unknown name depends on whether it reaches a DNS server.
+    for reason in ["Name or service not known", "Temporary failure in name resolution"] {
+        text = text.replace(reason, "REASON");
+    }
     if let Some(broker) = broker {
         text = text.replace(&broker.address, "BROKER");
         if !broker.data.is_empty() {

@@ -66,7 +66,7 @@ fn invalid_arguments_are_usage_errors() {
             exit 2
             $ kq topic list -b http://x
             ! error: cannot connect to x:9092
-            !   cause: cannot resolve the hostname: failed to lookup address information: Temporary failure in name resolution
+            !   cause: cannot resolve the hostname: failed to lookup address information: REASON
             !   hint:  add x to this machine's /etc/hosts or DNS, or correct the name
             exit 1
             $ kq topic list -X no.such=1
