@@ -145,6 +145,13 @@ impl Machine {
         String::from_utf8_lossy(&listing.stdout).lines().map(PathBuf::from).collect()
     }
 
+    /// Prints the end of kqd's log, which is gone with the machine.
+    pub fn print_server_log(&self) {
+        let log = self.read("/var/log/kq/server.log");
+        let lines: Vec<&str> = log.lines().collect();
+        lines[lines.len().saturating_sub(15)..].iter().for_each(|line| println!("{}: {line}", self.name));
+    }
+
     /// Reads a file on the machine. Returns an empty string if it does not exist.
     pub fn read(&self, path: &str) -> String {
         fs::read_to_string(self.path(path)).unwrap_or_default()

@@ -162,6 +162,9 @@ impl Drop for Stage {
     fn drop(&mut self) {
         // The master connections would otherwise outlive the story.
         self.close_ssh_connections();
+        if std::thread::panicking() {
+            self.machines.iter().for_each(Machine::print_server_log);
+        }
         self.machines.clear();
         if !std::thread::panicking() || std::env::var_os("KQ_FLEET_KEEP").is_none() {
             let _ = fs::remove_dir_all(&self.home);
