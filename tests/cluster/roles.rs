@@ -12,8 +12,10 @@ use kq::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterRequest};
 use kq::types::Uuid;
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Child;
+use std::time::Duration;
 
 /// A quorum member's node ID and directory ID.
 type Member = (i32, Uuid);
@@ -181,6 +183,33 @@ fn a_cluster_restarts_after_all_addresses_change() {
     eventually("all nodes know both topics", || {
         nodes.iter().all(|node| topics(&mut node.client()) == ["after", "before"])
     });
+}
+
+/// The leader reaches the late voter first. At the leader's old address, another program is silent and then closes connections.
+#[test]
+fn a_late_voter_finds_a_leader_that_has_moved() {
+    let dir = scratch("moved-late");
+    let old: [u16; 3] = ports();
+    let nodes = start_all(&dir, old);
+    assert_eq!(nodes[0].client().create("before", 1, &[]), 0);
+    eventually("all nodes know the topic", || nodes.iter().all(|node| topics(&mut node.client()) == ["before"]));
+    nodes.into_iter().for_each(Broker::kill);
+
+    let [first, second] = ports();
+    let new = [first, second, old[2]];
+    let _early = start_together(&dir, new, [1, 2]);
+    let strangers = [old[0], old[1]].map(|port| TcpListener::bind(("127.0.0.1", port)).unwrap());
+    strangers.iter().for_each(|listener| listener.set_nonblocking(true).unwrap());
+    let [late] = std::thread::scope(|scope| {
+        let starting = scope.spawn(|| start_together(&dir, new, [3]));
+        std::thread::sleep(Duration::from_secs(2));
+        while !starting.is_finished() {
+            strangers.iter().for_each(|listener| drop(listener.accept()));
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        starting.join().unwrap()
+    });
+    assert_eq!(topics(&mut late.client()), ["before"]);
 }
 
 /// With bootstrap servers, the configuration does not say which node is at which address.
