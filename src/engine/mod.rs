@@ -16,9 +16,10 @@ pub use status::{Commits, Status};
 
 use crate::api;
 use crate::broker::{Broker, Cx, cx};
+use crate::event::QueryResult;
 use crate::metrics::Sink;
 use crate::mirror::{self, Mirrors};
-use crate::types::Millis;
+use crate::types::{META_LOG, Millis};
 use shutdown::ShutdownPhase;
 use startup_topics::StartupTopics;
 
@@ -95,6 +96,33 @@ impl Engine {
         self.finish_step(now, earlier, out);
     }
 
+    /// Like [`Engine::step`] for each input. The components are polled once for a run of completed appends, syncs and
+    /// queries, which costs less and puts all of them into one fetch.
+    pub fn step_all<'a>(
+        &mut self,
+        now: Millis,
+        inputs: &mut dyn Iterator<Item = Input<'a>>,
+        out: &mut Vec<Effect<'a>>,
+    ) {
+        let mut inputs = inputs.peekable();
+        while let Some(input) = inputs.next() {
+            if !is_storage_progress(&input) {
+                self.step(now, input, out);
+                continue;
+            }
+
+            self.broker.state.now = now;
+            let earlier = out.len();
+            self.broker.on_input(input, out);
+            while let Some(input) = inputs.next_if(is_storage_progress) {
+                self.broker.route(out);
+                self.broker.on_input(input, out);
+            }
+            self.broker.tick(out);
+            self.finish_step(now, earlier, out);
+        }
+    }
+
     /// When [`Input::Tick`] is due, unless another input arrives first.
     pub fn deadline(&self) -> Option<Millis> {
         let drained = match self.stop {
@@ -169,6 +197,14 @@ impl Engine {
                 broker.state.are_acls_loaded = broker.security.has_loaded_acls(&broker.state, status, &broker.metadata);
             }
         }
+    }
+}
+
+fn is_storage_progress(input: &Input<'_>) -> bool {
+    match input {
+        Input::Appended { log, result: Ok(_), .. } | Input::Synced { log, result: Ok(_), .. } => *log != META_LOG,
+        Input::Answer { answer, .. } => matches!(answer, QueryResult::Located(_)),
+        _ => false,
     }
 }
 

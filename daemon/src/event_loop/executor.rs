@@ -213,9 +213,11 @@ impl EffectExecutor {
                 self.storage.complete(self.now, result);
             }
             self.start_storage_jobs();
-            for input in self.storage.output().inputs.drain(..) {
-                node.step(self.now, input, &mut effects);
-            }
+            node.step_all(
+                self.now,
+                &mut self.storage.output().inputs.drain(..).map(|input| input as Input<'a>),
+                &mut effects,
+            );
             if effects.is_empty() {
                 break;
             }

@@ -306,11 +306,10 @@ impl EventLoop {
 
     fn step_all<'a>(&mut self, inputs: impl IntoIterator<Item = Input<'a>>) {
         let mut effects = self.executor.effect_buffer();
-        let (timer, mut is_tick) = (StepTimer::start(), false);
-        for input in inputs {
-            is_tick = matches!(input, Input::Tick);
-            self.node.step(self.executor.now, input, &mut effects);
-        }
+        let timer = StepTimer::start();
+        let mut inputs = inputs.into_iter().peekable();
+        let is_tick = matches!(inputs.peek(), Some(Input::Tick));
+        self.node.step_all(self.executor.now, &mut inputs, &mut effects);
         timer.finish(if is_tick { "timers" } else { "completions" });
         self.executor.perform(&mut self.node, effects);
     }

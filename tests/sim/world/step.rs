@@ -155,26 +155,27 @@ impl Cluster {
                 return;
             }
             let (mut effects, mut failed) = (Vec::new(), Vec::new());
-            for input in inputs {
+            for input in &inputs {
                 self.trace(|| format!("n{} {input:?}", h + 1));
-                self.check_storage_input(h, &input);
-                self.note_synced(h, &input);
-                if let Some(state) = DelicateState::of_input(&input) {
+                self.check_storage_input(h, input);
+                self.note_synced(h, input);
+                if let Some(state) = DelicateState::of_input(input) {
                     self.enter_state(h, state);
                 }
 
                 let host = &mut self.hosts[h];
                 let process = host.process.as_mut().expect("only an effect stops a node");
-                host.log_history.record_input(&process.store, &input);
-                if let Input::DirHealth { dir, health } = &input {
+                host.log_history.record_input(&process.store, input);
+                if let Input::DirHealth { dir, health } = input {
                     host.loaded_bytes.insert(*dir, health.loaded_bytes);
                 }
                 if let Input::DirFailed { dir } = input {
-                    failed.extend(process.store.partitions_in(dir));
+                    failed.extend(process.store.partitions_in(*dir));
                 }
-                process.node.step(now, input, &mut effects);
-                process.deadline = None;
             }
+            let process = self.hosts[h].process.as_mut().expect("only an effect stops a node");
+            process.node.step_all(now, &mut inputs.into_iter(), &mut effects);
+            process.deadline = None;
             self.perform(h, effects);
             if let Some(process) = &mut self.hosts[h].process {
                 process.failed.extend(failed);
