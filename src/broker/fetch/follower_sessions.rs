@@ -3,6 +3,7 @@
 //! - A follower sends its position in a partition once. That fetch stays pending until it is completed with records, an
 //!   error or a diverging epoch. The follower then sends its position again.
 //! - A response examines only partitions that have changed, so idle partitions cost nothing.
+//! - A change of the high watermark alone can wait. By then, a busy partition has mostly sent it with its next records.
 //! - A node's requests are served in order, so a later request cannot affect the response to an earlier one.
 
 use super::SyncedPart;
@@ -10,12 +11,12 @@ use super::contact::FollowerContact;
 use crate::broker::continuation::StorageCall;
 use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
 use crate::broker::{Cx, ReplicaManager, ReplyTo};
-use crate::collections::CollectMap;
+use crate::collections::{CollectMap, LookupMap};
 use crate::event::StorageQuery;
 use crate::planted::Flaw;
 use crate::replica::Leader;
 use crate::types::{ConnId, Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 /// Maximum number of queued requests per node. A well-behaved follower stays below it.
 const QUEUED_MAX: usize = 8;
@@ -64,6 +65,17 @@ pub struct PendingFetch {
     pub position: FetchPosition,
     synced: Offset,
     order: u64,
+    /// The session's lists that have it.
+    is_due: bool,
+    is_deferred: bool,
+}
+
+/// What a pending fetch may have to return.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum News {
+    HighWatermark,
+    /// Records, an error or another log start offset.
+    More,
 }
 
 /// The fetch session of one follower node.
@@ -73,11 +85,14 @@ struct FollowerSession {
     next_epoch: i32,
     conn: ConnId,
     broker_epoch: i64,
-    pending: BTreeMap<LogId, PendingFetch>,
+    pending: LookupMap<LogId, PendingFetch>,
     /// The keys of `pending` by partition. A reassignment can remove a log, or give its partition another one.
-    logs: BTreeMap<(TopicId, Partition), LogId>,
-    /// Pending fetches that may have something to return.
-    due: BTreeSet<LogId>,
+    logs: LookupMap<(TopicId, Partition), LogId>,
+    /// The pending fetches with [`News::More`], and those with [`News::HighWatermark`]. Both may list completed ones.
+    due: Vec<LogId>,
+    deferred: Vec<LogId>,
+    /// When a response last had all high watermarks.
+    updated_at: Option<Millis>,
     last_order: u64,
     /// The request that is waiting for data.
     waiting: Option<Token>,
@@ -86,6 +101,21 @@ struct FollowerSession {
     /// A request is being served, so later ones are queued.
     busy: bool,
     queue: VecDeque<FollowerFetchRequest>,
+}
+
+impl FollowerSession {
+    /// Returns the pending fetch of the log, if there is one.
+    fn mark(&mut self, log: LogId, news: impl FnOnce(&FetchPosition) -> News) -> Option<&FetchPosition> {
+        let pending = self.pending.get_mut(&log)?;
+        let (is_listed, list) = match news(&pending.position) {
+            News::More => (&mut pending.is_due, &mut self.due),
+            News::HighWatermark => (&mut pending.is_deferred, &mut self.deferred),
+        };
+        if !std::mem::replace(is_listed, true) {
+            list.push(log);
+        }
+        Some(&pending.position)
+    }
 }
 
 /// The fetch sessions of all follower nodes.
@@ -105,9 +135,11 @@ impl FollowerFetchSessions {
             next_epoch: 1,
             conn: request.to.conn,
             broker_epoch: request.broker_epoch,
-            pending: BTreeMap::new(),
-            logs: BTreeMap::new(),
-            due: BTreeSet::new(),
+            pending: LookupMap::default(),
+            logs: LookupMap::default(),
+            due: Vec::new(),
+            deferred: Vec::new(),
+            updated_at: None,
             last_order: 0,
             waiting: None,
             wakeup_scheduled: false,
@@ -156,14 +188,15 @@ impl FollowerFetchSessions {
     }
 
     /// Records a follower's position.
-    pub fn set_position(&mut self, node: NodeId, log: LogId, position: FetchPosition, synced: Offset) {
+    pub fn set_position(&mut self, node: NodeId, log: LogId, position: FetchPosition, synced: Offset, news: News) {
         self.forget(node, &position);
         self.complete(node, log);
         let Some(follower) = self.by_node.get_mut(&node) else { return };
         follower.logs.insert((position.topic, position.partition), log);
         follower.last_order += 1;
-        follower.pending.insert(log, PendingFetch { position, synced, order: follower.last_order });
-        follower.due.insert(log);
+        let order = follower.last_order;
+        follower.pending.insert(log, PendingFetch { position, synced, order, is_due: false, is_deferred: false });
+        follower.mark(log, |_| news);
     }
 
     pub fn set_synced(&mut self, node: NodeId, log: LogId, synced: SyncedPart) {
@@ -173,21 +206,44 @@ impl FollowerFetchSessions {
         }
     }
 
-    /// Takes the pending fetches that may have something to return, oldest first.
-    pub fn take_due(&mut self, node: NodeId) -> Vec<(LogId, PendingFetch)> {
+    /// Whether a node's next response must have all high watermarks, because none has had them for `delay_ms`.
+    pub fn is_update_due(&self, now: Millis, node: NodeId, delay_ms: Millis) -> bool {
+        self.by_node.get(&node).and_then(|follower| follower.updated_at).is_none_or(|at| now - at >= delay_ms)
+    }
+
+    pub fn mark_updated(&mut self, now: Millis, node: NodeId) {
+        if let Some(follower) = self.by_node.get_mut(&node) {
+            follower.updated_at = Some(now);
+        }
+    }
+
+    /// Takes the pending fetches that may have something to return, oldest first. Only an update has the deferred ones.
+    pub fn take_due(&mut self, node: NodeId, is_update: bool) -> Vec<(LogId, PendingFetch)> {
         let Some(follower) = self.by_node.get_mut(&node) else { return Vec::new() };
         follower.waiting = None;
-        let due = std::mem::take(&mut follower.due);
-        let mut due: Vec<(LogId, PendingFetch)> =
-            due.into_iter().filter_map(|log| Some((log, *follower.pending.get(&log)?))).collect();
-        due.sort_by_key(|(_, pending)| pending.order);
+        if is_update {
+            for log in std::mem::take(&mut follower.deferred) {
+                if follower.pending.get_mut(&log).is_some_and(|pending| std::mem::take(&mut pending.is_deferred)) {
+                    follower.mark(log, |_| News::More);
+                }
+            }
+        }
+
+        let mut due = Vec::with_capacity(follower.due.len());
+        for log in follower.due.drain(..) {
+            if let Some(pending) = follower.pending.get_mut(&log).filter(|pending| pending.is_due) {
+                pending.is_due = false;
+                due.push((log, *pending));
+            }
+        }
+        due.sort_unstable_by_key(|(_, pending)| pending.order);
         due
     }
 
     /// Marks a pending fetch as still having something to return.
-    pub fn mark_due(&mut self, node: NodeId, log: LogId) {
+    pub fn mark_due(&mut self, node: NodeId, log: LogId, news: News) {
         if let Some(follower) = self.by_node.get_mut(&node) {
-            follower.due.insert(log);
+            follower.mark(log, |_| news);
         }
     }
 
@@ -277,29 +333,25 @@ impl FollowerFetchSessions {
         }
     }
 
-    /// Marks a log's high watermark or start offset as changed, without waking any follower.
+    /// Marks a log's start offset as changed, without waking any follower.
     pub fn mark_follower_fetches_due(&mut self, log: LogId) {
-        for follower in self.by_node.values_mut().filter(|follower| follower.pending.contains_key(&log)) {
-            follower.due.insert(log);
+        for follower in self.by_node.values_mut() {
+            follower.mark(log, |_| News::More);
         }
     }
 
     /// The log has grown to `end`: answers followers waiting below that offset, after all writes of this pass.
     pub fn schedule_follower_wakeups(&mut self, cx: &mut Cx<'_, '_>, log: LogId, end: Offset) {
-        let mut nodes = Vec::new();
+        let news = |position: &FetchPosition| if position.offset == end { News::HighWatermark } else { News::More };
         for (node, follower) in &mut self.by_node {
-            let Some(pending) = follower.pending.get(&log) else { continue };
-            follower.due.insert(log);
-            if pending.position.offset < end
+            if follower.mark(log, news).is_some_and(|position| position.offset < end)
                 && follower.waiting.is_some()
                 && !std::mem::replace(&mut follower.wakeup_scheduled, true)
             {
-                nodes.push(*node);
+                // Storage answers queries after its pending writes, so an empty query marks the end of this pass.
+                let query = StorageQuery::Locate { reads: Vec::new(), max_bytes: 0 };
+                cx.query_storage(query, StorageCall::WakeFollower(*node));
             }
-        }
-        for node in nodes {
-            // Storage answers queries after its pending writes, so an empty query marks the end of this pass.
-            cx.query_storage(StorageQuery::Locate { reads: Vec::new(), max_bytes: 0 }, StorageCall::WakeFollower(node));
         }
     }
 
@@ -359,8 +411,18 @@ pub fn is_prefix_of_leader(leader: &Leader, position: &FetchPosition) -> bool {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_partition_has_one_pending_fetch_when_its_log_changes_or_goes() {
+    const POSITION: FetchPosition = FetchPosition {
+        topic: crate::types::Uuid([1; 16]),
+        partition: 0,
+        offset: 0,
+        last_epoch: -1,
+        epoch: 0,
+        start: 0,
+        known_offsets: (0, 0),
+        max_bytes: 1,
+    };
+
+    fn session_of_node_2() -> FollowerFetchSessions {
         let mut sessions = FollowerFetchSessions::default();
         let to = ReplyTo { conn: ConnId(1), slot: 0, version: 18, correlation_id: 0 };
         sessions.begin(&FollowerFetchRequest {
@@ -374,20 +436,38 @@ mod tests {
             min_bytes: 1,
             max_bytes: 1,
         });
-        let position = FetchPosition {
-            topic: TopicId::default(),
-            partition: 0,
-            offset: 0,
-            last_epoch: -1,
-            epoch: 0,
-            start: 0,
-            known_offsets: (0, 0),
-            max_bytes: 1,
-        };
-        sessions.set_position(2, LogId(1), position, 0);
-        sessions.set_position(2, LogId(5), position, 0);
-        assert_eq!(sessions.take_due(2).iter().map(|(log, _)| *log).collect::<Vec<_>>(), [LogId(5)]);
-        sessions.forget(2, &position);
+        sessions
+    }
+
+    fn take_logs(sessions: &mut FollowerFetchSessions, is_update: bool) -> Vec<LogId> {
+        sessions.take_due(2, is_update).iter().map(|(log, _)| *log).collect()
+    }
+
+    #[test]
+    fn a_partition_has_one_pending_fetch_when_its_log_changes_or_goes() {
+        let mut sessions = session_of_node_2();
+        for log in [1, 5, 5] {
+            sessions.set_position(2, LogId(log), POSITION, 0, News::More);
+        }
+        assert_eq!(take_logs(&mut sessions, false), [LogId(5)]);
+        sessions.forget(2, &POSITION);
         assert!(sessions.positions_for(LogId(5)).is_empty());
+    }
+
+    #[test]
+    fn a_high_watermark_waits_for_records_or_for_the_next_update() {
+        let mut sessions = session_of_node_2();
+        assert!(sessions.is_update_due(0, 2, 250));
+        sessions.mark_updated(0, 2);
+        assert!(!sessions.is_update_due(249, 2, 250) && sessions.is_update_due(250, 2, 250));
+
+        sessions.set_position(2, LogId(1), POSITION, 0, News::HighWatermark);
+        sessions.set_position(2, LogId(2), FetchPosition { partition: 1, ..POSITION }, 0, News::HighWatermark);
+        assert_eq!(take_logs(&mut sessions, false), []);
+        sessions.mark_due(2, LogId(2), News::More);
+        assert_eq!(take_logs(&mut sessions, false), [LogId(2)]);
+        sessions.complete(2, LogId(2));
+        assert_eq!(take_logs(&mut sessions, true), [LogId(1)]);
+        assert_eq!(take_logs(&mut sessions, true), []);
     }
 }

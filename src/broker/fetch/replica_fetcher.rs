@@ -13,6 +13,7 @@ use super::next_epoch;
 use crate::broker::cluster::PeerAddresses;
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::replica_manager::{Damage, HostedPartition, ReplicaManager, State};
+use crate::collections::LookupMap;
 use crate::error::ErrorCode;
 use crate::event::{Level, PeerChannel};
 use crate::meta::Image;
@@ -55,7 +56,7 @@ struct LeaderFetchState {
     /// Sequence number of the latest request.
     request_seq: u64,
     /// Positions that were sent and not yet completed.
-    positions: BTreeMap<(TopicId, Partition), FetchPart>,
+    positions: LookupMap<(TopicId, Partition), FetchPart>,
     /// Logs that have a position to send.
     due: BTreeSet<LogId>,
     /// Logs waiting for an append or flush to complete. They delay the next fetch.
@@ -190,7 +191,8 @@ impl LeaderFetchState {
 
     /// Discards the session. The next fetch starts a new one.
     fn reset_session(&mut self) {
-        (self.session, self.positions) = ((0, 0), BTreeMap::new());
+        self.session = (0, 0);
+        self.positions = LookupMap::default();
         self.reads_synced = false;
     }
 
@@ -237,7 +239,9 @@ impl ReplicaFetcher {
         self.correlation_id = self.correlation_id.wrapping_add(1) & i32::MAX;
         let correlation_id = self.correlation_id;
         let state = self.leaders.get_mut(&node)?;
-        state.positions.extend(parts.0.iter().map(|part| ((part.topic, part.partition), *part)));
+        for part in &parts.0 {
+            state.positions.insert((part.topic, part.partition), *part);
+        }
         let session = state.session;
         if session.0 > 0 {
             state.session.1 = next_epoch(session.1);
