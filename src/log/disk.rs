@@ -165,6 +165,12 @@ pub trait DiskFile: Clone + Send + 'static {
     fn prefetch(&self, _position: u64, _len: u64) {}
     /// Writes all parts consecutively at `position`, or fails.
     fn write_at(&self, parts: &[&[u8]], position: u64) -> DiskResult<()>;
+    /// Like `write_at`, but past the page cache if the address, the length and the position are multiples of 4 KiB. A sync is
+    /// still needed. No other thread may use the file meanwhile.
+    #[doc(hidden)]
+    fn write_uncached(&self, bytes: &[u8], position: u64) -> DiskResult<()> {
+        self.write_at(&[bytes], position)
+    }
     /// Truncates or extends the file.
     fn set_len(&self, bytes: u64) -> DiskResult<()>;
     /// Makes the contents and length durable.

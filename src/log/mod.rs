@@ -170,7 +170,7 @@ pub use stray::{Stray, StrayBatches, StrayCursor};
 pub(crate) use stray::{StrayWriter, WholeLog};
 #[doc(hidden)]
 pub use sync_guard::SyncGuard;
-pub(crate) use tail::{TailAppend, UnsyncedTail, is_superseded, open_if_active};
+pub(crate) use tail::{NO_ENTRY, TailAppend, UnsyncedTail, is_superseded, open_if_active};
 pub(crate) mod synced_end;
 pub use transfer::Transfer;
 pub use truncate::Truncation;

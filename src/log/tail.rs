@@ -9,13 +9,18 @@ use super::names::{LOG, parse_file_name, segment_path, topic_id_of};
 use super::partition::Log;
 use crate::types::{Offset, TopicId};
 use std::ops::Range;
+use std::sync::atomic::AtomicI64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+pub(crate) const NO_ENTRY: i64 = -1;
 
 /// The part of a log's active segment that was handed to the write-ahead log and is not synced in the segment yet.
 pub(crate) struct UnsyncedTail<F> {
     /// The name of the log's directory.
     pub dir: String,
     pub topic_id: TopicId,
+    /// The number of the last entry with an append of this log, or [`NO_ENTRY`]. Only the flusher uses it.
+    pub last_entry: AtomicI64,
     /// The file and the number of bytes. Never locked during I/O, because the event loop uses it.
     unsynced: Mutex<Option<(F, u64)>>,
     /// Locked during a sync. Linux reports a write error only once, so the other threads learn of it here.
@@ -81,7 +86,8 @@ impl<D: Disk> Log<D> {
         }
         let tail = Arc::clone(self.tail.get_or_insert_with(|| {
             let (dir, topic_id) = (self.dir.clone(), self.name.topic_id);
-            Arc::new(UnsyncedTail { dir, topic_id, unsynced: Mutex::default(), failure: Mutex::default() })
+            let last_entry = AtomicI64::new(NO_ENTRY);
+            Arc::new(UnsyncedTail { dir, topic_id, last_entry, unsynced: Mutex::default(), failure: Mutex::default() })
         }));
         let bytes = tail.bytes() + positions.len() as u64;
         *lock(&tail.unsynced) = Some((self.active.clone(), bytes));

@@ -184,7 +184,7 @@ impl<D: Disk> FlushJob<D> {
             probe: None,
             is_watch_only: !self.tasks.is_empty()
                 && self.tasks.iter().all(|task| matches!(task, Task::Probe | Task::DistrustCache)),
-            synced: Vec::new(),
+            synced: Vec::with_capacity(self.tasks.len()),
             advanced_starts: Vec::new(),
             released: Vec::new(),
             erased: Vec::new(),
@@ -202,7 +202,9 @@ impl<D: Disk> FlushJob<D> {
         };
         let mut dirty_set =
             DirtySet { files: Vec::new(), dirs: Vec::new(), epochs: Vec::new(), tails: Vec::new(), everything: false };
-        let (mut appends, mut cancelled, mut requests) = (Vec::new(), BTreeSet::new(), Vec::new());
+        let mut appends = Vec::with_capacity(self.tasks.len());
+        let mut cancelled = BTreeSet::new();
+        let mut requests = Vec::new();
         let (mut log_starts, mut checkpoints) = (None, Vec::new());
         let mut deletions = Vec::new();
         let mut dir_epoch = None;
@@ -412,7 +414,8 @@ impl<D: Disk> DirtySet<D> {
         if self.files.len() > 1 {
             self.files.iter().for_each(DiskFile::start_writeback);
         }
-        self.files.iter().try_for_each(DiskFile::sync)?;
+        // See `sync_tails` for the order.
+        self.files.iter().rev().try_for_each(DiskFile::sync)?;
         if self.everything {
             sync_each_log(disk)?;
         }

@@ -290,7 +290,10 @@ impl<D: Disk> StorageManager<D> {
                 while let Some(operation) = hold.held.pop_back() {
                     held.push_front(operation);
                 }
-                hold.held = held;
+                // Memory that is freed at once is reused while it is in the CPU's cache.
+                if !held.is_empty() {
+                    hold.held = held;
+                }
                 return;
             }
             let Some(operation) = held.pop_front() else { return };

@@ -1,8 +1,9 @@
-//! Reads with `O_DIRECT`, which shows what the disk holds and neither fills nor empties the page cache.
+//! I/O with `O_DIRECT`. A read shows what the disk holds and neither fills nor empties the page cache. A write saves a copy.
 
 use rustix::fd::{AsRawFd, BorrowedFd};
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{Mode, OFlags, fcntl_setfl};
 use rustix::io::{Errno, retry_on_intr};
+use std::io::IoSlice;
 
 /// The alignment of positions, lengths and buffers that all common devices accept.
 const BLOCK_BYTES: usize = 4096;
@@ -23,7 +24,25 @@ pub(super) fn read(fd: BorrowedFd<'_>, buffer: &mut [u8], position: u64) -> Resu
             Ok(Some(buffer.len()))
         }
         // An ordinary read distinguishes a short file from a short read, and needs no alignment or pinned memory.
-        Ok(_) | Err(Errno::INVAL | Errno::OPNOTSUPP | Errno::NOMEM | Errno::AGAIN | Errno::FAULT) => Ok(None),
-        Err(errno) => Err(errno),
+        Err(errno) if !is_refusal(errno) => Err(errno),
+        _ => Ok(None),
     }
+}
+
+/// Returns false if an ordinary write has to do it. No other thread may use the descriptor meanwhile.
+pub(super) fn write(fd: BorrowedFd<'_>, bytes: &[u8], position: u64) -> Result<bool, Errno> {
+    if fcntl_setfl(fd, OFlags::DIRECT).is_err() {
+        return Ok(false);
+    }
+    let written = retry_on_intr(|| rustix::io::pwritev(fd, &[IoSlice::new(bytes)], position));
+    fcntl_setfl(fd, OFlags::empty())?;
+    match written {
+        Err(errno) if !is_refusal(errno) => Err(errno),
+        written => Ok(written == Ok(bytes.len())),
+    }
+}
+
+/// Whether an error concerns direct I/O, and not the disk.
+fn is_refusal(errno: Errno) -> bool {
+    [Errno::INVAL, Errno::OPNOTSUPP, Errno::NOMEM, Errno::AGAIN, Errno::FAULT].contains(&errno)
 }

@@ -243,19 +243,27 @@ impl RealFile {
     }
 
     fn write_all_at(&self, file: &File, parts: &[&[u8]], mut position: u64) -> DiskResult<()> {
-        for group in parts.chunks(IOV_MAX) {
-            let mut slices: Vec<IoSlice<'_>> =
-                group.iter().filter(|part| !part.is_empty()).map(|part| IoSlice::new(part)).collect();
-            let mut rest = &mut slices[..];
-            while !rest.is_empty() {
-                match retry_on_intr(|| rustix::io::pwritev(file, rest, position)) {
-                    Ok(0) => return Err(disk_error(Errno::NOSPC, "write", self.path())),
-                    Ok(n) => {
-                        position += n as u64;
-                        IoSlice::advance_slices(&mut rest, n);
-                    }
-                    Err(e) => return Err(disk_error(e, "write", self.path())),
+        if let [head, batch] = parts {
+            // Most appends are one batch, which needs no allocation.
+            return self.write_slices(file, &mut [IoSlice::new(head), IoSlice::new(batch)], &mut position);
+        }
+        parts.chunks(IOV_MAX).try_for_each(|group| {
+            let mut slices: Vec<IoSlice<'_>> = group.iter().map(|part| IoSlice::new(part)).collect();
+            self.write_slices(file, &mut slices, &mut position)
+        })
+    }
+
+    fn write_slices(&self, file: &File, mut rest: &mut [IoSlice<'_>], position: &mut u64) -> DiskResult<()> {
+        // This drops leading empty slices, so that a write of nothing means a full disk.
+        IoSlice::advance_slices(&mut rest, 0);
+        while !rest.is_empty() {
+            match retry_on_intr(|| rustix::io::pwritev(file, rest, *position)) {
+                Ok(0) => return Err(disk_error(Errno::NOSPC, "write", self.path())),
+                Ok(n) => {
+                    *position += n as u64;
+                    IoSlice::advance_slices(&mut rest, n);
                 }
+                Err(e) => return Err(disk_error(e, "write", self.path())),
             }
         }
         Ok(())
@@ -308,6 +316,14 @@ impl DiskFile for RealFile {
 
     fn write_at(&self, parts: &[&[u8]], position: u64) -> DiskResult<()> {
         self.handle.modify(|file| self.write_all_at(file, parts, position))
+    }
+
+    fn write_uncached(&self, bytes: &[u8], position: u64) -> DiskResult<()> {
+        self.handle.modify(|file| match super::direct::write(file.as_fd(), bytes, position) {
+            Ok(true) => Ok(()),
+            Ok(false) => self.write_all_at(file, &[bytes], position),
+            Err(e) => Err(disk_error(e, "write", self.path())),
+        })
     }
 
     fn set_len(&self, bytes: u64) -> DiskResult<()> {
@@ -385,6 +401,22 @@ mod tests {
             inside.wait();
             assert_eq!(guard.run("0.log", || Ok(())).unwrap_err().kind, DiskErrorKind::Io);
         });
+    }
+
+    #[test]
+    fn an_uncached_write_works_with_any_alignment_and_beside_ordinary_io() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = RealDisk::open_root(dir.path()).unwrap().create("a").unwrap();
+        let memory: Vec<u8> = (0..3 * 4096_u32).map(|i| (i % 251) as u8).collect();
+        let aligned = memory.as_ptr().addr().wrapping_neg() % 4096;
+        for (start, length, position) in [(aligned, 4096, 4096), (aligned + 1, 4096, 0), (aligned, 100, 7)] {
+            file.write_at(&[&[9; 8191]], 1).unwrap();
+            let bytes = &memory[start..start + length];
+            file.write_uncached(bytes, position).unwrap();
+            let mut read = vec![0; length];
+            assert_eq!(file.read_at(&mut read, position), Ok(length));
+            assert_eq!(read, bytes);
+        }
     }
 
     #[test]

@@ -3,14 +3,15 @@
 use super::Limits;
 use super::background::{NewFile, Step};
 use super::format::unused_block;
-use super::format::{Control, append_bytes, encode_entry, entry_bytes, put_append, put_cancel};
+use super::format::{BLOCK_BYTES, Control, append_bytes, encode_entry, entry_bytes, put_append, put_cancel};
 use super::replay::remove_files;
 use crate::flow::{Bypass, BypassTuning, Load};
 use crate::log::checkpoint::add_write_ahead_mark;
-use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, TailAppend, UnsyncedTail};
+use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, NO_ENTRY, TailAppend, UnsyncedTail};
 use crate::planted::Flaw;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// The payload at which a round starts another entry, which bounds the buffers.
 const ENTRY_BYTES_MAX: usize = 2 << 20;
@@ -63,8 +64,8 @@ pub(in crate::storage) struct WriteAheadLog<F> {
     /// The bytes that are left in the last used file.
     room: u64,
     next_number: i64,
-    /// The logs that have appends in the used files, each with the number of its last entry.
-    logs: BTreeMap<String, (Arc<UnsyncedTail<F>>, i64)>,
+    /// The logs that have appends in the used files.
+    logs: BTreeMap<String, Arc<UnsyncedTail<F>>>,
     overflows: u64,
     bypass: Bypass,
     bypassed: u64,
@@ -148,12 +149,9 @@ impl<F: DiskFile> WriteAheadLog<F> {
             refused.append(copied);
         }
         for TailAppend { tail, .. } in copied.drain(..) {
-            match self.logs.get_mut(&tail.dir) {
-                Some((known, last)) => {
-                    assert!(Arc::ptr_eq(known, &tail), "a log's appends are cancelled when it is reopened");
-                    *last = number;
-                }
-                None => _ = self.logs.insert(tail.dir.clone(), (tail, number)),
+            if tail.last_entry.swap(number, Relaxed) == NO_ENTRY {
+                let earlier = self.logs.insert(tail.dir.clone(), tail);
+                assert!(earlier.is_none(), "a log's appends are cancelled when it is reopened");
             }
         }
         Ok(())
@@ -161,7 +159,8 @@ impl<F: DiskFile> WriteAheadLog<F> {
 
     /// Syncs the segments of these logs, and keeps a replay from touching them. They may then be truncated or replaced.
     pub fn cancel(&mut self, dirs: &BTreeSet<String>) -> DiskResult<()> {
-        let tails: Vec<_> = dirs.iter().filter_map(|dir| self.logs.remove(dir)).map(|(tail, _)| tail).collect();
+        let tails: Vec<_> = dirs.iter().filter_map(|dir| self.logs.remove(dir)).collect();
+        tails.iter().for_each(|tail| tail.last_entry.store(NO_ENTRY, Relaxed));
         sync_tails(&tails)?;
         if tails.is_empty() || Flaw::TruncatedRecordsReplayed.is_planted() {
             return Ok(());
@@ -177,7 +176,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
 
     /// Releases the segment of a log whose deletion is durable.
     pub fn discard(&self, dir: &str) {
-        if let Some((tail, _)) = self.logs.get(dir) {
+        if let Some(tail) = self.logs.get(dir) {
             tail.discard();
         }
     }
@@ -251,13 +250,14 @@ impl<F: DiskFile> WriteAheadLog<F> {
         assert!(self.room <= self.used.back().map_or(0, |file| file.bytes), "the room is in the last used file");
         assert!(self.payload.is_empty(), "a round leaves no entry unwritten");
         let oldest = self.used.front().map_or(self.next_number, |file| file.first).max(self.control.first);
-        for (dir, (_, last)) in &self.logs {
-            assert!((oldest..self.next_number).contains(last), "a replay would find the last entry of {dir}");
+        for (dir, tail) in &self.logs {
+            let last = tail.last_entry.load(Relaxed);
+            assert!((oldest..self.next_number).contains(&last), "a replay would find the last entry of {dir}");
         }
     }
 
     fn tails(&self) -> Vec<Arc<UnsyncedTail<F>>> {
-        self.logs.values().map(|(tail, _)| Arc::clone(tail)).collect()
+        self.logs.values().cloned().collect()
     }
 
     /// Ends the current file, so that the checkpoint frees whole files.
@@ -307,7 +307,9 @@ impl<F: DiskFile> WriteAheadLog<F> {
         if self.used.is_empty() {
             self.room = 0;
         }
-        self.logs.retain(|_, (_, last)| *last >= number);
+        for (_, tail) in self.logs.extract_if(.., |_, tail| tail.last_entry.load(Relaxed) < number) {
+            tail.last_entry.store(NO_ENTRY, Relaxed);
+        }
         Ok(())
     }
 
@@ -332,22 +334,27 @@ impl<F: DiskFile> WriteAheadLog<F> {
     /// Writes and syncs the payload. Returns false if the disk is full.
     fn write_entry(&mut self) -> DiskResult<bool> {
         self.blocks.clear();
+        self.blocks.reserve(BLOCK_BYTES + entry_bytes(self.payload.len()) as usize);
+        let padding = self.blocks.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
+        self.blocks.resize(padding, 0);
         encode_entry(self.next_number, &self.payload, &mut self.blocks);
         self.payload.clear();
+
+        let blocks = &self.blocks[padding..];
         let WalFile { file, bytes, .. } = self.used.back().expect("an entry has room in a file");
-        match file.write_at(&[&self.blocks], bytes - self.room) {
+        match file.write_uncached(blocks, bytes - self.room) {
             Err(error) if error.kind == DiskErrorKind::Full => return Ok(false),
             written => written?,
         }
         file.sync().map_err(DiskError::unsynced)?;
-        self.room -= self.blocks.len() as u64;
+        self.room -= blocks.len() as u64;
         self.next_number += 1;
         Ok(true)
     }
 }
 
-/// Starts all writes before it waits for one, so that the file system can commit them together.
+/// Starts all writes, and waits for the last one first. One commit of the file system's journal then mostly covers all of them.
 pub(in crate::storage) fn sync_tails<F: DiskFile>(tails: &[Arc<UnsyncedTail<F>>]) -> DiskResult<()> {
     tails.iter().for_each(|tail| tail.start_writeback());
-    tails.iter().try_for_each(|tail| tail.sync())
+    tails.iter().rev().try_for_each(|tail| tail.sync())
 }
