@@ -1,7 +1,7 @@
 //! `Writers`: the threads that write to the logs of one directory. They start on demand and exit when idle.
 //!
 //! Waking a thread costs more than a small write, so one writer works through the queue alone for as long as it can.
-//! An idle one stands by meanwhile and looks at the queue every millisecond, in case that write is blocked. Without a
+//! An idle one stands by meanwhile and looks at the queue regularly, in case that write is blocked. Without a
 //! standby, nothing is left behind a write: the next job gets a thread, and the earlier results are posted.
 
 use super::handle::lock;
@@ -11,8 +11,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The longest that a job or a result waits behind another write, unless every thread is busy.
-const STANDBY_PERIOD: Duration = Duration::from_millis(1);
+/// The longest that a job or a result waits behind another write, unless every thread is busy. Each look costs as much
+/// as a small write.
+const STANDBY_PERIOD: Duration = Duration::from_millis(5);
 const LINGER: Duration = Duration::from_secs(5);
 /// The amount of work that is worth another wake-up.
 const PARALLEL_BYTES_MIN: usize = 256 << 10;
