@@ -1,7 +1,7 @@
 //! Decides whether rounds bypass the write-ahead log, and sync their segments instead.
 //!
 //! The write-ahead log saves writes, but stores each byte twice. So large appends bypass it once they queue up, and
-//! copying them takes a real part of the flusher's time. They return to it if their syncs take longer than the copies
+//! copying them takes a real part of the flusher's time, or nearly all of it if they are single batches. They return to it if their syncs take longer than the copies
 //! did, or if their rate falls.
 
 use super::BypassTuning;
@@ -35,8 +35,11 @@ impl Period {
 
     /// Whether the copies of this period are worth the higher latency of a bypass.
     fn is_costly(&self, tuning: &BypassTuning) -> bool {
+        let has_queues = self.load.bytes >= self.load.appends * tuning.queued_bytes_min;
+        let is_saturated = self.busy_us * 100 >= self.length_us * tuning.saturated_percent;
         self.transfer_us * 100 >= self.length_us * tuning.begin_percent
             && self.load.bytes >= self.rounds * tuning.round_bytes_min
+            && (has_queues || is_saturated)
     }
 
     /// The cost of a period with the write-ahead log, including the later writes of the segments.
@@ -63,7 +66,7 @@ pub(crate) struct Bypass {
 impl Bypass {
     /// Whether a round with this load syncs its segments. One with many tiny appends never does.
     pub fn applies_to(&self, load: Load, tuning: &BypassTuning) -> bool {
-        self.is_on() && load.appends > 0 && load.bytes >= load.appends * tuning.append_bytes_min / 2
+        self.is_on() && load.appends > 0 && load.bytes >= load.appends * tuning.append_bytes_min
     }
 
     pub fn is_on(&self) -> bool {
@@ -200,7 +203,14 @@ mod tests {
     #[test]
     fn neither_a_disks_latency_nor_small_appends_cause_a_bypass() {
         assert_eq!(run(&mut with_latency(19_000), ROUND, 20_000, 10_000), 0);
-        assert_eq!(run(&mut with_latency(300), Load { appends: 80, bytes: 1_300_000 }, 20_000, 10_000), 0);
+        assert_eq!(run(&mut with_latency(300), Load { appends: 80, bytes: 500_000 }, 20_000, 10_000), 0);
+    }
+
+    #[test]
+    fn single_batches_are_bypassed_only_if_their_copies_limit_the_rate() {
+        let load = Load { appends: 80, bytes: 1_300_000 };
+        assert!(run(&mut with_latency(300), load, 20_000, 15_000) >= 98);
+        assert!(!pace(&mut with_latency(300), load, 20_000, 30_000));
     }
 
     /// Starts a round at each interval for ten seconds. Returns whether any bypassed the log.

@@ -62,9 +62,13 @@ pub struct BypassTuning {
     pub rate_percent_min: u64,
     /// After a loss, the write-ahead log is used for this long. The disk or the load may be another one by then.
     pub pause_us: u64,
-    /// The average size of appends from which a bypass may be faster: more than one batch of the default `batch.size`.
+    /// The average size of appends from which a bypass may be faster: half a batch of the default `batch.size`.
     pub append_bytes_min: u64,
-    /// The same for rounds. In smaller ones, appends hardly wait for each other.
+    /// Below this size, an append is a single such batch. Its own sync takes about four writes, which pays only if the copies
+    /// limit the rate: they keep the flusher busy for this part of the time.
+    pub queued_bytes_min: u64,
+    pub saturated_percent: u64,
+    /// The average size of rounds from which a bypass may be faster. In smaller ones, appends hardly wait for each other.
     pub round_bytes_min: u64,
     /// The bytes per second that the paced syncs of segments are sure to keep up with.
     pub bulk_rate: u64,
@@ -96,7 +100,9 @@ impl Tuning {
             end_percent: 4,
             rate_percent_min: 75,
             pause_us: 30_000_000,
-            append_bytes_min: 17 << 10,
+            append_bytes_min: 8 << 10,
+            queued_bytes_min: 17 << 10,
+            saturated_percent: 90,
             round_bytes_min: 64 << 10,
             bulk_rate: 20 << 20,
         },
@@ -128,6 +134,7 @@ impl Tuning {
                 period_us: bypass.period_us / divisor,
                 pause_us: bypass.pause_us / divisor,
                 append_bytes_min: bypass.append_bytes_min / divisor,
+                queued_bytes_min: bypass.queued_bytes_min / divisor,
                 round_bytes_min: bypass.round_bytes_min / divisor,
                 bulk_rate: bypass.bulk_rate / divisor,
                 ..bypass
