@@ -222,10 +222,15 @@ impl Job<'_> {
     fn run(&mut self, ui: &mut Ui, kafka: &mut Kafka, source: &mut Source, sender: &mut Sender) -> Result<(), Failure> {
         let prompts = self.args.file.is_none() && std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
         let progress = source.size().map(|bytes| ui.progress("bytes of input", bytes));
+        let is_plain = self.is_plain();
         while !source.is_done() && !self.interrupted.load(Ordering::Relaxed) {
             while let Some(range) = source.next() {
                 let lacked_heading = matches!(self.reader, Reader::Csv(None));
-                self.take(ui, kafka, sender, source.bytes(range))?;
+                if is_plain {
+                    self.take_plain(ui, kafka, sender, source.bytes(range))?;
+                } else {
+                    self.take(ui, kafka, sender, source.bytes(range))?;
+                }
                 if let (true, Reader::Csv(Some(table))) = (lacked_heading, &self.reader) {
                     source.use_csv_rows(table.delimiter());
                     if !table.has_values() && !self.args.tombstone {
@@ -257,6 +262,26 @@ impl Job<'_> {
             self.clock_ms = now_ms();
         }
         Ok(())
+    }
+
+    /// Whether each line is sent once and at once, as a value without headers.
+    fn is_plain(&self) -> bool {
+        let args = self.args;
+        let keeps_values = self.encoders.is_empty() && args.null_value.is_none() && !args.tombstone;
+        let sends_at_once = args.repeat == 1 && args.rate.is_none() && !args.sync && args.ack_format.is_none();
+        matches!(&self.reader, Reader::Lines(lines) if lines.has_only_values())
+            && keeps_values
+            && sends_at_once
+            && args.headers.is_empty()
+    }
+
+    /// Like [`Job::take`], without the [`Message`], which is a quarter of a short line's cost.
+    fn take_plain(&mut self, ui: &Ui, kafka: &mut Kafka, sender: &mut Sender, line: &[u8]) -> Result<(), Failure> {
+        let timestamp = self.args.timestamp.unwrap_or_else(|| self.default_timestamp());
+        let key = self.args.key.as_ref().map(|key| key.as_bytes());
+        sender.push(kafka, ui, self.args.partition, timestamp, key, Some(line), &[])?;
+        self.taken += 1;
+        sender.check_transaction()
     }
 
     fn take(&mut self, ui: &mut Ui, kafka: &mut Kafka, sender: &mut Sender, bytes: &[u8]) -> Result<(), Failure> {

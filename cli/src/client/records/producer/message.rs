@@ -108,6 +108,11 @@ impl LineReader {
         Ok(LineReader { headers_pattern: Some(pattern), ..reader })
     }
 
+    /// Whether each line is a value and nothing else.
+    pub fn has_only_values(&self) -> bool {
+        !self.parse_key && !self.parse_headers && self.null_marker.is_none()
+    }
+
     /// Parses one line.
     ///
     /// # Errors
