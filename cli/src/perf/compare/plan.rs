@@ -219,6 +219,8 @@ pub enum ClusterWorkload {
     Produce(Produce, Durability),
     /// Like [`Workload::Serial`], for the three event loops together.
     Serial(Produce),
+    /// Pipelined Produce requests to brokers on their defaults. kqd uses its threads as on a large machine.
+    Keyed(Produce),
     /// Like [`Workload::Steady`].
     Steady(u32),
     /// Kafka's `ProducerPerformance` and then `ConsumerPerformance`, with default settings.

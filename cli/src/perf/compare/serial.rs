@@ -17,7 +17,7 @@ use crate::failure::Failure;
 use kq::collections::SharedSort;
 
 /// With this many cores, kqd hands all the work that it can to other threads.
-const MANY_CORES: u32 = 8;
+pub const MANY_CORES: u32 = 8;
 const FETCHED_TOPIC: &str = "serial";
 /// Number of 1 KB records in it. It is small, because every run of kqd fills it again.
 const FETCHED_RECORDS: u64 = 128 << 10;

@@ -69,6 +69,7 @@ pub fn sample(
         work,
         ClusterWorkload::Produce(..)
             | ClusterWorkload::Serial(_)
+            | ClusterWorkload::Keyed(_)
             | ClusterWorkload::Steady(_)
             | ClusterWorkload::Tools(_)
             | ClusterWorkload::LeaderFailover
@@ -83,8 +84,12 @@ pub fn sample(
             let cluster = LocalCluster::start(bench, kind, Durability::PageCache, Some(cores))?;
             serial::run_produce(bench, &cluster, &plan, None)
         }),
+        ClusterWorkload::Keyed(plan) if kind == Kind::Kqd => {
+            let cluster = LocalCluster::start(bench, kind, Durability::Defaults, Some(serial::MANY_CORES))?;
+            measure_produce(bench, &cluster, &plan, None)
+        }
         // Kafka always runs with its default durability.
-        ClusterWorkload::Produce(plan, _) | ClusterWorkload::Serial(plan) => {
+        ClusterWorkload::Produce(plan, _) | ClusterWorkload::Serial(plan) | ClusterWorkload::Keyed(plan) => {
             let (cluster, previous) = match jvms.take() {
                 Some(warm) => (warm.cluster, (warm.load == WarmLoad::Produce(plan)).then_some(warm.sample)),
                 None => (cached()?, None),

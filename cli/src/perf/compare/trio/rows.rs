@@ -18,6 +18,15 @@ const TOOL_TARGETS: &[(Measure, Goal)] = &[
     (DiskBytesPerByte, Within(1.3)),
 ];
 
+/// A row with one batch of this many 1 KB records in each request, to each of the partitions in turn.
+const fn keyed_row(name: &'static str, about: &'static str, partitions: u32, records_per_batch: u32) -> Row {
+    let work = ClusterWorkload::Keyed(Produce { partitions, records_per_batch, ..SIXTEEN });
+    Row {
+        headline: &[MbPerSec, LoopCpuPerRequest],
+        ..row(name, about, Workload::Cluster(work), &[(CpuPerGb, AtMost(0.25))])
+    }
+}
+
 /// All rows, in execution order.
 pub const ROWS: &[Row] = &[
     row(
@@ -45,6 +54,10 @@ pub const ROWS: &[Row] = &[
         Workload::Cluster(ClusterWorkload::Serial(Produce { partitions: SERIAL_PARTITIONS, ..SIXTEEN })),
         &[(SerialFigure, Minimum(16.0)), THREAD_OVERHEAD_TARGET],
     ),
+    keyed_row("keyed-250k-30", "3 replicas: default settings, 250 KB batches, 30 partitions, KQD_CORES=8", 30, 250),
+    keyed_row("keyed-16k-30", "3 replicas: default settings, 16 KB batches, 30 partitions, KQD_CORES=8", 30, 16),
+    keyed_row("keyed-16k-600", "3 replicas: default settings, 16 KB batches, 600 partitions, KQD_CORES=8", 600, 16),
+    keyed_row("keyed-1k-600", "3 replicas: default settings, 1 KB batches, 600 partitions, KQD_CORES=8", 600, 1),
     row(
         "1m-2",
         "3 replicas: 1 MB batches, 2 connections × 2 in flight, page cache",
