@@ -58,7 +58,7 @@ pub(crate) use context::{Cx, NodeState, cx};
 pub(crate) use continuation::to_mirrors;
 pub(crate) use coordinator::{GroupCoordinator, PartitionEnds};
 pub(crate) use fetch::{
-    FetchPart, FollowerFetchRequest, News, OldReads, PendingFetch, ResponseFreshness, SentFetch, SyncedPart,
+    FetchPart, FollowerFetchRequest, OldReads, PendingFetch, ResponseFreshness, SentFetch, SyncedPart,
 };
 pub(crate) use metadata_log::MetadataLog;
 pub(crate) use metrics::request_failure_note;

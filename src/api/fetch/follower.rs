@@ -5,15 +5,14 @@ use super::{EpochEndOffset, FetchableTopicResponse, PartitionData};
 use crate::api::Context;
 use crate::broker::WakeReason;
 use crate::broker::{
-    Broker, Delayed, FetchPosition, FollowerFetchRequest, News, PendingFetch, SyncedPart, cx, diverging_epoch,
+    Broker, Delayed, FetchPosition, FollowerFetchRequest, PendingFetch, SyncedPart, cx, diverging_epoch,
     is_prefix_of_leader,
 };
-use crate::config::ReplicaSelector;
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, Read, StorageQuery};
 use crate::replica::Leader;
 use crate::step::Effect;
-use crate::types::{LogId, Millis, NodeId, Offset};
+use crate::types::{LogId, NodeId, Offset};
 use crate::wire::Records;
 
 /// Whether this response completes a pending fetch, so that the follower must send its position again. A high watermark
@@ -99,8 +98,7 @@ fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect
             return wanted.to.reply(&response, out);
         }
     };
-    let mut fetch =
-        DelayedFollowerFetch { request: wanted, session, parts: Vec::new(), refused: Vec::new(), is_update: false };
+    let mut fetch = DelayedFollowerFetch { request: wanted, session, parts: Vec::new(), refused: Vec::new() };
     for synced in std::mem::take(&mut fetch.request.syncs) {
         record_sync(broker, &fetch.request, synced, out);
     }
@@ -108,9 +106,7 @@ fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect
         match leader_for(broker, fetch.request.node, &position) {
             Ok(leader) => {
                 let (log, is_prefix) = (leader.log, is_prefix_of_leader(leader, &position));
-                let is_level = (position.start, position.offset) == (leader.log_start(), leader.appended());
-                let news = if is_prefix && is_level { News::HighWatermark } else { News::More };
-                broker.fetch.followers.set_position(fetch.request.node, log, position, synced, news);
+                broker.fetch.followers.set_position(fetch.request.node, log, position, synced);
                 broker.fetch.windows.on_progress(&broker.state, fetch.request.node, log, Some(position.offset), synced);
                 if is_prefix {
                     // Only a previous incarnation of the node is rejected here, and sending it data is harmless.
@@ -150,8 +146,6 @@ struct DelayedFollowerFetch {
     parts: Vec<PartitionResult>,
     /// Partitions that were rejected on arrival.
     refused: Vec<(FetchPosition, ErrorCode)>,
-    /// `parts` includes those with only a new high watermark.
-    is_update: bool,
 }
 
 /// The result for one partition.
@@ -179,21 +173,13 @@ fn leader_for<'b>(broker: &'b Broker, node: NodeId, position: &FetchPosition) ->
     }
 }
 
-/// The time between responses that have all high watermarks. It is shorter than the wait of a fetch, so a follower lags no more
-/// than on an idle cluster. Consumers that read from followers would notice the delay.
-fn update_delay_ms(broker: &Broker) -> Millis {
-    let settings = &broker.state.settings.cluster.replica;
-    if settings.selector == ReplicaSelector::RackAware { 0 } else { Millis::from(settings.fetch_wait_max_ms / 2) }
-}
-
 /// Checks every pending fetch that may have changed, then reads the available records or delays the request.
 fn try_complete(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
     let node = fetch.request.node;
     if broker.fetch.followers.session(node) != Some(fetch.session) {
         return; // the connection closed, or the follower started a new session
     }
-    fetch.is_update = broker.fetch.followers.is_update_due(broker.state.now, node, update_delay_ms(broker));
-    let due = broker.fetch.followers.take_due(node, fetch.is_update);
+    let due = broker.fetch.followers.take_due(node);
     fetch.parts.reserve(due.len());
     let mut reads: Vec<Read> = Vec::with_capacity(due.len());
     let mut part_indexes: Vec<usize> = Vec::with_capacity(due.len());
@@ -346,7 +332,7 @@ fn wait(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut Vec<Effe
     let node = fetch.request.node;
     for part in fetch.parts.drain(..) {
         if part.more || has_news(broker, part.log, &part.pending.position, &part.data) {
-            broker.fetch.followers.mark_due(node, part.log, News::More);
+            broker.fetch.followers.mark_due(node, part.log);
         }
     }
     let deadline = fetch.request.deadline;
@@ -394,9 +380,6 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
     let kq_reads_synced = fetch.request.session.1 == 0;
     let mut response = FetchResponse { session_id: fetch.session, kq_reads_synced, ..Default::default() };
     let node = fetch.request.node;
-    if fetch.is_update {
-        broker.fetch.followers.mark_updated(broker.state.now, node);
-    }
     for (position, code) in fetch.refused {
         add(&mut response, &position, error_partition(&position, code));
     }
@@ -415,7 +398,7 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
             continue;
         }
         if more {
-            broker.fetch.followers.mark_due(node, log, News::More);
+            broker.fetch.followers.mark_due(node, log);
         }
         if has_news(broker, log, &open.position, &data) {
             broker.fetch.followers.set_known_offsets(node, log, known_offsets(&data));

@@ -3,7 +3,6 @@
 //! - A follower sends its position in a partition once. That fetch stays pending until it is completed with records, an
 //!   error or a diverging epoch. The follower then sends its position again.
 //! - A response examines only partitions that have changed, so idle partitions cost nothing.
-//! - A change of the high watermark alone can wait. By then, a busy partition has mostly sent it with its next records.
 //! - A node's requests are served in order, so a later request cannot affect the response to an earlier one.
 
 use super::SyncedPart;
@@ -65,17 +64,8 @@ pub struct PendingFetch {
     pub position: FetchPosition,
     synced: Offset,
     order: u64,
-    /// The session's lists that have it.
+    /// It is in its session's `due`.
     is_due: bool,
-    is_deferred: bool,
-}
-
-/// What a pending fetch may have to return.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum News {
-    HighWatermark,
-    /// Records, an error or another log start offset.
-    More,
 }
 
 /// The fetch session of one follower node.
@@ -88,11 +78,8 @@ struct FollowerSession {
     pending: LookupMap<LogId, PendingFetch>,
     /// The keys of `pending` by partition. A reassignment can remove a log, or give its partition another one.
     logs: LookupMap<(TopicId, Partition), LogId>,
-    /// The pending fetches with [`News::More`], and those with [`News::HighWatermark`]. Both may list completed ones.
+    /// Pending fetches that may have something to return, and some that are completed.
     due: Vec<LogId>,
-    deferred: Vec<LogId>,
-    /// When a response last had all high watermarks.
-    updated_at: Option<Millis>,
     last_order: u64,
     /// The request that is waiting for data.
     waiting: Option<Token>,
@@ -104,15 +91,11 @@ struct FollowerSession {
 }
 
 impl FollowerSession {
-    /// Returns the pending fetch of the log, if there is one.
-    fn mark(&mut self, log: LogId, news: impl FnOnce(&FetchPosition) -> News) -> Option<&FetchPosition> {
+    /// Returns the position of the log's pending fetch, if there is one.
+    fn mark_due(&mut self, log: LogId) -> Option<&FetchPosition> {
         let pending = self.pending.get_mut(&log)?;
-        let (is_listed, list) = match news(&pending.position) {
-            News::More => (&mut pending.is_due, &mut self.due),
-            News::HighWatermark => (&mut pending.is_deferred, &mut self.deferred),
-        };
-        if !std::mem::replace(is_listed, true) {
-            list.push(log);
+        if !std::mem::replace(&mut pending.is_due, true) {
+            self.due.push(log);
         }
         Some(&pending.position)
     }
@@ -138,8 +121,6 @@ impl FollowerFetchSessions {
             pending: LookupMap::default(),
             logs: LookupMap::default(),
             due: Vec::new(),
-            deferred: Vec::new(),
-            updated_at: None,
             last_order: 0,
             waiting: None,
             wakeup_scheduled: false,
@@ -188,15 +169,15 @@ impl FollowerFetchSessions {
     }
 
     /// Records a follower's position.
-    pub fn set_position(&mut self, node: NodeId, log: LogId, position: FetchPosition, synced: Offset, news: News) {
+    pub fn set_position(&mut self, node: NodeId, log: LogId, position: FetchPosition, synced: Offset) {
         self.forget(node, &position);
         self.complete(node, log);
         let Some(follower) = self.by_node.get_mut(&node) else { return };
         follower.logs.insert((position.topic, position.partition), log);
         follower.last_order += 1;
         let order = follower.last_order;
-        follower.pending.insert(log, PendingFetch { position, synced, order, is_due: false, is_deferred: false });
-        follower.mark(log, |_| news);
+        follower.pending.insert(log, PendingFetch { position, synced, order, is_due: false });
+        follower.mark_due(log);
     }
 
     pub fn set_synced(&mut self, node: NodeId, log: LogId, synced: SyncedPart) {
@@ -206,29 +187,10 @@ impl FollowerFetchSessions {
         }
     }
 
-    /// Whether a node's next response must have all high watermarks, because none has had them for `delay_ms`.
-    pub fn is_update_due(&self, now: Millis, node: NodeId, delay_ms: Millis) -> bool {
-        self.by_node.get(&node).and_then(|follower| follower.updated_at).is_none_or(|at| now - at >= delay_ms)
-    }
-
-    pub fn mark_updated(&mut self, now: Millis, node: NodeId) {
-        if let Some(follower) = self.by_node.get_mut(&node) {
-            follower.updated_at = Some(now);
-        }
-    }
-
-    /// Takes the pending fetches that may have something to return, oldest first. Only an update has the deferred ones.
-    pub fn take_due(&mut self, node: NodeId, is_update: bool) -> Vec<(LogId, PendingFetch)> {
+    /// Takes the pending fetches that may have something to return, oldest first.
+    pub fn take_due(&mut self, node: NodeId) -> Vec<(LogId, PendingFetch)> {
         let Some(follower) = self.by_node.get_mut(&node) else { return Vec::new() };
         follower.waiting = None;
-        if is_update {
-            for log in std::mem::take(&mut follower.deferred) {
-                if follower.pending.get_mut(&log).is_some_and(|pending| std::mem::take(&mut pending.is_deferred)) {
-                    follower.mark(log, |_| News::More);
-                }
-            }
-        }
-
         let mut due = Vec::with_capacity(follower.due.len());
         for log in follower.due.drain(..) {
             if let Some(pending) = follower.pending.get_mut(&log).filter(|pending| pending.is_due) {
@@ -241,9 +203,9 @@ impl FollowerFetchSessions {
     }
 
     /// Marks a pending fetch as still having something to return.
-    pub fn mark_due(&mut self, node: NodeId, log: LogId, news: News) {
+    pub fn mark_due(&mut self, node: NodeId, log: LogId) {
         if let Some(follower) = self.by_node.get_mut(&node) {
-            follower.mark(log, |_| news);
+            follower.mark_due(log);
         }
     }
 
@@ -336,15 +298,14 @@ impl FollowerFetchSessions {
     /// Marks a log's start offset as changed, without waking any follower.
     pub fn mark_follower_fetches_due(&mut self, log: LogId) {
         for follower in self.by_node.values_mut() {
-            follower.mark(log, |_| News::More);
+            follower.mark_due(log);
         }
     }
 
     /// The log has grown to `end`: answers followers waiting below that offset, after all writes of this pass.
     pub fn schedule_follower_wakeups(&mut self, cx: &mut Cx<'_, '_>, log: LogId, end: Offset) {
-        let news = |position: &FetchPosition| if position.offset == end { News::HighWatermark } else { News::More };
         for (node, follower) in &mut self.by_node {
-            if follower.mark(log, news).is_some_and(|position| position.offset < end)
+            if follower.mark_due(log).is_some_and(|position| position.offset < end)
                 && follower.waiting.is_some()
                 && !std::mem::replace(&mut follower.wakeup_scheduled, true)
             {
@@ -411,18 +372,8 @@ pub fn is_prefix_of_leader(leader: &Leader, position: &FetchPosition) -> bool {
 mod tests {
     use super::*;
 
-    const POSITION: FetchPosition = FetchPosition {
-        topic: crate::types::Uuid([1; 16]),
-        partition: 0,
-        offset: 0,
-        last_epoch: -1,
-        epoch: 0,
-        start: 0,
-        known_offsets: (0, 0),
-        max_bytes: 1,
-    };
-
-    fn session_of_node_2() -> FollowerFetchSessions {
+    #[test]
+    fn a_partition_has_one_pending_fetch_when_its_log_changes_or_goes() {
         let mut sessions = FollowerFetchSessions::default();
         let to = ReplyTo { conn: ConnId(1), slot: 0, version: 18, correlation_id: 0 };
         sessions.begin(&FollowerFetchRequest {
@@ -436,38 +387,21 @@ mod tests {
             min_bytes: 1,
             max_bytes: 1,
         });
-        sessions
-    }
-
-    fn take_logs(sessions: &mut FollowerFetchSessions, is_update: bool) -> Vec<LogId> {
-        sessions.take_due(2, is_update).iter().map(|(log, _)| *log).collect()
-    }
-
-    #[test]
-    fn a_partition_has_one_pending_fetch_when_its_log_changes_or_goes() {
-        let mut sessions = session_of_node_2();
-        for log in [1, 5, 5] {
-            sessions.set_position(2, LogId(log), POSITION, 0, News::More);
-        }
-        assert_eq!(take_logs(&mut sessions, false), [LogId(5)]);
-        sessions.forget(2, &POSITION);
+        let position = FetchPosition {
+            topic: TopicId::default(),
+            partition: 0,
+            offset: 0,
+            last_epoch: -1,
+            epoch: 0,
+            start: 0,
+            known_offsets: (0, 0),
+            max_bytes: 1,
+        };
+        sessions.set_position(2, LogId(1), position, 0);
+        sessions.set_position(2, LogId(5), position, 0);
+        sessions.set_position(2, LogId(5), position, 0);
+        assert_eq!(sessions.take_due(2).iter().map(|(log, _)| *log).collect::<Vec<_>>(), [LogId(5)]);
+        sessions.forget(2, &position);
         assert!(sessions.positions_for(LogId(5)).is_empty());
-    }
-
-    #[test]
-    fn a_high_watermark_waits_for_records_or_for_the_next_update() {
-        let mut sessions = session_of_node_2();
-        assert!(sessions.is_update_due(0, 2, 250));
-        sessions.mark_updated(0, 2);
-        assert!(!sessions.is_update_due(249, 2, 250) && sessions.is_update_due(250, 2, 250));
-
-        sessions.set_position(2, LogId(1), POSITION, 0, News::HighWatermark);
-        sessions.set_position(2, LogId(2), FetchPosition { partition: 1, ..POSITION }, 0, News::HighWatermark);
-        assert_eq!(take_logs(&mut sessions, false), []);
-        sessions.mark_due(2, LogId(2), News::More);
-        assert_eq!(take_logs(&mut sessions, false), [LogId(2)]);
-        sessions.complete(2, LogId(2));
-        assert_eq!(take_logs(&mut sessions, true), [LogId(1)]);
-        assert_eq!(take_logs(&mut sessions, true), []);
     }
 }

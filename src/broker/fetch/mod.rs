@@ -9,8 +9,7 @@ mod session_cache;
 
 pub use contact::{CONTACT_CHECKS, contact_timeout_ms};
 pub use follower_sessions::{
-    FetchPosition, FollowerFetchRequest, FollowerFetchSessions, News, PendingFetch, diverging_epoch,
-    is_prefix_of_leader,
+    FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, diverging_epoch, is_prefix_of_leader,
 };
 pub(crate) use old_reads::OldReads;
 pub use replica_fetcher::{FetchPart, ReplicaFetcher, ResponseFreshness, SentFetch, SyncedPart};
