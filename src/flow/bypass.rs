@@ -21,6 +21,8 @@ struct Period {
     /// The time of all rounds, and the part of it that smaller rounds would not have taken.
     busy_us: u64,
     transfer_us: u64,
+    /// The write-ahead log has filled a new file, which made its rounds slower than they will be.
+    has_grown: bool,
 }
 
 impl Period {
@@ -33,13 +35,16 @@ impl Period {
         self.busy_us / self.rounds.max(1)
     }
 
+    fn has_queues(&self, tuning: &BypassTuning) -> bool {
+        self.load.bytes >= self.load.appends * tuning.queued_bytes_min
+    }
+
     /// Whether the copies of this period are worth the higher latency of a bypass.
     fn is_costly(&self, tuning: &BypassTuning) -> bool {
-        let has_queues = self.load.bytes >= self.load.appends * tuning.queued_bytes_min;
-        let is_saturated = self.busy_us * 100 >= self.length_us * tuning.saturated_percent;
+        let is_saturated = !self.has_grown && self.busy_us * 100 >= self.length_us * tuning.saturated_percent;
         self.transfer_us * 100 >= self.length_us * tuning.begin_percent
             && self.load.bytes >= self.rounds * tuning.round_bytes_min
-            && (has_queues || is_saturated)
+            && (self.has_queues(tuning) || is_saturated)
     }
 
     /// The cost of a period with the write-ahead log, including the later writes of the segments.
@@ -83,6 +88,10 @@ impl Bypass {
         self.is_bulk
     }
 
+    pub fn note_growth(&mut self) {
+        self.period.has_grown = true;
+    }
+
     pub fn note_round(&mut self, started_us: u64, ended_us: u64, load: Load, tuning: &BypassTuning) {
         if load.appends > 0 {
             self.add_round(ended_us - started_us, load);
@@ -110,7 +119,8 @@ impl Bypass {
 
     fn add_costly(&mut self, period: Period, tuning: &BypassTuning) {
         self.costly.push(period);
-        if self.costly.len() == tuning.begin_periods {
+        let have_queues = self.costly.iter().all(|period| period.has_queues(tuning));
+        if self.costly.len() == if have_queues { tuning.begin_periods } else { tuning.saturated_periods } {
             let mut costly = std::mem::take(&mut self.costly);
             costly.sort_by_key(Period::round_us);
             self.baseline = Some(costly[costly.len() / 2]);
@@ -134,7 +144,9 @@ impl Bypass {
         let add_loss =
             |us: u64, baseline_us: u64| (self.loss_us + us).saturating_sub(baseline.scaled(baseline_us, period));
         let by_syncs = add_loss(period.busy_us, baseline.copying_us());
-        let by_rate = add_loss(period.length_us, baseline.length_us * 100 / tuning.rate_percent_min);
+        // Single batches bypass the log only to raise their rate.
+        let rate_percent_min = if baseline.has_queues(tuning) { tuning.rate_percent_min } else { 100 };
+        let by_rate = add_loss(period.length_us, baseline.length_us * 100 / rate_percent_min);
         let loss_us = by_syncs.max(by_rate);
         // A stall of the disk would have held up the copies too, so its length does not count.
         self.loss_us = loss_us.min(self.loss_us + tuning.period_us);
@@ -209,8 +221,16 @@ mod tests {
     #[test]
     fn single_batches_are_bypassed_only_if_their_copies_limit_the_rate() {
         let load = Load { appends: 80, bytes: 1_300_000 };
-        assert!(run(&mut with_latency(300), load, 20_000, 15_000) >= 98);
-        assert!(!pace(&mut with_latency(300), load, 20_000, 30_000));
+        assert!(run(&mut with_latency(300), load, 20_000, 15_000) >= 95);
+        assert!(run(&mut with_latency(300), load, 20_000, 25_000) <= 10);
+
+        let mut bypass = with_latency(300);
+        assert!(!pace(&mut bypass, load, 20_000, 30_000));
+        for _ in 0..5 {
+            let now = now_of(&bypass);
+            bypass.note_round(now, now + 300_000, load, TUNING);
+        }
+        assert!(!pace(&mut bypass, load, 20_000, 30_000), "the stalls of a checkpoint are no limit");
     }
 
     /// Starts a round at each interval for ten seconds. Returns whether any bypassed the log.

@@ -65,9 +65,11 @@ pub struct BypassTuning {
     /// The average size of appends from which a bypass may be faster: half a batch of the default `batch.size`.
     pub append_bytes_min: u64,
     /// Below this size, an append is a single such batch. Its own sync takes about four writes, which pays only if the copies
-    /// limit the rate: they keep the flusher busy for this part of the time.
+    /// limit the rate: they keep the flusher busy for this part of the time, in more periods than a
+    /// checkpoint's burst of syncs lasts.
     pub queued_bytes_min: u64,
     pub saturated_percent: u64,
+    pub saturated_periods: usize,
     /// The average size of rounds from which a bypass may be faster. In smaller ones, appends hardly wait for each other.
     pub round_bytes_min: u64,
     /// The bytes per second that the paced syncs of segments are sure to keep up with.
@@ -103,6 +105,7 @@ impl Tuning {
             append_bytes_min: 8 << 10,
             queued_bytes_min: 17 << 10,
             saturated_percent: 90,
+            saturated_periods: 8,
             round_bytes_min: 64 << 10,
             bulk_rate: 20 << 20,
         },

@@ -219,6 +219,9 @@ impl<F: DiskFile> WriteAheadLog<F> {
         let capacity = if may_grow { self.limits.total_bytes } else { total };
         let grows = has_appends && may_grow && !self.is_growing && free <= taken.min(self.limits.file_bytes());
         self.is_growing |= grows;
+        if self.is_growing {
+            self.bypass.note_growth();
+        }
         let new_file = grows.then(|| NewFile::new(self.control.files, bytes, total));
         let is_checkpoint_due = is_checkpoint_due || (has_appends && used_bytes >= capacity / 2);
         let steps = if is_checkpoint_due { self.start_checkpoint() } else { Vec::new() };
