@@ -1,8 +1,8 @@
 //! Decides whether rounds bypass the write-ahead log, and sync their segments instead.
 //!
 //! The write-ahead log saves writes, but stores each byte twice. So large appends bypass it once they queue up, and
-//! copying them takes a real part of the flusher's time, or nearly all of it if they are single batches. They return to it if their syncs take longer than the copies
-//! did, or if their rate falls.
+//! copying them takes a real part of the flusher's time, or nearly all of it if they are single batches. They return
+//! to it if their syncs take longer than the copies did, or if their rate falls.
 
 use super::BypassTuning;
 

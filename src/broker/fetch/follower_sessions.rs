@@ -295,7 +295,7 @@ impl FollowerFetchSessions {
         }
     }
 
-    /// Marks a log's start offset as changed, without waking any follower.
+    /// Marks a log's high watermark or start offset as changed, without waking any follower.
     pub fn mark_follower_fetches_due(&mut self, log: LogId) {
         for follower in self.by_node.values_mut() {
             follower.mark_due(log);
