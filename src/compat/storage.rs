@@ -3,6 +3,7 @@
 use super::event::{Effect, Input};
 use crate::config::BrokerSettings;
 use crate::event::Level;
+use crate::flow::Tuning;
 use crate::log::{Disk, DiskError, Log};
 use crate::metrics::Sink;
 use crate::storage::{Job, JobResult, LogDir, MetricsCursor, Pass, StorageCounters, StorageManager};
@@ -22,6 +23,16 @@ pub struct Output<D: Disk> {
 pub struct LogManager<D: Disk> {
     inner: StorageManager<D>,
     output: Output<D>,
+}
+
+impl<D: Disk> StorageManager<D> {
+    #[doc(hidden)]
+    #[deprecated(note = "use `set_tuning` and `scale_checkpoint_interval`")]
+    pub fn scale_bulk_thresholds(&mut self) {
+        const DIVISOR: u64 = 64;
+        self.set_tuning(Tuning { bypass: Tuning::scaled_down(DIVISOR).bypass, ..Tuning::DEFAULT });
+        self.scale_checkpoint_interval();
+    }
 }
 
 impl<D: Disk> LogManager<D> {
