@@ -21,6 +21,9 @@ use std::sync::Arc;
 const REJECTED_PRODUCERS_MAX: usize = 10_000;
 /// Time within which all batches that were in flight with a rejected one have arrived, in milliseconds.
 pub(super) const IN_FLIGHT_WINDOW_MS: Millis = 30_000;
+/// The Java producer's default `request.timeout.ms`, and time for its retry. A batch that was sent to a dead host returns
+/// only then.
+const FIRST_BATCH_WAIT_MS: Millis = 35_000;
 
 /// The state of a hosted partition.
 #[derive(Debug)]
@@ -63,7 +66,7 @@ pub struct HostedPartition {
     /// until it leads.
     pub rejected_producers: Producers,
     /// Producers held back because their first batch may still be in flight: the lowest rejected sequence, and the time
-    /// until which higher ones are rejected.
+    /// until which all of their later batches are rejected.
     delayed_producers: BTreeMap<ProducerId, (i32, Millis)>,
     /// Requests waiting for the log to open.
     pub until_open: Vec<(Token, usize)>,
@@ -173,17 +176,18 @@ impl HostedPartition {
         }
         // The producer's state may instead have expired here. Such a producer would treat a sequence error as data
         // loss, so it is only delayed briefly. After the delay, the lowest rejected sequence is accepted first.
+        // The delay counts from the first rejection, because the producer may learn of this leader long after its election.
         let is_recent = leader.took_over_within(now, IN_FLIGHT_WINDOW_MS);
-        let held = self.delayed_producers.get(&batch.producer_id).copied();
-        let held = held.filter(|(_, until)| is_recent || *until > now);
-        if !is_recent && held.is_none_or(|(first, _)| batch.base_sequence <= first) {
+        let is_remembered = |until: Millis| now < until.saturating_add(IN_FLIGHT_WINDOW_MS);
+        let held = self.delayed_producers.get(&batch.producer_id).copied().filter(|(_, until)| is_remembered(*until));
+        if held.map_or(!is_recent, |(first, until)| until <= now && batch.base_sequence <= first) {
             self.delayed_producers.remove(&batch.producer_id);
             return None;
         }
         let first = held.map_or(batch.base_sequence, |(first, _)| first.min(batch.base_sequence));
-        let until = held.filter(|_| !is_recent).map_or(now.saturating_add(IN_FLIGHT_WINDOW_MS), |(_, until)| until);
+        let until = held.map_or(now.saturating_add(FIRST_BATCH_WAIT_MS), |(_, until)| until);
         if self.delayed_producers.len() >= REJECTED_PRODUCERS_MAX {
-            self.delayed_producers.retain(|_, (_, until)| *until > now);
+            self.delayed_producers.retain(|_, (_, until)| is_remembered(*until));
         }
         if self.delayed_producers.len() < REJECTED_PRODUCERS_MAX
             || self.delayed_producers.contains_key(&batch.producer_id)

@@ -81,6 +81,25 @@ fn a_leader_that_may_have_forgotten_a_producer_waits_for_its_first_batch() {
 }
 
 #[test]
+fn the_wait_for_a_first_batch_counts_from_the_first_rejection() {
+    // The first batch went to a dead host, and times out 30 s after it was sent.
+    let mut world = cluster();
+    let id = world.producer_id(1);
+    assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
+    let (leader, _) = world.await_leader(1, "t", 3);
+    world.kill(leader);
+    let left = IDS.into_iter().find(|id| *id != leader).expect("another node");
+    let (next, _) = world.await_leader(left, "t", 2);
+    for ms in [10_000, 31_000] {
+        world.run(ms, |_| false);
+        assert_eq!(world.produce_as((id, 1), next, "t", "b"), Err(ErrorCode::NotEnoughReplicas));
+    }
+    // The producer's state may instead have expired, so the wait ends.
+    world.run(5_000, |_| false);
+    assert_eq!(world.produce_as((id, 1), next, "t", "b"), Ok(0));
+}
+
+#[test]
 fn a_batch_behind_a_refused_one_gets_a_retriable_error() {
     // "b" is in the log, but its response was lost. On a sequence gap error, librdkafka would resend it in a new epoch.
     let mut world = cluster();
