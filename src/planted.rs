@@ -101,6 +101,8 @@ flaws! {
     FetchedTakenForSynced,
     /// The leader gives up its commit set before all members have synced the committed records.
     CommitSetDroppedEarly,
+    /// A broker reports only the leaders that it cannot fetch from, and not the brokers that it cannot call.
+    FailedCallsIgnored,
 }
 
 #[cfg(feature = "flaws")]

@@ -297,9 +297,10 @@ impl HealthView<'_> {
             problems.push(self.problem("fenced", cause, "`kq logs --grep fenced` shows why"));
         }
         let (unreachable, _) = self.fetch.fetcher.leader_contact(state);
-        for id in unreachable.into_iter().filter(|id| state.image.broker(*id).is_some_and(|it| it.is_active())) {
-            let cause = format!("broker {id} cannot be reached from it");
-            let hint = "`kq cluster check` tests the network; the controller demotes a leader that most followers miss";
+        if !unreachable.is_empty() {
+            let noun = if unreachable.len() == 1 { "broker" } else { "brokers" };
+            let cause = format!("{noun} {} cannot be reached from it", list(unreachable));
+            let hint = "`kq cluster check` tests the network; the controller demotes a broker that explains the fault";
             problems.push(self.problem("leader_unreachable", cause, hint));
         }
         problems

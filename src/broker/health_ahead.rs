@@ -1,4 +1,4 @@
-//! The warnings about outages to come: too few replicas, and certificates that expire.
+//! The warnings about outages to come: too few replicas, voters on too few racks, and certificates that expire.
 //!
 //! Only one node reports a topic, so that each is counted once.
 
@@ -7,9 +7,13 @@ use crate::config::key::declared;
 use crate::health::{CertificateExpiry, Problem, RENEWAL_DAYS};
 use crate::meta::ResourceType;
 use crate::meta::controller::static_min_isr;
+use crate::meta::quorum::Voter;
 use crate::meta::replication_index::PartitionCounts;
 use crate::metrics::{self, Sink};
 use crate::placement::redundancy::{cannot_spare_replica, internal_topics, raised_internal_factor, spare_replica_hint};
+use crate::placement::voters::VitalRack;
+use crate::types::NodeId;
+use std::collections::BTreeSet;
 
 const DAY_MS: u64 = 86_400_000;
 /// Even with the longest names, DescribeHealth does not cut a command with this many topics.
@@ -28,6 +32,7 @@ impl HealthView<'_> {
     pub(super) fn early_warnings(&self) -> Vec<Problem> {
         let mut warnings = self.internal_topic_warnings();
         warnings.extend(self.without_spare().iter().take(SPARE_WARNINGS_MAX).map(|found| self.spare_warning(found)));
+        warnings.extend(self.vital_rack_warning());
         warnings.extend(self.evidence.certificates.iter().filter_map(|expiry| self.certificate_warning(expiry)));
         warnings
     }
@@ -62,6 +67,18 @@ impl HealthView<'_> {
             Some(Problem { is_warning: true, ..self.problem("internal_topic_replicas", cause, &hint) })
         });
         warnings.collect()
+    }
+
+    /// Only brokers register a rack, so this cannot see the racks of dedicated controllers.
+    fn vital_rack_warning(&self) -> Option<Problem> {
+        let quorum = self.metadata.quorum().filter(|_| self.status.is_controller)?;
+        let image = &self.state.image;
+        let ids: BTreeSet<NodeId> = quorum.voters().iter().map(Voter::node).collect();
+        let voters: Vec<_> = ids.into_iter().map(|id| image.broker(id)?.rack.as_deref()).collect();
+        let brokers: Vec<_> = image.brokers().map(|broker| broker.rack.as_deref()).collect();
+        let cause = VitalRack::avoidable(&voters, &brokers)?.cause();
+        let hint = "spread the controller role over the racks; `kq cluster check` names the hosts";
+        Some(Problem { is_warning: true, ..self.problem("voters_in_one_rack", cause, hint) })
     }
 
     fn without_spare(&self) -> Vec<WithoutSpare<'_>> {

@@ -5,6 +5,7 @@ use super::purgatory::{Token, Waiting, WakeReason};
 use super::{Broker, META_LOG, cx};
 use crate::error::ErrorCode;
 use crate::event::{DisconnectReason, PeerChannel};
+use crate::planted::Flaw;
 use crate::security::principal::Principal;
 use crate::step::{ConnectionFact, Effect, FailedLogin, Input};
 use crate::types::{ConnId, Millis, NodeId};
@@ -91,7 +92,7 @@ timers! {
     stage(cx) {
         None => broker.cluster.channel.release_delayed_replies(cx);
         broker.fetch.old_reads.deadline() => broker.fetch.old_reads.tick(cx);
-        None => broker.replicas.send_proposals(cx);
+        None => broker.replicas.send_proposals(cx, &broker.fetch.followers);
         None => broker.replicas.send_resignations(cx);
         None => broker.cluster.peers.poll_peers(cx);
     }
@@ -272,7 +273,23 @@ impl Broker {
         if channel == PeerChannel::Control && reason == DisconnectReason::Broken {
             self.cluster.channel.count_forwarding_failure(cx!(self, out), node);
         }
+        if self.has_calls_to(node, channel) && !Flaw::FailedCallsIgnored.is_planted() {
+            self.fetch.fetcher.on_call_failure(node, channel);
+        }
         self.on_channel_closed(node, channel, reason, out);
+    }
+
+    /// Whether a transaction or a share group waits for a response on a channel.
+    fn has_calls_to(&mut self, node: NodeId, channel: PeerChannel) -> bool {
+        match channel {
+            PeerChannel::Verify => self.txn_peers.verifications().expected(node).is_some(),
+            PeerChannel::Markers => {
+                self.txn_peers.markers().expected(node).is_some() || self.end_offsets.is_waiting_for(node)
+            }
+            PeerChannel::Share => self.persister.peers().expected(node).is_some(),
+            PeerChannel::DeadLetters => self.dead_letters.peers().expected(node).is_some(),
+            PeerChannel::Quorum | PeerChannel::Observe | PeerChannel::Control | PeerChannel::Fetch => false,
+        }
     }
 
     /// Reports at once that a directory has stalled, filled or recovered.
@@ -296,7 +313,8 @@ impl Broker {
         if !self.step_aside.is_due(self.state.now) || !self.step_aside.schedule_check(cx!(self, out)) {
             return;
         }
-        self.fetch.followers.check_contact();
+        let resumed = self.fetch.followers.check_contact();
+        self.replicas.schedule_rejoins(&self.state.image, &resumed);
         let silent = self.fetch.fetcher.check_contact(&self.state.image, &self.replicas);
         self.reset_channels(silent, PeerChannel::Fetch, out);
         let cx = cx!(self, out);

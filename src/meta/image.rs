@@ -10,6 +10,7 @@ use super::topic_usage::USAGE_FEATURE;
 use super::{MetadataRecord, NO_LEADER};
 use crate::config::key::declared;
 use crate::config::security::Mechanism;
+use crate::placement::load::BrokerLoads;
 use crate::security::authorizer::Acls;
 use crate::security::quota_config::QuotaConfigs;
 use crate::security::sasl::scram::ScramCredential;
@@ -191,6 +192,7 @@ pub struct Image {
     names: BTreeMap<String, TopicId>,
     partition_count: usize,
     replication: Box<ReplicationIndex>,
+    loads: BrokerLoads,
     configs: BTreeMap<(ResourceType, String), Overrides>,
     next_producer_id: ProducerId,
     brokers: BTreeMap<NodeId, BrokerImage>,
@@ -316,6 +318,10 @@ impl Image {
         &self.replication
     }
 
+    pub(crate) fn loads(&self) -> &BrokerLoads {
+        &self.loads
+    }
+
     pub(crate) fn has_topic_with_prefix(&self, prefix: &str) -> bool {
         self.names.range(prefix.to_owned()..).next().is_some_and(|(name, _)| name.starts_with(prefix))
     }
@@ -332,6 +338,7 @@ impl Image {
                 if let Some(old) = self.topics.insert(topic.id, topic) {
                     self.partition_count -= old.partitions.len();
                     self.replication.remove_topic(old.id, &old.partitions);
+                    old.partitions.iter().for_each(|partition| self.loads.remove(&partition.replicas));
                 }
             }
             MetadataRecord::Partition(r) => self.replay_partition(r),
@@ -344,6 +351,7 @@ impl Image {
                     self.tables.commit_sets.forget(&topic.id);
                     self.partition_count -= topic.partitions.len();
                     self.replication.remove_topic(topic.id, &topic.partitions);
+                    topic.partitions.iter().for_each(|partition| self.loads.remove(&partition.replicas));
                     self.configs.remove(&(ResourceType::Topic, topic.name));
                 }
             }
@@ -458,10 +466,13 @@ impl Image {
         // Partition records are written in index order.
         if r.partition_id as usize == topic.partitions.len() {
             self.replication.add_partition(r.topic_id, factor_of(&partition));
+            self.loads.add(&partition.replicas);
             topic.partitions.push(partition);
             self.partition_count += 1;
         } else if let Some(known) = topic.partitions.get_mut(r.partition_id as usize) {
             self.replication.change_factor(r.topic_id, factor_of(known), factor_of(&partition));
+            self.loads.remove(&known.replicas);
+            self.loads.add(&partition.replicas);
             *known = partition;
         }
     }
@@ -470,6 +481,10 @@ impl Image {
         let Some(topic) = self.topics.get_mut(&r.topic_id) else { return };
         let Some(partition) = topic.partitions.get_mut(r.partition_id as usize) else { return };
         let old_factor = factor_of(partition);
+        if let Some(replicas) = &r.replicas {
+            self.loads.remove(&partition.replicas);
+            self.loads.add(replicas);
+        }
         partition.replay(r);
         self.replication.change_factor(r.topic_id, old_factor, factor_of(partition));
     }

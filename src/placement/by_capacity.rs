@@ -1,5 +1,6 @@
 //! Places new partitions on brokers whose disks differ in size, or of which some are nearly full. Brokers that fit
-//! equally well take turns in proportion to their capacity.
+//! equally well take turns in proportion to their capacity (stride scheduling). The broker that is furthest below its
+//! share begins.
 
 use super::{Capacity, Fit, Space, UsableBroker, capacities_differ};
 use crate::collections::SharedSort;
@@ -13,6 +14,9 @@ struct Candidate<'a> {
     stride: u128,
     replica_turn: u128,
     leader_turn: u128,
+    /// The turn at which it would be if its existing replicas had been placed in this way.
+    held_turn: u128,
+    has_new_replica: bool,
 }
 
 pub(super) fn disks_differ(brokers: &[UsableBroker]) -> bool {
@@ -28,9 +32,24 @@ pub(super) fn place(brokers: &[UsableBroker], partitions: usize, factor: usize, 
     for broker in brokers {
         let capacity = broker.capacity.unwrap_or(Capacity { bytes, space: Space::Enough });
         let stride = u128::from(u64::MAX / capacity.bytes);
-        // A random start makes topics with few partitions follow the capacities too.
-        let (replica_turn, leader_turn) = (u128::from(splitmix(seed)) % stride, u128::from(splitmix(seed)) % stride);
-        all.push(Candidate { broker, space: capacity.space, stride, replica_turn, leader_turn });
+        let turn_after = |count: usize| count as u128 * stride + stride / 2;
+        all.push(Candidate {
+            broker,
+            space: capacity.space,
+            stride,
+            replica_turn: turn_after(broker.load.replicas),
+            leader_turn: turn_after(broker.load.leaders),
+            held_turn: turn_after(broker.load.replicas),
+            has_new_replica: false,
+        });
+    }
+    // A head start lasts for one turn of the smallest disk, so that a topic still spreads over all brokers.
+    let stride_max = all.iter().map(|candidate| candidate.stride).max().unwrap_or(0);
+    let replica_turn_max = all.iter().map(|candidate| candidate.replica_turn).min().unwrap_or(0) + stride_max;
+    let leader_turn_max = all.iter().map(|candidate| candidate.leader_turn).min().unwrap_or(0) + stride_max;
+    for candidate in &mut all {
+        candidate.replica_turn = candidate.replica_turn.min(replica_turn_max);
+        candidate.leader_turn = candidate.leader_turn.min(leader_turn_max);
     }
     (0..partitions).map(|_| place_one(&mut all, factor, seed)).collect()
 }
@@ -42,11 +61,13 @@ fn place_one(all: &mut [Candidate<'_>], factor: usize, seed: &mut u64) -> Vec<No
             let candidate = &all[*at];
             let in_rack = chosen.iter().filter(|other| all[**other].broker.rack == candidate.broker.rack).count();
             // The jitter varies a broker's partners, which spreads its load if it fails.
-            let turn = candidate.replica_turn + u128::from(splitmix(seed)) % candidate.stride / 2;
-            (Fit::new(in_rack, !candidate.broker.active, candidate.space), turn)
+            let jitter = if candidate.has_new_replica { u128::from(splitmix(seed)) % candidate.stride / 2 } else { 0 };
+            let fit = Fit::new(in_rack, !candidate.broker.active, candidate.space);
+            (fit, candidate.replica_turn + jitter, candidate.held_turn, splitmix(seed))
         });
         let Some(next) = next else { break };
         all[next].replica_turn += all[next].stride;
+        all[next].has_new_replica = true;
         chosen.push(next);
     }
     chosen.shared_sort_by_key(|at| (!all[*at].broker.active, all[*at].space, all[*at].leader_turn));
@@ -62,7 +83,8 @@ mod tests {
     fn brokers(disks: &[(u64, bool)]) -> Vec<UsableBroker> {
         let broker = |(id, &(gib, is_nearly_full)): (NodeId, &(u64, bool))| {
             let space = if is_nearly_full { Space::NearlyFull } else { Space::Enough };
-            UsableBroker { id, rack: None, active: true, capacity: Some(Capacity { bytes: gib << 30, space }) }
+            let capacity = Some(Capacity { bytes: gib << 30, space });
+            UsableBroker { id, rack: None, active: true, capacity, load: Default::default() }
         };
         (0..).zip(disks).map(broker).collect()
     }

@@ -1,9 +1,10 @@
 //! Places new partitions on brokers with equal or unknown disks.
 //!
 //! Every broker leads one partition before any leads two, and each partition spans as many racks as possible. Within
-//! those rules, each replica goes to the broker with the fewest new replicas. A fenced broker never leads, and is used
-//! only if its rack has no other broker left.
+//! those rules, each replica goes to the broker with the fewest new replicas, and the remainder to those that
+//! hold the fewest already. A fenced broker never leads, and is used only if its rack has no other broker left.
 
+use super::load::BrokerLoad;
 use super::{Fit, Space, UsableBroker};
 use crate::collections::SharedSort;
 use crate::random::splitmix;
@@ -16,23 +17,56 @@ struct Candidate {
     active: bool,
     /// Number of new replicas on this broker, including those it will lead.
     replicas: usize,
+    held: BrokerLoad,
 }
 
 /// There must be `factor` brokers, and an active one.
 pub(super) fn place(brokers: Vec<UsableBroker>, partitions: usize, factor: usize, seed: &mut u64) -> Vec<Vec<NodeId>> {
     let total = brokers.len();
     let mut ring = alternate_racks(brokers, seed);
-    let active: Vec<usize> = (0..total).filter(|at| ring[*at].active).collect();
+    let mut active: Vec<usize> = (0..total).filter(|at| ring[*at].active).collect();
     let mut placed = Vec::with_capacity(partitions);
-    while placed.len() < partitions {
-        let leaders = &active[..active.len().min(partitions - placed.len())];
-        leaders.iter().for_each(|leader| ring[*leader].replicas += 1);
+    for _ in 0..partitions / active.len() {
         // A different step in each round gives a broker's partitions different followers, which spreads its load if it
         // fails.
         let step = 1 + random_below(total - 1, seed);
-        placed.extend(leaders.iter().map(|leader| with_followers(&mut ring, *leader, factor, step)));
+        let is_last = placed.len() + active.len() == partitions;
+        placed.extend(place_round(&mut ring, &active, factor, Round { step, is_last }));
     }
-    placed
+
+    let remainder = partitions % active.len();
+    active.shared_sort_by_key(|at| (ring[*at].replicas, ring[*at].held.replicas, ring[*at].held.leaders));
+    let round = Round { step: 1 + random_below(total - 1, seed), is_last: true };
+    let mut last = place_round(&mut ring, &active[..remainder], factor, round);
+    even_out_leaders(&ring, &mut last);
+    placed.iter().chain(&last).map(|replicas| replicas.iter().map(|at| ring[*at].id).collect()).collect()
+}
+
+#[derive(Clone, Copy)]
+struct Round {
+    /// Ties go to the first candidate at least this many positions after the leader.
+    step: usize,
+    /// Earlier rounds ignore what the brokers hold, because that would give a leader the same followers each time.
+    is_last: bool,
+}
+
+/// Places one partition for each leader. Returns positions in the ring.
+fn place_round(ring: &mut [Candidate], leaders: &[usize], factor: usize, round: Round) -> Vec<Vec<usize>> {
+    leaders.iter().for_each(|leader| ring[*leader].replicas += 1);
+    leaders.iter().map(|leader| with_followers(ring, *leader, factor, round)).collect()
+}
+
+/// Lets the replica that leads the fewest partitions go first, unless it leads another of these.
+fn even_out_leaders(ring: &[Candidate], partitions: &mut [Vec<usize>]) {
+    let mut leads = vec![false; ring.len()];
+    partitions.iter().for_each(|replicas| leads[replicas[0]] = true);
+    for replicas in partitions {
+        leads[replicas[0]] = false;
+        let free = (0..replicas.len()).filter(|index| ring[replicas[*index]].active && !leads[replicas[*index]]);
+        let best = free.min_by_key(|index| ring[replicas[*index]].held.leaders).expect("its leader is free");
+        replicas.swap(0, best);
+        leads[replicas[0]] = true;
+    }
 }
 
 /// The brokers in random order, with neighbours from different racks as far as possible.
@@ -44,30 +78,36 @@ fn alternate_racks(brokers: Vec<UsableBroker>, seed: &mut u64) -> Vec<Candidate>
     let mut ring = Vec::new();
     for (rack, mut members) in racks.into_iter().enumerate() {
         shuffle(&mut members, seed);
-        let candidates =
-            members.iter().map(|broker| Candidate { id: broker.id, rack, active: broker.active, replicas: 0 });
+        let candidates = members.iter().map(|broker| Candidate {
+            id: broker.id,
+            rack,
+            active: broker.active,
+            replicas: 0,
+            held: broker.load,
+        });
         ring.extend(candidates.enumerate());
     }
     ring.shared_sort_by_key(|(turn, _)| *turn);
     ring.into_iter().map(|(_, candidate)| candidate).collect()
 }
 
-/// Picks one partition's replicas. Ties go to the first candidate at least `step` positions after the leader.
-fn with_followers(ring: &mut [Candidate], leader: usize, factor: usize, step: usize) -> Vec<NodeId> {
-    let mut replicas = vec![ring[leader].id];
+/// Picks one partition's replicas.
+fn with_followers(ring: &mut [Candidate], leader: usize, factor: usize, round: Round) -> Vec<usize> {
+    let mut replicas = vec![leader];
     let mut in_rack = vec![0; ring.len()];
     let mut is_taken = vec![false; ring.len()];
     (in_rack[ring[leader].rack], is_taken[leader]) = (1, true);
     for _ in 1..factor {
-        let free = (0..ring.len()).map(|at| (leader + step + at) % ring.len()).filter(|at| !is_taken[*at]);
+        let free = (0..ring.len()).map(|at| (leader + round.step + at) % ring.len()).filter(|at| !is_taken[*at]);
         let fit = |at: usize| Fit::new(in_rack[ring[at].rack], !ring[at].active, Space::Enough);
-        let Some(next) = free.min_by_key(|at| (fit(*at), ring[*at].replicas)) else {
+        let held = |at: usize| if round.is_last { ring[at].held.replicas } else { 0 };
+        let Some(next) = free.min_by_key(|at| (fit(*at), ring[*at].replicas, held(*at))) else {
             break;
         };
         in_rack[ring[next].rack] += 1;
         is_taken[next] = true;
         ring[next].replicas += 1;
-        replicas.push(ring[next].id);
+        replicas.push(next);
     }
     replicas
 }
@@ -95,6 +135,7 @@ mod tests {
             rack: rack.map(str::to_owned),
             active: !fenced.contains(&(id as NodeId)),
             capacity: None,
+            load: BrokerLoad::default(),
         };
         racks.iter().enumerate().map(broker).collect()
     }
@@ -159,6 +200,7 @@ mod tests {
                     rack: Some((id % racks).to_string()),
                     active: true,
                     capacity: None,
+                    load: BrokerLoad::default(),
                 };
                 let placed = place((0..count).map(broker).collect(), 2 * count as usize, factor, &mut seed).unwrap();
                 for cycle in placed.chunks(count as usize) {
@@ -180,6 +222,7 @@ mod tests {
                     rack: Some((id % racks).to_string()),
                     active: true,
                     capacity: None,
+                    load: BrokerLoad::default(),
                 };
                 let placed = place((0..count).map(broker).collect(), partitions, factor, &mut seed).unwrap();
                 let even = partitions * factor / count as usize;

@@ -6,13 +6,16 @@
 
 mod by_capacity;
 mod even;
+pub(crate) mod load;
 pub mod redundancy;
 mod space;
+pub mod voters;
 
 pub(crate) use space::reserve_bytes;
 pub use space::{DiskLimit, Space, Usage, bytes_for_restores, capacities_differ};
 
 use crate::types::NodeId;
+use load::BrokerLoad;
 
 /// How well a broker suits a replica. The lowest is best, and the fields are in order of priority. Among equals, the
 /// broker that is furthest below its share gets the replica.
@@ -41,6 +44,8 @@ pub(crate) struct UsableBroker {
     pub active: bool,
     /// `None` if it is unknown.
     pub capacity: Option<Capacity>,
+    /// What it holds already.
+    pub load: BrokerLoad,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +54,16 @@ pub(crate) struct Capacity {
     pub bytes: u64,
     /// With an empty replica.
     pub space: Space,
+}
+
+/// Each broker's share of `replicas`, rounded up. Shares follow the capacities if those differ, and an unknown capacity
+/// counts as the smallest known one.
+pub(crate) fn shares(replicas: usize, capacities: &[Option<u64>]) -> Vec<usize> {
+    let known = || capacities.iter().flatten().copied();
+    let smallest = known().min().filter(|_| capacities_differ(known()));
+    let weight = |capacity: &Option<u64>| u128::from(smallest.map_or(1, |bytes| capacity.unwrap_or(bytes)).max(1));
+    let total: u128 = capacities.iter().map(weight).sum();
+    capacities.iter().map(|capacity| (replicas as u128 * weight(capacity)).div_ceil(total) as usize).collect()
 }
 
 /// Assigns `factor` replicas to each of `partitions` new partitions, leader first.
@@ -83,7 +98,53 @@ pub(crate) fn place_new(
 
 #[cfg(test)]
 mod tests {
+    use super::load::BrokerLoads;
     use super::*;
+
+    /// Places topics one after another on brokers in three racks. Returns what each broker then holds.
+    fn loads_after(topics: usize, partitions: usize, gib: &[u64], mut loads: BrokerLoads) -> Vec<BrokerLoad> {
+        let mut seed = 7;
+        for _ in 0..topics {
+            let broker = |(id, gib): (NodeId, &u64)| UsableBroker {
+                id,
+                rack: Some((id % 3).to_string()),
+                active: true,
+                capacity: Some(Capacity { bytes: gib << 30, space: Space::Enough }),
+                load: loads.of(id),
+            };
+            let placed = place_new((0..).zip(gib).map(broker).collect(), partitions, 3, &mut seed).unwrap();
+            placed.iter().for_each(|replicas| loads.add(replicas));
+        }
+        (0..gib.len()).map(|id| loads.of(id as NodeId)).collect()
+    }
+
+    #[test]
+    fn small_topics_fill_the_brokers_evenly() {
+        for (topics, partitions) in [(100, 1), (50, 2), (25, 4)] {
+            for load in loads_after(topics, partitions, &[100; 30], BrokerLoads::default()) {
+                assert!(load.replicas.abs_diff(10) <= 1 && (2..=5).contains(&load.leaders), "{partitions}: {load:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn small_topics_follow_the_capacities() {
+        let loads = loads_after(200, 1, &[100, 100, 100, 300, 300, 300], BrokerLoads::default());
+        for (load, expected) in loads.iter().zip([50, 50, 50, 150, 150, 150]) {
+            assert!(load.replicas.abs_diff(expected) <= 2, "{loads:?}");
+        }
+    }
+
+    #[test]
+    fn an_empty_broker_goes_first_but_does_not_get_a_whole_topic() {
+        for last_gib in [100, 150] {
+            let mut before = BrokerLoads::default();
+            (0..500).for_each(|_| before.add(&[0, 1, 2, 3, 4, 5, 6, 7]));
+            let gib = [100, 100, 100, 100, 100, 100, 100, 100, last_gib];
+            assert_eq!(loads_after(1, 1, &gib, before.clone())[8], BrokerLoad { replicas: 1, leaders: 1 });
+            assert!(loads_after(1, 90, &gib, before)[8].replicas <= 45);
+        }
+    }
 
     #[test]
     fn only_a_lack_of_room_outweighs_racks() {

@@ -5,6 +5,10 @@ use crate::config::key::declared;
 /// The fewest replicas with which a write reaches two brokers even while one is down.
 pub const REPLICAS_RECOMMENDED: usize = 3;
 
+/// Precedes the fix in a reason of the pre-restart probe that will not pass by itself. The CLI looks for it, also in the
+/// reasons of earlier releases.
+pub const WAITING_DOES_NOT_HELP: &str = ", so waiting does not help: ";
+
 /// Each internal topic, with the broker setting for its replication factor.
 pub fn internal_topics(registry_topic: &str) -> [(&str, &'static str); 4] {
     [

@@ -68,6 +68,7 @@ flaws! {
     flaw_elected_before_report: ElectedBeforeReport, "lagging-unknown";
     flaw_fetched_taken_for_synced: FetchedTakenForSynced, "replication";
     flaw_commit_set_dropped_early: CommitSetDroppedEarly, "lagging-shrink";
+    flaw_failed_calls_ignored: FailedCallsIgnored, "one-way-firewall";
     flaw_damage_untold: DamageUntold, "lost-synced-data";
     flaw_unclean_stop_trusted: UncleanStopTrusted, "lost-page-cache";
     flaw_leader_start_obeyed: LeaderStartObeyed, "unexplained-start";

@@ -4,7 +4,6 @@
 use crate::checks::exemptions::Exemption;
 use crate::coverage::Counter;
 use crate::run::{Failure, Run};
-use crate::scenario::Part;
 
 /// The number of seeds of its preset that are tried when a change has outdated a known failure's run.
 const SEEDS_MAX: u64 = 2_000;
@@ -37,12 +36,6 @@ const KNOWN: &[Known] = &[
         run: "busy-rejoin:59",
         after: &[],
         signs: &["its records took long to reach each of its followers"],
-    },
-    Known {
-        name: "a leader adds a demoted follower to idle ISRs by its old position, and the controller removes it again",
-        run: "46",
-        after: &[Counter::Lasted(Part::OneWayLinks)],
-        signs: &["the metadata log gains"],
     },
 ];
 

@@ -53,6 +53,9 @@ pub(crate) fn on_response<'a>(
     verified: Option<VerifiedFetch>,
     out: &mut Vec<Effect<'a>>,
 ) {
+    if channel != PeerChannel::Fetch {
+        broker.fetch.fetcher.on_call_response(node, channel);
+    }
     match channel {
         PeerChannel::Quorum => broker.on_invalid_response(node, channel, "no request is in flight", out),
         PeerChannel::Observe => observe_quorum::reply(broker, node, bytes, out),

@@ -7,7 +7,7 @@
 use super::MetadataCache;
 use crate::meta::quorum::Voter;
 use crate::meta::{NO_LEADER, PartitionImage};
-use crate::placement::redundancy::{cannot_spare_replica, spare_replica_hint};
+use crate::placement::redundancy::{WAITING_DOES_NOT_HELP, cannot_spare_replica, spare_replica_hint};
 use crate::types::NodeId;
 
 /// Maximum number of partitions listed by name. The rest are only counted.
@@ -102,8 +102,8 @@ impl MetadataCache<'_> {
                 let name = &topic.name;
                 let fix = spare_replica_hint(name, factor, min_isr, self.state.image.brokers().count());
                 blocking.push(format!(
-                    "topic {name} cannot spare one of its {factor} replicas with min.insync.replicas={min_isr}, so \
-                     waiting does not help: {fix}"
+                    "topic {name} cannot spare one of its {factor} replicas with \
+                     min.insync.replicas={min_isr}{WAITING_DOES_NOT_HELP}{fix}"
                 ));
             }
         }

@@ -1,8 +1,9 @@
-//! Tracks which leaders answer this broker's fetches, and which followers fetch from it.
+//! Tracks which brokers answer this one's fetches and calls, and which followers fetch from it.
 //!
 //! Silence is counted in periodic checks instead of time, so a pause of this process counts only once.
 
 use crate::config::BrokerSettings;
+use crate::event::PeerChannel;
 use crate::types::{Millis, NodeId};
 use std::collections::BTreeMap;
 
@@ -16,7 +17,16 @@ pub fn contact_timeout_ms(settings: &BrokerSettings) -> Millis {
     cluster.broker_session_timeout_ms.max(idle_ms.saturating_mul(2))
 }
 
-/// A follower's contact with one leader.
+/// Calls on one channel that have failed without a response between them.
+#[derive(Debug, Default)]
+struct FailedCalls {
+    /// The checks since the first failure.
+    checks: u32,
+    /// The value of `checks` at the latest failure.
+    latest: u32,
+}
+
+/// The contact with a broker that this one follows, or calls for a transaction or a share group.
 #[derive(Debug, Default)]
 pub(super) struct LeaderContact {
     /// A response has arrived since the last check.
@@ -33,20 +43,42 @@ pub(super) struct LeaderContact {
     epoch: Option<i64>,
     /// It was unreachable, and has not answered as a leader since.
     is_suspect: bool,
+    /// A call has failed since the last response to a fetch.
+    is_in_doubt: bool,
+    /// A firewall may refuse new connections, and spare the one for fetches.
+    failed_calls: BTreeMap<PeerChannel, FailedCalls>,
 }
 
 impl LeaderContact {
     pub fn is_reachable(&self) -> bool {
-        self.has_response || self.reachable_checks > 0
+        (self.has_response || self.reachable_checks > 0) && !self.are_calls_failing()
     }
 
     pub fn is_unreachable(&self) -> bool {
-        !self.has_response && self.silent_checks >= CONTACT_CHECKS
+        (!self.has_response && self.silent_checks >= CONTACT_CHECKS) || self.are_calls_failing()
+    }
+
+    pub fn has_failed_calls(&self) -> bool {
+        !self.failed_calls.is_empty()
+    }
+
+    pub fn on_call_failure(&mut self, channel: PeerChannel) {
+        let failed = self.failed_calls.entry(channel).or_default();
+        failed.latest = failed.checks;
+        self.is_in_doubt = true;
+    }
+
+    pub fn on_call_response(&mut self, channel: PeerChannel) {
+        self.failed_calls.remove(&channel);
+    }
+
+    fn are_calls_failing(&self) -> bool {
+        self.failed_calls.values().any(|failed| failed.latest >= CONTACT_CHECKS)
     }
 
     /// Whether to send fetches even without partitions, which show when the leader's port works again.
     pub fn needs_probe(&self) -> bool {
-        self.is_suspect && self.epoch.is_some()
+        (self.is_suspect || self.is_in_doubt) && self.epoch.is_some()
     }
 
     /// Returns whether a new connection is needed. TCP retransmits a probe ever more rarely, and a node that keeps refusing
@@ -54,16 +86,24 @@ impl LeaderContact {
     pub fn check(&mut self, epoch: Option<i64>, is_followed: bool) -> bool {
         let has_response = std::mem::take(&mut self.has_response);
         let is_running = std::mem::replace(&mut self.epoch, epoch) == epoch && epoch.is_some();
-        let is_silent = !has_response && is_running && (is_followed || self.is_suspect);
+        let is_silent = !has_response && is_running && (is_followed || self.needs_probe());
         self.silent_checks = if is_silent { self.silent_checks.saturating_add(1) } else { 0 };
         self.reachable_checks = if has_response { CONTACT_CHECKS } else { self.reachable_checks.saturating_sub(1) };
         if has_response && is_followed {
             self.is_suspect = false;
         }
+        self.is_in_doubt &= is_running && !has_response;
+        self.failed_calls.retain(|_, failed| {
+            failed.checks = failed.checks.saturating_add(1);
+            is_running && failed.checks - failed.latest <= CONTACT_CHECKS
+        });
         self.is_suspect |= self.is_unreachable();
+        // The probe takes over from the calls, which end with a demotion. It must need a new connection as they do.
+        let has_spared_probe = has_response && !is_followed && self.are_calls_failing();
         self.refused_checks =
             if std::mem::take(&mut self.has_refusal) { self.refused_checks % CONTACT_CHECKS + 1 } else { 0 };
         self.refused_checks == CONTACT_CHECKS
+            || has_spared_probe
             || (is_silent && !is_followed && self.silent_checks.is_multiple_of(CONTACT_CHECKS))
     }
 }
@@ -84,7 +124,21 @@ impl FollowerContact {
         self.by_node.keys().any(|node| self.is_fetching(*node))
     }
 
-    pub(super) fn check(&mut self, sessions: BTreeMap<NodeId, (i32, i32)>) {
+    /// Whether a follower has fetched since the last check, or recently before it. `session` is its current one.
+    pub(super) fn is_live(&self, node: NodeId, session: Option<(i32, i32)>) -> bool {
+        self.is_fetching(node)
+            || session.is_some_and(|session| self.by_node.get(&node).is_none_or(|it| it.0 != session))
+    }
+
+    /// Returns the followers that fetch again after a silence.
+    pub(super) fn check(&mut self, sessions: BTreeMap<NodeId, (i32, i32)>) -> Vec<NodeId> {
+        let has_resumed = |node: &NodeId| {
+            self.by_node.contains_key(node)
+                && !self.is_fetching(*node)
+                && self.is_live(*node, sessions.get(node).copied())
+        };
+        let resumed = sessions.keys().copied().filter(has_resumed).collect();
+
         self.by_node.retain(|node, (_, silent_checks)| {
             *silent_checks = silent_checks.saturating_add(1);
             *silent_checks < CONTACT_CHECKS || sessions.contains_key(node)
@@ -94,6 +148,7 @@ impl FollowerContact {
                 self.by_node.insert(node, (session, 0));
             }
         }
+        resumed
     }
 }
 
@@ -110,6 +165,21 @@ mod tests {
         };
         assert!((0..20).all(|n| !check(n % 5 > 0)) && !check(false));
         assert_eq!((1..=13).filter(|_| check(true)).collect::<Vec<_>>(), [6, 12]);
+    }
+
+    #[test]
+    fn calls_that_keep_failing_outweigh_a_working_fetch() {
+        let mut contact = LeaderContact::default();
+        for _ in 0..=CONTACT_CHECKS {
+            assert!(!contact.is_unreachable());
+            contact.has_response = true;
+            contact.check(Some(1), true);
+            contact.on_call_failure(PeerChannel::Markers);
+            contact.on_call_response(PeerChannel::Verify);
+        }
+        assert!(contact.is_unreachable() && !contact.is_reachable());
+        contact.on_call_response(PeerChannel::Markers);
+        assert!(contact.is_reachable() && !contact.is_unreachable());
     }
 
     #[test]

@@ -148,10 +148,15 @@ impl FollowerFetchSessions {
         self.by_node.get(&node).map(|follower| follower.session)
     }
 
-    /// Notes the followers whose sessions have advanced since the last call.
-    pub(crate) fn check_contact(&mut self) {
+    /// Notes the followers whose sessions have advanced since the last call. Returns those that were silent before.
+    pub(crate) fn check_contact(&mut self) -> Vec<NodeId> {
         let sessions = self.by_node.iter().map(|(node, follower)| (*node, (follower.session, follower.next_epoch)));
-        self.contact.check(sessions.collect_map());
+        self.contact.check(sessions.collect_map())
+    }
+
+    /// Like [`Self::is_fetching`], but also counts the fetches since the last check.
+    pub(crate) fn is_live(&self, node: NodeId) -> bool {
+        self.contact.is_live(node, self.by_node.get(&node).map(|follower| (follower.session, follower.next_epoch)))
     }
 
     /// Whether a follower has recently sent a fetch.

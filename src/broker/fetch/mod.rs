@@ -3,6 +3,7 @@
 mod contact;
 mod follower_sessions;
 mod follower_windows;
+mod leaders;
 mod old_reads;
 mod replica_fetcher;
 mod session_cache;

@@ -9,6 +9,7 @@
 //! the fetch offset for the synced one, so it gets a position only after the sync.
 
 use super::contact::LeaderContact;
+use super::leaders::Leaders;
 use super::next_epoch;
 use crate::broker::cluster::PeerAddresses;
 use crate::broker::context::{Cx, NodeState};
@@ -19,8 +20,7 @@ use crate::event::{Level, PeerChannel};
 use crate::meta::Image;
 use crate::replica::{Follower, Position, ReplicaView};
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::Bound;
+use std::collections::{BTreeSet, VecDeque};
 
 /// Maximum number of in-flight fetches per leader.
 const FETCHES_MAX: usize = 2;
@@ -38,7 +38,9 @@ const THROTTLE_RECHECK_MS: i64 = 1_000;
 /// Fetch state for all leaders.
 #[derive(Debug, Default)]
 pub struct ReplicaFetcher {
-    leaders: BTreeMap<NodeId, LeaderFetchState>,
+    leaders: Leaders<LeaderFetchState>,
+    /// This broker's epoch when the leaders went to sleep.
+    broker_epoch: i64,
     /// Logs that have yet to send their position to their current leader.
     changed: BTreeSet<LogId>,
     correlation_id: i32,
@@ -133,7 +135,7 @@ impl ReplicaFetcher {
 
     /// Marks a follower's data as written, so that it can fetch again or report its sync.
     pub fn mark_persisted(&mut self, log: LogId, leader: NodeId, is_synced: bool) {
-        let Some(state) = self.leaders.get_mut(&leader).filter(|state| is_synced || state.reads_synced) else { return };
+        let Some(state) = self.leaders.get_mut(leader).filter(|state| is_synced || state.reads_synced) else { return };
         if state.unpersisted.remove(&log) {
             state.due.insert(log);
         } else if state.reads_synced && !state.due.contains(&log) {
@@ -143,39 +145,54 @@ impl ReplicaFetcher {
 
     /// The next time a timeout or backoff expires.
     pub fn deadline(&self, timeout_ms: i64) -> Option<Millis> {
-        self.leaders.values().filter_map(|state| state.deadline(timeout_ms)).min()
+        let awake = self.leaders.awake().filter_map(|(_, state)| state.deadline(timeout_ms));
+        awake.chain(self.leaders.first_timeout(timeout_ms)).min()
     }
 
-    /// The active brokers that have answered no fetch for about a session timeout, and those that have answered one.
+    /// The active brokers that have answered no fetch or no call for about a session timeout, and those that answer.
     pub(crate) fn leader_contact(&self, state: &NodeState) -> (Vec<NodeId>, Vec<NodeId>) {
         let select = |holds: fn(&LeaderContact) -> bool| -> Vec<NodeId> {
-            let nodes = self.leaders.iter().filter(|(_, leader)| holds(&leader.contact)).map(|(node, _)| *node);
+            let nodes = self.leaders.iter().filter(|(_, leader)| holds(&leader.contact)).map(|(node, _)| node);
             nodes.filter(|node| state.image.broker(*node).is_some_and(|broker| broker.is_active())).collect()
         };
         (select(LeaderContact::is_unreachable), select(LeaderContact::is_reachable))
     }
 
     pub(super) fn reaches_any_leader(&self) -> bool {
-        self.leaders.values().any(|state| state.contact.is_reachable())
+        self.leaders.iter().any(|(_, state)| state.contact.is_reachable())
     }
 
     /// Notes the leaders that have answered since the last call. Returns those whose channel must be reset.
     pub(crate) fn check_contact(&mut self, image: &Image, replicas: &ReplicaManager) -> Vec<NodeId> {
         let mut silent = Vec::new();
-        for (node, state) in &mut self.leaders {
-            let epoch = image.broker(*node).filter(|broker| broker.is_active()).map(|broker| broker.epoch);
-            if state.contact.check(epoch, replicas.followed_from(*node).is_some()) {
-                silent.push(*node);
+        for (node, state) in self.leaders.wake_all() {
+            let epoch = image.broker(node).filter(|broker| broker.is_active()).map(|broker| broker.epoch);
+            if state.contact.check(epoch, replicas.followed_from(node).is_some()) {
+                silent.push(node);
             }
         }
         silent
     }
 
     /// Leaders whose oldest fetch has timed out.
-    pub fn timed_out(&self, now: Millis, timeout_ms: i64) -> Vec<NodeId> {
+    pub fn timed_out(&mut self, now: Millis, timeout_ms: i64) -> Vec<NodeId> {
+        if self.leaders.first_timeout(timeout_ms).is_some_and(|at| at <= now) {
+            _ = self.leaders.wake_all();
+        }
         let late =
             |state: &LeaderFetchState| state.sent.front().is_some_and(|sent| sent.at.saturating_add(timeout_ms) <= now);
-        self.leaders.iter().filter(|(_, state)| late(state)).map(|(node, _)| *node).collect()
+        self.leaders.awake().filter(|(_, state)| late(state)).map(|(node, _)| node).collect()
+    }
+
+    /// A connection has failed while calls on it were waiting.
+    pub(crate) fn on_call_failure(&mut self, node: NodeId, channel: PeerChannel) {
+        self.leaders.get_or_insert(node).contact.on_call_failure(channel);
+    }
+
+    pub(crate) fn on_call_response(&mut self, node: NodeId, channel: PeerChannel) {
+        if self.leaders.get(node).is_some_and(|state| state.contact.has_failed_calls()) {
+            self.leaders.get_or_insert(node).contact.on_call_response(channel);
+        }
     }
 }
 
@@ -212,6 +229,13 @@ impl LeaderFetchState {
         std::mem::take(&mut self.synced).into_iter().filter_map(report).collect()
     }
 
+    /// Whether only a change of this state, or a timeout, can make a fetch due. `is_wanted`: one should be in flight.
+    fn is_idle(&self, is_wanted: impl FnOnce() -> bool) -> bool {
+        let has_logs = !(self.due.is_empty() && self.unpersisted.is_empty() && self.synced.is_empty());
+        let has_timer = self.not_before > 0 || !self.backoffs.is_empty();
+        !has_logs && !has_timer && (!self.sent.is_empty() || !is_wanted())
+    }
+
     /// Whether another fetch may be sent.
     fn can_send(&self) -> bool {
         // A second request needs the session id from the first response.
@@ -228,17 +252,25 @@ impl ReplicaFetcher {
         replicas: &ReplicaManager,
         peers: &PeerAddresses,
     ) -> Option<(NodeId, &SentFetch, FetchParts)> {
-        let mut next = self.leaders.first_key_value().map(|(node, _)| *node);
+        if std::mem::replace(&mut self.broker_epoch, cx.status.broker_epoch) != cx.status.broker_epoch {
+            _ = self.leaders.wake_all();
+        }
+        let mut index = 0;
         let (node, parts) = loop {
-            let node = next?;
+            let node = self.leaders.awake_at(index)?;
             if let Some(parts) = self.build_fetch(cx, replicas, peers, node) {
                 break (node, parts);
             }
-            next = self.leaders.range((Bound::Excluded(node), Bound::Unbounded)).next().map(|(node, _)| *node);
+            let state = self.leaders.get(node)?;
+            if state.is_idle(|| replicas.followed_from(node).is_some() || state.contact.needs_probe()) {
+                self.leaders.sleep(index, state.sent.front().map(|sent| sent.at));
+            } else {
+                index += 1;
+            }
         };
         self.correlation_id = self.correlation_id.wrapping_add(1) & i32::MAX;
         let correlation_id = self.correlation_id;
-        let state = self.leaders.get_mut(&node)?;
+        let state = self.leaders.get_mut(node)?;
         for part in &parts.0 {
             state.positions.insert((part.topic, part.partition), *part);
         }
@@ -252,7 +284,7 @@ impl ReplicaFetcher {
 
     /// Takes the request that a node's next response answers.
     pub fn take_sent_fetch(&mut self, now: Millis, node: NodeId) -> Option<SentFetch> {
-        let state = self.leaders.get_mut(&node)?;
+        let state = self.leaders.get_mut(node)?;
         let sent = state.sent.pop_front()?;
         state.contact.has_response = true;
         if let Some(next) = state.sent.front_mut() {
@@ -264,26 +296,26 @@ impl ReplicaFetcher {
 
     /// Shortens the wait for the data of the response that was just taken, if there is little of it.
     pub(crate) fn note_response_size(&mut self, now: Millis, node: NodeId, bytes: usize) {
-        if let Some(state) = self.leaders.get_mut(&node).filter(|_| bytes < SMALL_RESPONSE_BYTES) {
+        if let Some(state) = self.leaders.get_mut(node).filter(|_| bytes < SMALL_RESPONSE_BYTES) {
             (state.persist_deadline, state.awaits_syncs) = (now.saturating_add(SHORT_PERSIST_WAIT_MS), true);
         }
     }
 
     /// A response that is still arriving shows that its leader works, and does not time out.
     pub(crate) fn on_progress(&mut self, now: Millis, node: NodeId) {
-        if let Some(state) = self.leaders.get_mut(&node) {
+        if let Some(state) = self.leaders.get_mut(node) {
             state.contact.has_response = true;
             state.sent.iter_mut().for_each(|sent| sent.at = now);
         }
     }
 
     pub(crate) fn on_refusal(&mut self, node: NodeId) {
-        self.leaders.entry(node).or_default().contact.has_refusal = true;
+        self.leaders.get_or_insert(node).contact.has_refusal = true;
     }
 
     /// Records the id of a session that the leader has created.
     pub fn set_fetch_session_id(&mut self, node: NodeId, sent: &SentFetch, id: i32, reads_synced: bool) {
-        if let Some(state) = self.leaders.get_mut(&node).filter(|_| sent.session.0 == 0) {
+        if let Some(state) = self.leaders.get_mut(node).filter(|_| sent.session.0 == 0) {
             state.session = (id, 1);
             state.reads_synced = reads_synced;
         }
@@ -297,7 +329,7 @@ impl ReplicaFetcher {
         sent: &SentFetch,
         key: (TopicId, Partition),
     ) -> Option<ResponseFreshness> {
-        let sent_part = self.leaders.get(&node)?.positions.get(&key)?;
+        let sent_part = self.leaders.get(node)?.positions.get(&key)?;
         Some(if sent_part.request_seq <= sent.request_seq {
             ResponseFreshness::Current(*sent_part)
         } else {
@@ -316,7 +348,7 @@ impl ReplicaFetcher {
         ends: bool,
     ) {
         let (log, key) = (part.log, (part.topic, part.partition));
-        if let Some(state) = self.leaders.get_mut(&node) {
+        if let Some(state) = self.leaders.get_mut(node) {
             match state.positions.get_mut(&key).filter(|_| !ends) {
                 Some(sent_part) => sent_part.position.offset = -1,
                 None => _ = state.positions.remove(&key),
@@ -328,7 +360,7 @@ impl ReplicaFetcher {
         };
         let ready = follower.position_ahead(now).is_some();
         let retry_at = follower.retry_at();
-        let Some(state) = self.leaders.get_mut(&node) else { return };
+        let Some(state) = self.leaders.get_mut(node) else { return };
         if retry_at > now {
             state.backoffs.insert((retry_at, log));
         } else if ready {
@@ -340,7 +372,7 @@ impl ReplicaFetcher {
 
     /// Resets the session and backs off after a connection failure or timeout.
     pub fn on_fetch_disconnect(&mut self, now: Millis, node: NodeId) {
-        if let Some(state) = self.leaders.get_mut(&node) {
+        if let Some(state) = self.leaders.get_mut(node) {
             state.sent.clear();
             state.reset_session();
             state.not_before = now.saturating_add(RECONNECT_BACKOFF_MS);
@@ -350,7 +382,7 @@ impl ReplicaFetcher {
     /// Handles a top-level error in a fetch response.
     pub fn on_fetch_error(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, code: ErrorCode) {
         let pause_ms = cx.settings.cluster.replica.fetch_backoff_ms;
-        let Some(state) = self.leaders.get_mut(&node) else { return };
+        let Some(state) = self.leaders.get_mut(node) else { return };
         state.reset_session();
         if matches!(code, ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) {
             return;
@@ -367,7 +399,7 @@ impl ReplicaFetcher {
             let Some(State::Following(follower)) = replicas.hosted(log).map(|hosted| &hosted.state) else { continue };
             let leader = follower.leader;
             if leader >= 0 && leader != cx.node {
-                self.leaders.entry(leader).or_default().due.insert(log);
+                self.leaders.get_or_insert(leader).due.insert(log);
             }
         }
     }
@@ -382,7 +414,7 @@ impl ReplicaFetcher {
     ) -> Option<FetchParts> {
         let (broker_epoch, reachable) = (cx.status.broker_epoch, peers.has_address(node, PeerChannel::Fetch));
         let replica = &cx.settings.cluster.replica;
-        let state = self.leaders.get_mut(&node)?;
+        let state = self.leaders.get_mut(node)?;
         // Clear expired deadlines.
         for at in [&mut state.not_before, &mut state.persist_deadline] {
             *at = if *at <= cx.now { 0 } else { *at };

@@ -5,7 +5,7 @@ use super::metadata_delta::effective_min_isr;
 use super::{HostedPartition, ReplicaManager};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
-use crate::broker::fetch::contact_timeout_ms;
+use crate::broker::fetch::{FollowerFetchSessions, contact_timeout_ms};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::healing::isr_size_without_slow;
@@ -44,6 +44,19 @@ impl ReplicaManager {
         self.proposals.due.insert(log);
     }
 
+    /// Schedules the ISR checks for followers that fetch again. They do not repeat their positions in idle partitions.
+    pub(crate) fn schedule_rejoins(&mut self, image: &meta::Image, nodes: &[NodeId]) {
+        if nodes.is_empty() {
+            return;
+        }
+        let lacks_one = |hosted: &HostedPartition| {
+            let known = image.partition(hosted.name.topic_id, hosted.name.partition);
+            known.is_some_and(|known| known.replicas.iter().any(|id| nodes.contains(id) && !known.isr.contains(id)))
+        };
+        let logs: Vec<LogId> = self.all_hosted().filter(|(_, hosted)| lacks_one(hosted)).map(|(log, _)| log).collect();
+        self.proposals.due.extend(logs);
+    }
+
     /// Checks for lagging followers and for proposals that are due for a retry.
     pub(super) fn poll_isr_checks(&mut self, cx: &mut Cx<'_, '_>) {
         while let Some((_, log)) = self.proposals.retries.first().copied().filter(|(at, _)| *at <= cx.now) {
@@ -72,7 +85,7 @@ impl ReplicaManager {
 
     /// The ISR changes to propose. Each stays pending until its result is passed to [`ReplicaManager::on_isr_change_result`],
     /// so the caller must send it or report a failure.
-    fn isr_changes(&mut self, cx: &mut Cx<'_, '_>) -> Vec<(LogId, IsrChange)> {
+    fn isr_changes(&mut self, cx: &mut Cx<'_, '_>, followers: &FollowerFetchSessions) -> Vec<(LogId, IsrChange)> {
         let (due, mut freed) = (std::mem::take(&mut self.proposals.due), Vec::new());
         let lag_max_ms = cx.settings.cluster.replica.lag_time_max_ms;
         let (image, hosted) = (cx.image, &mut self.hosted);
@@ -80,12 +93,13 @@ impl ReplicaManager {
             let hosted = hosted.get_mut(log.0 as usize)?.as_mut()?;
             let known = image.partition(hosted.name.topic_id, hosted.name.partition)?;
             // Registered, neither fenced nor shutting down (KIP-841), not restarted since its fetch (KIP-903), and its
-            // log directory is online (KIP-858).
+            // log directory is online (KIP-858). In an idle partition, an old position may be that of a silent follower.
             let is_large_enough =
                 known.isr.len() >= isr_size_without_slow(effective_min_isr(&hosted.settings, Some(known)));
             let may_join = |node: NodeId, epoch: i64| {
                 let in_service = |b: &BrokerImage| is_online(known.directory(node), &b.log_dirs);
                 image.broker(node).is_some_and(|b| b.is_active() && b.epoch == epoch && in_service(b))
+                    && followers.is_live(node)
                     && !(is_large_enough && image.is_slow_broker(node) && !known.adding.contains(&node))
             };
             let is_stalled = hosted.suspension.is_stalled;
@@ -161,11 +175,11 @@ impl ReplicaManager {
     }
 
     /// Runs after every step: sends pending proposals.
-    pub fn send_proposals(&mut self, cx: &mut Cx<'_, '_>) {
+    pub fn send_proposals(&mut self, cx: &mut Cx<'_, '_>, followers: &FollowerFetchSessions) {
         if self.proposals.in_flight || cx.status.is_shut_down || cx.status.broker_epoch < 0 {
             return;
         }
-        let proposed = self.isr_changes(cx);
+        let proposed = self.isr_changes(cx, followers);
         if proposed.is_empty() {
             return;
         }

@@ -80,9 +80,10 @@ impl Controller {
 
     fn review_brokers(&mut self) {
         let ids: Vec<NodeId> = self.state.brokers().map(|broker| broker.id).collect();
-        self.observer.begin_review(self.now, &self.settings, &ids);
+        let overview = self.observer.overview(self);
+        self.observer.begin_review(self.now, &self.settings, &ids, &overview);
         for id in ids {
-            let review = self.observer.review(self, id);
+            let review = self.observer.review(self, &overview, id);
             self.observer.conclude(&review);
             if let Some(change) = review.mark {
                 self.log(change.level, change.message);

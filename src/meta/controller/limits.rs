@@ -5,7 +5,8 @@ use super::Controller;
 use super::command::{ConfigChange, Refusal};
 use super::topics::Placement;
 use crate::error::ErrorCode;
-use crate::meta::image::Overrides;
+use crate::meta::image::{Image, Overrides};
+use crate::placement::load::{BrokerLoad, BrokerLoads};
 use crate::types::NodeId;
 use std::collections::BTreeMap;
 
@@ -17,15 +18,17 @@ const CONFIG_BYTES_MAX: usize = 64 << 20;
 /// The replica capacity reserved so far by one command.
 #[derive(Default)]
 pub(super) struct ReplicaBudget {
-    /// New partitions so far.
-    partitions: usize,
-    /// New replicas so far, by broker.
-    reserved: BTreeMap<NodeId, usize>,
-    /// Existing replicas per broker, counted on first use.
-    existing: Option<BTreeMap<NodeId, usize>>,
+    reserved: BrokerLoads,
 }
 
 impl ReplicaBudget {
+    /// What a broker holds, with the partitions of this command.
+    pub fn load(&self, image: &Image, id: NodeId) -> BrokerLoad {
+        let held = image.loads().of(id);
+        let reserved = self.reserved.of(id);
+        BrokerLoad { replicas: held.replicas + reserved.replicas, leaders: held.leaders + reserved.leaders }
+    }
+
     /// Reserves capacity for these new partitions.
     ///
     /// # Errors
@@ -37,29 +40,18 @@ impl ReplicaBudget {
         for id in new.iter().flat_map(|(replicas, _)| replicas) {
             *wanted.entry(*id).or_default() += 1;
         }
-        // A broker has at most one replica per partition, so only very large clusters need the per-broker count.
-        if state.partition_count() + self.partitions + new.len() > each {
-            let held = self.existing.get_or_insert_with(|| {
-                let mut held = BTreeMap::new();
-                let partitions = state.topics().flat_map(|topic| &topic.partitions);
-                partitions.flat_map(|partition| &partition.replicas).for_each(|id| *held.entry(*id).or_default() += 1);
-                held
-            });
-            for (id, more) in &wanted {
-                let has = |of: &BTreeMap<NodeId, usize>| of.get(id).copied().unwrap_or_default();
-                let count = has(held) + has(&self.reserved) + more;
-                let dirs = state.broker(*id).map_or(1, |broker| broker.log_dirs.len().max(1));
-                if count > each.saturating_mul(dirs) {
-                    let message = format!(
-                        "Broker {id} would hold {count} partitions in {dirs} log directories; max.partitions.per.log.dir \
-                         is {each}."
-                    );
-                    return Err(Refusal::new(ErrorCode::PolicyViolation, message));
-                }
+        for (id, more) in wanted {
+            let count = self.load(state, id).replicas + more;
+            let dirs = state.broker(id).map_or(1, |broker| broker.log_dirs.len().max(1));
+            if count > each.saturating_mul(dirs) {
+                let message = format!(
+                    "Broker {id} would hold {count} partitions in {dirs} log directories; max.partitions.per.log.dir \
+                     is {each}."
+                );
+                return Err(Refusal::new(ErrorCode::PolicyViolation, message));
             }
         }
-        self.partitions += new.len();
-        wanted.into_iter().for_each(|(id, more)| *self.reserved.entry(id).or_default() += more);
+        new.iter().for_each(|(replicas, _)| self.reserved.add(replicas));
         Ok(())
     }
 }

@@ -3,6 +3,7 @@
 use super::Context;
 use super::Controller;
 use super::cordon::is_fully_cordoned;
+use super::limits::ReplicaBudget;
 use crate::collections::CollectMap;
 use crate::config::internal::HealingSettings;
 use crate::meta::healing::DirReport;
@@ -31,12 +32,18 @@ fn capacity(broker: &BrokerImage, dirs: &[DirReport], limit: DiskLimit) -> Optio
 
 impl Controller {
     /// Chooses the replicas of new partitions, leader first.
-    pub(super) fn choose_replicas(&mut self, partitions: usize, factor: usize) -> Result<Vec<Vec<NodeId>>, String> {
+    pub(super) fn choose_replicas(
+        &mut self,
+        partitions: usize,
+        factor: usize,
+        budget: &ReplicaBudget,
+    ) -> Result<Vec<Vec<NodeId>>, String> {
         let limit = HealingSettings::of(&self.settings).disk_limit;
         let usable = |broker: &BrokerImage| {
             let report = self.report(broker.id).filter(|_| broker.is_active());
             let capacity = report.and_then(|report| capacity(broker, &report.dirs, limit));
-            UsableBroker { id: broker.id, rack: broker.rack.clone(), active: broker.is_active(), capacity }
+            let load = budget.load(&self.state, broker.id);
+            UsableBroker { id: broker.id, rack: broker.rack.clone(), active: broker.is_active(), capacity, load }
         };
         let open = self.state.brokers().filter(|broker| !is_fully_cordoned(&self.state, broker));
         let (mut brokers, total): (Vec<UsableBroker>, _) = (open.map(usable).collect(), self.state.brokers().count());
@@ -45,7 +52,8 @@ impl Controller {
         }
         if total == 0 {
             // The local node is the only broker until it registers. See `is_active_broker`.
-            brokers.push(UsableBroker { id: self.node, rack: None, active: true, capacity: None });
+            let load = budget.load(&self.state, self.node);
+            brokers.push(UsableBroker { id: self.node, rack: None, active: true, capacity: None, load });
         }
         place_new(brokers, partitions, factor, &mut self.place_seed)
     }

@@ -76,7 +76,7 @@ impl Controller {
                 format!("Topic '{}' collides with existing topic: {other}", topic.name),
             ));
         }
-        let partitions = self.decide_assignment(&topic)?;
+        let partitions = self.decide_assignment(&topic, budget)?;
         let mut overrides = Overrides::new();
         for (key, value) in &topic.configs {
             let Some(value) = value else {
@@ -119,7 +119,7 @@ impl Controller {
         spellings.into_iter().find(|spelling| self.state.topic(spelling).is_some())
     }
 
-    fn decide_assignment(&mut self, topic: &NewTopic) -> Result<Vec<Placement>, Refusal> {
+    fn decide_assignment(&mut self, topic: &NewTopic, budget: &ReplicaBudget) -> Result<Vec<Placement>, Refusal> {
         if !topic.assignments.is_empty() {
             return self.manual_assignment(topic);
         }
@@ -144,7 +144,7 @@ impl Controller {
             let message = format!("Unable to replicate the partition {factor} time(s): {why}");
             Refusal::new(ErrorCode::InvalidReplicationFactor, message)
         };
-        self.place(partitions as usize, factor as usize).map_err(why)
+        self.place(partitions as usize, factor as usize, budget).map_err(why)
     }
 
     fn manual_assignment(&self, topic: &NewTopic) -> Result<Vec<Placement>, Refusal> {
@@ -208,8 +208,8 @@ impl Controller {
     }
 
     /// Places the replicas of new partitions as evenly as possible.
-    fn place(&mut self, partitions: usize, factor: usize) -> Result<Vec<Placement>, String> {
-        let placed = self.choose_replicas(partitions, factor)?;
+    fn place(&mut self, partitions: usize, factor: usize, budget: &ReplicaBudget) -> Result<Vec<Placement>, String> {
+        let placed = self.choose_replicas(partitions, factor, budget)?;
         let with_isr = |replicas: Vec<NodeId>| {
             let isr = self.active_of(&replicas);
             (replicas, isr)
@@ -330,7 +330,7 @@ impl Controller {
         let new = match assignments {
             None => {
                 let why = |why: String| Refusal::new(ErrorCode::InvalidReplicationFactor, why);
-                self.place((total - have) as usize, factor).map_err(why)?
+                self.place((total - have) as usize, factor, budget).map_err(why)?
             }
             Some(assignments) => {
                 if assignments.len() as i32 != total - have {

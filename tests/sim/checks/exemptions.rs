@@ -28,7 +28,6 @@ exemptions! {
     StrayDirectory,
     AcceptedLostLogs,
     TieredRead,
-    SeparatedCoordinators,
     AfflictedNode,
     BusyBroker,
 }

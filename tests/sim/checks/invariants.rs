@@ -99,6 +99,17 @@ impl InvariantChecker {
         self.replicated_on.as_ref().is_some_and(|brokers| !brokers.contains(&broker))
     }
 
+    /// The number of a broker's replicas in the last observation.
+    pub fn replicas_on(&self, broker: NodeId) -> usize {
+        self.partitions.iter().filter(|state| state.replicas.contains(&broker)).count()
+    }
+
+    /// The host that leads each partition of the chosen topics, in the last observation.
+    pub fn leaders(&self, is_chosen: impl Fn(&str) -> bool) -> Vec<usize> {
+        let chosen = self.partitions.iter().filter(|state| is_chosen(&state.topic));
+        chosen.filter_map(|state| usize::try_from(state.leader - 1).ok()).collect()
+    }
+
     /// Describes a leaderless or under-replicated partition in the last observation.
     pub fn broken(&self) -> &str {
         &self.broken

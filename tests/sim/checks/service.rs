@@ -13,7 +13,7 @@ use crate::world::{Cluster, FOREVER_MS, SETTLE_MS_MAX};
 use kq::health::Problem;
 use kq::types::{Millis, NodeId};
 
-/// Extra time for a producer with no records left in the log, in milliseconds. Each new leader may assume for 30 s that
+/// Extra time for a producer with no records left in the log, in milliseconds. Each new leader may assume for 35 s that
 /// the producer's first batch is still in flight.
 const FORGOTTEN_MS: Millis = 120_000;
 /// The time after which every timer that reacts to a lasting fault has fired.

@@ -39,6 +39,10 @@ pub type Link = (usize, usize);
 #[derive(Debug, PartialEq)]
 pub enum Condition {
     Blocked(Vec<Link>),
+    /// Drops the connections that the first broker of each link opens to the second one's data port.
+    Firewalled(Vec<Link>),
+    /// The same, except for the connections with these numbers.
+    ClosedToNew(Link, Vec<u64>),
     Latency(Vec<Link>, Millis),
     /// Each connection carries this many bytes in a millisecond.
     Narrow(Vec<Link>, usize),

@@ -4,8 +4,9 @@ use super::{Condition, Faults, Link};
 use crate::rng::Rng;
 use crate::scenario::Part;
 use crate::world::host::{CONTROLLER_PORT, DATA_PORT, Role};
-use crate::world::net::{Direction, Packet};
-use crate::world::{CLIENT_LOCATIONS, Cluster};
+use crate::world::net::{Conn, Direction, Initiator, Packet};
+use crate::world::{CLIENT_LOCATIONS, Cluster, FOREVER_MS};
+use kq::event::PeerChannel;
 use kq::types::Millis;
 
 /// The links in both directions between two sets of locations.
@@ -16,6 +17,15 @@ fn both_ways(some: &[usize], others: &[usize]) -> Vec<Link> {
 impl Faults {
     pub fn is_blocked(&self, link: Link) -> bool {
         self.conditions().any(|condition| matches!(condition, Condition::Blocked(links) if links.contains(&link)))
+    }
+
+    /// Whether a firewall drops a connection between two brokers. `link` begins at the one that has opened it.
+    pub fn is_firewalled(&self, link: Link, conn: u64) -> bool {
+        self.conditions().any(|condition| match condition {
+            Condition::Firewalled(links) => links.contains(&link),
+            Condition::ClosedToNew(closed, spared) => *closed == link && !spared.contains(&conn),
+            _ => false,
+        })
     }
 
     pub fn has(&self, condition: &Condition) -> bool {
@@ -83,6 +93,13 @@ impl Cluster {
     pub(super) fn reset(&mut self, conn: u64) {
         self.post(conn, Direction::ToClient, Packet::Fin);
         self.post(conn, Direction::ToServer, Packet::Fin);
+    }
+
+    /// Starts a firewall that has lost its state for all connections but those for replica fetches.
+    pub fn close_to_new_connections(&mut self, link: Link) {
+        let is_fetch = |conn: &Conn| matches!(conn.initiator, Initiator::Node(_, _, PeerChannel::Fetch));
+        let spared = self.conns.iter().filter(|(_, conn)| is_fetch(conn)).map(|(id, _)| *id).collect();
+        self.impose(Condition::ClosedToNew(link, spared), FOREVER_MS);
     }
 
     /// Blocks all traffic between two sets of locations for a while. Returns the number of the condition.

@@ -32,6 +32,8 @@ pub struct Scenario {
     pub roles: Vec<Role>,
     /// The number of log directories of each node.
     pub dirs: Vec<usize>,
+    /// The number of racks, if the scenario has [`Part::Racks`].
+    pub racks: usize,
     pub settings: BTreeMap<&'static str, i64>,
     /// The factor by which all timers are slower.
     pub pace: Millis,
@@ -115,6 +117,7 @@ impl Scenario {
             dropped: dropped.clone(),
             roles,
             dirs,
+            racks: 2 + stream(seed, Part::Racks).below(2_usize),
             settings: settings::draw(seed, has(Part::RandomSettings), pace),
             pace,
             load_pace: (1 + count(Class::Workload) / 2) * pace,

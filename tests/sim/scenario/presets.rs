@@ -3,7 +3,9 @@
 use super::Part::{self, *};
 use super::Scenario;
 use super::parts::DESTRUCTIVE;
-use super::scripts::{bucket, commit_sets, coordinators, load, mistakes, repair, replication, storage, zookeeper};
+use super::scripts::{
+    bucket, commit_sets, coordinators, load, mistakes, racks, repair, replication, storage, zookeeper,
+};
 use crate::operators::mirror::{diverged_source, failback};
 use kq::types::Millis;
 
@@ -181,6 +183,11 @@ pub const PRESETS: &[Preset] = &[
         replication::full_metadata_disk,
     ),
     script(preset("full-follower", &[], &[&[SpareCores, DedicatedControllers]], 25), replication::full_follower),
+    script(preset("lost-route", &[Racks], &[&[AllSync]], 50), racks::lost_route),
+    script(preset("cut-racks", &[Racks], &[&[AllSync]], 75), racks::cut_racks),
+    script(preset("one-way-firewall", &[Racks, Transactions], &[&[ShareGroup]], 30), racks::one_way_firewall),
+    script(preset("returning-rack", &[Racks], &[&[AllSync]], 75), racks::returning_rack),
+    script(preset("rack-of-one", &[Racks], &[&[AllSync]], 75), racks::rack_of_one),
     // These simulate one layer alone, and take only the seed from the scenario.
     script(preset("quorum", &[], &[], 1), |scenario| crate::quorum::run(scenario.seed)),
     // The seed modulo 12 selects the script, so these periods must be coprime to 12. Every fourth seed is a bulk load.

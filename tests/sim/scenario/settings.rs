@@ -138,7 +138,7 @@ impl Scenario {
             self.has(Part::RandomSettings) && self.stream(Part::Bucket).one_in(2)
         );
         let of_parts = [
-            (Part::Racks, format!("broker.rack=rack{}", h % (2 + self.stream(Part::Racks).below(2_usize)))),
+            (Part::Racks, format!("broker.rack=rack{}", h % self.racks)),
             (Part::Bucket, bucket),
             (Part::SelfHealing, "self.healing.enable=true".to_owned()),
             (Part::AllSync, "log.flush.replicas=all".to_owned()),

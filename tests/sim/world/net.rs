@@ -53,7 +53,7 @@ pub enum Packet {
 }
 
 pub struct Conn {
-    initiator: Initiator,
+    pub initiator: Initiator,
     /// The accepting node.
     pub server: usize,
     port: u16,
@@ -167,8 +167,14 @@ impl Cluster {
         }
     }
 
-    fn is_blocked(&self, conn: &Conn, way: Direction) -> bool {
-        self.faults.is_blocked(self.link(conn, way)) || self.faults.has(&Condition::ClosedPort(conn.server, conn.port))
+    fn is_blocked(&self, id: u64, conn: &Conn, way: Direction) -> bool {
+        self.faults.is_blocked(self.link(conn, way))
+            || self.faults.has(&Condition::ClosedPort(conn.server, conn.port))
+            || self.is_firewalled(id, conn)
+    }
+
+    fn is_firewalled(&self, id: u64, conn: &Conn) -> bool {
+        conn.port == DATA_PORT && self.faults.is_firewalled(self.link(conn, Direction::ToServer), id)
     }
 
     /// Sends a packet.
@@ -205,7 +211,7 @@ impl Cluster {
         if conn.has_gap[way as usize] && !matches!(packet, Packet::Fin) {
             return;
         }
-        let (forward, back) = (self.is_blocked(conn, way), self.is_blocked(conn, opposite(way)));
+        let (forward, back) = (self.is_blocked(id, conn, way), self.is_blocked(id, conn, opposite(way)));
         let late = matches!(packet, Packet::Frame(_)) && self.is_late(conn, way);
         // The handshake needs both directions.
         let waits = forward || (back && matches!(packet, Packet::Syn));
@@ -238,10 +244,12 @@ impl Cluster {
 
     /// Times out a connection with unacknowledged bytes. One end detects this later than the other.
     pub fn stuck(&mut self, id: u64, since: Millis) {
+        let is_firewalled = self.conns.get(&id).is_some_and(|conn| self.is_firewalled(id, conn));
         let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.stuck_since == Some(since)) else { return };
         conn.held = [VecDeque::new(), VecDeque::new()];
         let late = self.rng.below(SILENCE_MS_MAX);
-        let (first, second) = if self.rng.one_in(2) {
+        // Behind a firewall, it is the initiator that times out.
+        let (first, second) = if self.rng.one_in(2) && !is_firewalled {
             (Direction::ToServer, Direction::ToClient)
         } else {
             (Direction::ToClient, Direction::ToServer)
@@ -260,7 +268,7 @@ impl Cluster {
     pub fn resume_pipes(&mut self) {
         let mut free = Vec::new();
         for (id, conn) in &self.conns {
-            let blocked = |way| self.is_blocked(conn, way);
+            let blocked = |way| self.is_blocked(*id, conn, way);
             let (there, back) = (blocked(Direction::ToServer), blocked(Direction::ToClient));
             if conn.stuck_since.is_some() && !there && !back {
                 free.push((*id, Some(Direction::ToServer), Some(Direction::ToClient)));

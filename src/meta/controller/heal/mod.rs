@@ -47,6 +47,8 @@ pub(super) struct Healer {
     is_outdated: bool,
     /// When each fault was first seen.
     faults: BTreeMap<Fault, Millis>,
+    /// The latest pass found too many brokers or a whole rack down.
+    had_outage: bool,
     /// The file systems that have exceeded the upper limit and are not below the lower one yet, and since when.
     overused: SmallMap<(NodeId, u64), Millis>,
     /// Moves that the reports may not reflect yet, with the time at which each ended.

@@ -9,7 +9,7 @@ use super::racks::{crowded_replica, has_narrowed_partitions};
 use super::report_lag_ms;
 use super::status::{Obstacle, Waits};
 use super::survey::Survey;
-use super::survey::{fault_of, reported_dir};
+use super::survey::{fault_of, outage, reported_dir};
 use crate::collections::{CollectMap, SharedSort};
 use crate::config::internal::HealingSettings;
 use crate::meta::controller::context::Context;
@@ -92,6 +92,11 @@ impl Healer {
             partition.replicas.len()
         });
         if has_ended {
+            // The brokers of an outage return one by one, so the delay counts from its end.
+            let has_outage = outage(cx, &pass.replicas).is_some();
+            if std::mem::replace(&mut self.had_outage, has_outage) || has_outage {
+                self.faults.clear();
+            }
             let with_start = |fault: &Fault| (*fault, self.faults.get(fault).copied().unwrap_or(cx.now()));
             self.faults = pass.faults.iter().map(with_start).collect_map();
             self.find_overused(cx, settings);

@@ -12,12 +12,16 @@ use crate::meta::controller::place::{usable_file_systems, usage_of};
 use crate::meta::healing::DirReport;
 use crate::meta::healing_move::{Cause, HealingMove};
 use crate::meta::{NO_LEADER, PartitionImage, directory};
-use crate::placement::{Fit, Usage};
+use crate::placement::{Fit, Usage, shares};
 use crate::types::NodeId;
 use std::collections::BTreeMap;
 
 /// Maximum number of moves that a broker receives at once, and that it serves as the leader.
 pub(super) const MOVES_PER_BROKER_MAX: usize = 5;
+
+/// A broker takes no replica beyond this multiple of its share, even if a partition then spans fewer racks. With two, one
+/// broker of a rack can still stand in for another.
+const SHARES_MAX: usize = 2;
 
 #[derive(Default)]
 pub(super) struct BrokerLoad {
@@ -27,6 +31,8 @@ pub(super) struct BrokerLoad {
     is_full: bool,
     /// The emptiest file system that takes new replicas, if it is known.
     pub emptiest: Option<Usage>,
+    /// The size of those file systems together.
+    capacity_bytes: Option<u64>,
     incoming_bytes: u64,
     pub outgoing_bytes: u64,
     replicas: usize,
@@ -54,6 +60,16 @@ impl Survey {
         }
         if let Some(leader) = leader.and_then(|id| self.brokers.get_mut(&id)) {
             leader.serving += 1;
+        }
+    }
+
+    /// Lowers the brokers' limits. The replicas of all brokers are shared among those that can take more.
+    fn limit_to_shares(&mut self, replicas: usize) {
+        let open: Vec<&mut BrokerLoad> =
+            self.brokers.values_mut().filter(|broker| broker.takes_replicas && !broker.is_full).collect();
+        let capacities: Vec<Option<u64>> = open.iter().map(|broker| broker.capacity_bytes).collect();
+        for (broker, share) in open.into_iter().zip(shares(replicas, &capacities)) {
+            broker.replicas_max = broker.replicas_max.min(share.saturating_mul(SHARES_MAX));
         }
     }
 
@@ -116,18 +132,23 @@ impl Healer {
         for broker in cx.image().brokers() {
             let dirs = cx.report(broker.id).map(|report| report.dirs.as_slice()).unwrap_or_default();
             let is_stalled = dirs.iter().any(|dir| dir.is_stalled);
+            let file_systems = usable_file_systems(broker, dirs);
             let load = BrokerLoad {
                 rack: broker.rack.clone(),
                 takes_replicas: broker.is_active() && !is_stalled && !is_fully_cordoned(cx.image(), broker),
                 is_demoted: cx.image().tables().demotions.contains(&broker.id),
                 is_full: !dirs.is_empty() && dirs.iter().all(|dir| dir.is_full || dir.is_cordoned),
-                emptiest: usable_file_systems(broker, dirs).into_values().min_by_key(|usage| usage.percent()),
+                emptiest: file_systems.values().copied().min_by_key(|usage| usage.percent()),
+                capacity_bytes: file_systems.values().map(|usage| usage.total_bytes).reduce(u64::saturating_add),
                 replicas: replicas.get(&broker.id).copied().unwrap_or_default(),
                 replicas_max: per_dir.saturating_mul(broker.log_dirs.len().max(1)),
                 ..BrokerLoad::default()
             };
             survey.brokers.insert(broker.id, load);
         }
+        // A replica that is moving is on two brokers.
+        let moving = cx.image().recorded_healing_moves().count();
+        survey.limit_to_shares(replicas.values().sum::<usize>().saturating_sub(moving));
         for (topic, index, recorded) in cx.image().recorded_healing_moves() {
             let running = cx.image().partition(topic, index).filter(|partition| recorded.is_running(partition));
             let leader = running.map(|partition| partition.leader);
@@ -160,9 +181,11 @@ impl Healer {
 }
 
 fn reason_to_halt(cx: &dyn Context, replicas: &BTreeMap<NodeId, usize>) -> Option<Obstacle> {
-    if stored_healing_state(cx).is_paused {
-        return Some(Obstacle::Paused);
-    }
+    if stored_healing_state(cx).is_paused { Some(Obstacle::Paused) } else { outage(cx, replicas) }
+}
+
+/// Whether so many brokers are down that copying their replicas could fill the other disks.
+pub(super) fn outage(cx: &dyn Context, replicas: &BTreeMap<NodeId, usize>) -> Option<Obstacle> {
     let (mut down, mut all) = (0, 0);
     let mut racks: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     // A lost broker whose replicas are all replaced is no part of a new outage.

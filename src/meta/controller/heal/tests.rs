@@ -178,3 +178,16 @@ fn a_partition_that_was_narrowed_spans_its_racks_again() {
 
     Cluster::with_racks(&["a", "a", "b", "c"].map(Some), 1).check_waits(2_000, &[]);
 }
+
+#[test]
+fn the_delay_starts_again_when_an_outage_ends() {
+    let mut cluster = Cluster::with_racks(&["a", "b", "c", "a", "b", "c"].map(Some), 1);
+    cluster.0.apply(vec![MetadataRecord::partition(TOPIC, 1, vec![4, 5, 6])]);
+    cluster.fence(3);
+    cluster.fence(6);
+    cluster.check_waits(2_000, &["rack_down"]);
+    cluster.0.apply(vec![MetadataRecord::unfence(6, 1)]);
+    cluster.check_waits(900, &["delay"]);
+    cluster.run(400);
+    assert_eq!(cluster.moves(), [(0, 6)]);
+}

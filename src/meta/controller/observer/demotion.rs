@@ -1,6 +1,6 @@
 //! Sets and removes the mark of a demoted broker, for an operator or because of a fault.
 
-use super::{FaultHistory, Observer};
+use super::{FaultHistory, Observer, Overview, is_lasting};
 use crate::meta::controller::context::Context;
 use crate::meta::{Image, MetadataRecord};
 
@@ -42,14 +42,15 @@ pub(in crate::meta::controller) fn slow_mark(image: &Image, id: NodeId, is_slow:
 }
 
 impl Observer {
-    /// One problem for each demoted broker, which is a warning unless the fault may still be there, and a warning for each
-    /// other one that is slow.
+    /// One problem for each demoted broker, which is a warning unless the fault may still be there, a warning for each
+    /// other one that is slow, and a problem for the broken links that an operator must decide on.
     pub fn problems(&self, cx: &dyn Context) -> Vec<Problem> {
+        let Overview { links, waits } = self.overview(cx);
         let marks = cx.image().tables().demotions.iter().filter(|(id, _)| cx.image().broker(**id).is_some());
         let problems = marks.map(|(&node, mark)| {
             let history = self.histories.get(&node);
             let is_faulty = history.is_some_and(|history| history.is_unreachable || history.slow_since.is_some());
-            let is_faulty = is_faulty || self.slow_probes(cx, node).is_some();
+            let is_faulty = is_faulty || self.slow_probes(cx, node).is_some() || links.needs_demotion(cx, node);
             let (cause, when) = match &mark.cause {
                 Some(cause) => (format!("demoted because {cause}"), "once its disk and network work"),
                 None => ("demoted by an operator".to_owned(), "after the maintenance"),
@@ -59,7 +60,9 @@ impl Observer {
         });
         let others =
             cx.image().brokers().filter(|it| it.is_active() && !cx.image().tables().demotions.contains(&it.id));
-        problems.chain(others.filter_map(|broker| self.slowness_warning(cx, broker.id))).collect()
+        let slow = others.filter_map(|broker| self.slowness_warning(cx, &waits, broker.id));
+        let is_undecided = is_lasting(cx, self.unexplained_since) && links.culprit().is_none();
+        links.problem(cx).filter(|_| is_undecided).into_iter().chain(problems).chain(slow).collect()
     }
 
     /// Marks a broker that has a fault, and removes the mark after a period without one.

@@ -2,6 +2,7 @@
 //! is needed.
 
 mod demotion;
+mod links;
 mod slowness;
 mod throughput;
 
@@ -14,6 +15,8 @@ use crate::meta::controller::context::Context;
 use crate::meta::healing::HealthReport;
 use crate::types::{Millis, NodeId};
 use demotion::MarkChange;
+use links::{Links, first_few};
+use slowness::LongWaits;
 
 /// How long a broker must stay unreachable, in heartbeat intervals. After a pause, its followers retract sooner.
 const UNREACHABLE_HEARTBEATS: Millis = 2;
@@ -27,6 +30,14 @@ pub(super) struct Observer {
     /// A new controller acts once all brokers have had time to report, or leadership would move to the last of them.
     first_review_at: Millis,
     next_review_at: Millis,
+    /// Since when there have been broken links that no demotion explains.
+    unexplained_since: Option<Millis>,
+}
+
+/// What all reports show together. It is built once for a review, which then takes time in proportion to the reports.
+pub(super) struct Overview {
+    links: Links,
+    waits: LongWaits,
 }
 
 #[derive(Debug)]
@@ -42,8 +53,8 @@ struct FaultHistory {
     suspected_since: Option<Millis>,
     /// Lasts until a follower reaches it again, or its mark ends.
     is_unreachable: bool,
-    /// Since when it and one other broker have failed to reach each other.
-    broken_link_since: Option<Millis>,
+    /// Since when the broken links have had it in common.
+    common_since: Option<Millis>,
     slow_since: Option<Millis>,
     good_since: Option<Millis>,
     /// The number of recent automatic demotions.
@@ -84,20 +95,27 @@ impl Observer {
         now >= self.first_review_at && (is_urgent || now >= self.next_review_at)
     }
 
-    /// Begins a review of the registered brokers, and forgets the others.
-    pub fn begin_review(&mut self, now: Millis, settings: &BrokerSettings, brokers: &[NodeId]) {
+    /// Begins a review of the registered brokers, and forgets the others. `brokers` is sorted.
+    pub fn begin_review(&mut self, now: Millis, settings: &BrokerSettings, brokers: &[NodeId], overview: &Overview) {
         self.next_review_at = now.saturating_add(settings.cluster.broker_heartbeat_interval_ms.max(1) / 2);
-        self.reports.retain(|id, _| brokers.contains(id));
-        self.histories.retain(|id, _| brokers.contains(id));
-        self.throughput.retain(|id| brokers.contains(&id));
+        let is_registered = |id: NodeId| brokers.binary_search(&id).is_ok();
+        self.reports.retain(|id, _| is_registered(*id));
+        self.histories.retain(|id, _| is_registered(*id));
+        self.throughput.retain(is_registered);
+        self.unexplained_since = overview.links.has_unexplained().then_some(self.unexplained_since.unwrap_or(now));
+    }
+
+    pub fn overview(&self, cx: &dyn Context) -> Overview {
+        let reports: Vec<_> = self.sound_reports(cx).collect();
+        Overview { links: Links::new(cx, &reports), waits: LongWaits::new(self, cx, &reports) }
     }
 
     /// Judges one broker. Its [`Observer::conclude`] comes before the next broker's review, which depends on it.
-    pub fn review(&self, cx: &dyn Context, id: NodeId) -> Review {
+    pub fn review(&self, cx: &dyn Context, overview: &Overview, id: NodeId) -> Review {
         let mut history = self.histories.get(&id).copied().unwrap_or_default();
-        let unreachable = self.judge_reachability(cx, id, &mut history);
-        let broken_link = self.judge_links(cx, id, &mut history);
-        let slow = self.judge_speed(cx, id, &mut history);
+        let unreachable = self.judge_reachability(cx, &overview.links, id, &mut history);
+        let broken_link = judge_links(cx, &overview.links, id, &mut history);
+        let slow = self.judge_speed(cx, &overview.waits, id, &mut history);
         let stalled = self.report(cx, id).and_then(|report| report.stalled_dirs().next());
         let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
         let (is_slow, slow) = (slow.as_ref().is_some_and(|slow| slow.delays_writes), slow.map(|slow| slow.cause));
@@ -140,56 +158,56 @@ impl Observer {
         self.histories.get(&id).is_some_and(|history| history.suspected_since.is_some())
     }
 
-    /// The reports of the other active brokers, except stalled ones, whose metadata may be stale.
-    fn peer_reports<'a>(&'a self, cx: &'a dyn Context, id: NodeId) -> impl Iterator<Item = (NodeId, &'a HealthReport)> {
-        let peers = cx.image().brokers().filter(move |peer| peer.id != id && peer.is_active());
-        let reports = peers.filter_map(move |peer| Some((peer.id, self.report(cx, peer.id)?)));
+    /// The reports of the active brokers, except stalled ones, whose metadata may be stale.
+    fn sound_reports<'a>(&'a self, cx: &'a dyn Context) -> impl Iterator<Item = (NodeId, &'a HealthReport)> {
+        let active = cx.image().brokers().filter(|broker| broker.is_active());
+        let reports = active.filter_map(move |broker| Some((broker.id, self.report(cx, broker.id)?)));
         reports.filter(|(_, report)| report.stalled_dirs().next().is_none())
     }
 
+    fn peer_reports<'a>(&'a self, cx: &'a dyn Context, id: NodeId) -> impl Iterator<Item = (NodeId, &'a HealthReport)> {
+        self.sound_reports(cx).filter(move |(peer, _)| *peer != id)
+    }
+
     /// Returns the cause if most of a broker's followers cannot reach it.
-    fn judge_reachability(&self, cx: &dyn Context, id: NodeId, history: &mut FaultHistory) -> Option<String> {
+    fn judge_reachability(
+        &self,
+        cx: &dyn Context,
+        links: &Links,
+        id: NodeId,
+        history: &mut FaultHistory,
+    ) -> Option<String> {
         let window_ms = report_interval_ms(cx).saturating_mul(UNREACHABLE_HEARTBEATS);
-        let failing: Vec<_> =
-            self.peer_reports(cx, id).filter(|(_, report)| report.unreachable.contains(&id)).collect();
-        let reaching = self.peer_reports(cx, id).filter(|(_, report)| report.reachable.contains(&id)).count();
-        // A single follower that reaches no leader is more likely at fault itself.
-        let is_credible = failing.len() > 1 || failing.iter().any(|(_, report)| !report.reachable.is_empty());
         let is_running = cx.is_active_broker(id) && self.report_within(cx, id, window_ms).is_some();
-        let is_suspected = is_running && is_credible && failing.len() > reaching;
-        if failing.is_empty() && reaching > 0 {
+        let failing = links.failing_majority(id).filter(|_| is_running);
+        if links.is_reached_by_all(id) {
             history.is_unreachable = false;
         }
-        history.suspected_since = is_suspected.then_some(history.suspected_since.unwrap_or(cx.now()));
+
+        history.suspected_since = failing.map(|_| history.suspected_since.unwrap_or(cx.now()));
         if cx.now().saturating_sub(history.suspected_since?) < window_ms {
             return None;
         }
         history.is_unreachable = true;
-        let followers: Vec<String> = failing.iter().map(|(follower, _)| follower.to_string()).collect();
-        Some(format!("its followers ({}) could not reach it while its heartbeats arrived", followers.join(", ")))
+        let followers = first_few(failing?.iter().map(NodeId::to_string));
+        Some(format!("its followers ({followers}) could not reach it while its heartbeats arrived"))
     }
+}
 
-    /// Returns the cause if this broker and a working one cannot reach each other. While both lead, a transaction or a
-    /// share group that needs both makes no progress. Neither is more at fault, so the one with the higher ID yields.
-    fn judge_links(&self, cx: &dyn Context, id: NodeId, history: &mut FaultHistory) -> Option<String> {
-        let is_missed = |peer: NodeId| self.report(cx, id).is_some_and(|own| own.unreachable.contains(&peer));
-        let works = |peer: NodeId| {
-            cx.image().tables().demotions.get(&peer).is_none()
-                && self.peer_reports(cx, peer).any(|(_, report)| report.reachable.contains(&peer))
-        };
-        let peer = self
-            .peer_reports(cx, id)
-            .filter(|(peer, report)| *peer < id && report.unreachable.contains(&id))
-            .map(|(peer, _)| peer)
-            .find(|peer| is_missed(*peer) && works(*peer));
+/// Returns the cause if broken links need this broker to be demoted, or to stay so.
+fn judge_links(cx: &dyn Context, links: &Links, id: NodeId, history: &mut FaultHistory) -> Option<String> {
+    history.common_since = links.is_common(id).then_some(history.common_since.unwrap_or(cx.now()));
+    let is_marked = cx.image().tables().demotions.get_or_default(&id).cause.is_some();
+    let is_due = match is_marked {
+        true => links.needs_demotion(cx, id),
+        false => is_lasting(cx, history.common_since) && links.culprit() == Some(id),
+    };
+    is_due.then(|| links.cause(id))
+}
 
-        history.broken_link_since = peer.map(|_| history.broken_link_since.unwrap_or(cx.now()));
-        // By then, a broker that has stopped or has lost all its links is known as such.
-        if cx.now().saturating_sub(history.broken_link_since?) <= cx.settings().cluster.broker_session_timeout_ms {
-            return None;
-        }
-        Some(format!("it and broker {} could not reach each other", peer?))
-    }
+/// Whether links have been broken for so long that all of them are reported, and a broker that has stopped is fenced.
+fn is_lasting(cx: &dyn Context, since: Option<Millis>) -> bool {
+    since.is_some_and(|since| cx.now().saturating_sub(since) > cx.settings().cluster.broker_session_timeout_ms)
 }
 
 fn report_interval_ms(cx: &dyn Context) -> Millis {

@@ -4,6 +4,7 @@
 //! reports, so brokers that share no partition are judged apart.
 
 use super::{FaultHistory, Observer};
+use crate::collections::SmallMap;
 use crate::config::excerpt;
 use crate::health::Problem;
 use crate::meta::controller::context::Context;
@@ -22,6 +23,35 @@ pub(super) struct Slowness {
     peers: Vec<NodeId>,
 }
 
+/// How the leaders' commits wait for each follower.
+#[derive(Default)]
+pub(super) struct LongWaits(SmallMap<NodeId, FollowerWaits>);
+
+#[derive(Default)]
+struct FollowerWaits {
+    /// The number of leaders that have waited for it.
+    leaders: usize,
+    /// Those that wait much less for another follower, each with its wait for this one.
+    long: Vec<(NodeId, Millis)>,
+}
+
+impl LongWaits {
+    pub fn new(observer: &Observer, cx: &dyn Context, reports: &[(NodeId, &HealthReport)]) -> LongWaits {
+        let mut all = LongWaits::default();
+        for &(leader, report) in reports {
+            let shortest_ms = observer.follower_delays(cx, report).map(|(_, ms)| ms).min();
+            for (&follower, &ms) in report.round_trips_ms.iter().filter(|(follower, _)| **follower != leader) {
+                let waits = all.0.get_or_insert_default(follower);
+                waits.leaders += 1;
+                if ms > cx.tuning().slow_ms && shortest_ms.is_some_and(|shortest_ms| is_far_below(shortest_ms, ms)) {
+                    waits.long.push((leader, ms));
+                }
+            }
+        }
+        all
+    }
+}
+
 fn probe_ms(report: &HealthReport) -> Millis {
     report.slowest_dir().map_or(0, |dir| dir.probe_ms)
 }
@@ -30,16 +60,26 @@ fn is_far_below(ms: Millis, slow_ms: Millis) -> bool {
     ms.saturating_mul(SLOW_FACTOR) <= slow_ms
 }
 
-/// Whether a broker's own view of its disk is far better than a wait of `slow_ms`.
+/// A broker's own view of its disk.
+fn disk_ms(report: &HealthReport) -> Millis {
+    probe_ms(report).max(report.own_wait_ms.unwrap_or(0))
+}
+
 fn has_idle_disk(report: &HealthReport, slow_ms: Millis) -> bool {
-    is_far_below(probe_ms(report).max(report.own_wait_ms.unwrap_or(0)), slow_ms)
+    is_far_below(disk_ms(report), slow_ms)
 }
 
 impl Observer {
     /// Returns the reason to demote a broker.
-    pub(super) fn judge_speed(&self, cx: &dyn Context, id: NodeId, history: &mut FaultHistory) -> Option<Slowness> {
+    pub(super) fn judge_speed(
+        &self,
+        cx: &dyn Context,
+        waits: &LongWaits,
+        id: NodeId,
+        history: &mut FaultHistory,
+    ) -> Option<Slowness> {
         let since = history.slow_since.take().unwrap_or(cx.now());
-        let slowness = self.slowness(cx, id)?;
+        let slowness = self.slowness(cx, waits, id)?;
         if !slowness.peers.iter().any(|peer| self.has_like_load(cx, *peer, id)) {
             return None;
         }
@@ -50,8 +90,9 @@ impl Observer {
     }
 
     /// The warning about a slow broker that is not demoted.
-    pub(super) fn slowness_warning(&self, cx: &dyn Context, node: NodeId) -> Option<Problem> {
-        let cause = self.slowness(cx, node).map(|slowness| slowness.cause).or_else(|| self.slow_probes(cx, node))?;
+    pub(super) fn slowness_warning(&self, cx: &dyn Context, waits: &LongWaits, node: NodeId) -> Option<Problem> {
+        let cause =
+            self.slowness(cx, waits, node).map(|slowness| slowness.cause).or_else(|| self.slow_probes(cx, node))?;
         let hint =
             format!("unless its load explains that, run `kq broker demote {node}` and check its disk and network");
         Some(Problem { node, kind: "broker_slow", is_warning: true, cause, hint })
@@ -65,37 +106,44 @@ impl Observer {
         Some(format!("synced writes in log directory {} are much slower than on another broker", excerpt(&dir.path)))
     }
 
-    fn slowness(&self, cx: &dyn Context, id: NodeId) -> Option<Slowness> {
+    fn slowness(&self, cx: &dyn Context, waits: &LongWaits, id: NodeId) -> Option<Slowness> {
         let own = self.report(cx, id)?;
-        self.slow_member(cx, id, own).or_else(|| self.slow_leader(cx, id, own))
+        self.slow_member(cx, waits, id, own).or_else(|| self.slow_leader(cx, id, own))
     }
 
-    /// Whether most leaders that have waited for it, itself included, wait much less for another follower.
-    fn slow_member(&self, cx: &dyn Context, id: NodeId, own: &HealthReport) -> Option<Slowness> {
-        let of_others = self.peer_reports(cx, id).filter_map(|(_, it)| Some((*it.round_trips_ms.get(&id)?, it)));
-        let (mut followed, mut slow, mut is_own_disk_slow, mut peers) = (0, 0, false, Vec::new());
-        for (is_own, (ms, report)) in of_others.map(|it| (false, it)).chain(own.own_wait_ms.map(|ms| (true, (ms, own))))
-        {
-            let is_at_ease = |peer: NodeId, wait_ms: Millis| {
-                is_far_below(wait_ms, ms) && self.report(cx, peer).is_some_and(|it| has_idle_disk(it, ms))
-            };
-            let at_ease = report.round_trips_ms.iter().filter(|(peer, wait_ms)| is_at_ease(**peer, **wait_ms));
-            let before = peers.len();
-            peers.extend(at_ease.map(|(peer, _)| *peer).filter(|_| ms > cx.tuning().slow_ms));
-            if is_own {
-                is_own_disk_slow = peers.len() > before;
-            } else {
-                followed += 1;
-                slow += usize::from(peers.len() > before);
-            }
-        }
+    /// Each follower of a leader, with the longer of the leader's wait for it and its own view of its disk.
+    fn follower_delays<'a>(
+        &'a self,
+        cx: &'a dyn Context,
+        leader: &'a HealthReport,
+    ) -> impl Iterator<Item = (NodeId, Millis)> {
+        leader.round_trips_ms.iter().filter_map(move |(id, ms)| Some((*id, disk_ms(self.report(cx, *id)?).max(*ms))))
+    }
 
+    /// Whether its own commits, or those of most leaders that have waited for it, wait much less for another follower.
+    fn slow_member(&self, cx: &dyn Context, waits: &LongWaits, id: NodeId, own: &HealthReport) -> Option<Slowness> {
+        let mut peers = BTreeSet::new();
+        let mut add_faster = |report: &HealthReport, slow_ms: Millis| {
+            let faster = self.follower_delays(cx, report).filter(|(_, ms)| is_far_below(*ms, slow_ms));
+            peers.extend(faster.map(|(peer, _)| peer));
+            !peers.is_empty()
+        };
+        let is_own_disk_slow = own.own_wait_ms.is_some_and(|ms| ms > cx.tuning().slow_ms && add_faster(own, ms));
+        let waits = waits.0.get(&id);
         let cause = match is_own_disk_slow {
             true => "its synced writes took much longer than those of its followers",
-            false if slow * 2 > followed => "it took much longer to acknowledge records than other followers",
+            false if waits.is_some_and(|waits| waits.long.len() * 2 > waits.leaders) => {
+                "it took much longer to acknowledge records than other followers"
+            }
             false => return None,
         };
-        Some(Slowness { cause: cause.to_owned(), delays_writes: true, peers })
+
+        for (leader, ms) in waits.into_iter().flat_map(|waits| &waits.long) {
+            if let Some(report) = self.report(cx, *leader) {
+                add_faster(report, *ms);
+            }
+        }
+        Some(Slowness { cause: cause.to_owned(), delays_writes: true, peers: peers.into_iter().collect() })
     }
 
     /// Whether it waits for all of its followers, although they and its own disk are at ease. With one follower, either may be at fault.

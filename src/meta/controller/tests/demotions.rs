@@ -99,30 +99,72 @@ fn a_shared_fault_or_a_single_complaint_moves_nothing() {
     assert_eq!(run(&mut trio(), 100, &[3], misses_leader), (1, 0, 3));
 }
 
-/// The brokers that are demoted after the first of each pair has failed to reach the second for a while.
-fn demoted_after(seconds: Millis, failures: &[(NodeId, NodeId)]) -> Vec<NodeId> {
-    let mut controller = trio();
-    for second in 1..=seconds {
-        for id in 1..=3 {
-            let peers = (1..=3).filter(|peer| *peer != id);
-            let (unreachable, reachable) = peers.partition(|peer| failures.contains(&(id, *peer)));
+/// Reports for a while that the first of each pair fails to reach the second, and that all other links work.
+fn cut(controller: &mut Controller, seconds: Millis, failures: &[(NodeId, NodeId)]) -> Vec<NodeId> {
+    let ids: Vec<NodeId> = controller.state().brokers().map(|broker| broker.id).collect();
+    for _ in 0..seconds {
+        let now = controller.now + 1_000;
+        for &id in &ids {
+            let peers = ids.iter().filter(|peer| **peer != id);
+            let (unreachable, reachable) = peers.partition(|peer| failures.contains(&(id, **peer)));
             let report = HealthReport { unreachable, reachable, ..HealthReport::default() };
-            controller.on_health_report(second * 1_000, id, 1, report);
+            controller.on_health_report(now, id, 1, report);
         }
     }
-    (1..=3).filter(|id| controller.state().tables().demotions.get(id).is_some()).collect()
+    ids.into_iter().filter(|id| controller.state().tables().demotions.get(id).is_some()).collect()
+}
+
+fn both_ways(some: &[NodeId], others: &[NodeId]) -> Vec<(NodeId, NodeId)> {
+    some.iter().flat_map(|a| others.iter().flat_map(move |b| [(*a, *b), (*b, *a)])).collect()
 }
 
 #[test]
 fn a_broken_link_demotes_one_of_its_brokers() {
-    assert!(demoted_after(9, &[(1, 2), (2, 1)]).is_empty());
-    assert_eq!(demoted_after(15, &[(1, 2), (2, 1)]), [2]);
-    assert_eq!(demoted_after(600, &[(1, 2), (2, 1)]), [2]);
+    for (failures, expected) in [(&[(1, 2), (2, 1)][..], 2), (&[(1, 2)], 2), (&[(2, 1)], 1)] {
+        let controller = &mut trio();
+        assert!(cut(controller, 9, failures).is_empty());
+        assert_eq!(cut(controller, 6, failures), [expected]);
+        assert_eq!(cut(controller, 600, failures), [expected]);
+        assert!(cut(controller, 130, &[]).is_empty());
+    }
 }
 
 #[test]
-fn a_broker_without_links_demotes_no_other() {
-    assert_eq!(demoted_after(100, &[(1, 2), (2, 1), (1, 3), (3, 1)]), [1]);
+fn the_broker_that_all_links_have_in_common_is_demoted() {
+    assert_eq!(cut(&mut trio(), 100, &both_ways(&[1], &[2, 3])), [1]);
+    for failures in [both_ways(&[1], &[2, 5, 8]), vec![(1, 2), (1, 5), (1, 8)], vec![(2, 1), (5, 1), (1, 8)]] {
+        assert_eq!(cut(&mut trios(4), 600, &failures), [1]);
+    }
+}
+
+#[test]
+fn a_demotion_of_the_wrong_end_is_corrected() {
+    let controller = &mut trios(4);
+    assert_eq!(cut(controller, 20, &[(1, 2)]), [2]);
+    assert_eq!(cut(controller, 200, &[(1, 2), (1, 5)]), [1]);
+}
+
+#[test]
+fn each_broker_that_no_peer_reaches_is_demoted() {
+    let to_closed_ports: Vec<_> = (1..=12).flat_map(|id| [(id, 3), (id, 7)]).collect();
+    assert_eq!(cut(&mut trios(4), 20, &to_closed_ports), [3, 7]);
+}
+
+#[test]
+fn the_operator_decides_between_two_racks() {
+    let controller = &mut trios(2);
+    let failures = both_ways(&[1, 2], &[4, 5]);
+    let hint = |controller: &Controller| {
+        controller.problems().into_iter().find(|problem| problem.kind == "broken_links").map(|problem| problem.hint)
+    };
+    assert!(cut(controller, 100, &failures).is_empty());
+    let commands = "`for id in 1 2; do kq broker demote $id; done` or `for id in 4 5; do kq broker demote $id; done`";
+    assert!(hint(controller).unwrap().ends_with(commands));
+
+    controller.set_demoted(4, true).unwrap();
+    controller.set_demoted(5, true).unwrap();
+    assert_eq!(cut(controller, 100, &failures), [4, 5]);
+    assert_eq!(hint(controller), None);
 }
 
 #[test]

@@ -85,6 +85,7 @@ pub struct Oracle {
     replicated: bool,
     /// The run has no fault, so records with `acks=1` must stay too, and nothing may be marked automatically.
     pub is_fault_free: bool,
+    pub actions: super::marks::Actions,
     /// The first violation.
     pub violation: Option<String>,
     /// Begins the lines of the trace, if the run has several clusters.

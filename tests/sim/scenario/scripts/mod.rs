@@ -8,6 +8,7 @@ pub mod commit_sets;
 pub mod coordinators;
 pub mod load;
 pub mod mistakes;
+pub mod racks;
 pub mod repair;
 pub mod replication;
 mod steps;

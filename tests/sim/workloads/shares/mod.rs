@@ -12,7 +12,6 @@ pub use member::ShareMember;
 use super::client::Purpose;
 use super::producer::Producer;
 use super::topic;
-use crate::checks::exemptions::Exemption;
 use crate::checks::invariants::from;
 use crate::checks::oracle::Cleanup;
 use crate::checks::oracle::shares::waits::WaitSettings;
@@ -115,13 +114,6 @@ impl Cluster {
             clients.any(|client| matches!(client, AnyClient::ShareAdmin(admin) if admin.drained_at > started_at))
         };
         if !self.advance_until(DRAIN_MS_MAX, is_drained) {
-            let is_cut = self.faults.afflicted.is_some() && self.scenario.lasting_fault == Some(Part::OneWayLinks);
-            let is_unanswered =
-                |client: &AnyClient| matches!(client, AnyClient::ShareAdmin(admin) if admin.described_at < started_at);
-            if Exemption::SeparatedCoordinators.when(is_cut && self.clients.iter().any(|it| is_unanswered(&it.client)))
-            {
-                return;
-            }
             let last = self.last_share_responses();
             return self.oracle.violated(format!("the lag is not 0 {DRAIN_MS_MAX} ms after the last write: {last}"));
         }
