@@ -3335,7 +3335,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__restart)
-            opts="-y -N -R -x -c -C -o -v -q -h --rolling --force --yes --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --rolling --by-rack --force --yes --pre-hook --post-hook --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3433,7 +3433,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__rollback)
-            opts="-y -N -R -x -c -C -o -v -q -h --canary --skip-probe --offline --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --canary --by-rack --skip-probe --offline --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4289,7 +4289,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__cluster__subcmd__upgrade)
-            opts="-y -N -R -x -c -C -o -v -q -h --canary --skip-probe --offline --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
+            opts="-y -N -R -x -c -C -o -v -q -h --canary --by-rack --skip-probe --offline --pre-hook --post-hook --yes --wait --dry-run --node --role --exclude --concurrency --connect-timeout --cluster --topology --ssh-config --ssh-user --ssh-key --force-topology --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

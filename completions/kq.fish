@@ -914,7 +914,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subco
 complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init list pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy" -f -a "deploy" -d 'Install the release, configuration and service on the hosts'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init list pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy" -f -a "start" -d 'Start kqd on the hosts and wait until the cluster is healthy'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init list pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy" -f -a "stop" -d 'Shut down kqd cleanly on the hosts and wait until it exits'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init list pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy" -f -a "restart" -d 'Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init list pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy" -f -a "restart" -d 'Restart kqd on all hosts at once, or without downtime one host (--rolling) or rack (--by-rack) at a time'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init list pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy" -f -a "apply" -d 'Apply cluster.toml to the hosts: show the changes, reload them, and restart only the nodes that need it'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init list pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy" -f -a "upgrade" -d 'Upgrade the cluster to another release, one host at a time and without downtime'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init list pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy" -f -a "rollback" -d 'Roll the cluster back to a release that is still on its hosts, one host at a time'
@@ -933,7 +933,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subco
 complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init list pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy" -f -a "disable" -d 'Do not start kqd automatically when the host boots'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and not __fish_seen_subcommand_from init list pull validate check show deploy start stop restart apply upgrade rollback scale-out scale-in replace recover rebalance heal rotate-certs rotate-ca status health scrub enable disable destroy" -f -a "destroy" -d 'Stop the cluster and remove it from its hosts, including all data'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l name -d 'Cluster name' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l hosts -d 'The ssh host names; `local` is this machine [default: kq1, kq2 and so on, one per node of the template]' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l hosts -d 'The ssh host names, such as `kq1,kq2` or `kq[1-40]`; `local` is this machine [default: kq1, kq2 and so on, one per node of the template]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from init" -l template -d 'Cluster layout: 1node, 3node, multi-rack' -r -f -a "1node\t''
 3node\t''
 multi-rack\t''"
@@ -1001,10 +1001,10 @@ net\t''
 time\t''
 port\t''
 ssh\t''"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1042,10 +1042,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from show" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from show" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1070,10 +1070,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from deploy" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1099,10 +1099,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from start" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1129,10 +1129,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l pre-hook -d 'Run this program locally before stopping kqd on a host; if it fails, the host is left unchanged. KQ_HOST, KQ_NODE and KQ_CLUSTER_NAME identify the host' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l post-hook -d 'Run this program locally after kqd on a host has restarted and caught up' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1150,6 +1150,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l rolling -d 'Restart one host at a time, with a safety check before and after each'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l by-rack -d 'Restart one rack at a time, with a safety check before each. Implies --rolling'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l force -d 'Kill processes that do not stop within --wait'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l dry-run -d 'Show the plan and its pending steps without changing anything'
@@ -1160,10 +1161,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l pre-hook -d 'Run this program locally before stopping kqd on a host; if it fails, the host is left unchanged. KQ_HOST, KQ_NODE and KQ_CLUSTER_NAME identify the host' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l post-hook -d 'Run this program locally after kqd on a host has restarted and caught up' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from apply" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1191,10 +1192,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l pre-hook -d 'Run this program locally before stopping kqd on a host; if it fails, the host is left unchanged. KQ_HOST, KQ_NODE and KQ_CLUSTER_NAME identify the host' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l post-hook -d 'Run this program locally after kqd on a host has restarted and caught up' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1211,6 +1212,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l by-rack -d 'After the first host, restart one rack at a time'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l skip-probe -d 'Skip the safety check before each restart, and the wait for the broker to catch up. Partitions may go offline'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -l offline -d 'Stop all hosts, then start them with the new release. Faster, but the cluster is unavailable meanwhile'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from upgrade" -s y -l yes -d 'Do not ask for confirmation'
@@ -1223,10 +1225,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l pre-hook -d 'Run this program locally before stopping kqd on a host; if it fails, the host is left unchanged. KQ_HOST, KQ_NODE and KQ_CLUSTER_NAME identify the host' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l post-hook -d 'Run this program locally after kqd on a host has restarted and caught up' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1243,6 +1245,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l by-rack -d 'After the first host, restart one rack at a time'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l skip-probe -d 'Skip the safety check before each restart, and the wait for the broker to catch up. Partitions may go offline'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -l offline -d 'Stop all hosts, then start them with the new release. Faster, but the cluster is unavailable meanwhile'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s y -l yes -d 'Do not ask for confirmation'
@@ -1253,15 +1256,15 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rollback" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l id -d 'Node ids, one per host [default: the next free ones]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l address -d 'The names under which nodes and clients reach the hosts, one per host [default: the hosts\' names]' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l rack -d 'One rack for all hosts, or one per host' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l roles -d 'Roles of the new nodes [default: broker, and controller too until a cluster without dedicated controllers has five]' -r -f -a "broker\t'Stores partitions and serves clients'
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l rack -d 'One rack per host, or a shorter list without duplicates, which repeats over the hosts' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l roles -d 'Roles of the new nodes [default: broker, and controller too until a cluster without dedicated controllers has five. Those are chosen by rack]' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l throttle -d 'Limit the moves to this many bytes per second for each broker; 0 for no limit' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1287,10 +1290,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-out" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l throttle -d 'Limit the moves to this many bytes per second for each broker; 0 for no limit' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1317,10 +1320,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scale-in" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l address -d 'The name under which nodes and clients reach the new host [default: the host\'s name]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1345,10 +1348,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from replace" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l cluster-id -d 'The cluster to keep if the hosts hold several [default: the one that was last started from this machine]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from recover" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1414,10 +1417,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1440,10 +1443,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-certs" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1466,10 +1469,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from rotate-ca" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from status" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1532,10 +1535,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scrub" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scrub" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from scrub" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1557,10 +1560,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from enable" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -1584,10 +1587,10 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from disable" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l yes-name -d 'Confirm with this cluster name instead of prompting' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l wait -d 'Timeout for each step that waits for kqd or the cluster' -r
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from destroy" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -2977,10 +2980,10 @@ complete -c kq -n "__fish_kq_using_subcommand release; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand release; and __fish_seen_subcommand_from trust" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand release; and __fish_seen_subcommand_from trust" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand release; and __fish_seen_subcommand_from trust" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand ps" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand ps" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand ps" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand ps" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand ps" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand ps" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand ps" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand ps" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -3024,10 +3027,10 @@ complete -c kq -n "__fish_kq_using_subcommand dist" -l exclude-path -d 'Do not c
 complete -c kq -n "__fish_kq_using_subcommand dist" -l bwlimit -d 'Limit the total bytes per second sent to all hosts: 500K, 20M (K is 1024)' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -l release -d 'Copy this release instead of the active one' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -l dir -d 'Local installation directory [env: KQ_HOME] [default: /opt/kq for root, else ~/.local/share/kq]' -r -F
-complete -c kq -n "__fish_kq_using_subcommand dist" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand dist" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand dist" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand dist" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand dist" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -3055,10 +3058,10 @@ complete -c kq -n "__fish_kq_using_subcommand dist" -s q -l quiet -d 'Print only
 complete -c kq -n "__fish_kq_using_subcommand dist" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c kq -n "__fish_kq_using_subcommand xcall" -l timeout -d 'Terminate a command that runs longer than this' -r
 complete -c kq -n "__fish_kq_using_subcommand xcall" -l outdir -d 'Write the output to HOST.out and HOST.err in this directory instead' -r -F
-complete -c kq -n "__fish_kq_using_subcommand xcall" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand xcall" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand xcall" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand xcall" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand xcall" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand xcall" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand xcall" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand xcall" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r
@@ -3120,10 +3123,10 @@ error\t'Errors only'"
 complete -c kq -n "__fish_kq_using_subcommand logs" -l merge -d 'Merge by timestamp (time), or print host by host and new lines as they arrive (none)' -r -f -a "time\t''
 none\t''"
 complete -c kq -n "__fish_kq_using_subcommand logs" -l hosts -d 'Same as -N' -r
-complete -c kq -n "__fish_kq_using_subcommand logs" -s N -l node -d 'Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh destinations' -r
+complete -c kq -n "__fish_kq_using_subcommand logs" -s N -l node -d 'Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh destinations' -r
 complete -c kq -n "__fish_kq_using_subcommand logs" -s R -l role -d 'Only nodes with this role' -r -f -a "broker\t'Stores partitions and serves clients'
 controller\t'Votes in the metadata quorum'"
-complete -c kq -n "__fish_kq_using_subcommand logs" -s x -l exclude -d 'Exclude these hosts or node ids' -r
+complete -c kq -n "__fish_kq_using_subcommand logs" -s x -l exclude -d 'Exclude these hosts, node ids or racks' -r
 complete -c kq -n "__fish_kq_using_subcommand logs" -s c -l concurrency -d 'Number of hosts to work on in parallel [default: 16]' -r
 complete -c kq -n "__fish_kq_using_subcommand logs" -l connect-timeout -d 'Treat a host as unreachable if it does not respond within this time [default: 5s]' -r
 complete -c kq -n "__fish_kq_using_subcommand logs" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it [default: the current profile, if there is no topology file]' -r

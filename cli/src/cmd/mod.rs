@@ -25,6 +25,7 @@ mod install;
 mod keep;
 mod logs;
 mod mirror;
+mod plan_folding;
 mod plan_output;
 mod playground;
 mod profile;

@@ -16,6 +16,7 @@ pub mod profile_values;
 pub mod recover;
 pub mod release;
 pub mod revision;
+pub mod rolling;
 pub mod rotate_ca;
 pub mod scale;
 pub mod secrets;

@@ -5,6 +5,7 @@ use crate::fleet::agent::service::{Probe, Releases, ServiceStatus, State};
 use crate::fleet::host::{each, split_results};
 use crate::fleet::plan::{Plan, start_agent_read_only};
 use crate::fleet::release::Version;
+use crate::fleet::rolling::{Turn, add_turns, by_host, by_rack};
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy, Start, Stop, Switch};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology};
 use crate::report::Reporter;
@@ -86,35 +87,72 @@ pub fn other_releases(seen: &[HostState<'_>], version: &Version) -> BTreeSet<Ver
     seen.iter().filter_map(HostState::version).filter(|from| from != version).collect_set()
 }
 
+/// The turns of a switch by rack. Stopped hosts and the first running one go alone, and so do those that only need a check.
+///
+/// # Errors
+/// The topology has no racks.
+pub fn rack_turns<'a>(
+    topology: &Topology,
+    seen: &[HostState<'a>],
+    version: &Version,
+    leader: Option<i32>,
+) -> Result<Vec<Turn<'a>>, Failure> {
+    let is_switched = |host: &HostState<'_>| host.service.running.is_some() && host.version().as_ref() == Some(version);
+    let canary = seen.iter().find(|host| host.service.running.is_some() && !is_switched(host)).map(|it| it.node.id);
+    let goes_alone =
+        |host: &HostState<'_>| host.service.running.is_none() || is_switched(host) || Some(host.node.id) == canary;
+    let nodes = |alone: bool| -> Vec<&Node> {
+        seen.iter().filter(|host| goes_alone(host) == alone).map(|host| host.node).collect()
+    };
+    by_rack(topology, &nodes(true), &nodes(false), leader)
+}
+
+pub fn host_turns<'a>(seen: &[HostState<'a>]) -> Vec<Turn<'a>> {
+    by_host(&seen.iter().map(|host| host.node).collect::<Vec<_>>())
+}
+
 /// Adds the steps that restart the hosts with the release.
 pub fn add_restarts(
     plan: Plan,
     topology: &Topology,
     seen: &[HostState<'_>],
+    turns: &[Turn<'_>],
     version: &Version,
     options: &RestartOptions<'_>,
 ) -> Plan {
     let within = options.within;
-    let (count, mut plan) = (seen.len(), plan);
-    if options.offline {
+    let mut plan = if options.offline {
         let version = version.to_string();
         let stop = Stop { within, force: false, gives_up_data: false, unless: Some(version.clone()) };
-        plan = plan.all(stop).all(Switch { version }).all(Start { within });
-    }
-    for (number, seen) in (1..).zip(seen).filter(|_| !options.offline) {
-        let (release, deployment) = (Some(version.to_string()), Some(format!("{number}/{}", count)));
-        let (when, probes, hooks) = (RestartPolicy::OtherRelease, !options.skip_probe, options.hooks.clone());
-        plan = plan
-            .one(seen.node.id, Restart { when, probes, release, within, force: false, position: deployment, hooks });
-    }
+        plan.all(stop).all(Switch { version }).all(Start { within })
+    } else {
+        add_turns(plan, turns, |position| Restart {
+            when: RestartPolicy::OtherRelease,
+            probes: !options.skip_probe,
+            release: Some(version.to_string()),
+            within,
+            force: false,
+            position: Some(position),
+            hooks: options.hooks.clone(),
+        })
+    };
     if seen.len() == topology.nodes.len() {
         plan = plan.one(seen[0].node.id, Healthy { within });
     }
     plan.one(seen[0].node.id, ElectLeaders { within })
 }
 
+/// Formats the turns for the plan title.
+pub fn describe_turns(turns: &[Turn<'_>], seen: &[HostState<'_>], leader: Option<i32>) -> String {
+    let describe = |(at, turn): (usize, &Turn<'_>)| match turn.rack {
+        Some(rack) => Some(format!("rack {rack}")),
+        None => seen.iter().find(|host| host.node.id == turn.nodes[0].id).map(|host| describe_host(host, at, leader)),
+    };
+    turns.iter().enumerate().filter_map(describe).collect::<Vec<_>>().join(", ")
+}
+
 /// Formats a host for the plan title, with its role in the restart order.
-pub fn describe_host(seen: &HostState<'_>, at: usize, leader: Option<i32>) -> String {
+fn describe_host(seen: &HostState<'_>, at: usize, leader: Option<i32>) -> String {
     let what = match seen {
         _ if seen.service.running.is_none() => " (down)",
         // With ZooKeeper, the active controller is a broker and there is no quorum.

@@ -268,6 +268,11 @@ impl Ui {
         self.settings.verbosity >= Verbosity::Normal
     }
 
+    /// Whether hosts with equal results share a notice.
+    pub fn folds_notices(&self) -> bool {
+        self.is_for_people() && io::stderr().is_terminal()
+    }
+
     /// Prints a warning to stderr.
     pub fn warn(&self, text: impl AsRef<str>) {
         if self.settings.verbosity >= Verbosity::Normal {

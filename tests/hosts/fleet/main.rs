@@ -42,6 +42,7 @@ mod nspawn;
 mod operators;
 mod platforms;
 mod programs;
+mod racks;
 mod reach;
 mod release;
 mod restore;
@@ -79,6 +80,7 @@ const STORIES: &[&[Story]] = &[
     restore::STORIES,
     upgrade::STORIES,
     scale::STORIES,
+    racks::STORIES,
     lost_hosts::STORIES,
     secure::STORIES,
     rolling::STORIES,
@@ -165,6 +167,7 @@ const WITH_PROGRAMS: &[&str] = &[
     "operators_data_dirs",
     "operators_same_name",
     "operators_share",
+    "racks_restart",
     "recover_metadata_disks",
     "recover_other_cluster",
     "recover_unreachable_hosts",

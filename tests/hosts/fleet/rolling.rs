@@ -67,7 +67,7 @@ impl Job {
 }
 
 /// Runs kq on a pseudo-terminal on which the user types `input`.
-fn on_terminal(stage: &Stage, args: &str, input: &str) -> CommandOutput {
+pub fn on_terminal(stage: &Stage, args: &str, input: &str) -> CommandOutput {
     stage.write("typed", input);
     let mut script = stage.command("script");
     script.env("SHELL", "/bin/sh").env("KQ", kq_path()).args(["-qec", &format!("exec \"$KQ\" {args}"), "/dev/null"]);
@@ -79,7 +79,7 @@ fn json(output: &CommandOutput) -> Value {
 }
 
 /// The number of partitions that each broker leads.
-fn leaders(stage: &Stage) -> Vec<u64> {
+pub fn leaders(stage: &Stage) -> Vec<u64> {
     let status = json(&stage.kq(&["cluster", "status", "-o", "json"]).exits_with(0));
     let nodes = status["data"]["nodes"].as_array().expect("nodes");
     nodes.iter().map(|node| node["leaders"].as_u64().expect("a count")).collect()

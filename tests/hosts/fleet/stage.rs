@@ -70,8 +70,8 @@ impl Stage {
             run("ssh-keygen", &["-q", "-t", "ed25519", "-N", "", "-f", &file]).expect("a key");
         }
         let count = i32::from(count);
-        // A fourth machine usually joins a running cluster, as a new one would.
-        let image_of = |id: i32| if id <= 3 { image } else { Image::Bare };
+        // In a small story, a fourth machine usually joins a running cluster, as a new one would.
+        let image_of = |id: i32| if id <= 3 || count > 5 { image } else { Image::Bare };
         let machines: Vec<Machine> = (1..=count).map(|id| Machine::boot(home, id, count, image_of(id))).collect();
         let mut config = String::new();
         for machine in &machines {

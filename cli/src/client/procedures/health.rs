@@ -195,7 +195,11 @@ fn unmet_offsets_factor(kafka: &mut Kafka, controller: Option<i32>, brokers: usi
         .filter(|factor| *factor > brokers && !allows_fewer)
 }
 
-fn min_isr(kafka: &mut Kafka, topics: &[String]) -> Result<BTreeMap<String, usize>, Failure> {
+/// The `min.insync.replicas` of each topic whose settings can be read.
+///
+/// # Errors
+/// If the cluster is unreachable.
+pub fn min_isr(kafka: &mut Kafka, topics: &[String]) -> Result<BTreeMap<String, usize>, Failure> {
     let entities: Vec<Entity> = topics.iter().map(|name| Entity::Topic(name.clone())).collect();
     let settings = describe_configs(kafka, &entities, Documented::No)?;
     let value = |settings: &Vec<Setting>| {

@@ -71,7 +71,8 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         return ui.rows(COLUMNS, &[]);
     }
     let bench = Bench::new(&args.site, None)?;
-    point::allow_many_files();
+    // The broker inherits the limit, and gets up to ten thousand connections.
+    crate::fleet::host::open_files::raise_limit();
     let mut points: Vec<Point> = Vec::new();
     let mut failed = None;
     for curve in Curve::ALL.into_iter().filter(|curve| args.curves.is_empty() || args.curves.contains(curve)) {

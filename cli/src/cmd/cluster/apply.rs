@@ -41,7 +41,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     topology.require_secrets()?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
     if ui.prints_notices() && !ui.wants_schema() {
-        preview(ui, &args.fleet.hosts, &topology, &nodes, args.no_restart);
+        preview(ui, &args.fleet.hosts, &topology, &nodes, args.no_restart, ui.folds_notices());
     }
     if !args.no_restart {
         sort_for_rolling_restart(&mut nodes, args.fleet.cluster_state(&topology).as_ref());

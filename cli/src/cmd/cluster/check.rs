@@ -10,10 +10,11 @@ use crate::fleet::check::{Category, Fix, Row};
 use crate::fleet::host::each;
 use crate::fleet::plan::{Intent, Record};
 use crate::fleet::revision::RevisionArgs;
-use crate::fleet::topology::{HostArgs, Topology};
+use crate::fleet::topology::{HostArgs, Topology, by_hosts};
 use crate::output::{Column, Ui};
 use crate::target;
 use serde_json::json;
+use std::io::{IsTerminal, stdout};
 use std::time::Instant;
 
 /// Check the hosts' limits, disks, clocks, ports, hostname resolution and access to ZooKeeper and the bucket
@@ -71,10 +72,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             stuck = apply_fixes(ctx, args, &topology, &before)?;
             (rows, failures) = check_all(args, &topology, &hosts);
         }
-        for row in &before {
+        let changes = before.iter().map(|row| {
             let now = rows.iter().find(|now| (&now.node, &now.check) == (&row.node, &row.check));
             let now = now.map_or("gone", |now| now.verdict.as_str());
-            ui.note(format!("{}: {} was {}, now {now}", row.node, row.check, row.verdict.as_str()));
+            (row.node.as_str(), format!("{} was {}, now {now}", row.check, row.verdict.as_str()))
+        });
+        for (hosts, change) in by_hosts(changes, ui.folds_notices()) {
+            ui.note(format!("{hosts}: {change}"));
         }
         // Do not report a host twice if it is still unreachable.
         stuck.retain(|stuck| !failures.iter().any(|failure| failure.host == stuck.host));
@@ -131,14 +135,21 @@ fn check_all(args: &Args, topology: &Topology, hosts: &[String]) -> (Vec<Row>, V
     (rows, failures)
 }
 
+/// Joins the rows that differ only in their host, if a person reads them on a terminal.
+fn folded(ui: &Ui, rows: &[Row]) -> Vec<Row> {
+    let results = rows.iter().map(|row| (row.node.as_str(), Row { node: String::new(), ..row.clone() }));
+    let groups = by_hosts(results, ui.is_for_people() && stdout().is_terminal());
+    groups.into_iter().map(|(node, row)| Row { node, ..row }).collect()
+}
+
 /// Prints the results. The default table omits checks that passed.
 fn show(ui: &mut Ui, rows: &[Row]) -> Result<(), Failure> {
     if ui.format() != crate::output::Format::Table {
-        return ui.rows(COLUMNS, rows);
+        return ui.rows(COLUMNS, &folded(ui, rows));
     }
     let wrong: Vec<Row> = rows.iter().filter(|row| row.verdict != Verdict::Pass).cloned().collect();
     if !wrong.is_empty() {
-        ui.rows(COLUMNS, &wrong)?;
+        ui.rows(COLUMNS, &folded(ui, &wrong))?;
         ui.flush()?;
     }
     ui.note(format!("{} of {} checks passed; use -o wide to show all", rows.len() - wrong.len(), rows.len()));

@@ -3,7 +3,9 @@
 use crate::args::VerbosityArgs;
 use crate::client::connection::zookeeper::parse_connect;
 use crate::failure::Failure;
-use crate::fleet::topology::{FILE, NEW_CLUSTER_SECTION, Starter, Topology, begin_migration, import, without_brackets};
+use crate::fleet::topology::{
+    FILE, NEW_CLUSTER_SECTION, Starter, Topology, begin_migration, expand_hosts, host_ranges, import,
+};
 use crate::output::{Format, Settings, Ui};
 use kq::config::table::is_sensitive;
 use std::fs::File;
@@ -29,8 +31,11 @@ use std::path::PathBuf;
   [[nodes]]  id, host (ssh host name), address (used by other nodes), advertised (NAME:PORT for clients),
              listeners, port, controller_port, roles, rack, data_dirs, server = { … } (overrides [server])
 
+Three of the hosts also become controllers, or five from five hosts on. They are spread over the racks.
+
 Examples:
   kq cluster init --hosts kq1,kq2,kq3
+  kq cluster init --hosts 'kq[1-40]' --template multi-rack
   kq cluster init --hosts kq1,kq2,kq3 --dir /opt/module/kq
   kq cluster init --hosts kq1,kq2,kq3 --secure
   kq cluster init --hosts kq1,kq2,kq3 --zookeeper zk1:2181,zk2:2181,zk3:2181/kq
@@ -43,8 +48,8 @@ pub struct Args {
     /// The name without its flag. It may also be a host after a missing comma
     #[arg(hide = true, value_name = "NAME", conflicts_with_all = ["name", "secure_existing"])]
     words: Vec<String>,
-    /// The ssh host names; `local` is this machine [default: kq1, kq2 and so on, one per node of the template]
-    #[arg(long, value_delimiter = ',', value_name = "HOSTS")]
+    /// The ssh host names, such as `kq1,kq2` or `kq[1-40]`; `local` is this machine [default: kq1, kq2 and so on, one per node of the template]
+    #[arg(long, value_name = "HOSTS")]
     hosts: Vec<String>,
     /// Cluster layout: 1node, 3node, multi-rack
     #[arg(long, value_enum, default_value_t = Template::ThreeNode, hide_possible_values = true)]
@@ -116,9 +121,13 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     };
     let hosts = match args.hosts.is_empty() {
         true => (1..=count).map(|id| format!("kq{id}")).collect(),
-        false => args.hosts.iter().map(|host| without_brackets(host).to_owned()).collect::<Vec<_>>(),
+        false => expand_hosts(&args.hosts)?,
     };
-    let mut starter = from_template(cluster_name(ui, args)?, &hosts, args.template);
+    let name = cluster_name(ui, args, &hosts)?;
+    if hosts.is_empty() || has_empty_host(args) {
+        return Err(Failure::usage("--hosts has an empty host name").hint("use kq1,kq2 or kq[1-3,7]"));
+    }
+    let mut starter = from_template(name, &hosts, args.template);
     if let Some(dir) = args.dir.as_deref().map(|dir| dir.trim_end_matches('/')) {
         if !dir.starts_with('/') {
             return Err(
@@ -169,17 +178,29 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     topology.temporary_data_warning().into_iter().for_each(|warning| ui.warn(warning));
     // Imported directories, ports and znodes may still be in use by the brokers that the file came from.
     let next = if args.from.is_some() { "kq cluster check" } else { "kq dist, then kq cluster start" };
-    ui.note(format!("wrote {} with hosts {}; next: {next}", args.file.display(), hosts.join(", ")));
+    let voters: Vec<&str> = topology.voters().iter().map(|node| node.host.as_str()).collect();
+    let hosts = match voters.len() {
+        count if count == 0 || count == hosts.len() => hosts.join(", "),
+        _ => {
+            let all: Vec<&str> = hosts.iter().map(String::as_str).collect();
+            format!("{}, of which {} are also controllers", host_ranges(&all), host_ranges(&voters))
+        }
+    };
+    ui.note(format!("wrote {} with hosts {hosts}; next: {next}", args.file.display()));
     Ok(())
 }
 
-fn cluster_name<'a>(ui: &Ui, args: &'a Args) -> Result<&'a str, Failure> {
+fn has_empty_host(args: &Args) -> bool {
+    args.hosts.iter().flat_map(|word| word.split(',')).any(str::is_empty)
+}
+
+fn cluster_name<'a>(ui: &Ui, args: &'a Args, hosts: &[String]) -> Result<&'a str, Failure> {
     let words = args.hosts.iter().chain(&args.words).flat_map(|word| word.split(','));
     let all_hosts = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(",");
     match args.words.as_slice() {
         [] => Ok(&args.name),
-        [name] if !args.hosts.iter().any(String::is_empty) => {
-            if let [host] = args.hosts.as_slice() {
+        [name] if !has_empty_host(args) => {
+            if let ([host], false) = (hosts, args.hosts.is_empty()) {
                 ui.warn(format!(
                     "{name} is the cluster's name, and {host} is its only host (hint: for two hosts, remove {} and pass \
                      --hosts {all_hosts})",
@@ -223,6 +244,17 @@ fn from_template(name: &str, hosts: &[String], template: Template) -> Starter {
 mod tests {
     use super::*;
     use std::path::Path;
+
+    #[test]
+    fn three_or_five_voters_are_spread_over_the_racks() {
+        for (count, expected) in [(1, "a"), (2, "ab"), (3, "abc"), (4, "abc"), (5, "abcab"), (130, "abcab")] {
+            let hosts: Vec<String> = (1..=count).map(|id| format!("h{id}")).collect();
+            let text = from_template("x", &hosts, Template::MultiRack).to_toml();
+            let topology = Topology::read(Path::new(FILE), &text).unwrap();
+            let racks: String = topology.voters().iter().filter_map(|node| node.rack.as_deref()).collect();
+            assert_eq!(racks, expected, "{count} hosts");
+        }
+    }
 
     #[test]
     fn every_template_is_a_topology() {

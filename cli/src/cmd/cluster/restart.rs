@@ -6,25 +6,32 @@ use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
 use crate::fleet::plan::Plan;
+use crate::fleet::rolling::{add_turns, by_host, by_rack};
 use crate::fleet::step::{ElectLeaders, Healthy, Hooks, Restart, RestartPolicy};
 use crate::fleet::topology::{Node, Role};
 use crate::output::Ui;
 use kq::collections::SharedSort;
 
-/// Restart kqd on all hosts at once, or one host at a time without downtime (--rolling)
+/// Restart kqd on all hosts at once, or without downtime one host (--rolling) or rack (--by-rack) at a time
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Without --rolling, nothing is checked first, so kq asks for confirmation on a terminal.\n\nWith \
          --rolling, a broker is stopped only if no replicated partition would go offline or reject acks=all, and \
          the next restart waits until that broker has caught up. The active controller is restarted last, and \
-         a preferred leader election follows. Ctrl-C finishes the current host; `kq resume` continues.\n\nExit codes: \
-         0 success, 2 not confirmed, 4 a host is unreachable, 5 kqd exited, 124 a step took longer than --wait, 130 \
-         interrupted.\n\nExamples:\n  kq cluster restart --rolling\n  kq cluster restart -N kq2"
+         a preferred leader election follows. Ctrl-C finishes the current host; `kq resume` continues.\n\nWith \
+         --by-rack, a rack is stopped only if every partition keeps min.insync.replicas and the quorum keeps its \
+         majority without it.\n\nExit codes: 0 success, 2 not confirmed, 3 the cluster cannot do without a rack, \
+         4 a host is unreachable, 5 kqd exited, 124 a step took longer than --wait, 130 \
+         interrupted.\n\nExamples:\n  kq cluster restart --rolling\n  kq cluster restart --by-rack\n  \
+         kq cluster restart -N kq2"
 )]
 pub struct Args {
     /// Restart one host at a time, with a safety check before and after each
     #[arg(long)]
     rolling: bool,
+    /// Restart one rack at a time, with a safety check before each. Implies --rolling
+    #[arg(long)]
+    by_rack: bool,
     /// Kill processes that do not stop within --wait
     #[arg(long)]
     force: bool,
@@ -42,7 +49,8 @@ pub struct Args {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
-    if !args.rolling && !args.yes && should_ask(ui, ctx, &args.fleet) {
+    let is_rolling = args.rolling || args.by_rack;
+    if !is_rolling && !args.yes && should_ask(ui, ctx, &args.fleet) {
         ui.note("partitions may go offline; --rolling restarts one host at a time, when that is safe");
         ui.confirm(&format!("restart {} without a safety check?", describe_nodes(&topology, &nodes)))?;
     }
@@ -50,7 +58,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let within = args.wait.within;
     let restart = |position: Option<String>| Restart {
         when: RestartPolicy::Once,
-        probes: args.rolling,
+        probes: is_rolling,
         release: None,
         within,
         force: args.force,
@@ -58,12 +66,17 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         hooks: args.hooks.clone(),
     };
     let mut plan;
-    if args.rolling {
-        sort_for_rolling_restart(&mut nodes, args.fleet.cluster_state(&topology).as_ref());
-        plan = Plan::new(format!("restart cluster {}, one host at a time", topology.name), &topology, &nodes);
-        for (number, node) in (1..).zip(&nodes) {
-            plan = plan.one(node.id, restart(Some(format!("{number}/{}", nodes.len()))));
-        }
+    if is_rolling {
+        let report = args.fleet.cluster_state(&topology);
+        sort_for_rolling_restart(&mut nodes, report.as_ref());
+        // The others cannot stop until the brokers that are down are back.
+        let is_up = |node: &Node| !node.is(Role::Broker) || report.as_ref().is_none_or(|it| it.is_active(node.id));
+        let (up, down): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(|node| is_up(node));
+        let controller = report.as_ref().and_then(|report| report.health.controller);
+        let turns = if args.by_rack { by_rack(&topology, &down, &up, controller)? } else { by_host(&nodes) };
+        let unit = if args.by_rack { "rack" } else { "host" };
+        plan = Plan::new(format!("restart cluster {}, one {unit} at a time", topology.name), &topology, &nodes);
+        plan = add_turns(plan, &turns, |position| restart(Some(position)));
     } else {
         plan =
             Plan::new(format!("restart cluster {}, all at once", topology.name), &topology, &nodes).all(restart(None));
@@ -71,7 +84,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if nodes.len() == topology.nodes.len() {
         plan = plan.one(nodes[0].id, Healthy { within });
     }
-    if args.rolling {
+    if is_rolling {
         plan = plan.one(nodes[0].id, ElectLeaders { within });
     }
     args.fleet.execute(ui, ctx, &plan)

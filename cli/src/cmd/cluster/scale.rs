@@ -7,6 +7,7 @@ use crate::failure::Failure;
 use crate::fleet::scale::{self, Leaving, NewHosts, Replacement, ScaleOptions};
 use crate::fleet::topology::{HostArgs, Role};
 use crate::output::Ui;
+use std::collections::BTreeSet;
 
 /// Add hosts to the running cluster and move replicas onto them. No other broker restarts
 #[derive(clap::Args, Debug)]
@@ -24,11 +25,11 @@ pub struct OutArgs {
     /// The names under which nodes and clients reach the hosts, one per host [default: the hosts' names]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     address: Vec<String>,
-    /// One rack for all hosts, or one per host
+    /// One rack per host, or a shorter list without duplicates, which repeats over the hosts
     #[arg(long, value_name = "RACKS", value_delimiter = ',')]
     rack: Vec<String>,
     /// Roles of the new nodes [default: broker, and controller too until a cluster without dedicated controllers has
-    /// five]
+    /// five. Those are chosen by rack]
     #[arg(long, value_name = "ROLES", value_delimiter = ',', value_enum)]
     roles: Vec<Role>,
     /// Do not move existing replicas
@@ -122,11 +123,21 @@ fn selection(hosts: &[String]) -> HostArgs {
     HostArgs { nodes: hosts.to_vec(), ..HostArgs::default() }
 }
 
+/// The rack of each host, or none at all.
+fn racks_of_hosts(given: &[String], hosts: usize) -> Result<Vec<String>, Failure> {
+    let distinct: BTreeSet<&String> = given.iter().collect();
+    if given.len() != hosts && (given.len() > hosts || distinct.len() < given.len()) {
+        return Err(Failure::usage(format!("--rack needs one value per host: {hosts}, not {}", given.len()))
+            .hint("a shorter list repeats over the hosts, if it names no rack twice"));
+    }
+    Ok(given.iter().cycle().take(hosts).cloned().collect())
+}
+
 pub fn scale_out(ui: &mut Ui, ctx: &Ctx, args: &OutArgs) -> Result<(), Failure> {
     let (options, fleet) = (args.scale.options(ctx)?, &args.scale.fleet);
     let hosts: Vec<String> = selection(&args.hosts).choose(None)?.into_iter().map(|target| target.host).collect();
-    let racks = if let [rack] = args.rack.as_slice() { vec![rack.clone(); hosts.len()] } else { args.rack.clone() };
-    for (flag, count) in [("--id", args.id.len()), ("--address", args.address.len()), ("--rack", racks.len())] {
+    let racks = racks_of_hosts(&args.rack, hosts.len())?;
+    for (flag, count) in [("--id", args.id.len()), ("--address", args.address.len())] {
         if count != 0 && count != hosts.len() {
             return Err(Failure::usage(format!("{flag} needs one value per host: {}, not {count}", hosts.len())));
         }
@@ -180,4 +191,24 @@ pub fn replace(ui: &mut Ui, ctx: &Ctx, args: &ReplaceArgs) -> Result<(), Failure
         ui.confirm(&format!("give up the data on {}, and run node {} on {}?", node.host, node.id, new.host))?;
     }
     fleet.execute(ui, ctx, &plan)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_list_of_distinct_racks_repeats() {
+        for (given, hosts, expected) in [
+            ("", 3, Some("")),
+            ("a", 3, Some("aaa")),
+            ("abc", 5, Some("abcab")),
+            ("aab", 3, Some("aab")),
+            ("aab", 6, None),
+            ("abc", 2, None),
+        ] {
+            let given: Vec<String> = given.chars().map(String::from).collect();
+            assert_eq!(racks_of_hosts(&given, hosts).ok().map(|racks| racks.concat()).as_deref(), expected);
+        }
+    }
 }

@@ -6,9 +6,11 @@ use crate::failure::Failure;
 use crate::fleet::host::{each, is_down};
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::plan::Plan;
-use crate::fleet::step::{AcceptLostLogs, Check, CreateAdmin, Healthy, Start};
+use crate::fleet::step::{AcceptLostLogs, Check, CreateAdmin, ElectLeaders, Healthy, Start};
 use crate::fleet::topology::{HostArgs, Node, Role, Topology, host_list};
 use crate::output::Ui;
+use kq::config::Entry;
+use kq::config::setting::parse_bool;
 
 /// Start kqd on the hosts and wait until the cluster is healthy
 #[derive(clap::Args, Debug)]
@@ -120,7 +122,7 @@ fn accept_lost_logs(ui: &mut Ui, ctx: &Ctx, args: &Args, plan: Plan, nodes: &[&N
     Ok(brokers.iter().fold(plan, |plan, node| plan.one(node.id, AcceptLostLogs { restart: true, within })))
 }
 
-/// Adds the start steps. The plan waits for cluster health only if it starts every node, and creates the admin only if
+/// Adds the start steps. The plan waits for cluster health and balances the leaders only if it starts every node, and creates the admin only if
 /// it starts all that are not `down`.
 pub fn steps(plan: Plan, topology: &Topology, nodes: &[&Node], down: &[&Node], args: StartArgs) -> Plan {
     let (id, within) = (nodes[0].id, args.wait.within);
@@ -129,7 +131,16 @@ pub fn steps(plan: Plan, topology: &Topology, nodes: &[&Node], down: &[&Node], a
         return plan;
     }
     let plan = if down.is_empty() { plan.one(id, Healthy { within }) } else { plan };
+    let plan = if down.is_empty() && balances_leaders(topology) { plan.one(id, ElectLeaders { within }) } else { plan };
     plan.if_secured(|plan, security| plan.one(id, CreateAdmin { security, within }))
+}
+
+/// The brokers that start first lead every partition. Any node may be the controller, whose setting decides.
+fn balances_leaders(topology: &Topology) -> bool {
+    let is_off = |entry: &Entry| {
+        entry.key == kq::declared!(Broker, "auto.leader.rebalance.enable") && parse_bool(&entry.value) == Some(false)
+    };
+    topology.nodes.len() > 1 && !topology.nodes.iter().any(|node| topology.entries(node).iter().any(is_off))
 }
 
 /// Whether this machine has never started the cluster.

@@ -6,10 +6,12 @@ use crate::failure::Failure;
 use crate::fleet::downgrade::{check_installed_release, check_local_release};
 use crate::fleet::plan::Plan;
 use crate::fleet::release::{Release, Version};
+use crate::fleet::rolling::Turn;
 use crate::fleet::step::{Hooks, PushRelease, VerifyRelease};
 use crate::fleet::topology::{Node, Topology};
 use crate::fleet::upgrade::{
-    HostState, RestartOptions, add_restarts, describe_host, fetch_hosts, order, other_releases, previous_release,
+    HostState, RestartOptions, add_restarts, describe_turns, fetch_hosts, host_turns, order, other_releases,
+    previous_release, rack_turns,
 };
 use crate::output::Ui;
 
@@ -21,11 +23,14 @@ if no partition would go offline or reject acks=all, and the next restart waits 
 active controller goes last, and a preferred leader election follows. If a host fails to come back, the upgrade stops \
 and the remaining hosts keep their release. Ctrl-C finishes the current host; `kq resume` continues.
 
+With --by-rack, one host goes first, and the others follow a rack at a time. A rack is stopped only if every \
+partition keeps min.insync.replicas and the quorum keeps its majority without it.
+
 A release is refused if it lacks a feature that the cluster has used, such as transactions, share groups or \
 ACLs. The error names the feature.
 
-Exit codes: 0 success, 3 the release is incomplete or refused, 4 a host is unreachable, 5 kqd exited, 124 a step \
-took longer than --wait, 130 interrupted.
+Exit codes: 0 success, 3 the release is incomplete or refused, or the cluster cannot do without a rack, 4 a host is \
+unreachable, 5 kqd exited, 124 a step took longer than --wait, 130 interrupted.
 
 Examples:
   kq cluster upgrade 0.5.0
@@ -57,6 +62,9 @@ pub struct RollArgs {
     /// Restart this node first
     #[arg(long, value_name = "ID")]
     canary: Option<i32>,
+    /// After the first host, restart one rack at a time
+    #[arg(long, conflicts_with_all = ["skip_probe", "offline"])]
+    by_rack: bool,
     /// Skip the safety check before each restart, and the wait for the broker to catch up. Partitions may go offline
     #[arg(long)]
     skip_probe: bool,
@@ -82,8 +90,9 @@ pub fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure
     check_local_release(&roll.fleet.hosts, &topology, &release)?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     let push = PushRelease::new(release, &topology, seen.len())?;
-    let plan = roll.begin(ui, ctx, &topology, &mut seen, "upgrade", version)?.all(push);
-    roll.execute(ui, ctx, &topology, &seen, plan, version)
+    let (plan, turns) = roll.begin(ui, ctx, &topology, &mut seen, "upgrade", version)?;
+    let plan = add_restarts(plan.all(push), &topology, &seen, &turns, version, &roll.restart_options());
+    roll.execute(ui, ctx, &topology, &plan, version)
 }
 
 pub fn rollback(ui: &mut Ui, ctx: &Ctx, args: &RollbackArgs) -> Result<(), Failure> {
@@ -95,33 +104,33 @@ pub fn rollback(ui: &mut Ui, ctx: &Ctx, args: &RollbackArgs) -> Result<(), Failu
             .hint("use `kq cluster upgrade VERSION` to switch to any release installed on this machine")
     })?;
     check_installed_release(&roll.fleet.hosts, &topology, &version)?;
-    let mut plan =
-        roll.begin(ui, ctx, &topology, &mut seen, "roll back", &version)?.all(VerifyRelease(version.clone()));
+    let (plan, turns) = roll.begin(ui, ctx, &topology, &mut seen, "roll back", &version)?;
+    let mut plan = plan.all(VerifyRelease(version.clone()));
     if args.version.is_none() {
         // Record the chosen version, because the default could differ when a partial rollback is resumed.
         plan = plan.resume_args(version.as_str());
     }
-    roll.execute(ui, ctx, &topology, &seen, plan, &version)
+    let plan = add_restarts(plan, &topology, &seen, &turns, &version, &roll.restart_options());
+    roll.execute(ui, ctx, &topology, &plan, &version)
 }
 
 impl RollArgs {
     /// Orders the hosts, describes the operation and asks for confirmation.
-    fn begin(
+    fn begin<'a>(
         &self,
         ui: &mut Ui,
         ctx: &Ctx,
         topology: &Topology,
-        seen: &mut [HostState<'_>],
+        seen: &mut [HostState<'a>],
         verb: &str,
         version: &Version,
-    ) -> Result<Plan, Failure> {
+    ) -> Result<(Plan, Vec<Turn<'a>>), Failure> {
         let leader = self.fleet.cluster_state(topology).and_then(|picture| picture.health.controller);
         order(seen, self.canary, leader)?;
         let from = other_releases(seen, version);
         let from: Vec<&str> = from.iter().map(Version::as_str).collect();
-        let host_order: Vec<String> =
-            seen.iter().enumerate().map(|(at, seen)| describe_host(seen, at, leader)).collect();
-        let host_order = host_order.join(", ");
+        let turns = if self.by_rack { rack_turns(topology, seen, version, leader)? } else { host_turns(seen) };
+        let host_order = describe_turns(&turns, seen, leader);
         let host_order = if self.offline { "all hosts at once, with downtime".to_owned() } else { host_order };
         let title = match from.is_empty() {
             true => format!("{verb} cluster {} to {version}: {host_order}", topology.name),
@@ -141,27 +150,27 @@ impl RollArgs {
         if ask {
             ui.confirm(&format!("{title}?"))?;
         }
-        Ok(plan)
+        Ok((plan, turns))
     }
 
-    /// Restarts the hosts with the release, one at a time unless `--offline` is set.
+    fn restart_options(&self) -> RestartOptions<'_> {
+        RestartOptions {
+            offline: self.offline,
+            skip_probe: self.skip_probe,
+            hooks: &self.hooks,
+            within: self.wait.within,
+        }
+    }
+
     fn execute(
         &self,
         ui: &mut Ui,
         ctx: &Ctx,
         topology: &Topology,
-        seen: &[HostState<'_>],
-        plan: Plan,
+        plan: &Plan,
         version: &Version,
     ) -> Result<(), Failure> {
-        let options = RestartOptions {
-            offline: self.offline,
-            skip_probe: self.skip_probe,
-            hooks: &self.hooks,
-            within: self.wait.within,
-        };
-        let plan = add_restarts(plan, topology, seen, version, &options);
-        self.fleet.execute(ui, ctx, &plan)?;
+        self.fleet.execute(ui, ctx, plan)?;
         let named = topology.version.as_deref().filter(|named| *named != version.as_str() && !self.fleet.dry_run);
         if let Some(named) = named {
             ui.warn(format!(

@@ -16,14 +16,14 @@ use std::time::Duration;
 /// Flags shared by all commands that operate on hosts.
 #[derive(clap::Args)]
 struct HostFlags {
-    /// Only these hosts or node ids: `kq1,kq3`, `kq[1-3]`, `id=2`; names not in the topology are used as ssh
+    /// Only these hosts, node ids or racks: `kq1,kq3`, `kq[1-3]`, `id=2`, `rack=a`; names not in the topology are used as ssh
     /// destinations
     #[arg(short = 'N', long = "node", value_name = "HOSTS", help_heading = "Hosts")]
     nodes: Vec<String>,
     /// Only nodes with this role
     #[arg(short = 'R', long = "role", value_name = "ROLE", value_enum, help_heading = "Hosts")]
     role: Option<Role>,
-    /// Exclude these hosts or node ids
+    /// Exclude these hosts, node ids or racks
     #[arg(short = 'x', long = "exclude", value_name = "HOSTS", help_heading = "Hosts")]
     exclude: Vec<String>,
     /// Number of hosts to work on in parallel [default: 16]

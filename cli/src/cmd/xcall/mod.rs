@@ -5,6 +5,7 @@ mod tally;
 
 use crate::args::OutputArgs;
 use crate::failure::Failure;
+use crate::fleet::host::open_files;
 use crate::fleet::topology::HostArgs;
 use crate::fleet::xcall::call::{Event, Plan, Stream, shell_text, start_all};
 use crate::fleet::xcall::state::{Call, End};
@@ -96,7 +97,7 @@ fn run_on_hosts(ui: &mut Ui, args: &Args, hosts: Vec<String>, stop: &AtomicBool)
         text: shell_text(&args.command),
         sudo: args.sudo,
         reach: args.hosts.connect_options(),
-        concurrency: args.hosts.concurrency.map(usize::from),
+        concurrency: args.hosts.concurrency.map(usize::from).into_iter().chain(open_files::batch_max()).min(),
     };
     let response_timeout = plan.reach.response_timeout();
     start_all(plan, &sender)?;

@@ -22,6 +22,7 @@ pub mod rebalance;
 pub mod rejoin;
 pub mod remote_store;
 pub mod service;
+pub mod spare;
 pub mod tail;
 pub mod zookeeper;
 
@@ -146,6 +147,7 @@ fn dispatch(name: &str, question: Value, link: &mut Link) -> Result<Value, Failu
         service::WriteRevision::NAME => one::<service::WriteRevision>(question, link),
         service::ReadSecrets::NAME => one::<service::ReadSecrets>(question, link),
         service::InstallTrust::NAME => one::<service::InstallTrust>(question, link),
+        spare::AwaitSpare::NAME => one::<spare::AwaitSpare>(question, link),
         other => Err(Failure::new("AGENT", format!("unknown agent request {other}"))),
     }
 }

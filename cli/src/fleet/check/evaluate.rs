@@ -4,7 +4,8 @@
 use super::collect::HostFacts;
 use super::{Category, Fix, Row};
 use crate::fleet::peers::{Problem, View, advice, problems};
-use crate::fleet::topology::{Node, Topology};
+use crate::fleet::topology::{Node, Role, Topology};
+use kq::placement::voters::VitalRack;
 
 /// Recommended open file limit, for segments and connections.
 const OPEN_FILES: u64 = 100_000;
@@ -76,11 +77,22 @@ pub fn evaluate(topology: &Topology, all: &[HostFacts]) -> Vec<Row> {
         clock(&mut report, seen, ahead, all.len());
         network(&mut report, seen, node, all, &problems);
         selinux(&mut report, seen, topology);
+        voter_rack(&mut report, node, topology);
         super::zookeeper::evaluate(&mut report, seen, node, clusters.first().copied());
         super::remote_store::evaluate(&mut report, seen, topology, node);
         rows.append(&mut report.rows);
     }
     rows
+}
+
+/// Adds a row for each voter of a rack whose loss would stop the quorum.
+fn voter_rack(report: &mut HostReport<'_>, node: &Node, topology: &Topology) {
+    let is_affected = |rack: &VitalRack<'_>| node.is(Role::Controller) && node.rack.as_deref() == Some(rack.name);
+    if let Some(VitalRack { name, voters, all_voters }) = topology.vital_rack().filter(is_affected) {
+        let value = format!("{voters} of {all_voters} in rack {name}");
+        let fix = Fix::Manual(topology.voter_advice());
+        report.add(Category::Net, "quorum voters by rack", Verdict::Warn, value, "fewer than half", fix);
+    }
 }
 
 fn machine(report: &mut HostReport<'_>, seen: &HostFacts) {

@@ -19,7 +19,7 @@ pub enum Category {
 }
 
 /// One check on one host.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
     pub node: String,
     pub category: Category,

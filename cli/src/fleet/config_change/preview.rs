@@ -6,18 +6,27 @@ use crate::failure::Failure;
 use crate::fleet::agent::service::{ConfigStatus, InspectConfig, ListOverrides, Overrides};
 use crate::fleet::host::each;
 use crate::fleet::plan::start_agent_read_only;
-use crate::fleet::topology::{HostArgs, Node, Role, Topology};
+use crate::fleet::topology::{HostArgs, Node, Role, Topology, by_hosts};
 use crate::report::Reporter;
 use kq::config::guard_rails::{is_retention_default, lowered_defaults};
 use kq::config::{BrokerSettings, Entry, parse_properties, table};
 use std::collections::BTreeSet;
 
 /// Reports the preview without changing anything. With `write_only`, no running kqd is going to be updated. Hosts that
-/// cannot be inspected are left out, because the plan that follows reports them.
-pub fn preview(reporter: &dyn Reporter, hosts: &HostArgs, topology: &Topology, nodes: &[&Node], write_only: bool) {
+/// cannot be inspected are left out, because the plan that follows reports them. With `folds`, hosts with equal
+/// changes share their lines.
+pub fn preview(
+    reporter: &dyn Reporter,
+    hosts: &HostArgs,
+    topology: &Topology,
+    nodes: &[&Node],
+    write_only: bool,
+    folds: bool,
+) {
     let inspected = each(nodes, hosts.concurrency(), |node| inspect(hosts, topology, node));
     // A set, because a cluster-wide override hides the same setting on many hosts.
     let mut warnings = BTreeSet::new();
+    let mut changes = Vec::new();
     for (node, inspection) in nodes.iter().zip(inspected) {
         let Ok((status, overrides)) = inspection else { continue };
         let wanted = topology.server_properties(node);
@@ -28,13 +37,20 @@ pub fn preview(reporter: &dyn Reporter, hosts: &HostArgs, topology: &Topology, n
                 node.host
             ));
         }
-        for line in change_lines(&node.host, &status, &wanted, write_only) {
-            reporter.note(&line);
-        }
+        changes.push((node.host.as_str(), describe_changes(&status, &wanted, write_only)));
         match overrides {
             Ok(overrides) => warnings.extend(override_warnings(topology, node, &overrides)),
             Err(failure) => {
                 reporter.warn(&format!("{}: cannot check for dynamic overrides: {}", node.host, failure.message))
+            }
+        }
+    }
+    for (hosts, changes) in by_hosts(changes.into_iter(), folds) {
+        match changes {
+            Changes::None(reason) => reporter.note(&format!("Settings on {hosts}: {reason}")),
+            Changes::Lines(lines) => {
+                reporter.note(&format!("Settings on {hosts}:"));
+                lines.iter().for_each(|line| reporter.note(line));
             }
         }
     }
@@ -53,13 +69,19 @@ fn inspect(hosts: &HostArgs, topology: &Topology, node: &Node) -> Result<Inspect
     Ok((status, overrides))
 }
 
-fn change_lines(host: &str, status: &ConfigStatus, wanted: &str, write_only: bool) -> Vec<String> {
-    let Some(current) = status.current() else { return vec![format!("Settings on {host}: no file yet")] };
+#[derive(Debug, PartialEq)]
+enum Changes {
+    None(&'static str),
+    Lines(Vec<String>),
+}
+
+fn describe_changes(status: &ConfigStatus, wanted: &str, write_only: bool) -> Changes {
+    let Some(current) = status.current() else { return Changes::None("no file yet") };
     let changes = diff(current, wanted);
     if changes.is_empty() {
-        return vec![format!("Settings on {host}: no changes")];
+        return Changes::None("no changes");
     }
-    let mut lines = vec![format!("Settings on {host}:")];
+    let mut lines = Vec::new();
     for change in changes {
         let effect = if write_only || status.in_effect.is_none() {
             "at the next start"
@@ -70,7 +92,7 @@ fn change_lines(host: &str, status: &ConfigStatus, wanted: &str, write_only: boo
         };
         lines.push(format!("  {change}  ({effect})"));
     }
-    lines
+    Changes::Lines(lines)
 }
 
 fn retention_warning(current: &str, wanted: &str) -> Option<String> {
@@ -145,8 +167,8 @@ mod tests {
         ] {
             let in_effect = is_running.then(|| InEffect { text: file.clone(), is_exact: true });
             let status = ConfigStatus { file: file.clone(), in_effect, can_reload };
-            let lines = change_lines("kq1", &status, "num.io.threads=4", write_only);
-            assert_eq!(lines, ["Settings on kq1:".to_owned(), format!("  num.io.threads: 2 -> 4  ({effect})")]);
+            let changes = describe_changes(&status, "num.io.threads=4", write_only);
+            assert_eq!(changes, Changes::Lines(vec![format!("  num.io.threads: 2 -> 4  ({effect})")]));
         }
     }
 }

@@ -2,7 +2,7 @@
 //! directory; later runs reuse that copy. The agent exits when its connection closes.
 
 use super::timeout_io::{IdleTimeout, TimeoutPipe};
-use super::{Host, MuxSession, Platform, Process, ProcessExit, Wait, agent_program};
+use super::{Host, MuxSession, Platform, Process, ProcessExit, Wait, agent_program, open_files};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::facts::Facts;
 use crate::fleet::agent::link::HELLO;
@@ -55,13 +55,16 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// A running agent.
 pub struct Agent {
     host: Arc<dyn Host>,
+    /// The command that precedes the agent's, such as `sudo -n`.
+    prefix: &'static [&'static str],
     link: Link,
     timeout: IdleTimeout,
     /// The name of the latest request.
     last_request: &'static str,
-    stderr: TimeoutPipe<PipeReader>,
+    /// `None` while the agent is disconnected to save open files.
+    stderr: Option<TimeoutPipe<PipeReader>>,
     wait: Option<Wait>,
-    _session: Option<MuxSession>,
+    session: Option<MuxSession>,
     pub facts: Facts,
     pub platform: Platform,
 }
@@ -91,9 +94,9 @@ impl Agent {
         })
     }
 
-    fn start_with(host: &Arc<dyn Host>, before: &[&str]) -> Result<Agent, Failure> {
+    fn start_with(host: &Arc<dyn Host>, prefix: &'static [&'static str]) -> Result<Agent, Failure> {
         let name = agent_program::name().map_err(|failure| failure.on(host.name()))?;
-        let words: Vec<String> = std::iter::once(name.as_str()).chain(before.iter().copied()).map(quoted).collect();
+        let words: Vec<String> = std::iter::once(name.as_str()).chain(prefix.iter().copied()).map(quoted).collect();
         let script = format!("set -- {}\n{BOOTSTRAP_SCRIPT}{FLAG}", words.join(" "));
         let Process { stdin, stdout, stderr, wait, session } = host.start(&script)?;
         let idle_timeout = IdleTimeout::new(host.response_timeout());
@@ -102,12 +105,13 @@ impl Agent {
         let link = Link::new(Box::new(stdout), Box::new(TimeoutPipe::new(stdin, &idle_timeout).map_err(failed)?));
         let mut agent = Agent {
             host: Arc::clone(host),
+            prefix,
             link,
-            stderr: TimeoutPipe::new(stderr, &idle_timeout).map_err(failed)?,
+            stderr: Some(TimeoutPipe::new(stderr, &idle_timeout).map_err(failed)?),
             timeout: idle_timeout,
             last_request: "handshake",
             wait: Some(wait),
-            _session: session,
+            session,
             facts: Facts::local(),
             platform: Platform::default(),
         };
@@ -158,7 +162,10 @@ impl Agent {
         let response = self.receive_response::<A>();
         self.timeout.cancel_on(None);
         match response {
-            Ok(response) => response.map(Some).map_err(|failure| failure.on(self.host.name())),
+            Ok(response) => {
+                self.disconnect_if_scarce();
+                response.map(Some).map_err(|failure| failure.on(self.host.name()))
+            }
             Err(_) if cancel.load(Ordering::SeqCst) => {
                 self.link = closed_link();
                 Ok(None)
@@ -172,6 +179,9 @@ impl Agent {
     /// # Errors
     /// The connection is broken.
     pub fn begin<A: AgentRequest>(&mut self, question: &A) -> Result<(), Failure> {
+        if self.stderr.is_none() {
+            *self = Agent::start_with(&self.host, self.prefix)?;
+        }
         self.last_request = A::NAME;
         self.timeout.set(self.host.response_timeout() + question.idle_timeout());
         self.link.send_request(A::NAME, question).map_err(|error| self.connection_failure(error))
@@ -188,7 +198,18 @@ impl Agent {
     /// As for [`Agent::call`].
     pub fn end<A: AgentRequest>(&mut self) -> Result<A::Response, Failure> {
         let answer = self.receive_response::<A>().map_err(|error| self.connection_failure(error))?;
+        self.disconnect_if_scarce();
         answer.map_err(|failure| failure.on(self.host.name()))
+    }
+
+    /// Closes the session if there are too few open files for all hosts. The next request starts another agent.
+    fn disconnect_if_scarce(&mut self) {
+        if open_files::batch_max().is_some() {
+            self.link = closed_link();
+            self.stderr = None;
+            self.wait = None;
+            self.session = None;
+        }
     }
 
     fn receive_response<A: AgentRequest>(&mut self) -> io::Result<Result<A::Response, Failure>> {
@@ -215,7 +236,9 @@ impl Agent {
                 .hint(format!("the host may be overloaded or blocked on a disk; check with `ssh {name} uptime`"))
                 .on(name);
         }
-        let _ = (&mut self.stderr).take(4096).read_to_string(&mut stderr);
+        if let Some(pipe) = &mut self.stderr {
+            let _ = pipe.take(4096).read_to_string(&mut stderr);
+        }
         let ended = self.wait.take().and_then(|ended| {
             let (exit_sender, exit_receiver) = channel();
             thread::spawn(move || exit_sender.send(ended()));

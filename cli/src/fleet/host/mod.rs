@@ -9,6 +9,7 @@ mod local;
 mod login;
 mod login_shell;
 mod mux;
+pub mod open_files;
 mod parallel;
 mod platform;
 mod ssh;

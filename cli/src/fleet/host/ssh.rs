@@ -5,6 +5,7 @@
 use super::host_key::{HostKeyPolicy, has_alarm};
 use super::login::Login;
 use super::login_shell::{await_start, command_line};
+use super::open_files::exhaustion;
 use super::{ConnectOptions, Host, MuxSession, Process};
 use crate::failure::{Failure, Kind};
 use crate::stall;
@@ -14,13 +15,14 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind, pipe};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, OnceLock, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
@@ -36,6 +38,14 @@ const STALE_AGE: Duration = Duration::from_secs(600);
 /// What ssh prints if nothing answers on the host's port.
 const NO_ANSWER: [&str; 4] = ["timed out", "No route to host", "Connection refused", "is unreachable"];
 
+/// What ssh prints if a server closes the connection before the login, as one does beyond its `MaxStartups`.
+const DROPPED: [&str; 4] = ["_exchange_identification", "Connection closed by", "Connection reset by", "MaxStartups"];
+/// What it prints in addition if a jump host had a reason that another attempt does not change.
+const REFUSED: [&str; 5] = ["open failed", "Permission denied", "verification failed", "resolve", "Too many auth"];
+/// The longest pause after the first drop. It doubles up to [`RETRY_PAUSE_MAX`].
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
+
 /// The hosts that [`Ssh::is_down`] has found, each with its failure.
 static DOWN: Mutex<BTreeMap<String, Failure>> = Mutex::new(BTreeMap::new());
 
@@ -43,6 +53,8 @@ static DOWN: Mutex<BTreeMap<String, Failure>> = Mutex::new(BTreeMap::new());
 enum ConnectError {
     /// Nothing has answered.
     Down(Failure),
+    /// A server has closed the connection before the login.
+    Dropped(Failure),
     Other(Failure),
 }
 
@@ -73,7 +85,9 @@ fn runtime() -> &'static Runtime {
 impl Ssh {
     /// Reuses the master connection of an earlier command, or opens a new one.
     pub fn connect(name: &str, options: ConnectOptions) -> Result<Ssh, Failure> {
-        Ssh::open(name, options).map_err(|(ConnectError::Down(failure) | ConnectError::Other(failure))| failure)
+        Ssh::open(name, options).map_err(
+            |(ConnectError::Down(failure) | ConnectError::Dropped(failure) | ConnectError::Other(failure))| failure,
+        )
     }
 
     /// Whether nothing answers on a host. If so, the command's later connections to it fail without another wait.
@@ -97,7 +111,7 @@ impl Ssh {
             Some(socket) => socket,
             None => {
                 remove_stale_masters(&dir);
-                let socket = launch_master(name, &login, options, &dir)?;
+                let socket = launch_with_retries(name, &login, options, &dir)?;
                 remember(&record, &socket);
                 socket
             }
@@ -112,6 +126,33 @@ fn ssh_command(name: &str, login: &Login) -> Command {
     let mut ssh = Command::new("ssh");
     ssh.args(login.options(name)).stdin(Stdio::null()).process_group(0);
     ssh
+}
+
+/// Repeats dropped connections with exponential backoff and full jitter. A master runs no command, so none is repeated.
+fn launch_with_retries(
+    name: &str,
+    login: &Login,
+    options: ConnectOptions,
+    parent: &Path,
+) -> Result<PathBuf, ConnectError> {
+    let deadline = Instant::now() + options.response_timeout();
+    let mut pause = RETRY_PAUSE;
+    loop {
+        match launch_master(name, login, options, parent) {
+            Err(ConnectError::Dropped(_)) if Instant::now() < deadline => {
+                let random = RandomState::new().hash_one(name);
+                std::thread::sleep(pause.mul_f64(random as f64 / u64::MAX as f64));
+                pause = RETRY_PAUSE_MAX.min(2 * pause);
+            }
+            result => return result,
+        }
+    }
+}
+
+/// Whether the output of ssh and of its proxy shows only that the connection was closed.
+fn is_dropped(output: &str) -> bool {
+    DROPPED.iter().any(|text| output.contains(text))
+        && !REFUSED.iter().chain(&NO_ANSWER).any(|text| output.contains(text))
 }
 
 /// Opens a master connection and returns the path of its control socket, in a new directory under `parent`.
@@ -145,7 +186,9 @@ fn launch_master(name: &str, login: &Login, options: ConnectOptions, parent: &Pa
         }
         status.transpose()
     });
-    let status = status.map_err(|error| ssh_failure(name, &test_command, &format!("cannot run ssh: {error}")))?;
+    let status = status.map_err(|error| {
+        exhaustion(&error).unwrap_or_else(|| ssh_failure(name, &test_command, &format!("cannot run ssh: {error}")))
+    })?;
     let Some(status) = status else { return Err(ConnectError::Down(timeout_failure(name, &test_command, options))) };
     let [log, stderr] =
         [log, stderr].map(|file| String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned());
@@ -159,9 +202,14 @@ fn launch_master(name: &str, login: &Login, options: ConnectOptions, parent: &Pa
     if status.success() {
         return Ok(dir.keep().join("master"));
     }
+    let is_dropped = is_dropped(&format!("{log}{stderr}"));
     // ssh prints errors in its arguments or configuration before it opens the log.
     let output = [log, stderr].into_iter().find(|output| !output.trim().is_empty());
     let failure = ssh_failure(name, &test_command, &output.unwrap_or_else(|| format!("ssh ended with {status}")));
+    if is_dropped {
+        let hint = format!("try `{test_command}`; if a jump host limits new connections, lower --concurrency");
+        return Err(ConnectError::Dropped(failure.hint(hint)));
+    }
     if !NO_ANSWER.iter().any(|text| failure.causes[0].contains(text)) {
         return Err(failure.into());
     }
@@ -181,14 +229,18 @@ impl Host for Ssh {
     }
 
     fn start(&self, script: &str) -> Result<Process, Failure> {
-        let failed = |error: io::Error| Failure::new("SSH", "cannot create a pipe").because(error).on(&self.name);
+        let failed = |error: io::Error| {
+            exhaustion(&error)
+                .unwrap_or_else(|| Failure::new("SSH", "cannot create a pipe").because(error))
+                .on(&self.name)
+        };
         let ((its_stdin, stdin), (stdout, its_stdout), (stderr, its_stderr)) =
             (pipe().map_err(failed)?, pipe().map_err(failed)?, pipe().map_err(failed)?);
         let streams = [its_stdin.into(), its_stdout.into(), its_stderr.into()];
         let opened = MuxSession::open(&self.socket, &command_line(script), streams, self.options.connect_timeout);
         let session = opened.map_err(|error| match error.kind() {
             ErrorKind::WouldBlock => timeout_failure(&self.name, &self.test_command, self.options),
-            _ => ssh_failure(&self.name, &self.test_command, &error.to_string()),
+            _ => exhaustion(&error).unwrap_or_else(|| ssh_failure(&self.name, &self.test_command, &error.to_string())),
         })?;
         let _wait = stall::blocked(format!("the login shell on {} has not run kq's command", self.name));
         await_start(&self.name, &stdout, &stderr, self.response_timeout())?;
@@ -305,6 +357,16 @@ fn remove_stale_masters(dir: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_drop_before_the_login_is_retried() {
+        let closed =
+            "kex_exchange_identification: Connection closed by remote host\nConnection closed by UNKNOWN port 65535";
+        assert!(is_dropped(closed) && !is_dropped("Host key verification failed."));
+        for of_jump_host in ["channel 0: open failed: connect failed", "alice@jump: Permission denied (publickey)."] {
+            assert!(!is_dropped(&format!("{of_jump_host}\n{closed}")));
+        }
+    }
 
     #[test]
     fn different_logins_do_not_share_a_master() {

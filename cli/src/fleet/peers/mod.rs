@@ -11,7 +11,7 @@ pub use problems::{Problem, problems};
 
 use crate::failure::Failure;
 use crate::fleet::agent::inspect::{HostNetwork, InspectNetwork, NoConnection, ReleasePorts, TryConnect};
-use crate::fleet::host::{Agent, each, split_results};
+use crate::fleet::host::{Agent, each, open_files, split_results};
 use crate::fleet::plan::{Hosts, RunOptions, start_agent_read_only};
 use crate::fleet::topology::{Endpoint, Node, Role, Topology};
 use crate::report::Reporter;
@@ -59,7 +59,9 @@ pub fn observe(
         participants.into_iter().map(|it| (it.node, it.may_listen, Mutex::new(it.agent))).collect();
     let networks = each(&participants, concurrency, |(node, may_listen, agent)| {
         let names = all.iter().map(|(_, endpoint)| endpoint.name.clone()).collect_set();
-        let ports = node.ports().map(|(_, port)| port).filter(|_| *may_listen).collect();
+        // An agent that disconnects after each request cannot keep a port open.
+        let listens = *may_listen && open_files::batch_max().is_none();
+        let ports = node.ports().map(|(_, port)| port).filter(|_| listens).collect();
         agent.lock().unwrap_or_else(PoisonError::into_inner).call(&InspectNetwork { names, ports })
     });
     let sessions: Vec<_> = participants.iter().zip(networks).collect();

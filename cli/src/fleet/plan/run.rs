@@ -8,12 +8,14 @@ use super::progress::{PlanReporter, RunProgress};
 use super::record::{Intent, Record};
 use super::{Hosts, Plan, Planned, TopologyChange};
 use crate::failure::{Failure, Kind};
+use crate::fleet::host::open_files::batch_max;
 use crate::fleet::host::{each, split_results};
 use crate::fleet::peers::check_before_start;
 use crate::fleet::revision::{Edits, Publisher};
 use crate::fleet::survey::{check_start, record_new_cluster};
-use crate::fleet::topology::HostArgs;
+use crate::fleet::topology::{HostArgs, Role};
 use crate::report::Reporter;
+use kq::collections::SharedSort;
 use std::time::Instant;
 
 /// Options for executing a plan.
@@ -135,9 +137,14 @@ impl Run<'_> {
             }
             progress.step(&title, planned.on.len());
             let together = planned.step.needs_all_hosts();
-            let at_a_time = if together { planned.on.len() } else { order.hosts.concurrency() };
+            let at_a_time = if together { batch_max().unwrap_or(planned.on.len()) } else { order.hosts.concurrency() };
+            let mut on = planned.on.clone();
+            if together && at_a_time < on.len() {
+                // The first batch must form the quorum.
+                on.shared_sort_by_key(|at| !plan.nodes[*at].is(Role::Controller));
+            }
             // `None` stands for a host on which the interruption kept the step from starting or finishing.
-            let done = each(&planned.on, at_a_time, |at| {
+            let done = each(&on, at_a_time, |at| {
                 if interrupt.is_requested() && !together {
                     return None;
                 }

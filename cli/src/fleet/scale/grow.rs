@@ -1,7 +1,7 @@
 //! The plan of `kq cluster scale-out`.
 
 use super::join::{Installation, check_hosts};
-use super::{ScaleOptions, affects_others, inspect, invalid_result, require_running, voters};
+use super::{ScaleOptions, affects_others, inspect, invalid_result, require_running, warn_of_vital_rack};
 use crate::client::procedures::rebalance::Goal;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
@@ -10,12 +10,12 @@ use crate::fleet::plan::Plan;
 use crate::fleet::step::{
     CheckSecurity, Healthy, Membership, MoveReplicas, ReplicateInternalTopics, SaveTopology, UpdateConfig,
 };
-use crate::fleet::topology::{Edit, NewNode, Node, Role, Topology, check_writable, host_list, node_ids};
+use crate::fleet::topology::{
+    Edit, NewNode, Node, Role, Topology, check_writable, group_hosts, host_list, host_ranges, node_ids, racks_of,
+};
 use crate::report::Reporter;
 use kq::placement::redundancy::REPLICAS_RECOMMENDED;
-
-/// New nodes become controllers by default until there are this many. More voters only slow down metadata changes.
-const DEFAULT_VOTERS_MAX: usize = 5;
+use kq::placement::voters::{VOTERS_MAX, choose_voters};
 
 /// The hosts to add. Each list other than `hosts` and `roles` is empty or has one entry per host.
 pub struct NewHosts {
@@ -62,6 +62,9 @@ pub fn scale_out(
         check_hosts(reporter, &after, &nodes, &joining, &report, options)?;
     }
 
+    describe_racks(&joining).iter().for_each(|line| reporter.note(line));
+    warn_of_vital_rack(reporter, &after);
+
     let (installation, new_ids, within) =
         (Installation::like(before, member, options)?, node_ids(&joining), options.within);
     let title = format!("add {} to cluster {}", host_list(&joining), after.name);
@@ -95,6 +98,18 @@ pub fn scale_out(
     Ok(plan)
 }
 
+/// One line for each rack that gets hosts.
+fn describe_racks(joining: &[&Node]) -> Vec<String> {
+    let racks = group_hosts(joining.iter().filter_map(|node| Some((node.host.as_str(), node.rack.as_deref()?))));
+    let line = |(hosts, rack): (Vec<&str>, &str)| {
+        let voters = joining.iter().filter(|node| node.is(Role::Controller) && node.rack.as_deref() == Some(rack));
+        let voters: Vec<&str> = voters.map(|node| node.host.as_str()).collect();
+        let suffix = if voters.is_empty() { String::new() } else { format!(" (new voters: {})", host_ranges(&voters)) };
+        format!("rack {rack} gets {}{suffix}", host_ranges(&hosts))
+    };
+    racks.into_iter().map(line).collect()
+}
+
 fn brokers(nodes: &[&Node]) -> usize {
     nodes.iter().filter(|node| node.is(Role::Broker)).count()
 }
@@ -104,12 +119,18 @@ fn new_nodes(topology: &Topology, new: &NewHosts, report: &HealthReport) -> Resu
     let registered = report.load.iter().map(|(id, ..)| *id);
     let mut last_id = topology.nodes.iter().map(|node| node.id).chain(registered).max().unwrap_or(0);
     let has_dedicated_controllers = topology.nodes.iter().any(|node| !node.is(Role::Broker));
-    let mut vacancies = match topology.zookeeper() {
-        None if !has_dedicated_controllers => DEFAULT_VOTERS_MAX.saturating_sub(voters(topology)),
+    let voters = topology.voters();
+    let vacancies = match topology.zookeeper() {
+        None if !has_dedicated_controllers => VOTERS_MAX.saturating_sub(voters.len()),
         _ => 0,
     };
+    let unknown: Vec<(usize, &String)> =
+        new.hosts.iter().enumerate().filter(|(_, host)| topology.node(host).is_none()).collect();
+    let racks: Vec<Option<&str>> = unknown.iter().map(|(index, _)| new.racks.get(*index).map(String::as_str)).collect();
+    let new_voters = choose_voters(&racks_of(&voters), &racks, vacancies);
+
     let mut nodes = Vec::new();
-    for (index, host) in new.hosts.iter().enumerate().filter(|(_, host)| topology.node(host).is_none()) {
+    for (position, (index, host)) in unknown.into_iter().enumerate() {
         let rack = new.racks.get(index).cloned();
         let is_broker = new.roles.is_empty() || new.roles.contains(&Role::Broker);
         if rack.is_none() && is_broker && topology.nodes.iter().any(|node| node.rack.is_some()) {
@@ -117,11 +138,10 @@ fn new_nodes(topology: &Topology, new: &NewHosts, report: &HealthReport) -> Resu
                 .hint("add --rack NAME"));
         }
         let roles = match new.roles.as_slice() {
-            [] if vacancies > 0 || topology.zookeeper().is_some() => None,
+            [] if new_voters.contains(&position) || topology.zookeeper().is_some() => None,
             [] => Some(vec![Role::Broker]),
             roles => Some(roles.to_vec()),
         };
-        vacancies = vacancies.saturating_sub(1);
         last_id = last_id.saturating_add(1);
         let id = new.ids.get(index).copied().unwrap_or(last_id);
         nodes.push(NewNode { id, host: host.clone(), address: new.addresses.get(index).cloned(), rack, roles });

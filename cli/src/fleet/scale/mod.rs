@@ -13,8 +13,9 @@ pub use shrink::{Leaving, scale_in};
 use super::agent::health::{Health, HealthReport};
 use super::host::Agent;
 use super::plan::start_client_agent;
-use super::topology::{HostArgs, Node, Role, Topology};
+use super::topology::{HostArgs, Node, Topology};
 use crate::failure::Failure;
+use crate::report::Reporter;
 use std::time::Duration;
 
 /// The options that these plans share.
@@ -59,8 +60,11 @@ fn invalid_result(message: String, mut failure: Failure) -> Failure {
     Failure { message, ..failure }
 }
 
-fn voters(topology: &Topology) -> usize {
-    topology.nodes.iter().filter(|node| node.is(Role::Controller)).count()
+/// `after` is the topology once the change is made.
+fn warn_of_vital_rack(reporter: &dyn Reporter, after: &Topology) {
+    if let Some(rack) = after.vital_rack() {
+        reporter.warn(&format!("afterwards, {} (hint: {})", rack.cause(), after.voter_advice()));
+    }
 }
 
 /// Whether the other nodes' `server.properties` depend on these nodes, as the list of voters does.

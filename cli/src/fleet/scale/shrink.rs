@@ -1,6 +1,6 @@
 //! The plan of `kq cluster scale-in`.
 
-use super::{ScaleOptions, affects_others, inspect, invalid_result, require_running, voters};
+use super::{ScaleOptions, affects_others, inspect, invalid_result, require_running, warn_of_vital_rack};
 use crate::client::procedures::rebalance::Goal;
 use crate::failure::Failure;
 use crate::fleet::agent::health::HealthReport;
@@ -10,9 +10,8 @@ use crate::fleet::plan::Plan;
 use crate::fleet::step::{Healthy, Membership, MoveReplicas, Remove, SaveTopology, Stop, UpdateConfig};
 use crate::fleet::topology::{Edit, Node, Role, Topology, check_writable, host_list, node_ids};
 use crate::report::Reporter;
-
-/// The smallest quorum that survives the loss of a voter.
-const TOLERANT_VOTERS_MIN: usize = 3;
+use kq::placement::voters::VOTERS_MIN;
+use std::cmp::Reverse;
 
 /// The nodes to remove.
 pub struct Leaving<'a> {
@@ -64,9 +63,11 @@ pub fn scale_in(
             suggest_replacement(Failure { hint: failure.hint.clone(), ..refused.because(&failure) })
         })?;
     }
-    if voters(&after) < TOLERANT_VOTERS_MIN && voters(before) >= TOLERANT_VOTERS_MIN {
-        reporter.warn(&format!("with {} voters left, losing one stops the metadata quorum", voters(&after)));
+    let voters_left = after.voters().len();
+    if voters_left < VOTERS_MIN && before.voters().len() >= VOTERS_MIN {
+        reporter.warn(&format!("with {voters_left} voters left, losing one stops the metadata quorum"));
     }
+    warn_of_vital_rack(reporter, &after);
 
     let reachable: &[&Node] = if leaving.dead { &[] } else { &leaving.nodes };
     let title = format!("remove {hosts} from cluster {}", before.name);
@@ -74,7 +75,7 @@ pub fn scale_in(
     if !goal.drain.is_empty() {
         plan = plan.one(member.id, MoveReplicas { goal, within });
     }
-    for node_id in with_role(Role::Controller) {
+    for node_id in removal_order(before, &leaving_ids) {
         plan = plan.one(member.id, Membership { node_id, change: MembershipChange::RemoveVoter, within });
     }
     plan = plan.on(&node_ids(reachable), Stop { within, force: false, gives_up_data: false, unless: None });
@@ -86,6 +87,20 @@ pub fn scale_in(
         plan = plan.on(&node_ids(&staying), UpdateConfig);
     }
     Ok(plan.one(member.id, Healthy { within }).one(member.id, SaveTopology(edit)))
+}
+
+/// The voters among `leaving`. Each is taken from the rack that has the most, so that the others stay a majority.
+fn removal_order(topology: &Topology, leaving: &[i32]) -> Vec<i32> {
+    let mut voters = topology.voters();
+    let mut order = Vec::new();
+    loop {
+        let in_rack =
+            |node: &Node| voters.iter().filter(|other| other.rack.is_some() && other.rack == node.rack).count();
+        let candidates = voters.iter().filter(|node| leaving.contains(&node.id));
+        let Some(next) = candidates.min_by_key(|node| Reverse(in_rack(node))).map(|node| node.id) else { return order };
+        voters.retain(|node| node.id != next);
+        order.push(next);
+    }
 }
 
 /// A running broker cannot be unregistered, and `--dead` does not stop it.

@@ -130,7 +130,7 @@ impl Import {
             let hint = "for dedicated controllers, add them to the topology and set `roles` on every node";
             self.warn(
                 &[kq::declared!(Broker, "process.roles")],
-                "every node will be both a broker and a controller",
+                "the first nodes will be both brokers and controllers",
                 hint,
             );
         }

@@ -5,6 +5,7 @@ mod access;
 mod edit;
 mod import;
 mod profile;
+mod ranges;
 mod read;
 #[cfg(test)]
 mod reference;
@@ -16,15 +17,18 @@ pub mod shared;
 mod starter;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 pub use access::{BrokerAccess, Endpoint, NodeSettings};
 pub use edit::{Edit, NewNode, begin_migration, check_writable, write_file};
 pub use import::import;
+pub use ranges::{by_hosts, group_hosts, host_ranges};
 pub use read::without_brackets;
 pub use render::cluster_of;
 pub use security::{NEW_CLUSTER_SECTION, Security, SecurityStage};
-pub use select::{HostArgs, Target};
+pub use select::{HostArgs, Target, expand_hosts};
 pub use starter::Starter;
+pub use voters::{racks_of, voter_count};
 
 use crate::failure::Failure;
 use kq::config::Entry;

@@ -2,14 +2,15 @@
 
 use super::{Node, Role, Topology, without_brackets};
 use crate::failure::Failure;
-use crate::fleet::host::{ConnectOptions, SshArgs};
+use crate::fleet::host::{ConnectOptions, SshArgs, open_files};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// The hosts to operate on, and how to connect to them.
 #[derive(Clone, Debug, Default)]
 pub struct HostArgs {
-    /// Hosts or node ids, such as `kq1,kq3`, `kq[1-3]` or `id=2`. Empty selects all.
+    /// Hosts or node ids, such as `kq1,kq3`, `kq[1-3]`, `id=2` or `rack=a`. Empty selects all.
     pub nodes: Vec<String>,
     pub role: Option<Role>,
     pub exclude: Vec<String>,
@@ -38,17 +39,18 @@ impl HostArgs {
 
     /// The number of hosts to work on in parallel.
     pub fn concurrency(&self) -> usize {
-        self.concurrency.unwrap_or(16).into()
+        usize::from(self.concurrency.unwrap_or(16)).min(open_files::batch_max().unwrap_or(usize::MAX))
     }
 
-    /// The selected hosts, in topology order. `-N` may also name other ssh destinations.
+    /// The selected hosts, in topology order. `-N` may also name other ssh destinations. This also prepares the process for
+    /// connections to that many hosts.
     ///
     /// # Errors
     /// No host is selected, or a name is invalid.
     pub fn choose(&self, topology: Option<&Topology>) -> Result<Vec<Target>, Failure> {
         let nodes = topology.map(|topology| topology.nodes.as_slice()).unwrap_or_default();
         let all = nodes.iter().map(|node| Target { host: node.host.clone(), id: Some(node.id) }).collect::<Vec<_>>();
-        let wanted = expand(&self.nodes)?;
+        let wanted = expand_racks(expand_hosts(&self.nodes)?, nodes)?;
         let mut chosen = match wanted.is_empty() {
             true => all.clone(),
             false => {
@@ -67,11 +69,12 @@ impl HostArgs {
             let has = |target: &Target| nodes.iter().any(|node| Some(node.id) == target.id && node.is(role));
             chosen.retain(has);
         }
-        let out = expand(&self.exclude)?;
+        let out = expand_racks(expand_hosts(&self.exclude)?, nodes)?;
         if let Some(word) = out.iter().find(|word| !all.iter().chain(&chosen).any(|target| names(word, target))) {
             return Err(Failure::usage(format!("-x {word}: no such host; nothing was changed")));
         }
         chosen.retain(|target| !out.iter().any(|word| names(word, target)));
+        open_files::reserve(chosen.len().max(nodes.len()));
         match chosen.is_empty() {
             true => Err(Failure::usage("no hosts are selected").hint("check -N, -R and -x")),
             false => Ok(chosen),
@@ -94,8 +97,33 @@ fn names(word: &str, target: &Target) -> bool {
     }
 }
 
+/// Replaces each `rack=NAME` with the IDs of that rack's nodes.
+fn expand_racks(words: Vec<String>, nodes: &[Node]) -> Result<Vec<String>, Failure> {
+    let mut expanded = Vec::new();
+    for word in words {
+        let Some(rack) = word.strip_prefix("rack=") else {
+            expanded.push(word);
+            continue;
+        };
+        let members: Vec<&Node> = nodes.iter().filter(|node| node.rack.as_deref() == Some(rack)).collect();
+        if members.is_empty() {
+            let racks: BTreeSet<&str> = nodes.iter().filter_map(|node| node.rack.as_deref()).collect();
+            let hint = match racks.into_iter().collect::<Vec<_>>().join(", ") {
+                racks if racks.is_empty() => "set `rack` for the nodes in cluster.toml".to_owned(),
+                racks => format!("its racks are {racks}"),
+            };
+            return Err(Failure::usage(format!("the topology has no node with {word}")).hint(hint));
+        }
+        expanded.extend(members.iter().map(|node| format!("id={}", node.id)));
+    }
+    Ok(expanded)
+}
+
 /// Expands host patterns such as `a,b[1-3,7],c`. Leading zeros are kept: `kq[08-10]` is `kq08`, `kq09`, `kq10`.
-fn expand(words: &[String]) -> Result<Vec<String>, Failure> {
+///
+/// # Errors
+/// A pattern is invalid.
+pub fn expand_hosts(words: &[String]) -> Result<Vec<String>, Failure> {
     const HOSTS_MAX: usize = 10_000;
     let mut out = Vec::new();
     for word in words.iter().flat_map(|word| split(word)) {

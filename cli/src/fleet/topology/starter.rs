@@ -1,6 +1,7 @@
 //! Writes the text of a new topology file.
 
-use super::{DEPLOY_DIR, LOG_DIR, ZOOKEEPER_CONNECT};
+use super::{DEPLOY_DIR, LOG_DIR, ZOOKEEPER_CONNECT, voter_count};
+use kq::placement::voters::choose_voters;
 use serde_json::json;
 use std::fmt::Write;
 
@@ -87,6 +88,13 @@ impl Starter {
         })
     }
 
+    /// The indexes of the nodes that have the controller role. With ZooKeeper, there is no such role.
+    fn voters(&self) -> Option<Vec<usize>> {
+        let racks: Vec<Option<&str>> = self.nodes.iter().map(|node| node.rack.as_deref()).collect();
+        let has_zookeeper = self.server.iter().any(|(name, value)| name == ZOOKEEPER_CONNECT && !value.is_empty());
+        (!has_zookeeper).then(|| choose_voters(&[], &racks, voter_count(racks.len())))
+    }
+
     /// The text of the file.
     pub fn to_toml(&self) -> String {
         let mut text = format!(
@@ -112,10 +120,14 @@ impl Starter {
         for (name, value) in &self.server {
             let _ = writeln!(text, "{} = {}", string(name), scalar(value));
         }
-        for node in &self.nodes {
+        let voters = self.voters();
+        for (index, node) in self.nodes.iter().enumerate() {
             let _ = write!(text, "\n[[nodes]]\nid = {}\nhost = {}\n", node.id, string(&node.host));
             if let Some(rack) = &node.rack {
                 let _ = writeln!(text, "rack = {}", string(rack));
+            }
+            if voters.as_ref().is_some_and(|voters| !voters.contains(&index)) {
+                text.push_str("roles = [\"broker\"]\n");
             }
             if !node.listeners.is_empty() {
                 let _ = writeln!(text, "listeners = {}", array(&node.listeners));

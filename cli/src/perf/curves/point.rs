@@ -11,7 +11,6 @@ use crate::failure::Failure;
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::readiness::{client, make_topic};
 use kq::record::Codec;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 const TOPIC: &str = "curve";
 /// A topic whose partitions are not written during the measurement.
@@ -21,12 +20,6 @@ const WARM_SECONDS: f64 = 0.5;
 
 /// Number of requests sent to each partition before the measurement.
 const FIRST_REQUESTS: u32 = 4;
-
-/// Raises the open file limit to allow for ten thousand connections. The broker inherits the limit.
-pub fn allow_many_files() {
-    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
-}
 
 /// The workload used at every point.
 pub fn load(record_bytes: u32, records_per_batch: u32) -> Produce {

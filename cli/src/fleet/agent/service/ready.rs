@@ -6,6 +6,7 @@ use super::{Deployment, ServiceStatus, unit};
 use crate::failure::{Failure, Kind};
 use crate::fleet::agent::{AgentRequest, Link};
 use kq::collections::CollectSet;
+use kq::placement::redundancy::WAITING_DOES_NOT_HELP;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -180,6 +181,11 @@ impl AgentRequest for Probe {
 
 /// Names the topics that block a restart, which the reasons of kqd 0.5.0 and earlier do not.
 fn probe_hint(report: &Value) -> String {
+    let mut reasons = report["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    if let Some((_, fix)) = reasons.find_map(|reason| reason.split_once(WAITING_DOES_NOT_HELP)) {
+        return format!("{fix}, and then `kq resume`");
+    }
+
     let lists = ["unavailable", "under_min_isr"].into_iter().filter_map(|key| report[key]["partitions"].as_array());
     let topics: BTreeSet<&str> =
         lists.flatten().filter_map(|name| Some(name.as_str()?.rsplit_once('-')?.0)).collect_set();
@@ -204,6 +210,13 @@ mod tests {
         let report = serde_json::json!({ "under_min_isr": { "partitions": ["a-b-0", "a-b-1", "c-0"] } });
         assert!(probe_hint(&report).contains("`kq topic describe a-b c`"));
         assert!(probe_hint(&Value::Null).starts_with("raise --wait"));
+    }
+
+    #[test]
+    fn a_topic_without_a_spare_replica_gets_no_advice_to_wait() {
+        let reason = format!("topic a cannot spare one of its 2 replicas{WAITING_DOES_NOT_HELP}run `kq topic alter a`");
+        let report = serde_json::json!({ "under_min_isr": { "partitions": ["a-0"] }, "reasons": [reason] });
+        assert_eq!(probe_hint(&report), "run `kq topic alter a`, and then `kq resume`");
     }
 
     #[test]

@@ -1,0 +1,201 @@
+//! Checks that a cluster can spare several nodes at once. A broker's own probe judges only that broker.
+
+use super::{AgentRequest, Link};
+use crate::client::admin::quorum::{self, Member, OBSERVER};
+use crate::client::connection::Kafka;
+use crate::client::procedures::health::min_isr;
+use crate::failure::{Failure, Kind};
+use crate::fleet::topology::BrokerAccess;
+use serde::{Deserialize, Serialize};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// Interval between checks. Each reads the metadata and the settings of all topics.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout of a single check.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum number of partitions that a reason names.
+const NAMED_MAX: usize = 3;
+
+/// Request: wait until every replicated partition keeps `min.insync.replicas`, and the quorum its majority, without these
+/// nodes. It fails at once if waiting cannot help.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct AwaitSpare {
+    pub access: BrokerAccess,
+    pub node_ids: Vec<i32>,
+    /// The nodes, for messages: `rack a`.
+    pub subject: String,
+    /// Maximum time to wait. With `None`, only the obstacles that waiting cannot remove count.
+    pub within: Option<Duration>,
+}
+
+/// What stopping the nodes means for a partition or the quorum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Impact {
+    None,
+    /// The partition has one replica, so it is offline during any restart.
+    SingleReplica,
+    /// Too few of the other members are up or in sync now.
+    Passing,
+    /// There are too few other members.
+    Lasting,
+}
+
+#[derive(Default)]
+struct Findings {
+    single_replica: Vec<String>,
+    passing: Vec<String>,
+    lasting: Vec<String>,
+}
+
+impl AgentRequest for AwaitSpare {
+    const NAME: &'static str = "await-spare";
+    /// A description of the partitions that go offline because they have one replica.
+    type Response = Option<String>;
+
+    fn idle_timeout(&self) -> Duration {
+        self.within.unwrap_or_default() + 2 * CHECK_TIMEOUT
+    }
+
+    fn handle(self, link: &mut Link) -> Result<Option<String>, Failure> {
+        let mut kafka = self.access.client(CHECK_TIMEOUT)?;
+        let began = Instant::now();
+        loop {
+            kafka.reset_deadline();
+            let found = self.check(&mut kafka).unwrap_or_else(|failure| Findings {
+                passing: vec![crate::stall::describe(&failure)],
+                ..Findings::default()
+            });
+            if !found.lasting.is_empty() {
+                let failure = Failure::refusal("NOT_SPARE", format!("the cluster cannot do without {}", self.subject));
+                return Err(Failure { causes: found.lasting, ..failure }.hint(
+                    "leave out --by-rack to restart one host at a time; `kq cluster rebalance` spreads replicas over the \
+                     racks, and `kq cluster check` tests the voters' racks",
+                ));
+            }
+            let Some(within) = self.within.filter(|_| !found.passing.is_empty()) else {
+                return Ok(describe_partitions(&found.single_replica));
+            };
+            if began.elapsed() > within {
+                let message = format!("the cluster still cannot do without {} after {within:?}", self.subject);
+                return Err(Failure { kind: Kind::TimedOut, causes: found.passing, ..Failure::new("PROBE", message) }
+                    .hint("start brokers that are down, or raise --wait for replicas that are catching up; then run `kq resume`"));
+            }
+            link.explain_wait(|| found.passing.join("; "));
+            sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+impl AwaitSpare {
+    fn check(&self, kafka: &mut Kafka) -> Result<Findings, Failure> {
+        let (summaries, members) = quorum::describe_with_short_timeout(kafka)?;
+        kafka.refresh_all()?;
+        let topics: Vec<String> = kafka.cluster.topics.keys().cloned().collect();
+        let min_isrs = min_isr(kafka, &topics)?;
+
+        let mut found = Findings::default();
+        let mut passing = Vec::new();
+        let mut lasting = Vec::new();
+        for topic in kafka.cluster.topics.values() {
+            let Some(&min_isr) = min_isrs.get(&topic.name) else {
+                found.passing.push(format!("the min.insync.replicas of topic {} is unknown", topic.name));
+                continue;
+            };
+            for partition in &topic.partitions {
+                let is_up = |id: i32| kafka.cluster.brokers.contains_key(&id);
+                let names =
+                    match impact_on_partition(&partition.replicas, &partition.isr, min_isr, &self.node_ids, is_up) {
+                        Impact::None => continue,
+                        Impact::SingleReplica => &mut found.single_replica,
+                        Impact::Passing => &mut passing,
+                        Impact::Lasting => &mut lasting,
+                    };
+                names.push(format!("{}-{}", topic.name, partition.index));
+            }
+        }
+        let reason = |names: &[String], what: &str| {
+            describe_partitions(names).map(|named| format!("{named} would keep fewer {what} than min.insync.replicas"))
+        };
+        found.passing.extend(reason(&passing, "in-sync replicas"));
+        found.lasting.extend(reason(&lasting, "replicas"));
+
+        if summaries.iter().all(|summary| summary.zookeeper_message.is_none()) {
+            self.check_quorum(&members, &mut found);
+        }
+        Ok(found)
+    }
+
+    fn check_quorum(&self, members: &[Member], found: &mut Findings) {
+        let voters: Vec<&Member> = members.iter().filter(|member| member.role != OBSERVER).collect();
+        let others: Vec<&Member> = voters.iter().copied().filter(|voter| !self.node_ids.contains(&voter.id)).collect();
+        let is_in_sync = |voter: &&&Member| !voter.is_down_voter() && voter.lag.is_some();
+        let available = others.iter().filter(is_in_sync).count();
+        let reason = |count: usize| {
+            format!("the metadata quorum would keep {count} of {} voters, which is not a majority", voters.len())
+        };
+        if 2 * others.len() <= voters.len() {
+            found.lasting.push(reason(others.len()));
+        } else if 2 * available <= voters.len() {
+            found.passing.push(reason(available));
+        }
+    }
+}
+
+fn impact_on_partition(
+    replicas: &[i32],
+    isr: &[i32],
+    min_isr: usize,
+    stopping: &[i32],
+    is_up: impl Fn(i32) -> bool,
+) -> Impact {
+    let outside = |ids: &[i32]| ids.iter().copied().filter(|id| !stopping.contains(id)).collect::<Vec<i32>>();
+    let others = outside(replicas);
+    let needed = min_isr.clamp(1, replicas.len().max(1));
+    let in_sync = outside(isr);
+    if others.len() == replicas.len() {
+        Impact::None
+    } else if replicas.len() == 1 {
+        Impact::SingleReplica
+    } else if others.len() < needed {
+        Impact::Lasting
+    } else if in_sync.len() < isr.len() && in_sync.into_iter().filter(|id| is_up(*id)).count() < needed {
+        Impact::Passing
+    } else {
+        Impact::None
+    }
+}
+
+fn describe_partitions(names: &[String]) -> Option<String> {
+    let first = names.iter().take(NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
+    match names.len() {
+        0 => None,
+        1 => Some(format!("partition {first}")),
+        count if count <= NAMED_MAX => Some(format!("partitions {first}")),
+        count => Some(format!("{count} partitions (including {first})")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_must_keep_its_minimum_outside_the_rack() {
+        // Brokers 1 and 4 stop, and broker 5 is down.
+        for (replicas, isr, min_isr, expected) in [
+            (&[1, 2, 3][..], &[1, 2, 3][..], 2, Impact::None),
+            (&[1, 2, 3], &[1, 2], 2, Impact::Passing),
+            (&[1, 2, 5], &[1, 2, 5], 2, Impact::Passing),
+            (&[1, 2, 3], &[2], 2, Impact::None),
+            (&[1, 4, 2], &[1, 4, 2], 2, Impact::Lasting),
+            (&[1, 4, 2], &[1, 4, 2], 1, Impact::None),
+            (&[1, 4], &[1, 4], 1, Impact::Lasting),
+            (&[1, 2], &[1, 2], 3, Impact::Lasting),
+            (&[4], &[4], 2, Impact::SingleReplica),
+            (&[2, 3], &[2], 2, Impact::None),
+        ] {
+            assert_eq!(impact_on_partition(replicas, isr, min_isr, &[1, 4], |id| id != 5), expected, "{replicas:?}");
+        }
+    }
+}

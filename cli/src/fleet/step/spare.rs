@@ -1,0 +1,47 @@
+//! Step: wait until the cluster can do without a rack.
+
+use crate::failure::Failure;
+use crate::fleet::agent::spare::AwaitSpare;
+use crate::fleet::plan::{HostContext, Step};
+use std::time::Duration;
+
+/// Precedes the restart of several nodes at once. Needs to run on only one host.
+pub struct SpareRack {
+    pub rack: String,
+    pub node_ids: Vec<i32>,
+    /// Maximum time to wait.
+    pub within: Duration,
+}
+
+impl SpareRack {
+    fn request(&self, host: &HostContext<'_>, within: Option<Duration>) -> AwaitSpare {
+        let subject = format!("rack {}", self.rack);
+        AwaitSpare { access: host.cluster.access(host.node), node_ids: self.node_ids.clone(), subject, within }
+    }
+}
+
+impl Step for SpareRack {
+    fn title(&self) -> String {
+        format!("Check that the cluster can do without rack {}", self.rack)
+    }
+
+    /// A run that could never restart its last rack does not begin with the first.
+    fn check(&self, host: &mut HostContext<'_>) -> Result<(), Failure> {
+        host.call_interruptible(&self.request(host, None)).map(drop)
+    }
+
+    fn done(&self, _: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
+        Ok(None)
+    }
+
+    fn dry_run(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
+        self.apply(host)
+    }
+
+    fn apply(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
+        Ok(match host.call_interruptible(&self.request(host, Some(self.within)))? {
+            None => "safe to stop".to_owned(),
+            Some(partitions) => format!("without another replica, {partitions} will be offline"),
+        })
+    }
+}
