@@ -37,7 +37,8 @@ fn restart(stage: &mut Stage) {
     // A topic that cannot spare a replica stops the run before its first rack.
     let before = pids(stage);
     stage.run("topic create -C prod pair -p 1 -r 2").exits_with(0);
-    stage.run("cluster restart --by-rack").exits_with(3).prints("partition pair-0 would keep fewer replicas");
+    let refused = stage.run("cluster restart --by-rack").exits_with(3);
+    refused.prints("partition pair-0 would keep fewer replicas").prints("kq topic alter TOPIC --replication-factor");
     assert_eq!(pids(stage), before);
     stage.run("topic delete -C prod pair -y").exits_with(0);
 

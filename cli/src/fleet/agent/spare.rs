@@ -16,6 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of partitions that a reason names.
 const NAMED_MAX: usize = 3;
+/// The code of the refusal, which concerns the cluster and not the host that has checked.
+pub const NOT_SPARE: &str = "NOT_SPARE";
 
 /// Request: wait until every replicated partition keeps `min.insync.replicas`, and the quorum its majority, without these
 /// nodes. It fails at once if waiting cannot help.
@@ -67,10 +69,10 @@ impl AgentRequest for AwaitSpare {
                 ..Findings::default()
             });
             if !found.lasting.is_empty() {
-                let failure = Failure::refusal("NOT_SPARE", format!("the cluster cannot do without {}", self.subject));
+                let failure = Failure::refusal(NOT_SPARE, format!("the cluster cannot do without {}", self.subject));
                 return Err(Failure { causes: found.lasting, ..failure }.hint(
-                    "leave out --by-rack to restart one host at a time; `kq cluster rebalance` spreads replicas over the \
-                     racks, and `kq cluster check` tests the voters' racks",
+                    "a topic needs more replicas than its min.insync.replicas (`kq topic alter TOPIC --replication-factor N`), \
+                     spread over the racks (`kq cluster rebalance`); `kq cluster check` tests the voters' racks",
                 ));
             }
             let Some(within) = self.within.filter(|_| !found.passing.is_empty()) else {
@@ -79,7 +81,7 @@ impl AgentRequest for AwaitSpare {
             if began.elapsed() > within {
                 let message = format!("the cluster still cannot do without {} after {within:?}", self.subject);
                 return Err(Failure { kind: Kind::TimedOut, causes: found.passing, ..Failure::new("PROBE", message) }
-                    .hint("start brokers that are down, or raise --wait for replicas that are catching up; then run `kq resume`"));
+                    .hint("start brokers that are down with `kq cluster start`, or raise --wait for replicas that are catching up"));
             }
             link.explain_wait(|| found.passing.join("; "));
             sleep(POLL_INTERVAL);

@@ -8,6 +8,7 @@ use super::progress::{PlanReporter, RunProgress};
 use super::record::{Intent, Record};
 use super::{Hosts, Plan, Planned, TopologyChange};
 use crate::failure::{Failure, Kind};
+use crate::fleet::agent::spare::NOT_SPARE;
 use crate::fleet::host::open_files::batch_max;
 use crate::fleet::host::{each, split_results};
 use crate::fleet::peers::check_before_start;
@@ -97,6 +98,9 @@ impl Run<'_> {
             let mut own = plan.steps.iter().filter(|planned| planned.on.iter().any(|at| plan.nodes[*at].id == id));
             own.try_for_each(|planned| planned.step.check(host))
         }));
+        if let Some(refusal) = unfit.iter().find(|failure| failure.code == NOT_SPARE) {
+            return Err(Failure { host: None, ..refusal.clone() });
+        }
         failures.extend(unfit);
         let out: Vec<_> = failures.iter().filter_map(|failure| failure.host.as_deref().map(str::to_owned)).collect();
         Failure::of_hosts(reporter, failures, plan.nodes.len()).map_err(|mut failure| {

@@ -185,7 +185,7 @@ fn the_delay_starts_again_when_an_outage_ends() {
     cluster.0.apply(vec![MetadataRecord::partition(TOPIC, 1, vec![4, 5, 6])]);
     cluster.fence(3);
     cluster.fence(6);
-    cluster.check_waits(2_000, &["rack_down"]);
+    cluster.check_waits(2_000, &["rack_down", "rack_down"]);
     cluster.0.apply(vec![MetadataRecord::unfence(6, 1)]);
     cluster.check_waits(900, &["delay"]);
     cluster.run(400);

@@ -62,7 +62,8 @@ impl Observer {
             cx.image().brokers().filter(|it| it.is_active() && !cx.image().tables().demotions.contains(&it.id));
         let slow = others.filter_map(|broker| self.slowness_warning(cx, &waits, broker.id));
         let is_undecided = is_lasting(cx, self.unexplained_since) && links.culprit().is_none();
-        links.problem(cx).filter(|_| is_undecided).into_iter().chain(problems).chain(slow).collect()
+        let broken = links.problem(cx).filter(|_| is_undecided).into_iter().chain(links.problem_after_demotion(cx));
+        broken.chain(problems).chain(slow).collect()
     }
 
     /// Marks a broker that has a fault, and removes the mark after a period without one.

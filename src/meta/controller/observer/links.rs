@@ -35,6 +35,10 @@ pub(super) struct Links {
     unexplained: Vec<Link>,
     /// The brokers that the links have in common. A single link has two.
     common: Vec<NodeId>,
+    /// The brokers that lead a partition which no other replica can take over, so that a demotion leaves them leading.
+    irreplaceable: BTreeSet<NodeId>,
+    /// The links that a demotion explains, but has not taken out of use.
+    still_needed: Vec<Link>,
 }
 
 impl Links {
@@ -59,7 +63,13 @@ impl Links {
         open.retain(|(a, b)| [*a, *b].iter().all(|id| !links.is_cut_off(*id) && !mark(*id).is_manual));
         // An automatic demotion may have hit the wrong end, before the other links of the right one were known.
         links.common = common_ends(&open);
-        open.retain(|(a, b)| mark(*a).cause.is_none() && mark(*b).cause.is_none());
+        if !open.is_empty() {
+            links.irreplaceable = irreplaceable_leaders(cx);
+        }
+        let is_marked = |id: NodeId| mark(id).cause.is_some();
+        let keeps_leading = |id: NodeId| !is_marked(id) || links.irreplaceable.contains(&id);
+        let marked = open.extract_if(.., |(a, b)| is_marked(*a) || is_marked(*b));
+        links.still_needed = marked.filter(|(a, b)| keeps_leading(*a) && keeps_leading(*b)).collect();
         if links.common.is_empty() {
             links.common = common_ends(&open);
         }
@@ -98,7 +108,8 @@ impl Links {
                 // If only one direction fails, its target yields. It can still follow the other end, so no ISR shrinks.
                 let ends = if self.fails(lower, higher) { [higher, lower] } else { [lower, higher] };
                 let choices = [(ends[0], ends[1]), (ends[1], ends[0])];
-                choices.into_iter().find(|(end, other)| self.is_reached_by_third(*other, *end)).map(|(end, _)| end)
+                let possible = choices.into_iter().filter(|(end, other)| self.is_reached_by_third(*other, *end));
+                possible.map(|(end, _)| end).min_by_key(|end| self.irreplaceable.contains(end))
             }
             _ => None,
         }
@@ -140,6 +151,23 @@ impl Links {
         Some(Problem { node, kind: "broken_links", is_warning: false, cause, hint })
     }
 
+    /// Names the links whose demoted end has to keep leading.
+    pub fn problem_after_demotion(&self, cx: &dyn Context) -> Option<Problem> {
+        let &(node, _) = self.still_needed.first()?;
+        let names = first_few(self.still_needed.iter().map(|(a, b)| format!("{a}-{b}")));
+        let cause = format!(
+            "links between brokers are broken, and a demoted end still leads partitions that no other replica can take \
+             over: {names}"
+        );
+        let ends = self.still_needed.iter().flat_map(|(a, b)| [*a, *b]);
+        let others = ends.filter(|id| !cx.image().tables().demotions.contains(id)).collect_set();
+        let hint = match others.is_empty() {
+            true => "repair the network".to_owned(),
+            false => format!("repair the network; until then, run `{}`", demote_command(&others)),
+        };
+        Some(Problem { node, kind: "broken_links", is_warning: false, cause, hint })
+    }
+
     fn all(&self) -> Vec<Link> {
         let from_lower = self.broken.iter().flat_map(|(id, peers)| peers.range(id..).map(|peer| (*id, *peer)));
         from_lower.collect()
@@ -157,6 +185,13 @@ impl Links {
     fn is_reached_by_third(&self, id: NodeId, second: NodeId) -> bool {
         self.attempts.get(&id).is_some_and(|attempts| attempts.succeeded.iter().any(|peer| *peer != second))
     }
+}
+
+fn irreplaceable_leaders(cx: &dyn Context) -> BTreeSet<NodeId> {
+    let can_take_over = |id: NodeId| cx.is_active_broker(id) && !cx.image().tables().demotions.contains(&id);
+    let partitions = cx.image().topics().flat_map(|topic| topic.partitions.iter());
+    let bound = partitions.filter(|known| !known.isr.iter().any(|id| *id != known.leader && can_take_over(*id)));
+    bound.map(|known| known.leader).collect_set()
 }
 
 fn common_ends(links: &[Link]) -> Vec<NodeId> {

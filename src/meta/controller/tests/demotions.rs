@@ -130,6 +130,23 @@ fn a_broken_link_demotes_one_of_its_brokers() {
 }
 
 #[test]
+fn the_end_that_can_give_up_its_partitions_is_demoted() {
+    let controller = &mut trio();
+    controller.apply(vec![MetadataRecord::partition(TOPIC, 1, vec![2])]);
+    assert_eq!(cut(controller, 100, &[(1, 2)]), [1]);
+    assert!(controller.problems().iter().all(|problem| problem.kind != "broken_links"));
+}
+
+#[test]
+fn a_link_is_reported_while_its_demoted_end_has_to_lead() {
+    let controller = &mut trio();
+    assert_eq!(cut(controller, 20, &[(1, 2)]), [2]);
+    controller.apply(vec![MetadataRecord::partition(TOPIC, 1, vec![2])]);
+    let problem = controller.problems().into_iter().find(|problem| problem.kind == "broken_links");
+    assert!(problem.unwrap().hint.ends_with("`kq broker demote 1`"));
+}
+
+#[test]
 fn the_broker_that_all_links_have_in_common_is_demoted() {
     assert_eq!(cut(&mut trio(), 100, &both_ways(&[1], &[2, 3])), [1]);
     for failures in [both_ways(&[1], &[2, 5, 8]), vec![(1, 2), (1, 5), (1, 8)], vec![(2, 1), (5, 1), (1, 8)]] {

@@ -183,7 +183,7 @@ impl AgentRequest for Probe {
 fn probe_hint(report: &Value) -> String {
     let mut reasons = report["reasons"].as_array().into_iter().flatten().filter_map(Value::as_str);
     if let Some((_, fix)) = reasons.find_map(|reason| reason.split_once(WAITING_DOES_NOT_HELP)) {
-        return format!("{fix}, and then `kq resume`");
+        return fix.to_owned();
     }
 
     let lists = ["unavailable", "under_min_isr"].into_iter().filter_map(|key| report[key]["partitions"].as_array());
@@ -216,7 +216,7 @@ mod tests {
     fn a_topic_without_a_spare_replica_gets_no_advice_to_wait() {
         let reason = format!("topic a cannot spare one of its 2 replicas{WAITING_DOES_NOT_HELP}run `kq topic alter a`");
         let report = serde_json::json!({ "under_min_isr": { "partitions": ["a-0"] }, "reasons": [reason] });
-        assert_eq!(probe_hint(&report), "run `kq topic alter a`, and then `kq resume`");
+        assert_eq!(probe_hint(&report), "run `kq topic alter a`");
     }
 
     #[test]
