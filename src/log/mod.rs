@@ -10,7 +10,7 @@
 //! replication-offset-checkpoint         per log: high watermark
 //! cleaner-offset-checkpoint             per log: all lower offsets are compacted
 //! .kq_start_reasons                     per log: why it starts there; see `start_reasons`
-//! .kq_epoch                             when the directory has last served; see `dir_epoch`
+//! .kq_epoch, broker-epoch-checkpoint    when the directory has last served; see `dir_epoch`
 //! write-ahead.*                         the write-ahead log; see `storage::wal`
 //! <topic>-<partition>/                  one log
 //! <topic>-<partition>.<32 hex>-delete/  a deleted log; removed at startup

@@ -12,18 +12,18 @@ use crate::types::Partition;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-const FILE: &str = ".kq_start_reasons";
+pub(crate) const FILE: &str = ".kq_start_reasons";
 const KEPT: &str = " kept";
 
 /// By topic and partition. A log that starts at offset 0 needs no entry.
 pub(crate) type StartReasons = BTreeMap<(String, Partition), LogStart>;
 
-/// If the directory `has_run_earlier_release` last, that release has checkpointed `log_starts`.
-pub(crate) fn read<D: Disk>(disk: &D, log_starts: &Offsets, has_run_earlier_release: bool) -> DiskResult<StartReasons> {
+/// With `lacks_reasons`, `log_starts` come from an earlier release, or were moved here without this file.
+pub(crate) fn read<D: Disk>(disk: &D, log_starts: &Offsets, lacks_reasons: bool) -> DiskResult<StartReasons> {
     let bytes = read_optional(disk, FILE, CHECKPOINT_BYTES_MAX)?;
 
     let mut reasons = String::from_utf8_lossy(&bytes.unwrap_or_default()).lines().filter_map(parse_line).collect_map();
-    for (key, offset) in log_starts.iter().filter(|_| has_run_earlier_release) {
+    for (key, offset) in log_starts.iter().filter(|_| lacks_reasons) {
         if *offset > reasons.get(key).map_or(0, |known| known.offset()) {
             reasons.insert(key.clone(), LogStart::new(*offset, StartReason::EarlierRelease));
         }

@@ -12,8 +12,8 @@ use crate::collections::CollectMap;
 use crate::event::StorageError;
 use crate::flow::Gathering;
 use crate::log::checkpoint::{
-    CACHE_TRUSTED, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LastRun, MetaProperties, Offsets, RECOVERY_POINTS,
-    read_last_run, read_offsets, remove_clean_shutdown, write_clean_shutdown_of, write_offsets,
+    CACHE_TRUSTED, CLEAN_SHUTDOWN, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LastRun, MetaProperties, Offsets,
+    RECOVERY_POINTS, read_last_run, read_offsets, remove_clean_shutdown, write_clean_shutdown_of, write_offsets,
 };
 use crate::log::start_reasons::{self, StartReasons};
 use crate::log::{DirEpoch, Disk, DiskErrorKind, DiskFile, DiskResult, is_deleted_dir, parse_dir_name};
@@ -131,6 +131,10 @@ impl<D: Disk> LogDir<D> {
         accepts_damage: bool,
     ) -> DiskResult<Self> {
         make_room(&disk, Purpose::Writing);
+        let stored = DirEpoch::read(&disk)?;
+        if stored.has_old_dot_files {
+            remove_old_evidence(&disk, stored.latest.as_ref())?;
+        }
         drop_untrusted_cache(&disk)?;
         let replayed = match wal::replay(&disk, others, accepts_damage) {
             Err(error) if error.kind == DiskErrorKind::Full && release_file(&disk).is_ok() => {
@@ -152,9 +156,10 @@ impl<D: Disk> LogDir<D> {
         let remove = if is_current { DirRemoval::with_directory } else { DirRemoval::files_only };
         let unopened: BTreeSet<String> = names.into_iter().filter(|name| parse_dir_name(name).is_some()).collect();
         let log_starts = read_offsets(&disk, LOG_STARTS)?;
-        let epoch = DirEpoch::read(&disk)?;
+        let epoch = stored.latest;
         let last_run = read_last_run(&disk);
-        let has_run_earlier_release = epoch.as_ref().is_none_or(|stored| last_run.broker_epoch > Some(stored.epoch));
+        let lacks_start_reasons =
+            stored.has_old_dot_files || epoch.as_ref().is_none_or(|stored| last_run.broker_epoch > Some(stored.epoch));
         Ok(LogDir {
             path,
             online: true,
@@ -166,7 +171,7 @@ impl<D: Disk> LogDir<D> {
             gathering: Gathering::default(),
             log_checkpoints: CheckpointQueue::default(),
             recovery_points,
-            start_reasons: start_reasons::read(&disk, &log_starts, has_run_earlier_release)?,
+            start_reasons: start_reasons::read(&disk, &log_starts, lacks_start_reasons)?,
             log_starts,
             epoch,
             is_epoch_due: false,
@@ -278,6 +283,20 @@ impl<D: Disk> LogDir<D> {
         // This works on a full disk. If it fails, the file system needs a remount, which empties the cache anyway.
         let _ = self.disk.remove(CACHE_TRUSTED);
     }
+}
+
+/// Removes the dot files that describe an earlier run than the last one, so that the logs recover as after a crash.
+fn remove_old_evidence<D: Disk>(disk: &D, latest: Option<&DirEpoch>) -> DiskResult<()> {
+    // Release 0.5.0 records its epoch only there.
+    let is_shutdown_later = read_last_run(disk).broker_epoch > latest.map(|latest| latest.epoch);
+    let shutdown = (!is_shutdown_later).then_some(CLEAN_SHUTDOWN);
+    for name in [CACHE_TRUSTED, start_reasons::FILE].into_iter().chain(shutdown) {
+        match disk.remove(name) {
+            Err(error) if error.kind != DiskErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 fn drop_untrusted_cache<D: Disk>(disk: &D) -> DiskResult<()> {

@@ -106,3 +106,48 @@ fn a_former_disk_does_not_take_the_place_of_its_replacement() {
     std::fs::rename(dir.join("former"), dir.join("more")).unwrap();
     start_offline(dir, topic);
 }
+
+fn shell(dir: &Path, script: &str) {
+    assert!(Command::new("sh").args(["-ec", script]).current_dir(dir).status().unwrap().success());
+}
+
+/// Runs a broker on the directory `name` until its epoch is recorded, and adds a record.
+fn serve_from(dir: &Path, name: &str, offset: i64) -> Broker {
+    let broker = Broker::start(dir, &[&format!("log.dirs={}/{name}", dir.display())]);
+    if offset == 0 {
+        assert_eq!(broker.client().create("t", 1, &[]), 0);
+    }
+    assert_eq!(broker.client().produce_values("t", &["v"]), (0, offset));
+    let log = dir.join(format!("{name}/__cluster_metadata-0/{:020}.log", 0));
+    let epochs = || String::from_utf8_lossy(&std::fs::read(&log).unwrap()).matches("served:").count();
+    eventually("the directory's epoch is recorded", || epochs() > offset as usize);
+    broker
+}
+
+#[test]
+fn a_directory_that_is_moved_without_its_dot_files_is_recovered_and_served() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir.path();
+    assert_eq!(serve_from(dir, "data", 0).stop(), Some(0));
+    shell(dir, "mkdir spare; mv data/* spare/");
+    serve_from(dir, "spare", 1).kill();
+    shell(dir, "mv spare/* data/");
+
+    let broker = serve_from(dir, "data", 2);
+    let log = broker.server_log();
+    let last_start = log.lines().rfind(|line| line.contains("cleanly stopped")).unwrap();
+    assert!(last_start.contains("not cleanly stopped"), "{last_start}");
+    assert_eq!(broker.client().read_all("t", 0).len(), 3);
+}
+
+#[test]
+fn a_release_that_writes_only_the_dot_file_leaves_no_outdated_directory() {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let dir = temp_dir.path();
+    assert_eq!(serve_from(dir, "data", 0).stop(), Some(0));
+    shell(dir, "cp data/broker-epoch-checkpoint first");
+    assert_eq!(serve_from(dir, "data", 1).stop(), Some(0));
+    shell(dir, "cp first data/broker-epoch-checkpoint");
+
+    assert_eq!(serve_from(dir, "data", 2).client().read_all("t", 0).len(), 3);
+}

@@ -12,8 +12,10 @@ use kq::meta::zookeeper::CLUSTER_ID;
 use kq_connect::client;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ParsedCertificate;
+use std::collections::BTreeMap;
 use std::io;
 use std::net::TcpStream;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions, TlsOptions};
 
@@ -56,10 +58,20 @@ pub fn zookeeper_connector(security: &ZooKeeperSecurity) -> Result<Connector, St
 }
 
 fn open_socket(host: &str, port: u16) -> io::Result<TcpStream> {
-    let socket = client::connect((host, port), CONNECT_TIMEOUT, None).map_err(client::ConnectError::into_io)?;
+    // A server outside the quorum accepts connections too, so each attempt begins with the name's next address.
+    let mut race = client::Race::start(host, port).rotated(count_attempt(host, port));
+    let socket = race.wait(CONNECT_TIMEOUT, None).map_err(client::ConnectError::into_io)?;
     // A busy server stops reading.
     client::allow_full_window(&socket);
     Ok(socket)
+}
+
+/// Returns the number of earlier attempts to connect to a server's name.
+fn count_attempt(host: &str, port: u16) -> usize {
+    static ATTEMPTS: Mutex<BTreeMap<(String, u16), usize>> = Mutex::new(BTreeMap::new());
+    let mut attempts = ATTEMPTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let count = attempts.entry((host.to_owned(), port)).or_default();
+    std::mem::replace(count, count.wrapping_add(1))
 }
 
 #[cfg(feature = "zookeeper-kerberos")]

@@ -305,12 +305,15 @@ impl ReplicaManager {
     }
 
     /// At shutdown, checkpoints the high watermarks and writes a producer snapshot at the end of every non-empty log,
-    /// so that the next start need not scan batches. Logs with an append in progress are skipped.
+    /// so that the next start need not scan batches. Storage writes it after any append in progress.
     pub fn save_producers(&mut self, cx: &mut Cx<'_, '_>) {
         for (log, hosted) in self.all_hosted() {
-            if let Some((start, end, producers)) = hosted.quiescent_state()
-                && end > start
-            {
+            let (start, end, producers) = match &hosted.state {
+                State::Online(leader) => (leader.start(), leader.end(), leader.producers()),
+                State::Following(follower) => (follower.start(), follower.end(), follower.producers()),
+                State::Opening | State::Offline(_) => continue,
+            };
+            if end > start {
                 let (generation, bytes) = (hosted.generation, producers.encode());
                 cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes });
             }

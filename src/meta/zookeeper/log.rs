@@ -160,8 +160,8 @@ impl ZkMetadataLog {
     fn append(&mut self) {
         let Some(data) = self.append_queue.front().cloned() else { return };
         // Check that the previous chunk exists, because readers stop at a gap. It can be missing if ZooKeeper was
-        // restored from a backup.
-        let before = ZkOp::Check { path: znodes::log_path(self.known), version: 0 };
+        // restored from a backup. Any version will do, since a tool that copies znodes may have written it twice.
+        let before = ZkOp::Check { path: znodes::log_path(self.known), version: -1 };
         let make = ZkOp::Make { path: znodes::log_path(self.known + 1), data, life: ZkCreateMode::Lasting };
         let changes = if self.known > self.pointer.index { vec![before, make] } else { vec![make] };
         self.write_fenced(Purpose::Append, changes);

@@ -277,6 +277,21 @@ fn a_write_checks_the_controller_epoch_even_in_a_live_session() {
 }
 
 #[test]
+fn the_log_continues_after_a_chunk_that_was_written_again() {
+    let mut cluster = started(2);
+    assert!(cluster.propose(0, b"x"));
+    cluster.settle();
+    let path = znodes::log_path(1);
+    let copy = ZkOp::Set { data: cluster.data(&path).unwrap().to_vec(), path, version: -1 };
+    let session = cluster.tree.open();
+    cluster.tree.ask(session, &ZkRequest::Write { id: 1, changes: vec![copy] });
+
+    assert!(cluster.propose(0, b"y"));
+    cluster.settle();
+    assert_eq!((cluster.decided.len(), cluster.controller()), (2, Some(0)));
+}
+
+#[test]
 fn a_write_with_a_lost_response_is_found_in_the_log() {
     let mut cluster = started(2);
     for done in [0, 1] {

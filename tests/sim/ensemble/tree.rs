@@ -106,7 +106,7 @@ impl Tree {
         match change {
             ZkOp::Check { path, version } => {
                 let node = self.nodes.get(path).ok_or(ZkError::Missing)?;
-                if node.version == *version { Ok(()) } else { Err(ZkError::Version) }
+                if [-1, node.version].contains(version) { Ok(()) } else { Err(ZkError::Version) }
             }
             ZkOp::Make { path, data, life } => {
                 let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
