@@ -21,7 +21,7 @@ pub(crate) struct Offer {
     pub partition: Partition,
     pub partition_epoch: Epoch,
     pub kind: OfferKind,
-    /// The ISR members that have every acknowledged record.
+    /// The ISR members that have every acknowledged record, unless the kind says otherwise.
     pub successors: Vec<NodeId>,
 }
 
@@ -33,11 +33,18 @@ pub(crate) enum OfferKind {
     Overdue = 1,
     /// The leader is shutting down, and its promise holds in every partition epoch.
     Stop = 2,
+    /// As `Stop`, but no follower has caught up, so the successors are those with the longest log.
+    OverdueStop = 3,
 }
 
 impl OfferKind {
     pub fn from_code(code: i8) -> Option<OfferKind> {
-        [OfferKind::Ready, OfferKind::Overdue, OfferKind::Stop].into_iter().find(|kind| *kind as i8 == code)
+        let all = [OfferKind::Ready, OfferKind::Overdue, OfferKind::Stop, OfferKind::OverdueStop];
+        all.into_iter().find(|kind| *kind as i8 == code)
+    }
+
+    pub fn is_stop(self) -> bool {
+        matches!(self, OfferKind::Stop | OfferKind::OverdueStop)
     }
 }
 

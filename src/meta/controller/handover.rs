@@ -18,7 +18,7 @@ impl Controller {
         if !self.active || self.check_broker_epoch(id, epoch).is_err() {
             return;
         }
-        let (stops, others): (Vec<_>, Vec<_>) = offers.into_iter().partition(|offer| offer.kind == OfferKind::Stop);
+        let (stops, others): (Vec<_>, Vec<_>) = offers.into_iter().partition(|offer| offer.kind.is_stop());
         self.stop_offers
             .insert(id, stops.into_iter().map(|offer| ((offer.topic, offer.partition), offer)).collect_map());
         for offer in others {

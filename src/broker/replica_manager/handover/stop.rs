@@ -3,7 +3,7 @@
 
 use super::{Timing, can_wait, followers, offer};
 use crate::broker::context::{Cx, Event, NodeState};
-use crate::broker::replica_manager::ReplicaManager;
+use crate::broker::replica_manager::{HostedPartition, ReplicaManager};
 use crate::event::Level;
 use crate::meta::handover::{Offer, OfferKind};
 use crate::replica::Leader;
@@ -58,6 +58,19 @@ fn has_complete_successor(leader: &Leader) -> bool {
     leader.has_committed_acknowledged() || followers(leader).any(|node| leader.has_acknowledged(node))
 }
 
+fn stop_offer(state: &NodeState, hosted: &HostedPartition) -> Option<Offer> {
+    let complete = offer(state, hosted, OfferKind::Stop)?;
+    if !complete.successors.is_empty() {
+        return Some(complete);
+    }
+
+    let leader = hosted.leader().ok()?;
+    let lags = || leader.follower_lags().filter(|(node, _)| leader.isr().contains(node));
+    let least = lags().map(|(_, lag)| lag).min();
+    let successors = lags().filter(|(_, lag)| Some(*lag) == least).map(|(node, _)| node).collect();
+    Some(Offer { kind: OfferKind::OverdueStop, successors, ..complete })
+}
+
 impl ReplicaManager {
     /// Emits [`Event::ReadyToStop`] once the successors have the acknowledged records, or the deadline has passed.
     pub(crate) fn prepare_stop(&mut self, cx: &mut Cx<'_, '_>) {
@@ -82,7 +95,7 @@ impl ReplicaManager {
         }
         let led = self.replication.led.iter().filter_map(|log| self.hosted(*log));
         let uncommitted = led.filter(|hosted| hosted.leader().is_ok_and(|leader| !leader.has_committed_acknowledged()));
-        uncommitted.filter_map(|hosted| offer(state, hosted, OfferKind::Stop)).collect()
+        uncommitted.filter_map(|hosted| stop_offer(state, hosted)).collect()
     }
 
     pub(super) fn advance_stop(&mut self, cx: &mut Cx<'_, '_>) {

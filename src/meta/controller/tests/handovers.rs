@@ -232,6 +232,18 @@ fn a_stop_prefers_a_complete_successor_and_records_the_epoch_unless_all_are_comp
 }
 
 #[test]
+fn an_overdue_stop_elects_the_longest_log_and_records_the_unverified_epoch() {
+    for successors in [vec![3], vec![2, 3]] {
+        let controller = &mut cluster(&[1, 2, 3]);
+        send_offer(controller, OfferKind::OverdueStop, &successors);
+        controller.submit(0, 1, Command::Heartbeat(Heartbeat { want_shutdown: true, ..heartbeat(1) }));
+
+        assert_eq!(leader_and_successor(controller), (successors[0], None));
+        assert_eq!(unverified_epoch(controller), Some(1));
+    }
+}
+
+#[test]
 fn a_stalled_leader_is_replaced_without_an_offer() {
     let controller = &mut cluster(&[1, 2, 3]);
     for second in 1..=3 {

@@ -32,7 +32,7 @@ impl PartitionChangeBuilder<'_> {
         (id != self.current.leader && !self.offer.as_ref().is_some_and(allows)).then_some(id)
     }
 
-    /// Whether a leader that cannot wait has named this replica as complete. It then comes before those that are not.
+    /// Whether a leader that cannot wait has named this replica as a successor. It then comes before the others.
     pub(super) fn is_complete_successor(&self, id: NodeId) -> bool {
         self.offer.as_ref().is_some_and(|offer| {
             offer.successors.contains(&id)
@@ -42,7 +42,7 @@ impl PartitionChangeBuilder<'_> {
                     OfferKind::Overdue if self.replicas.contains(&self.current.leader) => {
                         self.rank(id) < self.rank(self.current.leader)
                     }
-                    OfferKind::Overdue | OfferKind::Stop => self.rank(id).takes_writes(),
+                    OfferKind::Overdue | OfferKind::Stop | OfferKind::OverdueStop => self.rank(id).takes_writes(),
                 }
         })
     }
@@ -51,6 +51,7 @@ impl PartitionChangeBuilder<'_> {
     pub(super) fn abandons_tail(&self, elected: NodeId) -> bool {
         let leader = self.current.leader;
         match &self.offer {
+            Some(offer) if offer.kind == OfferKind::OverdueStop => true,
             // The successor may be stopping too, and pass the partition on before it knows of it.
             Some(offer) if offer.kind == OfferKind::Stop => {
                 self.current.isr.iter().chain([&elected]).any(|id| *id != leader && !offer.successors.contains(id))
