@@ -99,6 +99,24 @@ def test_the_list_the_deletion_and_the_prune_agree(own_broker):
     until("only the dependents keep their topics", lambda: set(unused(broker, "1ms")) == {"new", "written"})
 
 
+def test_a_prune_keeps_a_topic_with_unread_records_or_a_lost_record_of_use(own_broker):
+    broker = own_broker(SMALL)
+    kq = Client(broker.dir, "-b", broker.bootstrap)
+    kq("topic", "create", "idle", "orders", "-p", 1, "--wait")
+    send(producer(broker), "orders", values("a"))
+    kq("group", "seek", "billing", "--topic", "orders", "--to", "earliest", "-y")
+    broker.kill()
+    broker.start()
+
+    prune = ["apply", "-y", "--prune", "topics", "--scope", ".*", "--allow-data-loss"]
+    kept = kq(*prune, text="[topics.new]\n").stderr
+    assert re.search("topic orders is not pruned: the group billing has not processed", kept)
+    assert re.search("topic idle is not pruned: its use is unknown, because a broker failed", kept)
+    forced = kq(*prune, "--force-prune", text="[topics.new]\n").stderr
+    assert "billing" not in forced
+    assert "idle" not in {row["topic"] for row in kq.data("topic", "list")}
+
+
 def test_throttling_and_errors_are_shown(own_broker):
     broker = own_broker()
     run(broker, "topic", "create", "orders", "-p", 1, "-c", "max.message.bytes=50000", "--wait")

@@ -2,17 +2,19 @@
 
 use crate::args::OutputArgs;
 use crate::failure::Failure;
+use crate::fleet::topology::shared::is_secret;
 use crate::fleet::topology::{HostArgs, Node, Topology};
 use crate::output::{Column, Ui, printable};
 use crate::target;
 use serde_json::json;
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 /// Show the nodes in cluster.toml, or the configuration generated for one node
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  kq cluster show\n  kq cluster show --rendered kq2")]
 pub struct Args {
-    /// Print this node's server.properties (a host name, or id=2)
+    /// Print this node's server.properties (a host name, or id=2). Secrets are hidden on a terminal
     #[arg(long, value_name = "NODE")]
     rendered: Option<String>,
     #[command(flatten)]
@@ -72,9 +74,21 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let hosts = HostArgs { nodes: vec![wanted.clone()], ..HostArgs::default() };
     for target in hosts.choose(Some(&topology))? {
         let node = topology.node(&target.host).ok_or_else(|| Failure::usage(format!("there is no node {wanted}")))?;
-        ui.text(&topology.server_properties(node))?;
+        let properties = topology.server_properties(node);
+        ui.text(&if io::stdout().is_terminal() { hide_secrets(&properties) } else { properties })?;
     }
     Ok(())
+}
+
+/// kq writes one `name=value` on each line.
+fn hide_secrets(properties: &str) -> String {
+    let lines = properties.lines().map(|line| match line.split_once('=') {
+        Some((name, value)) if !line.starts_with('#') && is_secret(name, &value.replace('\\', "")) => {
+            format!("{name}=(hidden; pipe the output to see it)\n")
+        }
+        _ => format!("{line}\n"),
+    });
+    lines.collect()
 }
 
 pub fn validate(ui: &mut Ui, args: &ValidateArgs) -> Result<(), Failure> {
@@ -90,4 +104,17 @@ pub fn validate(ui: &mut Ui, args: &ValidateArgs) -> Result<(), Failure> {
     let zookeeper = topology.zookeeper().map(|connect| format!(", with ZooKeeper at {}", printable(connect)));
     let (path, zookeeper) = (topology.path.display(), zookeeper.unwrap_or_default());
     ui.text(&format!("{path} is valid: cluster {} on {}{zookeeper}\n", topology.name, hosts.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_hidden_and_references_are_not() {
+        let shown = "# a=b\nnode.id=1\nssl.keystore.password=${file:/etc/kq/secrets:store}\n";
+        let hidden = hide_secrets(&format!("{shown}ssl.key.password=hunter2\nunknown.url=https://a:hunter2@host\n"));
+        assert!(hidden.starts_with(shown) && hidden.contains("ssl.key.password=(hidden"), "{hidden}");
+        assert!(!hidden.contains("hunter2"), "{hidden}");
+    }
 }

@@ -32,6 +32,10 @@ pub struct PlanArgs {
     /// A regex for the full names that --prune may delete. ACLs and quotas have the name of their user (preview)
     #[arg(long, value_name = "RE", value_parser = parse_scope, requires = "prune")]
     scope: Option<Regex>,
+    /// Also prune topics with unread records of an undeclared, stopped group, and topics whose use cannot be checked
+    /// (preview)
+    #[arg(long, requires = "prune")]
+    force_prune: bool,
     /// The name of this set of files. The cluster records what they declare, and other files then leave that alone
     /// (preview)
     #[arg(long, value_name = "NAME", value_parser = plan::parse_owner)]
@@ -78,6 +82,7 @@ impl PlanArgs {
             password_dir: self.password_dir.clone(),
             kinds: self.only.clone().unwrap_or(Kind::ALL.to_vec()),
             prune: self.prune.clone().zip(self.scope.clone()),
+            forces_prune: self.force_prune,
             reset_passwords: reset_passwords.to_vec(),
             principal: self.principal.clone(),
         };

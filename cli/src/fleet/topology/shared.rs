@@ -114,7 +114,7 @@ pub fn is_url_with_key(value: &str) -> bool {
     value.contains("://") && value.contains(['@', '?'])
 }
 
-fn is_secret(name: &str, value: &str) -> bool {
+pub fn is_secret(name: &str, value: &str) -> bool {
     let is_reference =
         value.strip_prefix("${").and_then(|rest| rest.split_once('}')).is_some_and(|rest| rest.1.is_empty());
     // A key's ID is hidden with the key, because kqd refuses one without the other.

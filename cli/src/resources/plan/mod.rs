@@ -31,6 +31,8 @@ pub struct Options {
     pub kinds: Vec<Kind>,
     /// The kinds to prune, and the names that may be pruned.
     pub prune: Option<(Vec<Kind>, Regex)>,
+    /// Prunes a topic although a stopped group may need it, or its use cannot be checked.
+    pub forces_prune: bool,
     /// The users whose passwords are set although they exist.
     pub reset_passwords: Vec<String>,
     /// The caller's principal, where its login does not show it.

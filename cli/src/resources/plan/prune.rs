@@ -42,6 +42,7 @@ pub fn topics(
     declared: &Declared,
     mirrors: &[Mirror],
     mut undeclared: BTreeMap<String, Topic>,
+    options: &Options,
     plan: &mut Plan,
 ) -> Result<(), Failure> {
     undeclared.retain(|name, _| !plan.keeps_foreign(Kind::Topic, name));
@@ -49,10 +50,12 @@ pub fn topics(
         return Ok(());
     }
     let names: Vec<String> = undeclared.keys().cloned().collect();
-    let report = complete_usage(kafka, &names, declared, plan).map_err(|failure| Failure {
+    let report = complete_usage(kafka, &names, declared, options, plan).map_err(|failure| Failure {
         message: format!("cannot check that the topics to prune are unused: {failure}"),
         ..failure
     })?;
+    plan.warnings
+        .extend(report.failures.iter().map(|failure| format!("a group may need the pruned topics: {failure}")));
     let reserved = reserved_topics(declared, mirrors);
     undeclared.retain(|name, topic| {
         let protected = is_protected(&topic.settings.overrides).then(|| format!("it has {PROTECTION}=true"));
@@ -62,7 +65,11 @@ pub fn topics(
         let connect = connect
             .map(|group| format!("it is compacted, so the running Connect cluster {group} may keep its state there"));
         let used = report.topics.get(name).and_then(|usage| usage.reasons());
-        let why = used.or_else(|| reserved.get(name).cloned()).or(connect);
+        let unchecked = report.topics.get(name).filter(|usage| usage.is_unknown_by_fault && !options.forces_prune);
+        let unchecked = unchecked.and_then(|usage| usage.why_unknown.as_ref());
+        let unchecked =
+            unchecked.map(|why| format!("its use is unknown, because {why} (hint: --force-prune deletes it)"));
+        let why = used.or_else(|| reserved.get(name).cloned()).or(connect).or(unchecked);
         let reasons: Vec<String> = protected.into_iter().chain(why).collect();
         if !reasons.is_empty() {
             plan.keep(&format!("topic {name}"), &reasons.join(", and "));
@@ -126,13 +133,15 @@ fn complete_usage(
     kafka: &mut Kafka,
     names: &[String],
     declared: &Declared,
+    options: &Options,
     plan: &Plan,
 ) -> Result<UsageReport, Failure> {
     let is_declared =
         |group: &str| declared.groups.contains_key(group) || plan.owners.other_owner(Kind::Group, group).is_some();
-    let query = Query { period: RECENT, timeout: Duration::MAX, will_resume: &is_declared };
+    let will_resume = |group: &str| !options.forces_prune || is_declared(group);
+    let query = Query { period: RECENT, timeout: Duration::MAX, will_resume: &will_resume };
     let report = topic_usage(kafka, names, &query)?;
-    if let Some(failure) = report.failures.first() {
+    if let Some(failure) = report.failures.first().filter(|_| !options.forces_prune) {
         return Err(failure.clone());
     }
     if let Some(group) = &report.rebalancing_group {

@@ -90,7 +90,7 @@ pub fn plan(
             plan.warnings.push(format!("{at}: topic {name} differs, but is left to the mirror {mirror}"));
         }
     }
-    prune::topics(kafka, declared, mirrors, existing, plan)
+    prune::topics(kafka, declared, mirrors, existing, options, plan)
 }
 
 fn create(is_kqd: bool, name: &str, wanted: &declared::Topic, at: &Location, plan: &mut Plan) -> Result<(), Failure> {

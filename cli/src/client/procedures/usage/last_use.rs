@@ -61,11 +61,22 @@ fn recorded(kafka: &mut Kafka, topics: &[Topic], period_ms: i64) -> Result<BTree
             Some(broker) => Some(format!("broker {broker} does not answer")),
             None => shortest.filter(|it| idle_ms < period_ms && it.gap != UsageGap::None as i8).map(explain),
         };
+        let is_unknown_by_fault = match missing {
+            Some(broker) => !unsupported.contains(&broker),
+            None => answers.values().any(|it| it.idle_ms < period_ms && it.gap == UsageGap::BrokerFailed as i8),
+        };
         // The brokers know a use only to within a second.
         let was_just_used = why_unknown.is_none() && idle_ms < period_ms;
         let activity = used_ms_ago.filter(|ms| *ms < period_ms || was_just_used).map(last_used);
-        let usage =
-            Usage { topic: topic.name.clone(), dependents: Vec::new(), activity, used_ms_ago, idle_ms, why_unknown };
+        let usage = Usage {
+            topic: topic.name.clone(),
+            dependents: Vec::new(),
+            activity,
+            used_ms_ago,
+            idle_ms,
+            why_unknown,
+            is_unknown_by_fault,
+        };
         all.insert(topic.name.clone(), usage);
     }
     Ok(all)

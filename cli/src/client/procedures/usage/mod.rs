@@ -41,6 +41,8 @@ pub struct Usage {
     pub idle_ms: i64,
     /// Why a use may have been missed.
     pub why_unknown: Option<String>,
+    /// A broker has failed or does not answer. The use of a new topic, or of one in Apache Kafka, is unknown too.
+    pub is_unknown_by_fault: bool,
 }
 
 #[derive(Debug, Default)]
