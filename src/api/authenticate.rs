@@ -16,6 +16,9 @@ use crate::wire::header::RequestHeader;
 use crate::wire::{Chunk, Message, Reader, Str, WireError};
 use std::ops::ControlFlow;
 
+/// The first byte of an initial GSSAPI token (RFC 2743). No API key begins with it.
+const GSSAPI_TOKEN_TAG: u8 = 0x60;
+
 /// Breaks if the frame was part of a login or was dropped. An error is the reason for closing the connection.
 pub(super) fn authenticate(
     broker: &mut Broker,
@@ -75,6 +78,14 @@ fn check_frame(
                 sessions.on_api_versions(frame.conn);
             }
             return Ok(ControlFlow::Continue(()));
+        }
+        // The Java client 0.9 precedes SaslHandshake, and knows no other mechanism.
+        ExpectedFrame::Handshake { allows_api_versions: true }
+            if frame.bytes.first() == Some(&GSSAPI_TOKEN_TAG)
+                && sessions.mechanisms(attempt).contains(&Mechanism::Gssapi) =>
+        {
+            sessions.on_handshake(attempt, Mechanism::Gssapi, true);
+            bare_token(sessions, attempt, frame, out);
         }
         ExpectedFrame::Handshake { .. } => {
             return Err(format!(

@@ -15,7 +15,7 @@ import raw
 import secured
 import stores
 import zookeeper
-from conftest import SOAK
+from conftest import KIND, SOAK
 from kdc import (
     KERBEROS_MODULE,
     REALM,
@@ -112,15 +112,16 @@ def new_topic(server, topic, replicas=([1],)):
 
 
 class Exchange(secured.Connection):
-    """A connection after the SaslHandshake. After version 0, tokens travel in bare frames."""
+    """A connection after the SaslHandshake. After version 0, or None for no handshake, tokens travel in bare frames."""
 
     def __init__(self, server, listener="KAFKA", version=1):
         super().__init__(server, Login(listener))
         self.version = version
-        self.ok("SaslHandshake", version, Mechanism="GSSAPI")
+        if version is not None:
+            self.ok("SaslHandshake", version, Mechanism="GSSAPI")
 
     def send_token(self, token, is_last=False):
-        if self.version == 0:
+        if not self.version:
             self.send_frame(token)
             return b"" if is_last else self.exactly(struct.unpack(">i", self.exactly(4))[0])
         response = self.request("SaslAuthenticate", AuthBytes=token)
@@ -201,6 +202,12 @@ def test_each_form_of_the_exchange(kdc, server, mutual, version):
     initiator = Initiator(kdc.kinit("alice"), mutual=mutual)
     assert initiator.is_established != mutual
     assert log_in(server, initiator, version=version) == ["alice"]
+
+
+@pytest.mark.skipif(KIND != "kqd", reason="Kafka 4 requires SaslHandshake")
+def test_a_login_needs_no_handshake(kdc, server):
+    """As the Java client 0.9 does it."""
+    assert log_in(server, Initiator(kdc.kinit("alice"), mutual=False), version=None) == ["alice"]
 
 
 @pytest.mark.parametrize("service", CIPHERS)

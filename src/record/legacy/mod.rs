@@ -22,6 +22,12 @@ const FETCH_DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 /// a batch, because a conversion holds all records in memory twice.
 const WRAPPER_BYTES_MAX: usize = 32 << 20;
 
+/// The work that the compressed messages of a request may take, in decompressed bytes: a base, and a multiple of their size.
+const REQUEST_BUDGET_BYTES: usize = 256 << 20;
+const REQUEST_BUDGET_PER_BYTE: usize = 16;
+/// What each message in a wrapper is charged beyond its size, because even an empty one is checked and encoded again.
+const MESSAGE_COST_BYTES: usize = 256;
+
 const NO_MESSAGES: RecordError = RecordError::BadHeader("a message set has no complete message");
 const BAD_OFFSETS: RecordError = RecordError::BadHeader("the offsets of a message set are out of order or range");
 
@@ -35,7 +41,7 @@ pub struct ProducedMessages {
 
 impl ProducedMessages {
     /// Converts uncompressed messages, or one wrapper, to one batch with the same codec. The producer's offsets and an
-    /// incomplete last message are ignored, as in Kafka. Decompressed bytes are subtracted from `budget`.
+    /// incomplete last message are ignored, as in Kafka. The work for a wrapper is subtracted from `budget`.
     ///
     /// # Errors
     /// A message is malformed, or a limit is exceeded.
@@ -77,13 +83,19 @@ impl ProducedMessages {
         let mut left = allowed;
         let messages = wrapper.decompress(&mut left);
         *budget -= allowed - left;
-        messages
+        let messages = messages?;
+
+        let cost = entries(&messages).count().saturating_mul(MESSAGE_COST_BYTES);
+        let max_bytes = *budget;
+        *budget = budget.saturating_sub(cost);
+        if cost > max_bytes { Err(RecordError::TooLarge { max_bytes }) } else { Ok(messages) }
     }
 }
 
-/// Converts the messages of one request, which share a decompression budget.
+/// Converts the messages of one request, which share a budget.
 pub(crate) fn convert_produced(sets: &[ProducedMessages]) -> Vec<Result<Vec<u8>, ValidationError>> {
-    let mut budget = DECOMPRESSION_BUDGET_BYTES;
+    let bytes: usize = sets.iter().map(|set| set.bytes.len()).sum();
+    let mut budget = (REQUEST_BUDGET_BYTES + bytes * REQUEST_BUDGET_PER_BYTE).min(DECOMPRESSION_BUDGET_BYTES);
     sets.iter().map(|set| set.convert(&mut budget)).collect()
 }
 

@@ -220,3 +220,14 @@ fn a_damaged_message_is_not_skipped() {
     assert!(matches!(convert_fetched(&damaged), Err(RecordError::BadCrc { .. })));
     assert_eq!(fetched(&[plain(0, &[0]), damaged].concat()), [(0, -1)]);
 }
+
+#[test]
+fn the_messages_of_a_request_are_limited_even_if_they_are_empty() {
+    let empty = message(0, 0, 0, -1, None, None);
+    let set = |count| ProducedMessages { bytes: wrapper(0, 0, Codec::Lz4, &empty.repeat(count)), max_bytes: MAX_BYTES };
+    let results = convert_produced(&[set(10_000), set(1_000_000), set(1)]);
+    assert!(results[0].is_ok());
+    for result in &results[1..] {
+        assert!(matches!(result, Err(ValidationError::Unreadable(RecordError::TooLarge { .. }))));
+    }
+}
