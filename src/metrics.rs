@@ -114,6 +114,8 @@ metrics! {
     MIRROR_BYTES: Counter "kqd_mirror_bytes_total", "Record bytes that this broker has copied from a mirror's source.";
     MIRROR_PARTITIONS: Gauge "kqd_mirror_partitions", "Partitions led here that a mirror writes.";
     MIRROR_FAILED: Gauge "kqd_mirror_failed_partitions", "Mirrored partitions led here that have failed.";
+    MIRROR_STALLED: Gauge "kqd_mirror_stalled_partitions",
+        "Mirrored partitions led here that lag, are not paused, and have made no progress for a minute.";
     MIRROR_LAG: Gauge "kqd_mirror_lag_records", "Offsets that the partitions copied here are behind their source.";
     MIRROR_LAG_TIME: Gauge "kqd_mirror_lag_seconds", "How far the slowest partition copied here is behind in time.";
     MIRROR_CONTACT_AGE: Gauge "kqd_mirror_contact_age_seconds",

@@ -187,6 +187,7 @@ groups:
       - alert: KqMirrorStalled
         expr: >-
           max by (cluster, mirror) (kqd_mirror_contact_age_seconds) > 60
+          or sum by (cluster, mirror) (kqd_mirror_stalled_partitions) > 0
           or (sum by (cluster, mirror) (kqd_mirror_lag_records > 0) > 0
           and sum by (cluster, mirror) (rate(kqd_mirror_bytes_total[5m])) == 0)
         for: 2m

@@ -33,6 +33,8 @@ pub(crate) struct Evidence {
     /// Why the schema registry has been unable to read its topic for longer than an election takes.
     pub registry_error: Option<String>,
     pub certificates: Vec<CertificateExpiry>,
+    /// The mirrors with partitions that are led here and make no progress, and the number of those.
+    pub stalled_mirrors: Vec<(String, usize)>,
     /// What each dedicated standby controller has last reported, and when. They repeat it with every quorum message.
     standbys: SmallMap<NodeId, (Millis, Vec<StandbyProblem>)>,
 }
@@ -122,6 +124,7 @@ impl HealthView<'_> {
         }));
         problems.extend(self.metadata.controller_problems());
         problems.extend(self.fenced_mirrors());
+        problems.extend(self.stalled_mirrors());
         problems.extend(self.missing_store());
         problems.extend(self.retention_problems());
         problems.extend(self.replicas.start_problem(self.state));
@@ -247,6 +250,14 @@ impl HealthView<'_> {
         })
     }
 
+    fn stalled_mirrors(&self) -> impl Iterator<Item = Problem> {
+        self.evidence.stalled_mirrors.iter().map(|(name, count)| {
+            let cause = format!("mirror {name} makes no progress in {count} partition(s) that this broker leads");
+            let hint = format!("`kq mirror status {name}` shows why");
+            Problem { is_warning: true, ..self.problem("mirror_stalled", cause, &hint) }
+        })
+    }
+
     fn retention_problems(&self) -> impl Iterator<Item = Problem> {
         let disagreements = self.status.is_controller.then(|| self.state.image.retention_disagreements());
         disagreements.into_iter().flatten().map(|(name, values)| {
@@ -300,7 +311,7 @@ impl HealthView<'_> {
         if !unreachable.is_empty() {
             let noun = if unreachable.len() == 1 { "broker" } else { "brokers" };
             let cause = format!("{noun} {} cannot be reached from it", list(unreachable));
-            let hint = "`kq cluster check` tests the network; the controller demotes a broker that explains the fault";
+            let hint = "`kq cluster check` tests the network";
             problems.push(self.problem("leader_unreachable", cause, hint));
         }
         problems

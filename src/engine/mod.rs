@@ -179,6 +179,7 @@ impl Engine {
         let mut is_due = broker.mirror_inbox.is_due(now);
         while is_due {
             self.mirrors.poll(&mut mirror_context(broker, out), self.stop == ShutdownPhase::Running);
+            broker.health.stalled_mirrors = self.mirrors.stalled();
             broker.route(out);
             is_due = !broker.mirror_inbox.is_empty();
         }

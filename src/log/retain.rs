@@ -73,6 +73,17 @@ impl<D: Disk> Log<D> {
     /// # Errors
     /// Any disk error.
     pub fn retain(&mut self, now: Millis, clock: Millis, upto: Offset) -> DiskResult<Option<Offset>> {
+        self.retain_below(now, clock, upto, upto)
+    }
+
+    /// As [`Log::retain`], with a lower limit for deletion by size.
+    pub(crate) fn retain_below(
+        &mut self,
+        now: Millis,
+        clock: Millis,
+        upto: Offset,
+        by_size_upto: Offset,
+    ) -> DiskResult<Option<Offset>> {
         if let Some(transactions) = &mut self.transactions {
             transactions.forget_committed(upto);
             transactions.trim(self.segments[0].base);
@@ -83,7 +94,7 @@ impl<D: Disk> Log<D> {
             delete_count = delete_count.min(self.segments.len() - 1);
         }
         if self.config.delete {
-            delete_count = delete_count.max(self.breaching(clock, upto)?);
+            delete_count = delete_count.max(self.breaching(clock, upto, by_size_upto)?);
         }
         if delete_count == 0 {
             return Ok(None);
@@ -112,7 +123,7 @@ impl<D: Disk> Log<D> {
             return Ok(true);
         }
         let may_expire = self.config.delete && self.active_segment().size > 0 && self.end <= upto;
-        Ok(may_expire && self.breaching(clock, upto)? == self.segments.len())
+        Ok(may_expire && self.breaching(clock, upto, upto)? == self.segments.len())
     }
 
     /// Advances the log start offset to `start` for DeleteRecords and returns the resulting offset. Checkpoint it
@@ -167,10 +178,10 @@ impl<D: Disk> Log<D> {
 
     /// Number of leading segments that breach retention. An empty one may have lost its records, whose age and size are
     /// then unknown, so it goes only with a later segment.
-    fn breaching(&mut self, clock: Millis, upto: Offset) -> DiskResult<usize> {
+    fn breaching(&mut self, clock: Millis, upto: Offset, by_size_upto: Offset) -> DiskResult<usize> {
         let last_expired =
             (0..self.expired(clock, upto)?).rfind(|i| self.segments[*i].size > 0 && self.has_known_age(*i));
-        let count = last_expired.map_or(0, |last| last + 1).max(self.excess(upto));
+        let count = last_expired.map_or(0, |last| last + 1).max(self.excess(by_size_upto));
         Ok(self.segments[..count].iter().rposition(|segment| segment.size > 0).map_or(0, |last| last + 1))
     }
 

@@ -13,6 +13,7 @@ mod uncopied;
 use super::Cx;
 use super::source::Source;
 use super::task::Plan;
+use crate::api::report_mirrors::with_limits::NeededLimit;
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
 use crate::broker::{NodeState, respond};
 use crate::event::Level;
@@ -59,9 +60,10 @@ impl Control {
         plan: &Plan,
         broker: NodeId,
         report: &MirrorReport<'_>,
+        needed_limits: &[NeededLimit],
     ) -> MirrorProgress<'static> {
         self.has_news = true;
-        self.reports.on_report(state, broker, report);
+        self.reports.on_report(state, broker, report, needed_limits);
         self.reports.progress(state, plan)
     }
 

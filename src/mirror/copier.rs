@@ -45,6 +45,7 @@ pub(super) struct Copier {
     /// The bytes fetched beyond the rate limit, as of a time.
     debt: (Millis, i64),
     busy_brokers: i64,
+    stalled_count: usize,
     bytes: u64,
     /// When the rate was last measured, the bytes until then, and the result.
     measured: (Millis, u64, i64),
@@ -66,6 +67,10 @@ impl Copier {
         self.busy_brokers = count.into();
     }
 
+    pub fn stalled_count(&self) -> usize {
+        self.stalled_count
+    }
+
     /// Passes over all partitions: follows the metadata and the local roles, and does the work that has no event.
     pub fn refresh(&mut self, cx: &mut Cx<'_, '_>, plan: &Plan, follows_log_start: bool) {
         let mut earlier = std::mem::take(&mut self.copies);
@@ -83,13 +88,17 @@ impl Copier {
                 };
                 let Ok(leader) = hosted.leader() else { continue };
                 let term = (leader.epoch, leader.generation, topic.attempt);
+                let high_watermark = leader.high_watermark();
                 let running = earlier.get(&log).is_some_and(|copy| copy.term == term).then(|| earlier.remove(&log));
                 let mut copy = running.flatten().unwrap_or_else(|| Copy::new(cx.now, Arc::clone(&name), index, term));
                 copy.has_routine_trims = plan.routine.contains(&*name);
                 self.refresh_copy(cx, log, &mut copy, (topic, plan.copies(topic)), follows_log_start);
+                let is_wanted = plan.mirror.state == State::Mirroring && topic.state.is_copied();
+                copy.check_progress(cx.now, high_watermark, is_wanted);
                 self.copies.insert(log, copy);
             }
         }
+        self.stalled_count = self.copies.values().filter(|copy| copy.is_stalled).count();
         if !has_ids {
             self.by_source_id.clear();
         }
@@ -141,6 +150,7 @@ impl Copier {
             }
             _ => copy.first_offset,
         };
+        cx.replicas.set_source_start(log, if copy.source_start <= end { copy.source_start } else { 0 });
         // A source that starts beyond the copy may have been trimmed by mistake.
         if copy.failure.is_none() && copy.source_start <= end && wanted_start.min(high_watermark) > start {
             let trim = Trim::of_source(wanted_start, high_watermark);
@@ -259,7 +269,8 @@ impl Copier {
                 self.lookup.want_for(copy);
             }
         }
-        fetcher.on_response(cx, response.session_id, appended);
+        let is_throttled = response.throttle_time_ms > 0 && response.responses.is_empty();
+        fetcher.on_response(cx, response.session_id, appended, is_throttled);
     }
 
     fn read_last_batches(&mut self, cx: &mut Cx<'_, '_>) {

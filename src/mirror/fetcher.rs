@@ -13,6 +13,8 @@ use std::sync::Arc;
 pub(super) const VERSION_WITH_IDS: i16 = 13;
 pub(super) const RESPONSE_BYTES_MAX: i64 = 8 << 20;
 const PARTITION_BYTES_MAX: i32 = 4 << 20;
+/// Fetches shrink to 1 KiB at most. The source always returns one batch.
+const HALVINGS_MAX: u32 = 13;
 const WAIT_MS: i32 = 500;
 /// How long a fetch is put off for partitions whose earlier records are not committed, before it goes without them.
 const HOLD_MS: Millis = 100;
@@ -42,6 +44,11 @@ pub(super) struct Fetcher {
     /// When the source last answered, by the node's clock and by the wall clock.
     pub contact: Option<(Millis, Millis)>,
     pub is_waiting: bool,
+    /// The source's quota has withheld the last response.
+    pub is_throttled: bool,
+    /// How often the size of a fetch is halved. Kafka 2.0 to 2.5 never sends a response that exceeds ten seconds of a
+    /// quota (KAFKA-9677).
+    halvings: u32,
     /// Counts full requests, which begin with a different partition each, so that none starves.
     turn: usize,
 }
@@ -67,9 +74,18 @@ impl Fetcher {
         changed
     }
 
-    pub fn on_response(&mut self, cx: &Cx<'_, '_>, session_id: i32, appended: Vec<LogId>) {
+    pub fn on_response(&mut self, cx: &Cx<'_, '_>, session_id: i32, appended: Vec<LogId>, is_throttled: bool) {
         self.session_epoch = if session_id == 0 { 0 } else { next_epoch(self.session_epoch) };
-        (self.session_id, self.is_waiting, self.contact) = (session_id, false, Some((cx.now, cx.wall_clock())));
+        self.session_id = session_id;
+        self.is_waiting = false;
+        self.is_throttled = is_throttled;
+        if is_throttled {
+            // It says nothing about the partitions, so it is no contact.
+            self.halvings = (self.halvings + 2).min(HALVINGS_MAX);
+        } else {
+            self.contact = Some((cx.now, cx.wall_clock()));
+            self.halvings = self.halvings.saturating_sub(u32::from(!appended.is_empty()));
+        }
         (self.held, self.held_until) = (appended, cx.now + HOLD_MS);
     }
 
@@ -141,7 +157,7 @@ impl Fetcher {
         Some(FetchRequest {
             max_wait_ms: if is_urgent { HOLD_MS as i32 } else { WAIT_MS },
             min_bytes: 1,
-            max_bytes: max_bytes as i32,
+            max_bytes: max_bytes.min(RESPONSE_BYTES_MAX >> self.halvings) as i32,
             session_id: self.session_id,
             session_epoch: self.session_epoch,
             topics: self.topics(&added),

@@ -22,6 +22,8 @@ pub mod old_formats;
 mod partition;
 mod response;
 mod settings;
+#[doc(hidden)]
+pub mod size_limit;
 mod source;
 mod task;
 
@@ -31,7 +33,7 @@ pub use response::check_response;
 pub use settings::{CopiedSettings, copied_settings, is_internal_topic};
 
 use crate::api::describe_mirrors::DescribeMirrorsResponse;
-use crate::api::report_mirrors::{ReportMirrorsRequest, ReportMirrorsResponse};
+use crate::api::report_mirrors::{ReportMirrorsResponse, with_limits::ReportMirrorsRequest};
 use crate::broker::{MirrorInput, NodeState, ReplicaManager, RequestBody, to_mirrors};
 use crate::error::ErrorCode;
 use crate::metrics::Sink;
@@ -157,7 +159,8 @@ impl Mirrors {
 
     fn report(&mut self, cx: &mut Cx<'_, '_>) {
         let mirrors = self.tasks.values_mut().map(|task| task.report(cx)).collect();
-        let request = ReportMirrorsRequest { broker_id: cx.base.state.node, mirrors };
+        let needed = self.tasks.values().flat_map(|task| task.needed_limits(cx));
+        let request = ReportMirrorsRequest { broker_id: cx.base.state.node, mirrors, needed_limits: needed.collect() };
         if cx.base.status.is_controller {
             cx.wake_at(cx.now);
             let response = self.on_report(cx, &request);
@@ -175,7 +178,12 @@ impl Mirrors {
             return ReportMirrorsResponse { error_code: ErrorCode::NotController.code(), ..Default::default() };
         }
         let progress = request.mirrors.iter().filter_map(|report| {
-            Some(self.tasks.get_mut(&*report.name)?.on_report(cx.base.state, request.broker_id, report))
+            Some(self.tasks.get_mut(&*report.name)?.on_report(
+                cx.base.state,
+                request.broker_id,
+                report,
+                &request.needed_limits,
+            ))
         });
         ReportMirrorsResponse { error_code: 0, mirrors: progress.collect() }
     }
@@ -190,6 +198,12 @@ impl Mirrors {
 
     pub fn collect_metrics(&self, state: &NodeState, replicas: &ReplicaManager, sink: &mut dyn Sink) {
         self.tasks.values().for_each(|task| task.collect_metrics(state, replicas, sink));
+    }
+
+    /// Each mirror that has stalled partitions here, with their number.
+    pub fn stalled(&self) -> Vec<(String, usize)> {
+        let counts = self.tasks.iter().map(|(name, task)| (name, task.copier.stalled_count()));
+        counts.filter(|(_, count)| *count > 0).map(|(name, count)| (name.clone(), count)).collect()
     }
 
     pub fn check_invariants(&self, replicas: &ReplicaManager) {

@@ -23,6 +23,10 @@ const BACKOFF_MS: Millis = 1_000;
 const SHORTER_MS_MAX: Millis = 30_000;
 /// A copy that is behind for less than this has missed no tombstone, whatever `delete.retention.ms` is.
 const TOMBSTONE_MS_MIN: Millis = 5_000;
+/// After this long without a response, the source may have any number of new records.
+pub(super) const SILENCE_MS_MAX: Millis = 10_000;
+/// A copy that lags without progress for this long has stalled.
+const STALL_MS: Millis = 60_000;
 /// The widest gap that is filled. It takes a segment for every 2^31 offsets.
 const GAP_MAX: Offset = 1 << 42;
 
@@ -70,6 +74,11 @@ pub(super) struct Copy {
     /// The source's end at a later time, which the copy has yet to reach.
     goal: Option<(Millis, Offset)>,
     shorter_since: Option<Millis>,
+    /// When the copy last gained or had nothing to do, and its high watermark then.
+    progress: (Millis, Offset),
+    pub is_stalled: bool,
+    /// The source has sent messages of format 0 or 1, which take more space as batches.
+    pub has_converted: bool,
     pub failure: Option<String>,
     pub delay: Option<String>,
 }
@@ -98,6 +107,9 @@ impl Copy {
             complete_at: None,
             goal: None,
             shorter_since: None,
+            progress: (now, -1),
+            is_stalled: false,
+            has_converted: false,
             failure: None,
             delay: None,
         }
@@ -146,6 +158,16 @@ impl Copy {
         if self.is_verified && end >= self.source_end {
             self.complete_at = self.complete_at.max(Some(wall_clock));
         }
+    }
+
+    /// Judges the copy by its result alone. A lag that cannot be known counts as one.
+    pub fn check_progress(&mut self, now: Millis, high_watermark: Offset, is_wanted: bool) {
+        let is_known = self.is_active() && self.source_end >= 0 && now - self.contact_at <= SILENCE_MS_MAX;
+        let is_complete = is_known && high_watermark >= self.source_end;
+        if !is_wanted || is_complete || high_watermark != self.progress.1 {
+            self.progress = (now, high_watermark);
+        }
+        self.is_stalled = now - self.progress.0 >= STALL_MS;
     }
 
     /// How far the copy is behind in time, or -1.
@@ -303,6 +325,7 @@ impl Copy {
                 Some(Ok(found)) => found,
                 Some(Err(error)) => return self.on_damaged(cx.now, end, &error),
             };
+            self.has_converted |= is_converted(&header);
             if let Some(own) = self.batch_to_verify(end) {
                 let is_later_epoch =
                     self.source_epoch >= 0 && header.leader_epoch > self.source_epoch && header.count > 0;

@@ -6,6 +6,7 @@ use super::groups::GroupSync;
 use super::source::{Purpose, Source};
 use super::{Cx, SourceEvent, SourceId, SourceSecurity};
 use crate::api::describe_mirrors::DescribedMirror;
+use crate::api::report_mirrors::with_limits::NeededLimit;
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport};
 use crate::broker::{NodeState, ReplicaManager};
 use crate::collections::CollectMap;
@@ -187,8 +188,13 @@ impl Task {
         state: &NodeState,
         broker: NodeId,
         report: &MirrorReport<'_>,
+        needed_limits: &[NeededLimit],
     ) -> MirrorProgress<'static> {
-        self.control.get_or_insert_default().on_report(state, &self.plan, broker, report)
+        self.control.get_or_insert_default().on_report(state, &self.plan, broker, report, needed_limits)
+    }
+
+    pub fn needed_limits(&self, cx: &Cx<'_, '_>) -> Vec<NeededLimit> {
+        self.copier.needed_limits(cx.base.state, cx.replicas, &self.plan)
     }
 
     pub fn on_progress(&mut self, progress: MirrorProgress<'_>) {

@@ -15,6 +15,8 @@ pub(crate) struct Retention {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cleanup {
     upto: Offset,
+    /// `retention.bytes` removes no record from this offset on.
+    by_size_upto: Offset,
     /// The longest retention among the partition's replicas.
     longest: Retention,
 }
@@ -54,17 +56,26 @@ impl Retention {
 impl Cleanup {
     /// See [`Removal::unchecked`](super::Removal::unchecked).
     pub fn unchecked(upto: Offset) -> Cleanup {
-        Cleanup { upto, longest: Retention { ms: 0, bytes: 0 } }
+        Cleanup { upto, by_size_upto: upto, longest: Retention { ms: 0, bytes: 0 } }
     }
 
     /// A topic's settings apply to the records below `committed_end`.
     pub(crate) fn of_topic(committed_end: Offset, longest: Retention) -> Cleanup {
-        Cleanup { upto: committed_end, longest }
+        Cleanup { upto: committed_end, by_size_upto: committed_end, longest }
     }
 
     /// For the segments below a log start offset that is durable.
     pub(crate) fn of_trimmed_segments(log_start: Offset) -> Cleanup {
-        Cleanup { upto: log_start, longest: Retention::UNLIMITED }
+        Cleanup { upto: log_start, by_size_upto: log_start, longest: Retention::UNLIMITED }
+    }
+
+    /// Exempts the records from `offset` on from `retention.bytes`.
+    pub(crate) fn sparing_by_size(self, offset: Offset) -> Cleanup {
+        Cleanup { by_size_upto: self.by_size_upto.min(offset), ..self }
+    }
+
+    pub(crate) fn by_size_upto(self) -> Offset {
+        self.by_size_upto
     }
 
     /// The records from this offset on must be kept.

@@ -55,7 +55,7 @@ impl<D: Disk> StorageManager<D> {
         let clock = self.record_clock;
         let Ok((dir, open)) = self.open_log(log, generation) else { return Ok(()) };
         let (old_start, old_bytes) = (open.start(), open.size_bytes());
-        let Some(start) = open.retain(now, clock, cleanup.upto())? else { return Ok(()) };
+        let Some(start) = open.retain_below(now, clock, cleanup.upto(), cleanup.by_size_upto())? else { return Ok(()) };
         let (name, bytes) = (open.name().clone(), open.size_bytes());
         // Deletion by size never takes a log below `retention.bytes`.
         let reason = match u64::try_from(open.config().retention_bytes) {

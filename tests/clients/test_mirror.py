@@ -143,9 +143,9 @@ def test_changes_at_the_source_follow(kafka, target, topic, mirror):
     assert send(producer(target), later, values("moved")) == [1]
     send(producer(kafka), later, values("overlooked"))
     # The controller looks for such records every five seconds.
-    if SOAK:
-        assert later in await_problem(target, topic, "warning")["reason"]
-    assert run(target, "mirror", "verify", topic, "-t", later)["data"][0]["not_copied"] == 1
+    assert later in await_problem(target, topic, "warning")["reason"]
+    assert run(target, "mirror", "verify", topic, "-t", later, code=10)["data"][0]["not_copied"] == 1
+    run(target, "mirror", "verify", topic, "-t", topic)
 
 
 def test_a_compacted_topic_keeps_its_offsets(target, topic, mirror, tmp_path):

@@ -205,6 +205,22 @@ def test_the_runbook_finds_the_clients_that_kqd_refuses(old):
     until("the log has the requests", lambda: follow(old.dir, search).split(), lambda found: found == ["6", "127.0.0.1", "raw"])
 
 
+def test_a_copy_that_outgrows_retention_bytes_keeps_its_records_and_names_its_need(old, tmp_path):
+    create(old, "clicks", 1, {"retention.bytes": "4000000", "segment.bytes": "1048576"})
+    for _ in range(10):
+        write(old, "clicks", [(None, bytes(30))] * 6000)
+    checks = {"log.retention.check.interval.ms": 50, "log.initial.task.delay.ms": 0}
+    with contextlib.closing(Broker("kqd", tmp_path / "new", SMALL | checks)) as new:
+        start_mirror(old, new.start(), "clicks")
+        assert "retention.bytes" in run(new, "mirror", "promote", "old", "-y", code=1)["stderr"]
+        [warning] = [problem["reason"] for problem in status(new, "old")["problems"] if "retention.bytes" in problem["reason"]]
+        assert ranges(new, "clicks") == ranges(old, "clicks")
+
+        run(new, *warning.split("`")[1].split()[1:])
+        run(new, "mirror", "promote", "old", "-y")
+        assert ranges(new, "clicks") == ranges(old, "clicks")
+
+
 def test_fetches_that_end_inside_messages_give_the_same_batches(old, new):
     create(old, "long", 0)
     for codec in CODECS:

@@ -55,7 +55,7 @@ use crate::api::remove_raft_voter::{RemoveRaftVoter, RemoveRaftVoterResponse};
 use crate::api::renew_delegation_token::RenewDelegationToken;
 use crate::api::repair_replica::{RepairReplica, RepairReplicaResponse};
 use crate::api::report_backup::{ReportBackup, ReportBackupResponse};
-use crate::api::report_mirrors::{ReportMirrors, ReportMirrorsResponse};
+use crate::api::report_mirrors::{ReportMirrorsResponse, ReportMirrorsWithLimits};
 use crate::api::restore_backup::{RestoreBackup, RestoreBackupResponse};
 use crate::api::sasl_authenticate::SaslAuthenticate;
 use crate::api::sasl_handshake::SaslHandshake;
@@ -235,7 +235,7 @@ requires! {
     DescribeMirrors: Describe, _ => {
         DescribeMirrorsResponse { error_code: DENIED, error_message: denial(), ..Default::default() }
     };
-    ReportMirrors: ClusterAction, _ => ReportMirrorsResponse { error_code: DENIED, ..Default::default() };
+    ReportMirrorsWithLimits: ClusterAction, _ => ReportMirrorsResponse { error_code: DENIED, ..Default::default() };
     RepairReplica: ClusterAction, _ => RepairReplicaResponse { error_code: DENIED, ..Default::default() };
     ScrubLogs: Alter, _ => ScrubLogsResponse { error_code: DENIED, ..Default::default() };
     ExportScramCredentials: Alter, _ => ExportScramCredentialsResponse { error_code: DENIED, ..Default::default() };

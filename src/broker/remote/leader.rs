@@ -344,8 +344,12 @@ impl RemoteLogManager {
             // If the task fails, the grace periods only get longer.
             state.grace_recorded_at = cx.now;
         }
+        let mut longest_retention = hosted.longest_retention(cx.state);
+        if hosted.has_copied_size_limit(cx.image) {
+            longest_retention.bytes = -1;
+        }
         let safeguards = Safeguards {
-            longest_retention: Some(hosted.longest_retention(cx.state)),
+            longest_retention: Some(longest_retention),
             lost_from: hosted.lost_from().filter(|_| !state.erases),
             keeps_objects: cx.image.keeps_objects(hosted.name.topic_id),
             audits: (is_upload || remote.is_copy_disabled) && cx.now >= state.audit_at,

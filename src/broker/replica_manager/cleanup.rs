@@ -111,12 +111,11 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedPa
     let awaits_backup = hosted.remote.settings.is_backed_up
         && RestoredTopic::copying(cx.image, hosted.name.topic_id, hosted.name.partition).is_some();
     let tombstones = if all_in_sync && !awaits_backup { Tombstones::Expire } else { Tombstones::Stay };
-    cx.out.push(Effect::Retain {
-        log,
-        generation: hosted.generation,
-        cleanup: Cleanup::of_topic(hosted.cleanable_end(cx.state), hosted.longest_retention(cx.state)),
-        tombstones,
-    });
+    let mut cleanup = Cleanup::of_topic(hosted.cleanable_end(cx.state), hosted.longest_retention(cx.state));
+    if hosted.has_copied_size_limit(cx.image) {
+        cleanup = cleanup.sparing_by_size(hosted.source_start);
+    }
+    cx.out.push(Effect::Retain { log, generation: hosted.generation, cleanup, tombstones });
 }
 
 fn next_check(cx: &Cx<'_, '_>) -> Millis {

@@ -5,6 +5,7 @@ use super::{HostedPartition, ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::error::ErrorCode;
 use crate::log::Truncation;
+use crate::meta::Image;
 use crate::meta::mirror::State as MirrorState;
 use crate::planted::Flaw;
 use crate::record::compact::filler;
@@ -29,6 +30,12 @@ impl HostedPartition {
         self.mirror_state.is_some_and(|state| state.is_fenced())
     }
 
+    /// Whether the partition is mirrored and has its source's `retention.bytes`, which may be too small for the copy.
+    pub(crate) fn has_copied_size_limit(&self, image: &Image) -> bool {
+        self.mirror_state.is_some()
+            && image.mirrored_row_of(self.name.topic_id).is_some_and(|row| !row.has_own_size_limit())
+    }
+
     /// The leader epoch of the replica's role, if its log is open.
     pub(super) fn role_epoch(&self) -> Option<Epoch> {
         match &self.state {
@@ -46,10 +53,15 @@ impl ReplicaManager {
         let state = cx.image.mirror_state(topic);
         for log in logs.into_iter().flatten() {
             let earlier = std::mem::replace(&mut self.expect_hosted_mut(log).mirror_state, state);
+            self.set_source_start(log, 0);
             if state.is_none() && earlier.is_some_and(|earlier| earlier >= MirrorState::Mirroring) {
                 self.forget_source_if_promoted(cx, log, None);
             }
         }
+    }
+
+    pub(crate) fn set_source_start(&mut self, log: LogId, offset: Offset) {
+        self.expect_hosted_mut(log).source_start = offset;
     }
 
     /// Truncates the log of a read-only leader, which leads again afterwards. Its followers then find that they diverge.

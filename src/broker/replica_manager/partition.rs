@@ -103,6 +103,8 @@ pub struct HostedPartition {
     pub producers_complete_from: ProducerId,
     /// The state of the topic, while a mirror keeps it read-only.
     pub(super) mirror_state: Option<crate::meta::mirror::State>,
+    /// The log start offset of a mirrored partition's source, as far as this broker has seen it as the leader.
+    pub(super) source_start: Offset,
     pub(crate) remote: RemoteState,
     /// The last leader epoch in which this node led, if it stopped cleanly without a successor, as it does when a whole
     /// cluster stops. Records up to that epoch may have been acknowledged although no other replica has them.
@@ -152,6 +154,7 @@ impl HostedPartition {
             kept_producers: None,
             producers_complete_from: ProducerId::MAX,
             mirror_state: None,
+            source_start: 0,
             remote: RemoteState::default(),
             stopped_in_epoch: None,
             flow: Default::default(),

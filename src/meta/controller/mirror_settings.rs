@@ -62,6 +62,10 @@ impl MirroredTopic {
         self.is_adopted || self.own_settings.iter().any(|name| RETENTION.contains(&name.as_str()) || name == PROTECTION)
     }
 
+    pub(crate) fn has_own_size_limit(&self) -> bool {
+        self.own_settings.iter().any(|name| name == declared!(Topic, "retention.bytes"))
+    }
+
     /// The source's skipped overrides and the own settings, sorted.
     pub(crate) fn unfollowed_settings(&self) -> BTreeSet<&str> {
         self.skipped_settings.iter().chain(&self.own_settings).map(String::as_str).collect()

@@ -7,6 +7,7 @@ use crate::api::describe_mirrors::{DescribedMirror, DescribedMirrorPartition, De
 use crate::broker::NodeState;
 use crate::meta::NO_LEADER;
 use crate::meta::mirror::{MirroredTopic, State};
+use crate::mirror::size_limit;
 use crate::mirror::task::Plan;
 use crate::types::Partition;
 use crate::wire::Str;
@@ -43,11 +44,21 @@ impl Control {
                 .map(|(_, warning)| warning)
                 .chain(&self.topics.warnings)
                 .map(|warning| text(warning))
+                .chain(self.size_warnings(state, plan).map(Into::into))
                 .chain(stored_warnings(plan).map(Into::into))
                 .chain(self.standby_topic_warnings(plan).into_iter().map(Into::into))
                 .collect(),
             topics: plan.topics.iter().map(|(name, topic)| self.describe_topic(state, plan, name, topic)).collect(),
         }
+    }
+
+    /// A topic drops out as soon as it has its own limit, so that a promotion need not wait for the next report.
+    fn size_warnings(&self, state: &NodeState, plan: &Plan) -> impl Iterator<Item = String> {
+        let copied =
+            plan.topics.iter().filter(|(_, topic)| topic.state != State::Stopped && !topic.has_own_size_limit());
+        copied.filter_map(|(name, topic)| {
+            Some(size_limit::warning(name, self.reports.needed_limit(state.now, topic.id)?))
+        })
     }
 
     fn describe_topic(

@@ -1,5 +1,6 @@
 //! The latest reports of the brokers for one mirror.
 
+use crate::api::report_mirrors::with_limits::NeededLimit;
 use crate::api::report_mirrors::{MirrorProgress, MirrorReport, OffsetsPartition, PartitionReport, TopicProgress};
 use crate::broker::NodeState;
 use crate::collections::{CollectMap, SmallMap};
@@ -33,6 +34,8 @@ pub(super) struct BrokerEntry {
     pub group_sync_age_ms: Millis,
     group_problem: Option<String>,
     is_busy: bool,
+    /// The `retention.bytes` of the topics that need more than they have.
+    needed_limits: BTreeMap<TopicId, i64>,
     promotion: i32,
     synced: Vec<OffsetsPartition>,
     /// By topic, and by whether the clamp was for a truncation.
@@ -46,7 +49,13 @@ pub(super) struct Reports {
 }
 
 impl Reports {
-    pub fn on_report(&mut self, state: &NodeState, broker: NodeId, report: &MirrorReport<'_>) {
+    pub fn on_report(
+        &mut self,
+        state: &NodeState,
+        broker: NodeId,
+        report: &MirrorReport<'_>,
+        needed_limits: &[NeededLimit],
+    ) {
         let mut is_busy = report.bytes_per_second > 0;
         for topic in &report.topics {
             for partition in &topic.partitions {
@@ -88,6 +97,7 @@ impl Reports {
             group_sync_age_ms: report.group_sync_age_ms,
             group_problem: report.group_problem.as_deref().map(str::to_owned),
             is_busy,
+            needed_limits: needed_limits.iter().map(|limit| (limit.topic_id, limit.retention_bytes)).collect_map(),
             promotion: report.promotion,
             synced: report.synced.clone(),
             clamped: clamped
@@ -119,6 +129,11 @@ impl Reports {
 
     pub fn group_problems(&self, now: Millis) -> impl Iterator<Item = String> {
         self.fresh_brokers(now).filter_map(|broker| broker.group_problem.clone())
+    }
+
+    /// The `retention.bytes` that a topic needs, if it has less.
+    pub fn needed_limit(&self, now: Millis, topic: TopicId) -> Option<i64> {
+        self.fresh_brokers(now).filter_map(|broker| broker.needed_limits.get(&topic).copied()).max()
     }
 
     /// The last report of a partition, by any leader.

@@ -1,10 +1,13 @@
 //! A copier's progress, for the controller and for metrics.
 
 use super::Copier;
+use crate::api::report_mirrors::with_limits::NeededLimit;
 use crate::api::report_mirrors::{PartitionReport, TopicReport};
 use crate::broker::{NodeState, ReplicaManager};
 use crate::meta::mirror::State;
 use crate::metrics::{self, Metric};
+use crate::mirror::partition::{Copy, SILENCE_MS_MAX};
+use crate::mirror::size_limit::needed_bytes;
 use crate::mirror::task::Plan;
 use crate::planted::Flaw;
 use crate::types::Millis;
@@ -12,8 +15,6 @@ use std::collections::BTreeMap;
 
 /// The shortest time over which the byte rate is measured.
 const RATE_WINDOW_MS: Millis = 900;
-/// After this long without a response, the source may have any number of new records.
-const SILENCE_MS_MAX: Millis = 10_000;
 
 impl Copier {
     /// The bytes copied per second, lately.
@@ -50,6 +51,9 @@ impl Copier {
                     Some("waiting until the mirror can read the source's topic".to_owned())
                 }
                 State::Truncating if !is_sealed => Some("waiting for the replicas and the remote store".to_owned()),
+                _ if copy.is_active() && state.now - copy.contact_at > SILENCE_MS_MAX && self.is_throttled(copy) => {
+                    Some("the source throttles the fetches (hint: raise the mirror's quota there)".to_owned())
+                }
                 // Before the first response, there is no age of a contact that would show the silence.
                 _ if copy.is_active() && copy.source_end < 0 && state.now - copy.contact_at > SILENCE_MS_MAX => {
                     copy.delay.clone().or_else(|| Some("the source has not answered a fetch yet".to_owned()))
@@ -61,6 +65,7 @@ impl Copier {
                 (copy.is_active() && replicas.is_at_reserve(state, leader.log))
                     .then(|| "the log directory is full, apart from its reserve".to_owned())
             };
+            let stalled = || copy.is_stalled.then(|| "nothing has been copied for over a minute".to_owned());
             let partition = PartitionReport {
                 partition_index: copy.index,
                 leader_epoch: leader.epoch,
@@ -72,7 +77,7 @@ impl Copier {
                 lag_ms: copy.lag_ms(state.clocks().1, leader.end()),
                 contact_age_ms: if copy.source_end < 0 { -1 } else { state.now - copy.contact_at },
                 failure: copy.failure.clone().map(Into::into),
-                delay: at_reserve().or_else(under_min_isr).or_else(waiting).map(Into::into),
+                delay: at_reserve().or_else(under_min_isr).or_else(waiting).or_else(stalled).map(Into::into),
             };
             let new = || TopicReport {
                 topic_id: topic.id,
@@ -83,6 +88,21 @@ impl Copier {
             topics.entry(&copy.topic).or_insert_with(new).partitions.push(partition);
         }
         topics.into_values().collect()
+    }
+
+    fn is_throttled(&self, copy: &Copy) -> bool {
+        copy.source_leader.and_then(|(node, _)| self.fetchers.get(&node)).is_some_and(|fetcher| fetcher.is_throttled)
+    }
+
+    pub fn needed_limits(&self, state: &NodeState, replicas: &ReplicaManager, plan: &Plan) -> Vec<NeededLimit> {
+        let mut limits = BTreeMap::new();
+        for (log, copy) in &self.copies {
+            if let Some((topic, bytes)) = plan.topics.get(&*copy.topic).zip(needed_bytes(state, replicas, *log, copy)) {
+                let limit = limits.entry(topic.id).or_default();
+                *limit = bytes.max(*limit);
+            }
+        }
+        limits.into_iter().map(|(topic_id, retention_bytes)| NeededLimit { topic_id, retention_bytes }).collect()
     }
 
     pub fn collect_metrics(
@@ -113,6 +133,7 @@ impl Copier {
         sample(&metrics::MIRROR_BYTES, self.bytes as f64);
         sample(&metrics::MIRROR_PARTITIONS, self.copies.len() as f64);
         sample(&metrics::MIRROR_FAILED, f64::from(failed));
+        sample(&metrics::MIRROR_STALLED, self.stalled_count as f64);
         sample(&metrics::MIRROR_LAG, or_unknown(lag));
         sample(&metrics::MIRROR_LAG_TIME, or_unknown(lag_ms) / 1000.0);
         sample(&metrics::MIRROR_CONTACT_AGE, silent_ms as f64 / 1000.0);

@@ -11,6 +11,7 @@ use crate::client::procedures::mirror::cutover::{PROMOTION_REFUSED, await_stoppe
 use crate::client::procedures::mirror::differences::{after_cutover, after_cutover_of};
 use crate::client::procedures::mirror::guarantees::weakened;
 use crate::client::procedures::mirror::readers::{self, Findings};
+use crate::client::procedures::mirror::size_limits;
 use crate::client::procedures::mirror::source::connect_in_time;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -34,7 +35,8 @@ const FAILOVER_SOURCE_TIMEOUT: Duration = Duration::from_secs(2);
          old\n  kq mirror promote old -t orders -t payments -y"
 )]
 pub struct PromoteArgs {
-    /// Go on although a group would skip records, or the source has records that a stopped copy lacks
+    /// Go on although a group would skip records, retention.bytes would delete some, or the source has records that a
+    /// stopped copy lacks
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -173,6 +175,18 @@ fn check_complete(ui: &Ui, left: Option<String>, is_forced: bool) -> Result<(), 
     refuse_unless_forced(ui, left.map(|why| Failure::new(PROMOTION_REFUSED, why).hint(hint)), is_forced)
 }
 
+/// Refuses while a copy has outgrown the `retention.bytes` of its source.
+fn check_size_limits(ui: &Ui, causes: Vec<String>, is_forced: bool) -> Result<(), Failure> {
+    let message =
+        format!("retention.bytes would delete records of {} topic(s) that the source still has", causes.len());
+    let refusal =
+        Failure::new(PROMOTION_REFUSED, message).hint("set the values above, or accept the loss with --force");
+    if is_forced {
+        causes.iter().for_each(|cause| ui.warn(cause));
+    }
+    refuse_unless_forced(ui, (!causes.is_empty()).then_some(Failure { causes, ..refusal }), is_forced)
+}
+
 fn refuse_unless_forced(ui: &Ui, refusal: Option<Failure>, is_forced: bool) -> Result<(), Failure> {
     match refusal {
         Some(refusal) if is_forced => ui.warn(&refusal.message),
@@ -237,10 +251,14 @@ fn stop(
         }
         show_differences(ui, &differences);
         if let Cutover::Promotion { is_forced } = cutover {
+            check_size_limits(ui, size_limits::final_warnings(kafka, reached.as_mut(), before, &topics)?, is_forced)?;
             check_complete(ui, left_at_source(reached.as_mut(), &*ui, before, &topics), is_forced)?;
             if let Some(source) = &mut reached {
                 check_groups(ui, readers::check(kafka, source, before, &moving), PROMOTION_REFUSED, is_forced)?;
             }
+        }
+        if cutover == Cutover::Failover {
+            check_size_limits(ui, size_limits::warnings(before, &topics), true)?;
         }
         kafka.reset_deadline();
         format!("stop {count} topic(s) of mirror {name}, and {effect}?")

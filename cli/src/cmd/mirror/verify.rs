@@ -11,7 +11,7 @@ use crate::failure::{Failure, Kind};
 use crate::output::{Column, Ui};
 use serde_json::json;
 
-/// Compare the copied records with the source's; exit with 3 if they differ
+/// Compare the copied records with the source's; exit with 3 if they differ, and with 10 if a copy has failed or is missing
 #[derive(clap::Args, Debug)]
 #[command(after_help = "This machine reads both clusters, and compares the offsets that both have: keys, values, \
          headers, timestamps and transaction markers. In a compacted topic, a record that only one side still has is \
@@ -65,7 +65,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         )
         .hint(format!("run this command with -b {}", mirror.source())));
     }
-    let topics = mirror.select(&args.topics)?;
+    let uncopied = mirror.uncopied(&args.topics);
+    let selected = mirror.select(&args.topics);
+    if !selected.as_ref().is_ok_and(|topics| !topics.is_empty()) {
+        check_copied(&mirror.name, uncopied.clone())?;
+    }
+    let topics = selected?;
     if topics.is_empty() {
         return Err(Failure::new("NO_TOPICS", format!("mirror {} has no topics to compare", mirror.name))
             .hint(format!("`kq mirror status {}` shows its problems", mirror.name)));
@@ -86,7 +91,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     // Equal records do not show that copying goes on, or that every topic has a copy.
     for finding in mirror.findings(&topics).iter().filter(|finding| finding.severity != Severity::Warning) {
-        ui.warn(finding.text());
+        if !uncopied.contains(&finding.text()) {
+            ui.warn(finding.text());
+        }
     }
     let differences: Vec<String> = results
         .iter()
@@ -94,8 +101,19 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         .collect();
     let count = results.len();
     if !differences.is_empty() {
+        uncopied.iter().for_each(|reason| ui.warn(reason));
         let message = format!("{} of {count} partitions differ from the source", differences.len());
         return Err(Failure { kind: Kind::Preflight, causes: differences, ..Failure::new("COPY_DIFFERS", message) });
     }
+    check_copied(&mirror.name, uncopied)?;
     Failure::of_many(results.into_iter().filter_map(|result| result.failure).collect(), count)
+}
+
+fn check_copied(mirror: &str, uncopied: Vec<String>) -> Result<(), Failure> {
+    if uncopied.is_empty() {
+        return Ok(());
+    }
+    let failure =
+        Failure::new("MIRROR_UNHEALTHY", format!("mirror {mirror} has copies that have failed or are missing"));
+    Err(Failure { kind: Kind::OverLimit, causes: uncopied, ..failure })
 }

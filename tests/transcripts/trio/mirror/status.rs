@@ -5,6 +5,7 @@ use super::requests::{delete_topic, write};
 use crate::trio::IDS;
 use crate::trio::monitoring::scrape;
 use kq::api::alter_mirror::{AlterMirrorRequest, MirrorAction};
+use kq::api::fetch::Fetch;
 use kq::error::ErrorCode;
 
 #[test]
@@ -35,6 +36,42 @@ fn the_status_has_the_lag_the_last_contact_and_the_last_syncs() {
     for age_ms in [status.contact_age_ms, mirror.topic_sync_age_ms, mirror.group_sync_age_ms] {
         assert!(age_ms >= 18_000, "{mirror:#?}");
     }
+}
+
+#[test]
+fn a_partition_that_lags_without_progress_has_stalled_unless_it_is_paused() {
+    let mut pair = Pair::mirroring(&[1], &["a"]);
+    let check = |pair: &mut Pair, stalled: u32| {
+        scrape(&mut pair.target, &[1]).check(&[("kqd_mirror_stalled_partitions old", stalled)]);
+        assert_eq!(pair.partition().delay.is_some(), stalled > 0);
+        let problems = pair.target.node(1).status().problems();
+        let warnings = problems.iter().filter(|problem| problem.kind == "mirror_stalled" && problem.is_warning);
+        assert_eq!(warnings.count(), stalled as usize);
+    };
+    pair.run(70_000);
+    check(&mut pair, 0);
+
+    pair.fall_behind(40);
+    pair.write(&["b"]);
+    pair.run(50_000);
+    check(&mut pair, 0);
+    pair.run(15_000);
+    check(&mut pair, 1);
+
+    pair.act(MirrorAction::Pause, &[]);
+    pair.run(3_000);
+    check(&mut pair, 0);
+}
+
+#[test]
+fn a_source_that_withholds_its_responses_is_named() {
+    let mut pair = Pair::mirroring(&[1], &["a"]);
+    pair.rewrite::<Fetch>(|response| {
+        response.throttle_time_ms = 1_000;
+        response.responses.clear();
+    });
+    pair.run(15_000);
+    assert!(pair.partition().delay.is_some_and(|delay| delay.contains("throttles")));
 }
 
 #[test]

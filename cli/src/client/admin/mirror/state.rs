@@ -223,6 +223,23 @@ impl Mirror {
         }
     }
 
+    /// Why the named topics, or else all that are selected at the source, have a failed copy or none.
+    pub fn uncopied(&self, names: &[String]) -> Vec<String> {
+        let is_asked_for = |name: &str| names.is_empty() || names.iter().any(|asked| asked == name);
+        // The controller reports a topic that it cannot create or follow as `topic NAME: reason`.
+        let is_missing = |problem: &&String| {
+            let name = problem.strip_prefix("topic ").and_then(|rest| rest.split_once(": "));
+            name.is_some_and(|(name, _)| is_asked_for(name) && self.topics.iter().all(|topic| topic.name != name))
+        };
+        let mut reasons: Vec<String> = self.problems.iter().filter(is_missing).cloned().collect();
+        for topic in self.topics.iter().filter(|topic| is_asked_for(&topic.name)) {
+            // A stopped topic has a finding only if the source has records that it lacks.
+            let lasts = |finding: &Finding| finding.severity == Severity::Failed || topic.is_stopped();
+            reasons.extend(topic.findings().iter().filter(|finding| lasts(finding)).map(Finding::text));
+        }
+        reasons
+    }
+
     /// The findings about all topics.
     pub fn all_findings(&self) -> Vec<Finding> {
         self.findings(&self.topics.iter().collect::<Vec<_>>())

@@ -6,6 +6,7 @@ pub mod failback;
 pub mod guarantees;
 pub mod plan;
 pub mod readers;
+pub mod size_limits;
 pub mod source;
 pub mod time_left;
 pub mod verify;
