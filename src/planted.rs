@@ -103,6 +103,10 @@ flaws! {
     CommitSetDroppedEarly,
     /// A broker reports only the leaders that it cannot fetch from, and not the brokers that it cannot call.
     FailedCallsIgnored,
+    /// A coordinator answers OffsetFetch without confirming that it still leads.
+    OffsetsUnconfirmed,
+    /// A share group is described with its stored start offset, although the log has lost records below it.
+    StartOffsetUnchecked,
 }
 
 #[cfg(feature = "flaws")]

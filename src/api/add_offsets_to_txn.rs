@@ -3,7 +3,7 @@
 //! Producers that use the protocol of KIP-890 do not send it: TxnOffsetCommit adds the partition.
 
 use super::dispatch::release_ordering;
-use super::txn_errors::fenced_error;
+use super::old_errors::error_for;
 use super::{Api, Context};
 use crate::broker::{Broker, Delayed, GroupCoordinator, OrderingClass, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
@@ -41,9 +41,6 @@ message! {
         error_code: i16 [0..],
     }
 }
-
-/// The first version that knows PRODUCER_FENCED.
-const FENCED_FROM: i16 = 2;
 
 pub(super) fn handle(
     broker: &mut Broker,
@@ -96,6 +93,6 @@ impl Delayed<()> for DelayedAddOffsets {
 }
 
 fn send_response(to: ReplyTo, code: ErrorCode, out: &mut Vec<Effect<'_>>) {
-    let error_code = fenced_error(code, to.version >= FENCED_FROM).code();
+    let error_code = error_for::<AddOffsetsToTxn>(to.version, code).code();
     to.reply(&AddOffsetsToTxnResponse { error_code, ..Default::default() }, out);
 }

@@ -4,7 +4,7 @@
 //! that the partitions have been added (KIP-890).
 
 use super::metadata::is_internal;
-use super::txn_errors::fenced_error;
+use super::old_errors::error_for;
 use super::txn_partitions::PartitionResults;
 use super::{Api, Context, REQUEST_PARTITIONS_MAX, required_fields};
 use crate::broker::{Broker, Callback, cx, fan_out, map, respond};
@@ -74,8 +74,6 @@ message! {
     }
 }
 
-/// The first version that knows PRODUCER_FENCED.
-const FENCED_FROM: i16 = 2;
 /// The first version that brokers send.
 pub(super) const BATCHED_FROM: i16 = 4;
 
@@ -142,7 +140,7 @@ fn add(
     let operation = map(operation, move |codes: Vec<ErrorCode>| AddPartitionsToTxnResult {
         transactional_id: id.into(),
         topic_results: results.complete(
-            codes.into_iter().map(|code| fenced_error(code, version >= FENCED_FROM)),
+            codes.into_iter().map(|code| error_for::<AddPartitionsToTxn>(version, code)),
             |name, results_by_partition| AddPartitionsToTxnTopicResult { name, results_by_partition },
             |partition_index, partition_error_code| AddPartitionsToTxnPartitionResult {
                 partition_index,

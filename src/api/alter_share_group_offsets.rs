@@ -2,9 +2,9 @@
 
 pub(crate) mod mirrored;
 
-use super::share_groups::{StateResults, UNKNOWN_PARTITION_MESSAGE, ensure_enabled, initialize, then};
+use super::share_groups::{StateResults, UNKNOWN_PARTITION_MESSAGE, ensure_enabled, initialize};
 use super::{Api, Context};
-use crate::broker::{Broker, Callback, ReplyTo, cx, respond};
+use crate::broker::{Broker, Callback, ReplyTo, cx, respond, then};
 use crate::error::ErrorCode;
 use crate::group::share::{Command, CommandResult, Reply, TopicPartition};
 use crate::group::{GroupId, Refusal};

@@ -3,9 +3,9 @@
 
 pub use crate::compat::messages::{DeletableGroupResult, DeleteGroups, DeleteGroupsRequest, DeleteGroupsResponse};
 
-use super::share_groups::{Deletions, delete_state, then};
+use super::share_groups::{Deletions, delete_state};
 use super::{Api, Context, code_of};
-use crate::broker::{Broker, Callback, cx, fan_out, respond};
+use crate::broker::{Broker, Callback, cx, fan_out, respond, then};
 use crate::group::{CoordinatorResult, GroupCommand, GroupId, Refusal};
 use crate::message;
 use crate::step::Effect;

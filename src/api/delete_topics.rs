@@ -4,6 +4,7 @@
 
 mod repeat;
 
+use super::old_errors::error_for;
 use super::{Api, Context, ServedBy, required_fields, throttle};
 use crate::broker::{Broker, respond};
 use crate::config::key::declared;
@@ -107,11 +108,10 @@ pub(super) fn handle(
                     Err(refusal) => responses.push(refused(name, id, refusal)),
                 }
             }
-            // Clients know this error code only from v3.
-            Err(refusal) if refusal.code == ErrorCode::TopicDeletionDisabled && cx.to.version < 3 => {
-                responses.push(refused(name, id, Refusal::new(ErrorCode::InvalidRequest, refusal.message)));
+            Err(refusal) => {
+                let code = error_for::<DeleteTopics>(cx.to.version, refusal.code);
+                responses.push(refused(name, id, Refusal::new(code, refusal.message)));
             }
-            Err(refusal) => responses.push(refused(name, id, refusal)),
         }
     }
     let to = cx.to;

@@ -2,9 +2,10 @@
 //!
 //! v1 adds the lag (KIP-1226).
 
-use super::share_groups::{StateResults, call_share_coordinator, then};
+use super::share_groups::{StateResults, call_share_coordinator};
+use super::share_summaries::check_against_logs;
 use super::{Api, Context};
-use crate::broker::{Broker, Callback, PartitionEnds, cx, fan_out, map, respond};
+use crate::broker::{Broker, Callback, PartitionEnds, cx, fan_out, map, respond, then};
 use crate::error::ErrorCode;
 use crate::group::consumer::Partitions;
 use crate::group::share::{Command, CommandResult, Reply};
@@ -197,7 +198,8 @@ fn read_offsets(
             finish,
         );
     });
-    call_share_coordinator(broker, group, commands, read_ends, out);
+    let check = then(move |broker, summaries, out| check_against_logs(broker, summaries, read_ends, out));
+    call_share_coordinator(broker, group, commands, check, out);
 }
 
 fn fill(partition: &mut DescribeShareGroupOffsetsResponsePartition<'_>, summary: &StateResult, end: Option<Offset>) {

@@ -3,7 +3,7 @@
 //! v5 bumps the producer's epoch and returns it (KIP-890). The response is sent once the decision is committed to the
 //! state log, before the markers are written.
 
-use super::txn_errors::fenced_error;
+use super::old_errors::error_for;
 use super::{Api, Context, refusal_of, submit_txn};
 use crate::broker::{Broker, respond};
 use crate::message;
@@ -41,8 +41,6 @@ message! {
     }
 }
 
-/// The first version that knows PRODUCER_FENCED.
-const FENCED_FROM: i16 = 2;
 /// The first version whose transactions use the second protocol.
 const PROTOCOL_V2_FROM: i16 = 5;
 
@@ -60,7 +58,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: EndTxnReques
                 EndTxnResponse { producer_id: id, producer_epoch: epoch, ..Default::default() }
             }
             other => {
-                let error_code = fenced_error(refusal_of(&other), to.version >= FENCED_FROM).code();
+                let error_code = error_for::<EndTxn>(to.version, refusal_of(&other)).code();
                 EndTxnResponse { error_code, ..Default::default() }
             }
         };

@@ -20,6 +20,7 @@ mod session;
 pub use follower::completes_fetch;
 pub(super) use replication::ServedFetch;
 
+use super::old_errors::adapt_error;
 use super::{Api, Context, required_fields};
 use crate::broker::clients::{Measure, Role};
 use crate::broker::{Access, Caller, WAIT_MS_MAX, WakeReason};
@@ -514,6 +515,7 @@ fn send_response(broker: &mut Broker, fetch: DelayedFetch, plans: Vec<PartitionP
     for plan in plans {
         let Some((key, _)) = parts.next() else { break };
         let mut data = plan.data;
+        adapt_error::<Fetch>(fetch.to.version, &mut data.error_code);
         if let Some(Records::Range(range)) = &data.records {
             broker.replicas.count_consumed(range.log, u64::from(range.len));
         }

@@ -1,9 +1,9 @@
 //! ImportShareState (16031, kq only), v0. Like AlterShareGroupOffsets, but also sets the states of the records after the
 //! start offsets, as a backup has them.
 
-use super::share_groups::{StateResults, ensure_enabled, first_error, initialize_with_batches, then};
+use super::share_groups::{StateResults, ensure_enabled, first_error, initialize_with_batches};
 use super::{Api, Context};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, cx, respond, then};
 use crate::error::ErrorCode;
 use crate::group::share::{Command, CommandResult, Reply};
 use crate::group::{GroupId, Refusal};

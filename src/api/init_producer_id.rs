@@ -4,7 +4,7 @@
 //! v3 lets a producer request an epoch bump (KIP-360). As in Apache Kafka, v6 is served only with
 //! `unstable.api.versions.enable`, and its two-phase commit (KIP-939) is refused.
 
-use super::txn_errors::fenced_error;
+use super::old_errors::error_for;
 use super::{Api, Context, refusal_of, required_fields, submit_txn};
 use crate::broker::{Broker, Delayed, ReplyTo, respond};
 use crate::error::ErrorCode;
@@ -57,8 +57,6 @@ message! {
 
 /// The version that is still in development.
 const UNSTABLE_VERSION: i16 = 6;
-/// The first version that knows PRODUCER_FENCED.
-const FENCED_FROM: i16 = 4;
 
 /// The version in development that this broker serves of an API, if any.
 pub(super) fn unstable_version(broker: &Broker, key: i16) -> Option<i16> {
@@ -88,7 +86,7 @@ pub(super) fn handle(
             txn::Reply::Producer { id: producer_id, epoch: producer_epoch } => {
                 to.reply(&InitProducerIdResponse { producer_id, producer_epoch, ..Default::default() }, out);
             }
-            other => refuse(to, fenced_error(refusal_of(&other), to.version >= FENCED_FROM), out),
+            other => refuse(to, error_for::<InitProducerId>(to.version, refusal_of(&other)), out),
         };
         let command = txn::Command::Init { timeout_ms: request.transaction_timeout_ms, current };
         return submit_txn(broker, transactional_id, command, respond(then), out);

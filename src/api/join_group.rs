@@ -3,6 +3,7 @@
 //! From v4 a new member must first obtain its id (KIP-394). v5 adds static membership (KIP-345), v7 the protocol type
 //! and name in the response (KIP-559), v8 a reason (KIP-800), and v9 lets the leader skip the assignment (KIP-814).
 
+use super::old_errors::error_for;
 use super::{Api, Context, code_of, required_fields};
 use crate::broker::{Broker, ReplyTo, cx, respond};
 use crate::error::ErrorCode;
@@ -102,11 +103,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: JoinGroupReq
         let joined = match result {
             Ok(GroupReply::Join(joined)) => joined,
             other => {
-                let code = match code_of(&other) {
-                    // Java consumers before 2.8 treat this error as fatal, but rejoin after the substitute.
-                    ErrorCode::RebalanceInProgress if to.version <= 7 => ErrorCode::CoordinatorLoadInProgress,
-                    code => code,
-                };
+                let code = error_for::<JoinGroup>(to.version, code_of(&other));
                 return refuse(to, code, String::new(), out);
             }
         };

@@ -10,6 +10,7 @@
 #[doc(hidden)]
 pub mod from_v0;
 
+use super::old_errors::error_for;
 use super::{Api, Context, required_fields};
 use crate::broker::{Broker, Delayed, Reader, ReplyTo, WAIT_MS_MAX, cx};
 use crate::error::ErrorCode;
@@ -271,8 +272,7 @@ fn list_partition_offset(
     let needs_log_start = wanted.timestamp == EARLIEST || wanted.max_num_offsets > 1;
     // A new leader's high watermark may lag, so an offset returned at this point could go backwards (KIP-207).
     if (!is_known && !is_earliest) || (needs_log_start && awaits_manifest && copy.start() > 0) {
-        let code = if version >= 5 { ErrorCode::OffsetNotAvailable } else { ErrorCode::LeaderNotAvailable };
-        answer.error_code = code.code();
+        answer.error_code = error_for::<ListOffsets>(version, ErrorCode::OffsetNotAvailable).code();
         return (answer, None);
     }
     let with_epoch = |offset| (offset, Some(epochs.of(offset)).filter(|epoch| *epoch >= 0).unwrap_or(current_epoch));

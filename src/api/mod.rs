@@ -123,6 +123,7 @@ pub mod offset_commit;
 pub mod offset_delete;
 pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
+mod old_errors;
 pub mod peer;
 pub mod produce;
 pub mod push_telemetry;
@@ -152,13 +153,13 @@ pub mod share_group_describe;
 pub mod share_group_heartbeat;
 mod share_groups;
 mod share_state;
+mod share_summaries;
 pub mod streams_group_describe;
 pub mod streams_group_heartbeat;
 pub mod streams_group_topology_description_update;
 pub mod sync_group;
 mod throttle;
 pub mod transfer_quorum_leader;
-mod txn_errors;
 pub mod txn_offset_commit;
 mod txn_partitions;
 pub mod unregister_broker;
@@ -473,7 +474,7 @@ table! {
     own transfer_quorum_leader::TransferQuorumLeader,
     alter_mirror::AlterMirror,
     describe_mirrors::DescribeMirrors,
-    report_mirrors::ReportMirrors,
+    report_mirrors::ReportMirrorsWithLimits,
     export_scram_credentials::ExportScramCredentials,
     list_backups::ListBackups,
     fetch_backup_offsets::FetchBackupOffsets,

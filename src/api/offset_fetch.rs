@@ -5,16 +5,20 @@
 //!
 //! With `require_stable`, a partition that has an offset in an open transaction gets UNSTABLE_OFFSET_COMMIT. As in
 //! Kafka, a request for all topics lists only the partitions that have a committed offset.
+//!
+//! Unlike in Kafka, the coordinator confirms that it still leads before it responds, so the offsets are never stale.
 
 use super::{Api, Context, code_of, required_fields};
-use crate::broker::{Broker, cx, respond};
+use crate::broker::{Broker, Callback, Tenure, Witnesses, cx, fan_out, respond, then};
 use crate::error::ErrorCode;
+use crate::event::CloseKind;
 use crate::group::command::{FetchOffsets, UnstablePartitions};
 use crate::group::{CoordinatorResult, GroupCommand, GroupReply};
 use crate::message;
 use crate::step::Effect;
-use crate::types::Uuid;
+use crate::types::{ConnId, Uuid};
 use crate::wire::Str;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub enum OffsetFetch {}
 
@@ -141,7 +145,7 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
         commands.push((group.group_id.into_owned(), command));
         answers.push((answer, unstable));
     }
-    let then = move |broker: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
+    let send = move |broker: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
         let groups = answers.into_iter().zip(results);
         let groups: Vec<_> = groups
             .map(|((answer, unstable), result)| group_response(broker, to.version, answer, &unstable, result))
@@ -152,7 +156,53 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: OffsetFetchR
         let group = groups.into_iter().next().expect("a request before version 8 has one group");
         to.reply(&old_response(group), out);
     };
-    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, respond(then));
+    let tenures = commands.iter().map(|(group, _)| tenure_of(broker, group, out)).collect();
+    let confirm =
+        then(move |broker, results, out| confirm_results(broker, to.conn, tenures, results, respond(send), out));
+    broker.groups.submit_all(cx!(broker, out), &mut broker.replicas, commands, confirm);
+}
+
+/// `None` if the group's command is going to be refused.
+fn tenure_of(broker: &mut Broker, group: &str, out: &mut Vec<Effect<'_>>) -> Option<Tenure> {
+    let cx = cx!(broker, out);
+    let (_, log) = broker.groups.locate(cx, &broker.replicas, group).ok()?;
+    Some(Tenure { log, epoch: broker.replicas.leader_at(log, -1).ok()?.epoch })
+}
+
+/// Replaces each result that was read in a tenure which cannot be confirmed.
+fn confirm_results(
+    broker: &mut Broker,
+    conn: ConnId,
+    tenures: Vec<Option<Tenure>>,
+    results: Vec<CoordinatorResult>,
+    operation: Callback<Vec<CoordinatorResult>>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let answered = tenures.iter().zip(&results).filter(|(_, result)| result.is_ok());
+    let asked: BTreeSet<Tenure> = answered.filter_map(|(tenure, _)| *tenure).collect();
+    if asked.is_empty() {
+        return operation.complete(broker, results, out);
+    }
+
+    let order = asked.clone();
+    let replace = then(move |broker, answers: Vec<bool>, out| {
+        // Every consumer looks for its coordinator again after a disconnect, but librdkafka passes NOT_COORDINATOR on to
+        // the application. Only admin clients ask for several groups.
+        if results.len() == 1 && answers == [false] {
+            return out.push(Effect::close(conn, CloseKind::StaleMetadata, "the coordinator may have been replaced"));
+        }
+        let is_confirmed: BTreeMap<Tenure, bool> = order.into_iter().zip(answers).collect();
+        let checked = results.into_iter().zip(tenures).map(|(result, tenure)| {
+            let reply = result?;
+            tenure.filter(|tenure| is_confirmed[tenure]).map(|_| reply).ok_or(ErrorCode::NotCoordinator)
+        });
+        operation.complete(broker, checked.collect(), out);
+    });
+    for (part, tenure) in fan_out(asked.len(), replace).zip(asked) {
+        let cx = cx!(broker, out);
+        let witnesses = Witnesses { replicas: &broker.replicas, queries: &mut broker.epoch_queries };
+        broker.confirmations.confirm(cx, witnesses, tenure, part);
+    }
 }
 
 fn group_response(

@@ -1,11 +1,15 @@
 //! OffsetForLeaderEpoch (23), v0–v4. Returns the end offset of a leader epoch.
 //!
 //! Clients and followers use it to detect truncation (KIP-101, KIP-320). v3 adds the replica id.
+//!
+//! In kq, a follower also answers its own leader, without an offset, to confirm that it is in the leader's epoch.
 
 use super::{Api, Context};
-use crate::broker::Broker;
+use crate::broker::{Broker, EpochEnd};
+use crate::error::ErrorCode;
 use crate::message;
 use crate::step::Effect;
+use crate::types::NodeId;
 use crate::wire::Str;
 
 pub enum OffsetForLeaderEpoch {}
@@ -53,21 +57,41 @@ message! {
     }
 }
 
+impl EpochEndOffset {
+    pub(super) fn to_result(&self) -> EpochEnd {
+        match ErrorCode::from_code(self.error_code) {
+            ErrorCode::None => Ok(self.end_offset),
+            code => Err(code),
+        }
+    }
+}
+
 pub(super) fn handle(
     broker: &mut Broker,
     cx: Context<'_>,
     request: OffsetForLeaderEpochRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
+    let sender = request.replica_id;
     let topics = request.topics.into_iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|wanted| epoch_end_offset(broker, &topic.topic, wanted)).collect();
+        let answer = |wanted: &OffsetForLeaderPartition| match is_from_leader(broker, sender, &topic.topic, wanted) {
+            true => EpochEndOffset { partition: wanted.partition, ..Default::default() },
+            false => epoch_end_offset(broker, &topic.topic, wanted),
+        };
+        let partitions = topic.partitions.iter().map(answer).collect();
         OffsetForLeaderTopicResult { topic: topic.topic, partitions }
     });
     let response = OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() };
     cx.to.reply(&response, out);
 }
 
-fn epoch_end_offset(broker: &Broker, topic: &str, wanted: &OffsetForLeaderPartition) -> EpochEndOffset {
+/// A broker that is not ready may be replaying metadata that it knew to be outdated before it restarted.
+fn is_from_leader(broker: &Broker, sender: NodeId, topic: &str, wanted: &OffsetForLeaderPartition) -> bool {
+    let follows = |log| broker.replicas.follows(log, sender, wanted.current_leader_epoch);
+    sender >= 0 && broker.status().is_ready() && broker.cache().log_of_name(topic, wanted.partition).is_ok_and(follows)
+}
+
+pub(super) fn epoch_end_offset(broker: &Broker, topic: &str, wanted: &OffsetForLeaderPartition) -> EpochEndOffset {
     let answer = EpochEndOffset { partition: wanted.partition, ..Default::default() };
     let log = broker.cache().log_of_name(topic, wanted.partition);
     match log.and_then(|log| broker.replicas.leader_at(log, wanted.current_leader_epoch)) {

@@ -13,6 +13,7 @@ mod verify;
 pub use summarize::summarize;
 
 use super::metadata::is_internal;
+use super::old_errors::adapt_error;
 use super::{Api, Context};
 use crate::broker::clients::Role;
 use crate::broker::{
@@ -391,11 +392,10 @@ fn respond_after_wait(
 
 #[inline]
 fn respond(broker: &Broker, sender: Sender, response: &mut ProduceResponse<'_>, out: &mut Vec<Effect<'_>>) {
-    if sender.to.version < convert::BATCHES_FROM {
-        convert::use_old_error_codes(response);
-    } else {
-        add_leader_hints(broker, sender.listener, response);
+    for partition in response.responses.iter_mut().flat_map(|topic| &mut topic.partition_responses) {
+        adapt_error::<Produce>(sender.to.version, &mut partition.error_code);
     }
+    add_leader_hints(broker, sender.listener, response);
     sender.to.reply(&*response, out);
 }
 

@@ -2,10 +2,9 @@
 //!
 //! v2 adds the acquire mode (KIP-1206) and the renewal of locks (KIP-1222).
 
-use super::share_groups::then;
 use super::{Api, Context, required_fields};
 use crate::broker::clients::{Measure, Role};
-use crate::broker::{Access, ReplyTo, WAIT_MS_MAX, cx};
+use crate::broker::{Access, ReplyTo, WAIT_MS_MAX, cx, then};
 use crate::broker::{Broker, FetchLimits, LiveBroker, PartitionResult, Requester, ShareRequest, ShareResult};
 use crate::error::ErrorCode;
 use crate::message;

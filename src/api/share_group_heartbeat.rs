@@ -1,8 +1,8 @@
 //! ShareGroupHeartbeat (76), v1. Joins, maintains, updates or ends membership in a share group (KIP-932).
 
-use super::share_groups::{StateResults, ensure_enabled, initialize, then};
+use super::share_groups::{StateResults, ensure_enabled, initialize};
 use super::{Api, Context};
-use crate::broker::{Broker, ReplyTo, cx, respond};
+use crate::broker::{Broker, ReplyTo, cx, respond, then};
 use crate::error::ErrorCode;
 use crate::group::share::{Command, CommandResult, Heartbeat, Reply, Settings, check_heartbeat};
 use crate::group::{GroupId, Refusal};

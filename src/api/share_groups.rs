@@ -1,7 +1,7 @@
 //! The steps that the share group APIs have in common. A change to share-partitions goes from the group coordinator to
 //! the share coordinator and back, and each step waits until the previous one is committed.
 
-use crate::broker::{Broker, Callback, Delayed, ShareCoordinator, cx, fan_out, map};
+use crate::broker::{Broker, Callback, ShareCoordinator, cx, fan_out, map, then};
 use crate::change_log::Change;
 use crate::collections::CollectMap;
 use crate::error::ErrorCode;
@@ -23,17 +23,6 @@ pub(super) type StateResults = BTreeMap<TopicPartition, StateResult>;
 
 /// For each topic that had state, the first error of its deletion.
 pub(super) type Deletions = BTreeMap<TopicId, Option<ShareError>>;
-
-/// An operation that continues with its next step.
-pub(super) fn then<T>(next: impl FnOnce(&mut Broker, T, &mut Vec<Effect<'_>>) + Send + 'static) -> Callback<T> {
-    struct Then<F>(F);
-    impl<T, F: FnOnce(&mut Broker, T, &mut Vec<Effect<'_>>) + Send> Delayed<T> for Then<F> {
-        fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
-            (self.0)(broker, result, out);
-        }
-    }
-    Box::new(Then(next))
-}
 
 /// Records `share.version` if necessary. This must precede the first record of a share group.
 pub(super) fn ensure_enabled(broker: &mut Broker, operation: Callback<Result<(), Refusal>>, out: &mut Vec<Effect<'_>>) {

@@ -10,9 +10,8 @@ pub use crate::group::streams::wire::{
     TopicPartition, Topology,
 };
 
-use super::share_groups::then;
 use super::{Api, Context};
-use crate::broker::{Broker, Caller, ReplyTo, cx, respond};
+use crate::broker::{Broker, Caller, ReplyTo, cx, respond, then};
 use crate::change_log::Change;
 use crate::config::streams::StreamsSettings;
 use crate::error::ErrorCode;

@@ -11,7 +11,7 @@ pub use v6::{TxnOffsetCommitRequestPartition, TxnOffsetCommitResponsePartition};
 
 use super::dispatch::release_ordering;
 use super::offset_commit::{check_offsets, fill_pending};
-use super::txn_errors::verification_error;
+use super::old_errors::{error_for, verification_error};
 use super::{Api, Context, required_fields};
 use crate::broker::{
     Broker, Delayed, OrderingClass, ReplyTo, TxnProducer, Verification, VerificationGuard, cx, respond,
@@ -88,10 +88,6 @@ pub mod v6 {
     }
 }
 
-/// The first version whose clients all retry COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
-const LOAD_IN_PROGRESS_FROM: i16 = 2;
-/// The first version that knows TRANSACTION_ABORTABLE.
-const ABORTABLE_FROM: i16 = 4;
 /// The first version whose transactions use the second protocol.
 const PROTOCOL_V2_FROM: i16 = 5;
 /// The first version that names topics by id.
@@ -180,12 +176,7 @@ struct PendingResponse {
 impl PendingResponse {
     fn send(self, result: CoordinatorResult, out: &mut Vec<Effect<'_>>) {
         let PendingResponse { to, mut topics } = self;
-        let result = result.map_err(|code| match code {
-            ErrorCode::CoordinatorLoadInProgress if to.version < LOAD_IN_PROGRESS_FROM => {
-                ErrorCode::CoordinatorNotAvailable
-            }
-            other => other,
-        });
+        let result = result.map_err(|code| error_for::<TxnOffsetCommitV6>(to.version, code));
         let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         fill_pending(partitions.map(|partition| &mut partition.error_code), result);
         to.reply(&v6::TxnOffsetCommitResponse { topics, ..Default::default() }, out);
@@ -236,7 +227,7 @@ impl Delayed<Vec<ErrorCode>> for PendingCommit {
             return;
         }
         let code = codes.first().copied().unwrap_or(ErrorCode::UnknownServerError);
-        match verification_error(code, to.version >= ABORTABLE_FROM) {
+        match verification_error::<TxnOffsetCommitV6>(to.version, code) {
             ErrorCode::None => pending.submit(broker, out),
             // Clients do not expect a network error here. This one makes them retry at the same group coordinator.
             ErrorCode::NetworkException => pending.response.send(Err(ErrorCode::CoordinatorLoadInProgress), out),

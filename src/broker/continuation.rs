@@ -2,9 +2,9 @@
 
 use super::backup::BackupResult;
 use super::cluster::{ControllerRequest, NodeView};
-use super::coordinator::ShardRead;
+use super::coordinator::{RoundNews, ShardRead, Witnesses};
 use super::lag::LagResult;
-use super::purgatory::{Callback, Delayed, PartitionStatus, Token, WakeReason};
+use super::purgatory::{Callback, Delayed, PartitionStatus, Token, WakeReason, then};
 use super::remote::RemoteLogManager;
 use super::repair::{Repairs, ReplicaResult};
 use super::replica_manager::ReplicaManager;
@@ -209,6 +209,15 @@ pub(super) fn repair_call(
         }
     }
     Box::new(RepairCall(resume))
+}
+
+/// An operation whose result goes to a coordinator's confirmations.
+pub(super) fn to_confirmations() -> Callback<RoundNews> {
+    then(|broker, news, out| {
+        let cx = cx!(broker, out);
+        let witnesses = Witnesses { replicas: &broker.replicas, queries: &mut broker.epoch_queries };
+        broker.confirmations.on_news(cx, witnesses, news);
+    })
 }
 
 /// An operation whose result goes to the backups.

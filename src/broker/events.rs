@@ -254,6 +254,7 @@ impl Broker {
                 let cx = cx!(self, out);
                 self.dead_letters.peers().on_disconnect(cx, node);
                 self.repairs.peers_mut().on_disconnect(cx, node);
+                self.epoch_queries.on_disconnect(cx, node);
                 self.lag_times.on_disconnect(node);
             }
             PeerChannel::Markers => {

@@ -112,6 +112,11 @@ timers! {
             let stalled = broker.repairs.peers().stalled(cx!(broker, out), has_address);
             broker.reset_channels(stalled, PeerChannel::DeadLetters, out);
         };
+        broker.epoch_queries.deadline() => {
+            let has_address = |node| broker.cluster.peers.has_address(node, PeerChannel::DeadLetters);
+            let stalled = broker.epoch_queries.stalled(cx!(broker, out), has_address);
+            broker.reset_channels(stalled, PeerChannel::DeadLetters, out);
+        };
         broker.end_offsets.next_destination().map(|_| broker.state.now) => {
             let stalled = broker.end_offsets.timed_out(broker.state.now);
             broker.reset_channels(stalled, PeerChannel::Markers, out);

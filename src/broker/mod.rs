@@ -11,6 +11,7 @@ mod connection;
 mod context;
 mod continuation;
 mod coordinator;
+mod epoch_query;
 mod events;
 mod fetch;
 pub(crate) mod health;
@@ -56,15 +57,16 @@ pub(crate) use cluster::{
 };
 pub(crate) use context::{Cx, NodeState, cx};
 pub(crate) use continuation::to_mirrors;
-pub(crate) use coordinator::{GroupCoordinator, PartitionEnds};
+pub(crate) use coordinator::{GroupCoordinator, PartitionEnds, Tenure, Witnesses};
+pub(crate) use epoch_query::{EpochEnd, EpochQuery};
 pub(crate) use fetch::{
     FetchPart, FollowerFetchRequest, OldReads, PendingFetch, ResponseFreshness, SentFetch, SyncedPart,
 };
 pub(crate) use metadata_log::MetadataLog;
 pub(crate) use metrics::request_failure_note;
 pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};
-pub(crate) use peer_queue::PeerQueue;
-pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, wait_ms};
+pub(crate) use peer_queue::{CORRELATION_ID_MAX, PeerQueue};
+pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, then, wait_ms};
 pub(crate) use remote::{ReadFailure, ReadResult, RemoteLogManager};
 pub(crate) use replica_manager::{
     AppendInfo, AppendWait, BatchRejection, ReplicaManager, TxnProducer, VerificationGuard, WaitFor, validation_rules,
@@ -163,6 +165,8 @@ pub struct Broker {
     pub(crate) set_aside: set_aside::SetAside,
     pub(crate) fetch: fetch::Fetch,
     pub(crate) groups: GroupCoordinator,
+    pub(crate) confirmations: coordinator::Confirmations,
+    pub(crate) epoch_queries: PeerQueue<EpochQuery>,
     pub(crate) txns: TxnCoordinator,
     pub(crate) txn_peers: txn::TxnPeers,
     pub(crate) share_coordinator: ShareCoordinator,
@@ -208,6 +212,8 @@ impl Broker {
                 old_reads: Default::default(),
             },
             groups: GroupCoordinator::new([seed[0].rotate_left(23), seed[1].rotate_left(41)]),
+            confirmations: coordinator::Confirmations::default(),
+            epoch_queries: PeerQueue::default(),
             txns: TxnCoordinator::default(),
             txn_peers: txn::TxnPeers::default(),
             share_coordinator: ShareCoordinator::default(),

@@ -14,6 +14,8 @@ const IN_FLIGHT_MAX: usize = 32;
 const BATCH_CALLS_MAX: usize = 1_000;
 /// A request takes no further calls once it has this many bytes.
 const BATCH_BYTES_MAX: usize = 1 << 20;
+/// Higher and negative correlation ids are left to other requests that share the channel.
+pub const CORRELATION_ID_MAX: i32 = i32::MAX / 2;
 
 /// A call to another broker. Several calls may share a request.
 pub trait PeerCall {
@@ -84,8 +86,7 @@ impl<T: PeerCall> PeerQueue<T> {
             }
         }
         skipped.into_iter().rev().for_each(|pending| peer.queued.push_front(pending));
-        // Negative ids are left to other requests that share the channel.
-        self.last_correlation_id = self.last_correlation_id.wrapping_add(1) & i32::MAX;
+        self.last_correlation_id = self.last_correlation_id.wrapping_add(1) & CORRELATION_ID_MAX;
         peer.in_flight.push_back(SentRequest { correlation_id: self.last_correlation_id, sent_at: now, calls });
         let sent = peer.in_flight.back()?;
         Some((*node, sent.correlation_id, sent.calls.iter().map(|(call, _)| call)))

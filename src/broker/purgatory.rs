@@ -52,6 +52,17 @@ pub fn respond<T>(send: impl FnOnce(&Broker, T, &mut Vec<Effect<'_>>) + Send + '
     Box::new(Respond(send))
 }
 
+/// An operation that continues with its next step.
+pub fn then<T>(next: impl FnOnce(&mut Broker, T, &mut Vec<Effect<'_>>) + Send + 'static) -> Callback<T> {
+    struct Then<F>(F);
+    impl<T, F: FnOnce(&mut Broker, T, &mut Vec<Effect<'_>>) + Send> Delayed<T> for Then<F> {
+        fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>) {
+            (self.0)(broker, result, out);
+        }
+    }
+    Box::new(Then(next))
+}
+
 /// An operation that converts its result, and passes it on to `operation`.
 pub fn map<T, U: 'static>(operation: Callback<U>, convert: impl FnOnce(T) -> U + Send + 'static) -> Callback<T> {
     struct Map<U, F>(Callback<U>, F);

@@ -51,6 +51,8 @@ pub(crate) const RECONCILE_FEATURE: &str = "kq.share.reconcile";
 pub(crate) const LAG_TIMES_FEATURE: &str = "kq.lag.times";
 /// A broker that registers this offers a partition whose handover is pending.
 pub(crate) const HANDOVER_FEATURE: &str = "kq.leader.handover";
+/// A broker that registers this answers its leader's OffsetForLeaderEpoch as a follower.
+pub(crate) const CONFIRMATION_FEATURE: &str = "kq.leader.confirmation";
 
 impl super::Image {
     pub(crate) fn all_brokers_support(&self, feature: &str) -> bool {

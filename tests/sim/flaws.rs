@@ -69,6 +69,8 @@ flaws! {
     flaw_fetched_taken_for_synced: FetchedTakenForSynced, "replication";
     flaw_commit_set_dropped_early: CommitSetDroppedEarly, "lagging-shrink";
     flaw_failed_calls_ignored: FailedCallsIgnored, "one-way-firewall";
+    flaw_offsets_unconfirmed: OffsetsUnconfirmed, "deposed-coordinator";
+    flaw_start_offset_unchecked: StartOffsetUnchecked, "lost-jobs";
     flaw_damage_untold: DamageUntold, "lost-synced-data";
     flaw_unclean_stop_trusted: UncleanStopTrusted, "lost-page-cache";
     flaw_leader_start_obeyed: LeaderStartObeyed, "unexplained-start";

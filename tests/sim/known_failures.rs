@@ -1,8 +1,6 @@
 //! The faults of the product that the simulation finds and that are not fixed yet. A run that fails in one of these ways
 //! is counted, and fails no test. The fix of a fault removes its entry.
 
-use crate::checks::exemptions::Exemption;
-use crate::coverage::Counter;
 use crate::run::{Failure, Run};
 
 /// The number of seeds of its preset that are tried when a change has outdated a known failure's run.
@@ -10,41 +8,28 @@ const SEEDS_MAX: u64 = 2_000;
 
 pub struct Known {
     pub name: &'static str,
-    /// A run that fails in this way.
+    /// A run that fails in this way. Only runs of its preset match.
     run: &'static str,
-    /// One of these has happened in the run. If there are none, the run must have the same preset.
-    after: &'static [Counter],
     /// The message contains one of these.
     signs: &'static [&'static str],
 }
 
 const KNOWN: &[Known] = &[
     Known {
-        name: "a share group is described with the start offset of a log that has lost records",
-        run: "lost-jobs:5003",
-        after: &[Counter::Exempt(Exemption::PageCacheLoss)],
-        signs: &["before the first delivery after a loss"],
-    },
-    Known {
         name: "a replica gains too slowly on a leader whose link is full of large batches",
         run: "busy-rejoin:63",
-        after: &[],
         signs: &["ms, topic-1-"],
     },
     Known {
         name: "a leader with a full link is demoted, because its peers send more than half as much with ease",
         run: "busy-rejoin:59",
-        after: &[],
         signs: &["its records took long to reach each of its followers"],
     },
 ];
 
 pub fn find(failure: &Failure) -> Option<&'static Known> {
     KNOWN.iter().find(|known| {
-        let is_alike = match known.after {
-            [] => Run::parse(known.run).preset.name == failure.run.preset.name,
-            after => after.iter().any(|counter| failure.coverage.get(*counter) > 0),
-        };
+        let is_alike = Run::parse(known.run).preset.name == failure.run.preset.name;
         is_alike && known.signs.iter().any(|sign| failure.message.contains(sign))
     })
 }

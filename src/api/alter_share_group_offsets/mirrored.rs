@@ -1,7 +1,7 @@
 //! A mirror's changes to a share group's state: reads the stored one, and alters the partitions that must change.
 
-use crate::api::share_groups::{StateResults, call_share_coordinator, first_error, initialize_with_batches, then};
-use crate::broker::{Broker, Callback, Cx, ShareCoordinator, cx, map};
+use crate::api::share_groups::{StateResults, call_share_coordinator, first_error, initialize_with_batches};
+use crate::broker::{Broker, Callback, Cx, ShareCoordinator, cx, map, then};
 use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::group::share::{Command, CommandResult, MirrorWrite, Reply, TopicPartition};

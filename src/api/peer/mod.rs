@@ -6,6 +6,7 @@
 mod control;
 mod dead_letters;
 mod end_offsets;
+mod epoch_queries;
 pub(crate) mod fetch;
 mod lag_times;
 mod old_versions;
@@ -41,6 +42,7 @@ pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     end_offsets::pump(broker, out);
     repair::pump(broker, out);
     lag_times::pump(broker, out);
+    epoch_queries::pump(broker, out);
 }
 
 /// Handles the next response on a channel.
@@ -64,6 +66,7 @@ pub(crate) fn on_response<'a>(
         PeerChannel::Share => share::reply(broker, node, bytes, out),
         PeerChannel::DeadLetters if lag_times::is_response(bytes) => lag_times::reply(broker, node, bytes, out),
         PeerChannel::DeadLetters if repair::is_response(bytes) => repair::reply(broker, node, bytes, out),
+        PeerChannel::DeadLetters if epoch_queries::is_response(bytes) => epoch_queries::reply(broker, node, bytes, out),
         PeerChannel::DeadLetters => dead_letters::reply(broker, node, bytes, out),
         PeerChannel::Markers if end_offsets::is_response(bytes) => end_offsets::reply(broker, node, bytes, out),
         PeerChannel::Verify | PeerChannel::Markers => txn::reply(broker, node, channel, bytes, out),

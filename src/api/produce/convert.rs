@@ -69,19 +69,6 @@ pub(super) fn convert_and_append(
     }
 }
 
-/// Replaces the error codes that are newer than the client with those that brokers of its time sent.
-#[cold]
-pub(super) fn use_old_error_codes(response: &mut ProduceResponse<'_>) {
-    for partition in response.responses.iter_mut().flat_map(|topic| &mut topic.partition_responses) {
-        partition.error_code = match ErrorCode::from_code(partition.error_code) {
-            // The client must refresh its metadata and retry, which it does not do for an unknown code.
-            ErrorCode::KafkaStorageError => ErrorCode::NotLeaderOrFollower.code(),
-            ErrorCode::InvalidRecord | ErrorCode::UnsupportedCompressionType => ErrorCode::CorruptMessage.code(),
-            _ => partition.error_code,
-        };
-    }
-}
-
 impl Conversion {
     fn append(self, broker: &mut Broker, results: Vec<Result<Vec<u8>, ValidationError>>, out: &mut Vec<Effect<'_>>) {
         let Conversion { sender, mut request, mut checks, positions } = self;

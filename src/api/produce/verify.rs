@@ -3,7 +3,7 @@
 
 use super::validate::{Checks, owned, request_bytes, validate_and_append};
 use super::{ProduceRequest, Sender};
-use crate::api::txn_errors::verification_error;
+use crate::api::old_errors::verification_error;
 use crate::broker::{Broker, Delayed, OrderingClass, TxnProducer, Verification, VerificationGuard, cx};
 use crate::error::ErrorCode;
 use crate::record::BatchHeader;
@@ -13,8 +13,6 @@ use crate::wire::Records;
 
 /// The first version whose transactions use the second protocol.
 const PROTOCOL_V2_FROM: i16 = 12;
-/// The first version that knows TRANSACTION_ABORTABLE.
-const ABORTABLE_FROM: i16 = 11;
 
 pub(super) fn protocol(version: i16) -> Protocol {
     if version >= PROTOCOL_V2_FROM { Protocol::V2 } else { Protocol::V1 }
@@ -98,7 +96,7 @@ impl Delayed<Vec<ErrorCode>> for DelayedVerification {
     fn complete(self: Box<Self>, broker: &mut Broker, codes: Vec<ErrorCode>, out: &mut Vec<Effect<'_>>) {
         let DelayedVerification { sender, request, mut checks, guards } = *self;
         let version = sender.to.version;
-        let error = |code| match verification_error(code, version >= ABORTABLE_FROM) {
+        let error = |code| match verification_error::<super::Produce>(version, code) {
             ErrorCode::ConcurrentTransactions if protocol(version) == Protocol::V2 => code,
             // Producers do not expect coordinator errors here. This one makes every client retry.
             ErrorCode::ConcurrentTransactions

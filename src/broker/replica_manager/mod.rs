@@ -222,6 +222,12 @@ impl ReplicaManager {
         }
     }
 
+    /// Whether this node follows `leader` in this leader epoch.
+    pub(crate) fn follows(&self, log: LogId, leader: NodeId, epoch: Epoch) -> bool {
+        let state = self.hosted(log).map(|hosted| &hosted.state);
+        matches!(state, Some(State::Following(follower)) if follower.leader == leader && follower.epoch == epoch)
+    }
+
     /// Whether this node leads the partition and its ISR has no other member.
     pub fn is_only_in_sync_replica(&self, log: LogId) -> bool {
         self.leader_at(log, -1).is_ok_and(|leader| leader.isr().len() == 1)

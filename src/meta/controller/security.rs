@@ -15,7 +15,7 @@ use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::MetadataRecord;
 use crate::meta::commit_set::COMMIT_SETS_FEATURE;
-use crate::meta::feature::{HANDOVER_FEATURE, LAG_TIMES_FEATURE};
+use crate::meta::feature::{CONFIRMATION_FEATURE, HANDOVER_FEATURE, LAG_TIMES_FEATURE};
 use crate::meta::feature::{
     IDENTITY_FEATURE, RECONCILE_FEATURE, REPAIR_FEATURE, SLOW_REPLICAS_FEATURE, SWITCH_FEATURE,
 };
@@ -70,6 +70,7 @@ pub(crate) fn security_features(file: &BrokerSettings) -> impl Iterator<Item = (
         USAGE_FEATURE,
         LAG_TIMES_FEATURE,
         HANDOVER_FEATURE,
+        CONFIRMATION_FEATURE,
     ];
     protocols.chain(own.map(|name| (name.to_owned(), 1, 1)))
 }

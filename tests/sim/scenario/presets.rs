@@ -142,6 +142,10 @@ pub const PRESETS: &[Preset] = &[
         coordinators::lost_jobs,
     ),
     script(preset("late-batches", &[OneBroker, Transactions], &[NODE], 10), coordinators::late_batches),
+    script(
+        preset("deposed-coordinator", &[DedicatedControllers, Transactions], &[NODE], 15),
+        coordinators::deposed_coordinator,
+    ),
     script(preset("moving-tasks", &[OneBroker, StreamsGroup], &[NODE], 6), coordinators::moving_tasks),
     script(preset("deleted-old-files", &[], &[NODE, &[ZooKeeper]], 10), mistakes::deleted_old_files),
     script(preset("unexplained-start", &[], &[NODE, &[ZooKeeper]], 10), mistakes::unexplained_start),

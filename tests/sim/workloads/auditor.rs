@@ -124,7 +124,6 @@ impl Client for Auditor {
             }
             AuditRequest::Offsets(floors) => {
                 let (code, fetched) = decode_offsets(cx, FETCH_VERSION, bytes);
-                let code = if cx.is_from_deposed() { ErrorCode::NotCoordinator } else { code };
                 if code.is_none() {
                     self.counted.offsets += fetched.len();
                     let known = cx.oracle.group(group);

@@ -113,9 +113,6 @@ impl Client for Committer {
                     return self.refused(cx, code);
                 }
                 let found = part.map(|part| part.committed_offset).filter(|offset| *offset >= 0);
-                if found < self.floor && cx.is_from_deposed() {
-                    return cx.wrong_node = true;
-                }
                 let is_late = found.is_some_and(|offset| self.late.contains(&offset));
                 if (found < self.floor && !Exemption::LateRequest.when(is_late)) || found > Some(self.sent) {
                     let (floor, sent) = (self.floor, self.sent);

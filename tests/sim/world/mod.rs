@@ -164,8 +164,7 @@ impl Cluster {
 
     /// The first violation.
     pub fn result(&self) -> Result<(), String> {
-        let violation = self.oracle.violation.as_ref().or(self.oracle.shares.stale_description.as_ref());
-        violation.cloned().map_or(Ok(()), Err)
+        self.oracle.violation.clone().map_or(Ok(()), Err)
     }
 
     pub fn trace(&self, line: impl FnOnce() -> String) {

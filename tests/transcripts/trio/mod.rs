@@ -11,6 +11,8 @@ mod full;
 mod mirror;
 mod monitoring;
 mod offloaded;
+mod offset_reads;
+mod old_errors;
 mod producers;
 mod rules;
 mod share;

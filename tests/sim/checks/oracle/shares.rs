@@ -84,9 +84,6 @@ pub struct Shares {
     /// The first start offset that was seen. Records that were deleted before it are not the group's.
     pub first_starts: BTreeMap<Partition, Offset>,
     has_lost_records: bool,
-    /// A wrong start offset that was described before the first delivery after a loss. It fails the run only at its end, so
-    /// that it cannot hide a record that the group really skips.
-    pub stale_description: Option<String>,
     /// The highest log start offset of any replica. The records below it are only counted.
     log_starts: BTreeMap<Partition, Offset>,
     histories: BTreeMap<(Partition, Offset), Vec<Event>>,
@@ -113,14 +110,6 @@ impl Shares {
     pub fn forget_records(&mut self) {
         (self.histories, self.holds, self.has_lost_records) = (BTreeMap::new(), BTreeMap::new(), true);
         self.waits.forget_records();
-    }
-
-    /// Whether the log has lost records, and the partition had delivered none since then at the time `at`.
-    pub fn is_undelivered_since_loss(&self, partition: Partition, at: Millis) -> bool {
-        let histories = self.histories.range((partition, 0)..(partition, Offset::MAX));
-        let mut events = histories.flat_map(|(_, events)| events);
-        self.has_lost_records
-            && !events.any(|event| matches!(event, Event::Delivery { received_at, .. } if *received_at < at))
     }
 
     /// Whether retention may have deleted the record.

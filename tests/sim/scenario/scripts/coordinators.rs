@@ -1,13 +1,13 @@
 //! Share groups, streams groups and transactions.
 
-use super::{UNSYNCED, one_partition, run};
+use super::{NODES, UNSYNCED, one_partition, run};
 use crate::checks::oracle::shares::waits::WaitSettings;
 use crate::operators::admin::Admin;
 use crate::scenario::Scenario;
 use crate::workloads::transactions::{TIMEOUT_MS, TxnWriter};
-use crate::world::Cluster;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
+use crate::world::{Cluster, FOREVER_MS};
 use kq::txn::Protocol;
 
 /// The leader of a queue restarts while released records wait for their back-off, and others for their key.
@@ -46,6 +46,27 @@ pub fn late_batches(scenario: Scenario) -> Result<(), String> {
     run(cluster, "", |cluster| {
         cluster.resume_clients(true);
         cluster.advance(cluster.now + 1_000);
+    })
+}
+
+/// Each broker in turn loses the controllers and the writers, so it is replaced while readers still ask it for offsets.
+pub fn deposed_coordinator(scenario: Scenario) -> Result<(), String> {
+    let mut cluster = one_partition(scenario);
+    cluster.add_transactions();
+    let of_writers = cluster.hosts.len();
+    let of_readers = of_writers + 1;
+    for conn in &mut cluster.clients {
+        conn.location = if matches!(conn.client, AnyClient::OffsetReader(_)) { of_readers } else { of_writers };
+    }
+    // The coordinator steps aside one session after its followers have left it.
+    run(cluster, "broker.session.timeout.ms=1000\n", |cluster| {
+        let unreached: Vec<usize> = (NODES..=of_writers).collect();
+        for broker in 0..NODES {
+            let cut = cluster.cut(&[broker], &unreached, FOREVER_MS);
+            cluster.write_for(2_500);
+            cluster.heal(cut);
+            cluster.await_whole();
+        }
     })
 }
 

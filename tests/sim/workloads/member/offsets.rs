@@ -83,7 +83,6 @@ impl Member {
         let (code, fetched) = decode_offsets(cx, version, bytes);
         let name = self.label();
         match code {
-            ErrorCode::None if cx.is_from_deposed() => return cx.wrong_node = true,
             ErrorCode::None => {}
             // The member has received its new epoch, or is about to.
             ErrorCode::StaleMemberEpoch | ErrorCode::UnknownMemberId if self.protocol == Protocol::Consumer => {

@@ -87,12 +87,7 @@ impl ShareAdmin {
                 cx.oracle.shares.first_starts.entry(id.1).or_insert(end);
             }
             let Err(problem) = cx.oracle.check_share_progress(id, end) else { continue };
-            let message = format!("at {}, the start offset is {end}: {problem}", cx.now);
-            if cx.oracle.shares.is_undelivered_since_loss(id.1, asked_at) {
-                cx.oracle.shares.stale_description = Some(format!("before the first delivery after a loss, {message}"));
-            } else {
-                cx.oracle.violated(message);
-            }
+            cx.oracle.violated(format!("at {}, the start offset is {end}: {problem}", cx.now));
         }
         if drained == cx.topics[queue].partitions {
             self.drained_at = asked_at;

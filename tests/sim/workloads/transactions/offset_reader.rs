@@ -51,8 +51,6 @@ impl Client for OffsetReader {
         let code = ErrorCode::from_code(code);
         cx.oracle.trace(|| format!("{} {}: {code}, offset {offset}", cx.now, self.name()));
         match code {
-            // A deposed coordinator answers from its own state, which may lack later commits.
-            ErrorCode::None if cx.is_from_deposed() => cx.wrong_node = true,
             ErrorCode::None => {
                 self.checked_at = asked_at;
                 cx.oracle.commits += u64::from(offset >= 0);

@@ -1,0 +1,80 @@
+//! Checks share-partitions' stored start offsets against their logs.
+//!
+//! A partition's leader cuts the stored state of lost records only when it next serves the group. Until then, the state
+//! refers to the log of an earlier leader, and holds only as far as that leader's epoch reaches in the present log.
+
+use super::offset_for_leader_epoch::{OffsetForLeaderPartition, epoch_end_offset};
+use super::share_groups::StateResults;
+use crate::broker::{Broker, Callback, EpochEnd, EpochQuery, fan_out, map};
+use crate::error::ErrorCode;
+use crate::group::share::TopicPartition;
+use crate::meta::Image;
+use crate::meta::feature::RECONCILE_FEATURE;
+use crate::planted::Flaw;
+use crate::share::{ShareError, ShareState, StateResult};
+use crate::step::Effect;
+use crate::types::NodeId;
+
+/// `operation` gets the summaries as the partitions' leaders will leave them.
+pub(super) fn check_against_logs(
+    broker: &mut Broker,
+    mut summaries: StateResults,
+    operation: Callback<StateResults>,
+    out: &mut Vec<Effect<'_>>,
+) {
+    let image = &broker.state.image;
+    let needed =
+        summaries.iter().filter_map(|(key, summary)| Some((*key, query(image, *key, summary.as_ref().ok()?)?)));
+    let (keys, queries): (Vec<_>, Vec<_>) = needed.unzip();
+    if keys.is_empty() || !image.all_brokers_support(RECONCILE_FEATURE) || Flaw::StartOffsetUnchecked.is_planted() {
+        return operation.complete(broker, summaries, out);
+    }
+
+    let cut_all = map(operation, move |ends: Vec<EpochEnd>| {
+        for (key, end) in keys.into_iter().zip(ends) {
+            summaries.entry(key).and_modify(|summary| cut(summary, end));
+        }
+        summaries
+    });
+    for (part, (leader, query)) in fan_out(queries.len(), cut_all).zip(queries) {
+        if leader == broker.state.node {
+            let end = ask_own_log(broker, &query);
+            part.complete(broker, end, out);
+        } else {
+            broker.epoch_queries.push(leader, query, part);
+        }
+    }
+}
+
+/// The partition's leader and the question for it, if an earlier leader has stored the state.
+fn query(image: &Image, (topic, partition): TopicPartition, state: &ShareState) -> Option<(NodeId, EpochQuery)> {
+    let known = image.partition(topic, partition).filter(|known| known.leader >= 0)?;
+    if state.start_offset < 0 || !(0..known.leader_epoch).contains(&state.leader_epoch) {
+        return None;
+    }
+    let topic = image.topic_by_id(topic)?.name.clone();
+    Some((known.leader, EpochQuery { topic, partition, current_epoch: known.leader_epoch, epoch: state.leader_epoch }))
+}
+
+fn ask_own_log(broker: &Broker, query: &EpochQuery) -> EpochEnd {
+    let wanted = OffsetForLeaderPartition {
+        partition: query.partition,
+        current_leader_epoch: query.current_epoch,
+        leader_epoch: query.epoch,
+    };
+    epoch_end_offset(broker, &query.topic, &wanted).to_result()
+}
+
+fn cut(summary: &mut StateResult, end: EpochEnd) {
+    match (summary.as_mut(), end) {
+        (Ok(state), Ok(end)) if (0..=state.start_offset).contains(&end) => {
+            state.start_offset = end;
+            state.delivery_complete_count = 0;
+        }
+        (_, Ok(_)) => {}
+        (_, Err(code)) => {
+            let message = format!("The partition's new leader has not confirmed the start offset ({code}).");
+            *summary = Err(ShareError::new(ErrorCode::LeaderNotAvailable, message));
+        }
+    }
+}
