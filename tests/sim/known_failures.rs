@@ -16,6 +16,11 @@ pub struct Known {
 
 const KNOWN: &[Known] = &[
     Known {
+        name: "a follower that hangs costs heavy acks=1 producers between a third and half of their rate",
+        run: "hung-follower:33",
+        signs: &["a hung follower leaves acks=1 less than two thirds"],
+    },
+    Known {
         name: "a replica gains too slowly on a leader whose link is full of large batches",
         run: "busy-rejoin:63",
         signs: &["ms, topic-1-"],

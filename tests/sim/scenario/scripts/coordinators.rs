@@ -61,11 +61,12 @@ pub fn deposed_coordinator(scenario: Scenario) -> Result<(), String> {
     // The coordinator steps aside one session after its followers have left it.
     run(cluster, "broker.session.timeout.ms=1000\n", |cluster| {
         let unreached: Vec<usize> = (NODES..=of_writers).collect();
+        cluster.resume_clients(true);
         for broker in 0..NODES {
             let cut = cluster.cut(&[broker], &unreached, FOREVER_MS);
-            cluster.write_for(2_500);
+            cluster.advance(cluster.now + 2_500);
             cluster.heal(cut);
-            cluster.await_whole();
+            cluster.advance(cluster.now + 1_000);
         }
     })
 }

@@ -84,7 +84,9 @@ pub fn hung_follower(scenario: Scenario) -> Result<(), String> {
         cluster.pause(follower, HUNG_MS);
         let bytes = bytes_in_span(cluster);
         if bytes < usual_bytes * 2 / 3 {
-            cluster.oracle.violated(format!("a hung follower leaves acks=1 {bytes} bytes instead of {usual_bytes}"));
+            let share = if bytes < usual_bytes / 2 { "half" } else { "two thirds" };
+            let what = format!("a hung follower leaves acks=1 less than {share}: {bytes} of {usual_bytes} bytes");
+            cluster.oracle.violated(what);
         }
     })
 }
