@@ -52,6 +52,13 @@ pub(super) fn any_type(any: &MessageDescriptor, url: &str) -> Option<MessageDesc
     any.parent_pool().get_message_by_name(url.rsplit_once('/')?.1)
 }
 
+pub(super) fn to_text(message: MessageDescriptor, payload: &[u8]) -> Result<String, String> {
+    let decoded = DynamicMessage::decode(message, payload).map_err(excerpt)?;
+    let print = |with_defaults: bool| to_json::write(&decoded, with_defaults, decoded_bytes_max(payload));
+    // A field at its default is not on the wire, but it has a value. It is shown if the output stays small enough.
+    print(true).or_else(|_| print(false))
+}
+
 impl Protobuf {
     pub(in crate::format) fn decode(&self, framed: &Framed<'_>) -> Result<Value, String> {
         serde_json::from_str(&self.decode_text(framed)?).map_err(excerpt)
@@ -77,10 +84,7 @@ impl Protobuf {
 
     pub(in crate::format) fn decode_text(&self, framed: &Framed<'_>) -> Result<String, String> {
         let (message, payload) = self.split(framed).ok_or(NO_MESSAGE)?;
-        let decoded = DynamicMessage::decode(message, payload).map_err(excerpt)?;
-        let print = |with_defaults: bool| to_json::write(&decoded, with_defaults, decoded_bytes_max(payload));
-        // A field at its default is not on the wire, but it has a value. It is shown if the output stays small enough.
-        print(true).or_else(|_| print(false))
+        to_text(message, payload)
     }
 
     /// A path is a count and that many indexes. A count of 0 stands for the first message.

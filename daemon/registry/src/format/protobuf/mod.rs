@@ -6,6 +6,7 @@ mod compat;
 mod from_json;
 mod limits;
 mod options;
+pub mod plain;
 mod print;
 mod sample;
 #[cfg(test)]
