@@ -487,6 +487,9 @@ _kq() {
             kq__subcmd__topic,alter)
                 cmd="kq__subcmd__topic__subcmd__alter"
                 ;;
+            kq__subcmd__topic,copy)
+                cmd="kq__subcmd__topic__subcmd__copy"
+                ;;
             kq__subcmd__topic,create)
                 cmd="kq__subcmd__topic__subcmd__create"
                 ;;
@@ -893,7 +896,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__apply)
-            opts="-y -f -b -C -X -o -v -q -h --allow-data-loss --reset-password --throttle --yes --dry-run --file --only --prune --scope --owner --take-over --password-dir --strimzi-cluster --principal --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-y -f -b -C -X -o -v -q -h --allow-data-loss --reset-password --throttle --yes --dry-run --file --only --prune --scope --force-prune --owner --take-over --password-dir --strimzi-cluster --principal --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4689,7 +4692,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__console__subcmd__consumer)
-            opts="-t -p -o -n -e -g -f -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --queue --exec --reject-exit-code --max-backoff --max-hold --wait-topic --isolation-level --grep --output --format --print --meta-only --skip-message-on-error --no-registry --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --retry-backoff --retry-backoff-max --delay --ordering --registry --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -p -o -n -e -g -f -I -b -C -X -v -q -h --topic --include --partition --offset --from-beginning --tail --max-messages --exit-at-end --timeout-ms --group --from-group --queue --exec --reject-exit-code --max-backoff --max-hold --wait-topic --isolation-level --grep --output --embed-json --format --print --meta-only --skip-message-on-error --no-registry --proto --proto-path --value-message --key-message --key-deserializer --value-deserializer --formatter --formatter-config --formatter-property --property --command-property --consumer-property --consumer.config --enable-systest-events --retry-backoff --retry-backoff-max --delay --ordering --registry --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4747,6 +4750,10 @@ _kq() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --from-group)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --queue)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4788,6 +4795,26 @@ _kq() {
                     return 0
                     ;;
                 --print)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --proto)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --proto-path)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -I)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --value-message)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --key-message)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4883,7 +4910,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__console__subcmd__producer)
-            opts="-t -k -H -p -z -Z -f -b -C -X -v -q -h --topic --key --header --partition --compress --compression-codec --tombstone --timestamp --request-required-acks --acks --file --rate --repeat --ack-format --transactional-id --transaction-timeout --input --format --null-value --reader-property --property --reader-config --line-reader --value-schema --key-schema --value-message --key-message --no-registry --sync --batch-size --max-partition-memory-bytes --timeout --message-send-max-retries --retry-backoff-ms --request-timeout-ms --max-block-ms --max-memory-bytes --metadata-expiry-ms --socket-buffer-size --command-property --producer-property --producer.config --registry --bootstrap-server --cluster --command-config --quiet --color --help"
+            opts="-t -k -H -p -z -Z -f -I -b -C -X -v -q -h --topic --value --key --header --partition --compress --compression-codec --tombstone --timestamp --request-required-acks --acks --file --whole --rate --repeat --ack-format --transactional-id --transaction-timeout --input --format --null-value --reader-property --property --reader-config --line-reader --value-schema --key-schema --value-message --key-message --proto --proto-path --no-registry --sync --batch-size --max-partition-memory-bytes --timeout --message-send-max-retries --retry-backoff-ms --request-timeout-ms --max-block-ms --max-memory-bytes --metadata-expiry-ms --socket-buffer-size --command-property --producer-property --producer.config --registry --bootstrap-server --cluster --command-config --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4894,6 +4921,10 @@ _kq() {
                     return 0
                     ;;
                 -t)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --value)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -5017,6 +5048,18 @@ _kq() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --proto)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --proto-path)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -I)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --batch-size)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -5109,7 +5152,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__diff)
-            opts="-f -b -C -X -o -v -q -h --file --only --prune --scope --owner --take-over --password-dir --strimzi-cluster --principal --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            opts="-f -b -C -X -o -v -q -h --file --only --prune --scope --force-prune --owner --take-over --password-dir --strimzi-cluster --principal --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -9369,7 +9412,7 @@ _kq() {
             return 0
             ;;
         kq__subcmd__topic)
-            opts="-h --help create list describe alter delete trim erase offsets elect-leaders move"
+            opts="-h --help create list describe alter delete copy trim erase offsets elect-leaders move"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -9422,6 +9465,100 @@ _kq() {
                     return 0
                     ;;
                 --throttle)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --bootstrap-server)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --command-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --output)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=($(compgen -W "table wide json yaml tsv schema" -- "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        kq__subcmd__topic__subcmd__copy)
+            opts="-p -y -b -C -X -o -v -q -h --range --partition --max-rate --resume --yes --dry-run --to --to-cluster --to-config --to-registry --registry --bootstrap-server --cluster --command-config --timeout --output --quiet --color --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --range)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --partition)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -p)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --max-rate)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --resume)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --to)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --to-cluster)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --to-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --to-registry)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --registry)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

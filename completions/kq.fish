@@ -26,7 +26,7 @@ end
 
 complete -c kq -n "__fish_kq_needs_command" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_needs_command" -s V -l version -d 'Print version'
-complete -c kq -n "__fish_kq_needs_command" -f -a "topic" -d 'Create, list, describe, alter, delete, trim and move topics'
+complete -c kq -n "__fish_kq_needs_command" -f -a "topic" -d 'Create, list, describe, alter, delete, copy, trim and move topics'
 complete -c kq -n "__fish_kq_needs_command" -f -a "console-producer" -d 'Write records to a topic'
 complete -c kq -n "__fish_kq_needs_command" -f -a "console-consumer" -d 'Read records from topics'
 complete -c kq -n "__fish_kq_needs_command" -f -a "push" -d 'Deliver each record of a topic as an HTTP POST, as a member of a share group'
@@ -70,17 +70,18 @@ complete -c kq -n "__fish_kq_needs_command" -f -a "profile" -d 'Manage named clu
 complete -c kq -n "__fish_kq_needs_command" -f -a "completion" -d 'Print a shell completion script'
 complete -c kq -n "__fish_kq_needs_command" -f -a "generate" -d 'Write completion scripts and man pages to a directory'
 complete -c kq -n "__fish_kq_needs_command" -f -a "version" -d 'Print the version'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "create" -d 'Create topics'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "list" -d 'List topics'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "describe" -d 'Show the partitions, settings and durability guarantee of topics'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "alter" -d 'Change the settings, partition count or replication factor of topics'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "delete" -d 'Delete topics and all their records'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "trim" -d 'Delete a topic\'s oldest records'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "erase" -d 'Permanently erase every copy of the records that were deleted from a topic'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "offsets" -d 'Show the start and end offset of each partition, or the offset at a given time'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "elect-leaders" -d 'Run a preferred leader election, or an unclean election for partitions without a leader'
-complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete trim erase offsets elect-leaders move" -f -a "move" -d 'Reassign partitions to other brokers. Shows the plan; -y runs it'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -f -a "create" -d 'Create topics'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -f -a "list" -d 'List topics'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -f -a "describe" -d 'Show the partitions, settings and durability guarantee of topics'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -f -a "alter" -d 'Change the settings, partition count or replication factor of topics'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -f -a "delete" -d 'Delete topics and all their records'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -f -a "copy" -d 'Copy a topic\'s committed records to another topic, in this cluster or another'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -f -a "trim" -d 'Delete a topic\'s oldest records'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -f -a "erase" -d 'Permanently erase every copy of the records that were deleted from a topic'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -f -a "offsets" -d 'Show the start and end offset of each partition, or the offset at a given time'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -f -a "elect-leaders" -d 'Run a preferred leader election, or an unclean election for partitions without a leader'
+complete -c kq -n "__fish_kq_using_subcommand topic; and not __fish_seen_subcommand_from create list describe alter delete copy trim erase offsets elect-leaders move" -f -a "move" -d 'Reassign partitions to other brokers. Shows the plan; -y runs it'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from create" -s p -l partitions -d 'Number of partitions [default: the broker\'s num.partitions]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from create" -s r -l replication-factor -d 'Number of replicas per partition [default: the broker\'s default.replication.factor]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from create" -s c -l config -d 'Set a topic setting; can be repeated' -r
@@ -204,7 +205,35 @@ complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from delete" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
-complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from trim" -l to -d 'New log start offset: a number, end, or @TIME (the first record at or after it)' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l range -d 'Start position, or a range A:B without B itself: beginning, end, an offset, -1h, a date' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s p -l partition -d 'Only these partitions' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l max-rate -d 'Copy at most this many bytes per second, before compression' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l resume -d 'The offsets that an interrupted copy has left, in place of --range and --partition' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l to -d 'Bootstrap servers of the target\'s cluster [default: the source\'s cluster]' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l to-cluster -d 'Profile of the target\'s cluster' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l to-config -d 'Client settings for the target\'s cluster, as a properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l to-registry -d 'Schema registry of the target\'s cluster, to compare schema IDs with' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l registry -d 'Schema registry URLs, comma-separated [default: schema.registry.url, as from the profile]' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s X -d 'Set a client setting by its Kafka name; `-X list` lists the settings' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l command-config -d 'Read client settings from a Kafka properties file' -r -F
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l timeout -d 'Give up after this long (30s, 500ms, 2m) with exit code 124 [default: 30s]' -r
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
+wide\t'Aligned columns, including the extra ones'
+json\t'One JSON document'
+yaml\t'One YAML document'
+tsv\t'Tab-separated values without a header, for cut and awk'
+schema\t'A description of the output fields'"
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
+always\t'Always'
+never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s y -l yes -d 'Do not ask for confirmation'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s v -d 'Print progress details; repeat (-vv) to print every request'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only errors'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help'
+complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from trim" -l to -d 'New log start offset: an offset, end, or a time such as -7d or a date (the first record at or after it)' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from trim" -s p -l partition -d 'Only these partitions' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from trim" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from trim" -s C -l cluster -d 'Use this profile (see `kq profile`) [env: KQ_CLUSTER]' -r
@@ -314,6 +343,7 @@ complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand topic; and __fish_seen_subcommand_from move" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s t -l topic -d 'Topic to write to; the flag may be left out, as in `kq produce orders`' -r
+complete -c kq -n "__fish_kq_using_subcommand console-producer" -l value -d 'Write this value instead of reading the input; can be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s k -l key -d 'Key for every record' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s H -l header -d 'Header to add to every record; may be repeated' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s p -l partition -d 'Partition for every record [default: by key hash, or sticky partitioning for records without a key]' -r
@@ -326,7 +356,7 @@ complete -c kq -n "__fish_kq_using_subcommand console-producer" -l repeat -d 'Se
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l ack-format -d 'Print a line for each acknowledged record: %t topic, %p partition, %o offset, %T append time; \\n' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l transactional-id -d 'Write all of the input or none, in one transaction. Fences any other producer with this ID' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l transaction-timeout -d 'Abort the transaction if it is still open this long after its first batch (30s, 10m) [default: 60s]' -r
-complete -c kq -n "__fish_kq_using_subcommand console-producer" -l input -d 'Input format' -r -f -a "raw\t'One record per line, parsed according to the reader properties'
+complete -c kq -n "__fish_kq_using_subcommand console-producer" -l input -d 'Input format: raw (one record per line), json (as `kq consume -o json` writes it), or csv with a header row of key, value, partition, timestamp and header.NAME' -r -f -a "raw\t'One record per line, parsed according to the reader properties'
 json\t'One JSON object per line, as written by `kq console-consumer --output json`'
 csv\t'CSV (comma, semicolon or tab) with a header row: key, value, partition, timestamp, header.NAME'"
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s f -l format -d 'Input template: %k key, %v value, %h headers (a=1,b=2), %p partition, %T timestamp; \\t and \\n are allowed as separators. The trailing literal text terminates a record' -r
@@ -339,6 +369,8 @@ complete -c kq -n "__fish_kq_using_subcommand console-producer" -l value-schema 
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l key-schema -d 'Encode keys with this schema [default: the latest of TOPIC-key, if it exists]' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l value-message -d 'Protobuf message of the values [default: the schema\'s first]' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l key-message -d 'Protobuf message of the keys [default: the schema\'s first]' -r
+complete -c kq -n "__fish_kq_using_subcommand console-producer" -l proto -d 'Values are Protobuf without a schema ID, as defined in this .proto file or descriptor set. Keys are too, with --key-message' -r -F
+complete -c kq -n "__fish_kq_using_subcommand console-producer" -s I -l proto-path -d 'Directory with the files that --proto imports; can be repeated [default: those that contain the file]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l batch-size -d 'Batch size in bytes [default: 262144]' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l max-partition-memory-bytes -d 'Old name of --batch-size' -r
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l timeout -d 'Milliseconds to wait for a batch to fill (linger.ms) [default: 5]' -r
@@ -361,34 +393,40 @@ complete -c kq -n "__fish_kq_using_subcommand console-producer" -l color -d 'Whe
 always\t'Always'
 never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s Z -l tombstone -d 'Send empty values as tombstones (null)'
+complete -c kq -n "__fish_kq_using_subcommand console-producer" -l whole -d 'Write all of the input as one record, such as a file or a JSON document of several lines'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l no-registry -d 'Write the input as it is, although the topic has a schema'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -l sync -d 'Send one record at a time and wait for its acknowledgement'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand console-producer" -s q -l quiet -d 'Print only errors'
-complete -c kq -n "__fish_kq_using_subcommand console-producer" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c kq -n "__fish_kq_using_subcommand console-producer" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s t -l topic -d 'Topic to read; the flag may be left out, as in `kq consume orders`' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l include -d 'Read every topic whose entire name matches this regular expression' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s p -l partition -d 'Read only these partitions' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s o -l offset -d 'Start position, or a range A:B: start, end, 42, -10 (before the end), +10 (after the start), @TIME. With the name of a format, as in `-o json`, -o is short for --output' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s o -l offset -d 'Start position, or a range A:B: beginning, end, 42, -10 (before the end), +10 (after the start), -1h, a date. With the name of a format, as in `-o json`, -o is short for --output' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l tail -d 'Read the last N records of each partition, then exit' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s n -l max-messages -d 'Exit after this many records' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l timeout-ms -d 'Exit if no record arrives for this many milliseconds' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s g -l group -d 'Join this consumer group, sharing partitions with its members and resuming from its committed offsets' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l from-group -d 'Start at this group\'s committed offsets, without joining the group or moving it' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l queue -d 'Join this share group: each record goes to one member, and is accepted once it is printed' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l exec -d 'With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION, KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0 accepts the record; after any other, kq retries it, and gives it up if later records succeed or after --max-hold. This retry policy is a preview' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l reject-exit-code -d 'Exit codes with which the --exec command rejects a record at once. The record is dropped unless the group has a dead-letter topic (preview)' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-backoff -d 'Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure (preview)' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l max-hold -d 'Release a failing record that has blocked later records for this long, until its delivery attempts are used up. The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag (preview)' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l isolation-level -d 'Isolation level; with read_committed, a partition ends at its oldest open transaction' -r -f -a "read_uncommitted\t'All records'
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l isolation-level -d 'read_uncommitted, or read_committed, which hides aborted records and ends at the oldest open transaction' -r -f -a "read_uncommitted\t'All records'
 read_committed\t'Exclude records of open or aborted transactions'"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l grep -d 'Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field, such as \'v.total>100\'; if repeated, all must match' -r
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l output -d 'Output format' -r -f -a "text\t'Like Kafka\'s console consumer: the value, plus any fields enabled by formatter properties'
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l output -d 'Output format: text, json (one object per line), pretty, hex or raw (values without separators)' -r -f -a "text\t'Like Kafka\'s console consumer: the value, plus any fields enabled by formatter properties'
 json\t'One JSON object per line, readable by `kq console-producer --input json`'
 pretty\t'Pretty-printed JSON'
 hex\t'Key, headers and value in hex'
 raw\t'Values only, without separators'"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s f -l format -d 'Template: %k key, %v value, %t topic, %p partition, %o offset, %T timestamp, %h headers, %K and %V lengths; \\t \\n' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l print -d 'Fields to print: topic, partition, offset, ts, epoch, headers, key, value' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l proto -d 'Values are Protobuf without a schema ID, as defined in this .proto file or descriptor set. Keys are too, with --key-message' -r -F
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s I -l proto-path -d 'Directory with the files that --proto imports; can be repeated [default: those that contain the file]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l value-message -d 'Protobuf message of the values in --proto [default: its only one]' -r
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l key-message -d 'Protobuf message of the keys in --proto' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l key-deserializer -d 'Kafka deserializer class for keys (String, Long, …)' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l value-deserializer -d 'Kafka deserializer class for values (String, Long, …)' -r
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l formatter -d 'Kafka formatter class; DefaultMessageFormatter and NoOpMessageFormatter are supported' -r
@@ -414,13 +452,14 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l from-beginning -d 'Start from the earliest record'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s e -l exit-at-end -d 'Exit on reaching the current end of all partitions'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l wait-topic -d 'Wait for a topic that does not exist yet'
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l embed-json -d 'In json and pretty, write a key or value that is a JSON object or array as that, and not as a string'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l meta-only -d 'Print only the topic, partition, offset, timestamp, key size, value size and header count'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l skip-message-on-error -d 'Skip records that the deserializer rejects and batches that cannot be read, with a warning'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l no-registry -d 'Do not decode records with the schema registry'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -l enable-systest-events -d 'Print a shutdown event, for Kafka\'s system tests'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s q -l quiet -d 'Print only errors'
-complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c kq -n "__fish_kq_using_subcommand console-consumer" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand push" -s t -l topic -d 'Topic to deliver' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -s g -l group -d 'Share group to join' -r
 complete -c kq -n "__fish_kq_using_subcommand push" -l url -d 'The receiver\'s http or https URL' -r
@@ -709,7 +748,7 @@ complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from lag" -s h -l help -d 'Print help'
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from seek" -l group -d 'Group id, for compatibility with kafka-consumer-groups.sh' -r
-complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from seek" -l to -d 'New position: earliest, latest, current, an OFFSET, +N or -N (shift by N records), @TIME, -PT1H, group:GROUP, file:CSV' -r
+complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from seek" -l to -d 'New position: beginning, end, an offset, -1h, a date, @MILLISECONDS, +N or -N (shift by N records), current, group:GROUP, file:CSV' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from seek" -l topic -d 'Reset only this topic, or these partitions of it [default: all partitions with a committed offset]' -r
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from seek" -l export -d 'Write the new offsets to this file as CSV; - is standard output' -r -F
 complete -c kq -n "__fish_kq_using_subcommand group; and __fish_seen_subcommand_from seek" -s b -l bootstrap-server -d 'Bootstrap servers, comma-separated [env: KQ_BOOTSTRAP_SERVER] [default: from the profile, else 127.0.0.1:9092]' -r
@@ -1026,7 +1065,7 @@ complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcomman
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from show" -l rendered -d 'Print this node\'s server.properties (a host name, or id=2)' -r
+complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from show" -l rendered -d 'Print this node\'s server.properties (a host name, or id=2). Secrets are hidden on a terminal' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from show" -s C -l cluster -d 'Use the cluster with this name, as `kq cluster list` shows it' -r
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from show" -l topology -d 'Topology file [env: KQ_TOPOLOGY] [default: ./cluster.toml]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand cluster; and __fish_seen_subcommand_from show" -s o -l output -d 'Output format: table, wide, json, yaml, tsv, or schema (describes the fields)' -r -f -a "table\t'Aligned columns'
@@ -1757,7 +1796,7 @@ complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcom
 complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "update" -d 'Change a mirror\'s settings while it runs'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "list" -d 'List the mirrors of this cluster'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "status" -d 'Show a mirror\'s progress, lag and failures; exit with 10 if something is not copied'
-complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "verify" -d 'Compare the copied records with the source\'s; exit with 3 if they differ'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "verify" -d 'Compare the copied records with the source\'s; exit with 3 if they differ, and with 10 if a copy has failed or is missing'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "pause" -d 'Stop copying for now. The topics stay read-only'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "resume" -d 'Continue copying after a pause, or retry after a failure'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and not __fish_seen_subcommand_from create update list status verify pause resume promote failover failback switch delete" -f -a "promote" -d 'Finish the copy and allow writes. Loses nothing, or refuses and says why'
@@ -1940,7 +1979,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
-complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l force -d 'Go on although a group would skip records, or the source has records that a stopped copy lacks'
+complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l force -d 'Go on although a group would skip records, retention.bytes would delete some, or the source has records that a stopped copy lacks'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
 complete -c kq -n "__fish_kq_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s v -d 'Print progress details; repeat (-vv) to print every request'
@@ -2820,6 +2859,7 @@ schema\t'A description of the output fields'"
 complete -c kq -n "__fish_kq_using_subcommand diff" -l color -d 'When to use colours: auto (on a terminal, unless NO_COLOR is set), always, never' -r -f -a "auto\t'On a terminal, unless NO_COLOR is set'
 always\t'Always'
 never\t'Never'"
+complete -c kq -n "__fish_kq_using_subcommand diff" -l force-prune -d 'Also prune topics with unread records of an undeclared, stopped group, and topics whose use cannot be checked (preview)'
 complete -c kq -n "__fish_kq_using_subcommand diff" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand diff" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand diff" -s h -l help -d 'Print help'
@@ -2852,6 +2892,7 @@ never\t'Never'"
 complete -c kq -n "__fish_kq_using_subcommand apply" -l allow-data-loss -d 'Allow changes that delete records: pruned topics, a shorter retention, another cleanup policy'
 complete -c kq -n "__fish_kq_using_subcommand apply" -s y -l yes -d 'Do not ask for confirmation'
 complete -c kq -n "__fish_kq_using_subcommand apply" -l dry-run -d 'Show what would be done and have the broker validate it, without changing anything'
+complete -c kq -n "__fish_kq_using_subcommand apply" -l force-prune -d 'Also prune topics with unread records of an undeclared, stopped group, and topics whose use cannot be checked (preview)'
 complete -c kq -n "__fish_kq_using_subcommand apply" -s v -d 'Print progress details; repeat (-vv) to print every request'
 complete -c kq -n "__fish_kq_using_subcommand apply" -s q -l quiet -d 'Print only errors'
 complete -c kq -n "__fish_kq_using_subcommand apply" -s h -l help -d 'Print help'

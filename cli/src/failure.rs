@@ -104,6 +104,11 @@ impl Failure {
         Failure { kind, ..Failure::new(ALREADY_REPORTED, message) }
     }
 
+    /// Ctrl-C is the usual end of `--watch`, so it only sets the exit code.
+    pub fn stopped_watching() -> Self {
+        Failure::already_reported(Kind::Interrupted, "stopped watching")
+    }
+
     /// A failure from the broker's error code for one item, with the broker's error message if it sent one.
     pub fn from_error_code(code: ErrorCode, what: impl fmt::Display, words: Option<&str>) -> Self {
         let message = match words {

@@ -74,6 +74,29 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
     })
 }
 
+/// Like [`parse_time`], for a position in a log.
+///
+/// # Errors
+/// Also refuses a time that is probably in seconds, which would otherwise select the start of the log.
+pub fn parse_position_time(text: &str, now_ms: i64) -> Result<i64, String> {
+    refuse_seconds(text)?;
+    parse_time(text, now_ms)
+}
+
+/// # Errors
+/// `text` has ten digits, as the present time in seconds does.
+pub fn refuse_seconds(text: &str) -> Result<(), String> {
+    let digits = text.strip_prefix('@').unwrap_or(text);
+    let is_seconds = digits.len() == 10 && digits.bytes().all(|byte| byte.is_ascii_digit());
+    match digits.parse::<i64>().ok().filter(|_| is_seconds).map(|seconds| seconds * 1_000) {
+        Some(ms) => Err(format!(
+            "`{text}` looks like seconds, but kq counts milliseconds: write @{ms} or {}",
+            format_time(ms).replace(".000Z", "Z")
+        )),
+        None => Ok(()),
+    }
+}
+
 /// An ISO 8601 date or time in milliseconds since 1970; UTC if it has no offset.
 pub fn parse_date(text: &str) -> Option<i64> {
     // A civil time would be parsed with its zone annotation ignored.

@@ -2,7 +2,7 @@
 //! doc comments are the help text, and `run(ui, ctx, args)`.
 //!
 //! To add a command, create such a file, add a variant to the enum below (or to its group's `Verb`), add an arm to the
-//! match that runs it, and add a line to `CONTENTS`. A test checks `CONTENTS` against the enum.
+//! match that runs it, and add a line to the list in `help`, which a test checks against the enum.
 
 mod acl;
 mod audit;
@@ -21,6 +21,7 @@ pub mod dump_log;
 mod feature;
 mod flags;
 mod group;
+mod help;
 mod install;
 mod keep;
 mod logs;
@@ -42,6 +43,7 @@ mod resume;
 mod schema;
 mod set_aside;
 mod shorthand;
+mod tips;
 mod token;
 mod top;
 mod topic;
@@ -63,88 +65,14 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
-const CONTENTS: &str = "\
-Your first cluster, after `kq cluster init --hosts kq1,kq2,kq3`
-  kq dist
-  kq cluster start
-  kq topic create -C prod --topic first
-  kq console-producer -C prod --topic first
-  kq console-consumer -C prod --topic first --from-beginning
-
-Getting started
-  playground        run local test brokers: `kq playground -n 3`; kill, restart
-  ui                serve a web console for topics, records, groups and cluster health
-
-Topics and records
-  topic             create, list, describe, alter, delete, trim, erase, offsets, elect-leaders, move
-  console-producer  write records: `kq produce orders`
-  console-consumer  read records: `kq consume orders --from-beginning`
-  push              deliver records to a URL: `kq push -t orders -g hooks --url URL`
-  schema            list, get, register, check, diff, delete, config: a schema registry
-
-Groups and transactions
-  group             list, describe, lag, seek, delete, delete-offsets, copy, redrive
-  txn               list, describe, abort, find-hanging
-
-Cluster
-  cluster           init, list, deploy, start, stop, upgrade and scale: `kq cluster start prod`
-  broker            list, describe, logdirs, demote, promote, decommission, api-versions
-  client            list: who is connected, which topics they use, and who was refused
-  mirror            copy another cluster with the same offsets: create, status, verify, promote
-  top               live throughput and lag of brokers, topics and groups
-  quorum            status, add, remove, transfer: voters and leader of the metadata quorum
-  feature           list, upgrade, downgrade: cluster-wide feature levels
-  config            get, set, unset, diff: dynamic settings of topics, brokers and groups
-  backup            status, now, verify, reset: the backup in the remote store
-  restore           restore topics or a whole cluster from the remote store: `kq restore --list`
-  set-aside         list, copy, discard: records that a broker has removed from a log, but kept
-  doctor            check connectivity from this machine to the cluster
-  dump-log          print the contents of log segments, indexes and snapshots
-  bench             produce, consume, e2e; compare (with Apache Kafka); curves
-
-Security
-  user              list, create, passwd, delete: users that log in with SCRAM
-  token             list, create, renew, expire: delegation tokens for jobs
-  acl               list, add, remove, check: `kq acl add alice --producer -t orders`
-  quota             list, set, delete: rate limits of users, client ids and IP addresses
-
-Resources as files
-  export            print topics, users, ACLs, quotas and schemas: `kq export > resources.toml`
-  diff              show how the cluster differs from files; exit code 3 on drift
-  apply             make the cluster match files in TOML or Strimzi's YAML: `kq apply -f DIR`
-
-Hosts (over ssh)
-  xcall             run a command on all hosts in parallel: `kq xcall -- uptime`
-  dist              copy files and directories to the same path on all hosts, like xsync
-  ps                list kqd processes: pid, version, uptime, memory, ports
-  logs              merge server.log from all hosts: `kq logs -f`
-  resume            continue an interrupted run
-  audit             show who changed which hosts, and the results
-
-Releases
-  install           verify and install a release from a file, directory or web server
-  uninstall         remove a release from this machine
-  releases          list installed releases; --remote lists available ones
-  release           pack, key, trust: build releases and manage signing keys
-
-Client
-  profile           save named clusters, so that -b is not needed
-  completion        print completions for bash, zsh, fish, powershell
-  version           print the version
-
-Every command has help: `kq topic create --help`. Broker addresses come from -b, KQ_BOOTSTRAP_SERVER or a profile.
-A feature that is marked as a preview has known gaps, which docs/status.md lists.
-Exit codes: 0 success, 1 failed, 2 usage error, 3 check failed, 4 host unreachable, 5 failed on a host,
-6 authentication failed, 10 unhealthy or over a limit, 124 timed out, 130 interrupted.";
-
 /// Command-line tool for operating Kafka clusters
 #[derive(Parser, Debug)]
 #[command(
     name = "kq",
     version,
     about = "kq: operate kqd brokers and any Kafka cluster",
-    after_help = CONTENTS,
-    help_template = "{about}\n\n{usage-heading} {usage}{after-help}\n",
+    after_help = help::COMMANDS,
+    help_template = help::OWN_LIST,
     disable_help_subcommand = true,
     subcommand_required = true,
     arg_required_else_help = true
@@ -158,7 +86,7 @@ pub struct Cli {
 
 #[derive(Subcommand, Debug)]
 enum Command {
-    /// Create, list, describe, alter, delete, trim and move topics
+    /// Create, list, describe, alter, delete, copy, trim and move topics
     #[command(alias = "topics", subcommand_required = true, arg_required_else_help = true)]
     Topic {
         #[command(subcommand)]
@@ -190,6 +118,7 @@ enum Command {
     },
     /// Deploy, start, stop, restart and monitor a cluster
     #[command(subcommand_required = true, arg_required_else_help = true)]
+    #[command(after_help = help::CLUSTER_COMMANDS, help_template = help::OWN_LIST)]
     Cluster {
         #[command(subcommand)]
         verb: cluster::Verb,
@@ -497,14 +426,5 @@ mod tests {
     #[test]
     fn command_tree_is_valid() {
         Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn the_help_lists_every_command() {
-        for command in Cli::command().get_subcommands().filter(|command| !command.is_hide_set()) {
-            let line = format!("\n  {} ", command.get_name());
-            let name = command.get_name();
-            assert!(CONTENTS.contains(&line), "add a line for `{name}` to CONTENTS in cli/src/cmd/mod.rs");
-        }
     }
 }

@@ -4,6 +4,7 @@
 use super::uniform::size_in_bytes;
 use crate::args::{ConnectArgs, TimeoutArgs};
 use clap::{Arg, Args, Command};
+use std::cell::Cell;
 use std::ffi::OsString;
 
 /// Moves connection flags behind the subcommand, drops `topic` before `produce` and `consume`, and expands the
@@ -41,15 +42,20 @@ pub fn expand(root: &Command, words: &[OsString]) -> Vec<OsString> {
     [program, path.as_slice(), arguments.as_slice()].concat()
 }
 
-/// Turns a bare word into `--topic WORD`, and `-o FORMAT` into `--output FORMAT`. No format is a valid offset.
+/// Turns a bare word into `--topic WORD` unless a topic is named already, and `-o FORMAT` into `--output FORMAT`. No format is a valid offset.
 fn expand_console(command: &Command, arguments: &[OsString]) -> Vec<OsString> {
     let output = command.get_arguments().find(|arg| arg.get_id() == "output");
     let formats = output.map(Arg::get_possible_values).unwrap_or_default();
+    let has_topic = Cell::new(false);
+    rewrite(command, arguments, |word, value| {
+        has_topic.set(has_topic.get() || (value.is_some() && (word.starts_with("-t") || word.starts_with("--topic"))));
+        None
+    });
     rewrite(command, arguments, |word, value| match value {
         Some(value) if word.starts_with("-o") && formats.iter().any(|format| format.matches(value, false)) => {
             Some(vec![format!("--output={value}")])
         }
-        None if !word.starts_with('-') => Some(vec!["--topic".into(), word.into()]),
+        None if !word.starts_with('-') && !has_topic.replace(true) => Some(vec!["--topic".into(), word.into()]),
         _ => None,
     })
 }

@@ -1,6 +1,6 @@
 //! Rules for every command: each accepts `-y`, and each flag whose value is named `BYTES` accepts a size with a unit.
 
-use super::shorthand;
+use super::{shorthand, tips};
 use crate::units::{SIZE_EXPECTED, whole_bytes};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command};
@@ -12,7 +12,7 @@ use std::ffi::OsString;
 /// The command line is invalid, or asks for help.
 pub fn parse(tree: Command, words: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let words = shorthand::expand(&tree, words);
-    accept_yes(tree).try_get_matches_from(words).map_err(explain_sizes)
+    accept_yes(tree).try_get_matches_from(&words).map_err(|error| tips::correct(explain_sizes(error), &words))
 }
 
 /// Gives a hidden `-y` to the commands that have none, so that a script can pass it to all.

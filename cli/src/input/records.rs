@@ -37,6 +37,8 @@ pub enum Delimiter {
     TextLine,
     /// By the row boundaries that this parser finds.
     CsvRow(Box<csv_core::Reader>),
+    /// Only by the end of the input.
+    Nothing,
 }
 
 /// The encoding of the input.
@@ -82,7 +84,9 @@ impl Source {
         };
         let (encoding, bytes_max) = match cut {
             Delimiter::TextLine | Delimiter::CsvRow(_) => (Encoding::Unknown, TEXT_BYTES_MAX),
-            Delimiter::Line | Delimiter::JavaLine | Delimiter::Bytes(_) => (Encoding::Bytes, RECORD_BYTES_MAX),
+            Delimiter::Line | Delimiter::JavaLine | Delimiter::Bytes(_) | Delimiter::Nothing => {
+                (Encoding::Bytes, RECORD_BYTES_MAX)
+            }
         };
         Ok(Source {
             file,
@@ -153,6 +157,7 @@ impl Source {
                 let from = self.searched.saturating_sub(end.len());
                 find(&held[from..], end).map(|at| (from + at, end.len()))
             }
+            Delimiter::Nothing => None,
             Delimiter::CsvRow(parser) => csv_end(parser, &held[self.searched..]).map(|at| (self.searched + at, 1)),
         };
         let (mut length, gap) = match found {

@@ -203,6 +203,7 @@ impl<'a> LocalCluster<'a> {
         let known = self.brokers.iter().map(|member| BrokerEntry {
             id: member.id,
             address: member.address.clone(),
+            log: format!("{}-logs/server.log", self.data_dir(member).display()).into(),
             pid: member.daemon.as_ref().map(Daemon::pid),
             restarts: member.restarts,
             waits: member.awaiting_quorum,

@@ -8,12 +8,18 @@ use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+/// The profile that points to the running playground.
+pub const PROFILE: &str = "playground";
+
 /// A broker's entry in the state file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerEntry {
     pub id: usize,
     /// Client address.
     pub address: String,
+    /// The server log.
+    #[serde(default)]
+    pub log: PathBuf,
     /// `None` if the broker is not running.
     pub pid: Option<u32>,
     /// Number of restart requests handled, including failed ones.

@@ -7,6 +7,8 @@ use crate::failure::Failure;
 use crate::fleet::topology::Topology;
 use crate::report::Reporter;
 use crate::shell::quoted;
+use kq_connect::client::{ConnectError, connect};
+use std::path::PathBuf;
 use std::time::Duration;
 
 const BOOTSTRAP_SETTING: &str = kq::declared!(Client, "bootstrap.servers");
@@ -82,6 +84,27 @@ pub fn other_nearby_cluster(sources: &SettingSources, settings: &Settings) -> Op
         None => settings.all.get(BOOTSTRAP_SETTING).is_none_or(|origin| origin.from.starts_with("env ")),
     };
     is_default.then(nearby_topology).flatten().filter(|nearby| !is_same_cluster(nearby, settings))
+}
+
+/// The nearby topology file, for a command that only reads, if nothing names a cluster and the default address refuses.
+pub fn fallback_topology(reporter: &dyn Reporter, sources: &SettingSources) -> Option<PathBuf> {
+    let settings = Settings::resolve(sources, None, &Profiles::load().ok()?).ok()?;
+    if sources.cluster.is_some() || settings.all.contains_key(BOOTSTRAP_SETTING) {
+        return None;
+    }
+    let nearby = nearby_topology()?;
+    let (host, port) = settings.seeds.first()?;
+    let connected = connect((host, *port), settings.connect_timeout, None);
+    if !matches!(connected, Err(ConnectError::Failed { is_refused: true, .. })) {
+        return None;
+    }
+    let address = first_address(&settings);
+    reporter.note(&format!(
+        "nothing listens on {address}; using cluster {} from {}",
+        nearby.name,
+        nearby.path.display()
+    ));
+    Some(nearby.path)
 }
 
 /// The address that the environment or the current profile selects, if it is not of `topology`'s cluster.

@@ -3,6 +3,8 @@
 use crate::client::connection::profile::{Profiles, config_home};
 use crate::failure::Failure;
 use crate::fleet::topology::{FILE, Topology};
+use crate::playground::state as playground;
+use crate::shell::quoted;
 use std::path::{Path, PathBuf};
 
 /// The path of the topology file: the flag, else the named cluster's file, else `KQ_TOPOLOGY`, else `./cluster.toml`.
@@ -16,13 +18,18 @@ pub fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failu
     if let Some(cluster) = cluster {
         let found = known_files()?.into_iter().find(|(name, _)| name == cluster);
         return found.map(|(_, path)| path).ok_or_else(|| {
+            let hint = "`kq cluster list` shows the names; --topology selects a file, and -N a host".to_owned();
             Failure::usage(format!("no cluster with a topology file is named {cluster}"))
-                .hint("`kq cluster list` shows the names; --topology selects a file, and -N a host")
+                .hint(playground_hint().filter(|_| cluster == playground::PROFILE).unwrap_or(hint))
         });
     }
     nearby_file().ok_or_else(|| {
+        let failure = Failure::usage(format!("there is no {FILE} in the current directory"));
         let is_any_known = known_files().is_ok_and(|files| !files.is_empty());
-        Failure::usage(format!("there is no {FILE} in the current directory")).hint(match is_any_known {
+        if let Some(hint) = playground_hint().filter(|_| !is_any_known) {
+            return failure.hint(hint);
+        }
+        failure.hint(match is_any_known {
             true => "add -C NAME, with a name from `kq cluster list`, or give the file's path with --topology",
             false => {
                 "create one with `kq cluster init --hosts a,b,c`, get a cluster's with `kq cluster pull HOST`, or \
@@ -30,6 +37,18 @@ pub fn find(flag: Option<&Path>, cluster: Option<&str>) -> Result<PathBuf, Failu
             }
         })
     })
+}
+
+/// What to do in place of the commands for hosts, while a playground runs.
+fn playground_hint() -> Option<String> {
+    let logs: Vec<String> =
+        playground::read().ok()?.iter().map(|it| quoted(&it.log.to_string_lossy()).to_string()).collect();
+    let profile = playground::PROFILE;
+    Some(format!(
+        "the playground has no hosts: `kq cluster health -C {profile}` and `kq broker list -C {profile}` show its state, and \
+         `tail -f {}` its logs",
+        logs.join(" ")
+    ))
 }
 
 /// The names that `-C` accepts, with their files: the profiles, then `clusters/NAME.toml` in the configuration

@@ -9,7 +9,9 @@ mod locate;
 mod login;
 mod ssh;
 
-pub use brokers::{client_settings, cluster_label, other_nearby_cluster, registry_settings, topology_settings};
+pub use brokers::{
+    client_settings, cluster_label, fallback_topology, other_nearby_cluster, registry_settings, topology_settings,
+};
 pub use locate::{default_cluster, find, known_files};
 pub use login::save_password;
 pub use ssh::{hosts, optional_topology, topology, topology_file};

@@ -2,7 +2,9 @@
 
 use super::lag_history::LagHistory;
 use super::overview::Monitor;
+use crate::client::records::consumer::range::Point;
 use crate::failure::Failure;
+use crate::time::now_ms;
 use kq::config::excerpt;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::str::FromStr;
@@ -39,6 +41,19 @@ impl Request {
     pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Failure> {
         let invalid = |text: &str| Failure::usage(format!("{name}: {} is not a valid number", excerpt(text)));
         self.get(name).map(|text| text.trim().parse().map_err(|_| invalid(text))).transpose()
+    }
+
+    /// A position in a log. If `is_time`, a number is in milliseconds, and otherwise an offset.
+    ///
+    /// # Errors
+    /// If the text is no position.
+    pub fn position(&self, name: &str, is_time: bool) -> Result<Option<Point>, Failure> {
+        let parse = |text: &str| match text.parse() {
+            _ if is_time => Point::parse_as_time(text, now_ms()),
+            Ok(offset) => Ok(Point::At(offset)),
+            Err(_) => Point::parse(text, now_ms()),
+        };
+        self.get(name).map(|text| parse(text.trim()).map_err(Failure::usage)).transpose()
     }
 
     /// Checks that the user typed `name` into the form of the `confirm` macro.

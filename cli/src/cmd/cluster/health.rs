@@ -10,6 +10,7 @@ use crate::output::{Column, Format, Ui, section};
 use crate::shell::quoted;
 use crate::signal::stop_flag_on;
 use crate::stall;
+use crate::target;
 use crate::time::parse_duration;
 use serde_json::{Value, json};
 use signal_hook::consts::SIGINT;
@@ -96,7 +97,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let again = args.watch || args.exit_when_healthy;
     // A single check installs no handler, so Ctrl-C ends it immediately.
     let stop = if again { stop_flag_on(&[SIGINT])? } else { Arc::default() };
-    let (mut kafka, expected) = connect_to_topology(ui, ctx, &args.common, args.topology.as_deref())?;
+    let topology = args.topology.clone().or_else(|| target::fallback_topology(ui, &args.common.connect.sources()));
+    let (mut kafka, expected) = connect_to_topology(ui, ctx, &args.common, topology.as_deref())?;
     let mut shown = None;
     loop {
         if again {
@@ -128,8 +130,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             health.warnings().iter().for_each(|warning| ui.warn(warning));
         }
         if done {
-            let start = args
-                .topology
+            let start = topology
                 .as_ref()
                 .map(|path| format!("kq cluster start --topology {}", quoted(&path.to_string_lossy())));
             return verdict(&health)
@@ -220,7 +221,9 @@ fn sleep_until_next_check(
     }
     while Instant::now() < next {
         if stop.load(Ordering::Relaxed) {
-            return Err(Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", "stopped watching") });
+            let stopped_waiting =
+                Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", "stopped watching") };
+            return Err(if args.watch { Failure::stopped_watching() } else { stopped_waiting });
         }
         std::thread::sleep(Duration::from_millis(50).min(next.saturating_duration_since(Instant::now())));
     }

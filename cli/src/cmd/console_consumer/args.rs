@@ -8,6 +8,8 @@ use crate::client::records::consumer::filter::{Condition, whole_name};
 use crate::client::records::consumer::output::{Output, Text};
 use crate::client::records::consumer::range::{Point, Range};
 use crate::client::records::registry::{Decoder, Registry};
+use crate::cmd::flags::proto::ProtoArgs;
+use crate::cmd::help::EXAMPLES_FIRST;
 use crate::failure::Failure;
 use crate::pattern::Regex;
 use crate::push::parse_reject_exit_code;
@@ -56,79 +58,102 @@ pub enum Isolation {
     ReadCommitted,
 }
 
+const EXAMPLES: &str = "\
+Examples:
+  kq consume orders                          wait for new records
+  kq consume orders --from-beginning -e      read all records, then exit
+  kq consume orders --tail 10                the last ten of each partition
+  kq consume orders -o -1h --grep v:refund   search the last hour
+  kq consume orders -o json --embed-json     one JSON object per line, for jq
+  kq consume orders -g billing               join a group, and commit offsets
+  kq consume orders --from-group billing -e  see what a group has not read";
+
+const NOTES: &str = "Without a start position, kq waits for new records. If a schema registry is known, keys and values that \
+    name a schema are printed as JSON. The flags of kafka-console-consumer.sh work too.";
+
 /// Read records from topics
-///
-/// Without a start position, waits for new records. If a schema registry is known, keys and values that name a schema
-/// are printed as JSON. Accepts both the current and the deprecated flags of Kafka's
-/// kafka-console-consumer.sh.
 #[derive(Args, Clone, Debug)]
+#[command(before_help = EXAMPLES, after_help = NOTES, help_template = EXAMPLES_FIRST)]
 pub struct ConsumerArgs {
     /// Topic to read; the flag may be left out, as in `kq consume orders`
-    #[arg(short = 't', long, value_name = "TOPIC", conflicts_with = "include", required_unless_present = "include")]
+    #[arg(
+        short = 't',
+        long,
+        value_name = "TOPIC",
+        conflicts_with = "include",
+        required_unless_present = "include",
+        help_heading = "Topics"
+    )]
     pub topic: Option<String>,
     /// Read every topic whose entire name matches this regular expression
-    #[arg(long, value_name = "REGEX", value_parser = whole_name)]
+    #[arg(long, value_name = "REGEX", value_parser = whole_name, help_heading = "Topics")]
     pub include: Option<Regex>,
     /// Read only these partitions
-    #[arg(short = 'p', long, value_name = "N", value_delimiter = ',')]
+    #[arg(short = 'p', long, value_name = "N", value_delimiter = ',', help_heading = "Topics")]
     pub partition: Vec<i32>,
-    /// Start position, or a range A:B: start, end, 42, -10 (before the end), +10 (after the start), @TIME. With
+    /// Start position, or a range A:B: beginning, end, 42, -10 (before the end), +10 (after the start), -1h, a date. With
     /// the name of a format, as in `-o json`, -o is short for --output
-    #[arg(short = 'o', long, value_name = "PLACE", allow_hyphen_values = true, conflicts_with_all = ["from_beginning", "tail"])]
+    #[arg(short = 'o', long, value_name = "PLACE", allow_hyphen_values = true, conflicts_with_all = ["from_beginning", "tail"], help_heading = "Start and end")]
     pub offset: Option<String>,
     /// Start from the earliest record
-    #[arg(long)]
+    #[arg(long, help_heading = "Start and end")]
     pub from_beginning: bool,
     /// Read the last N records of each partition, then exit
-    #[arg(long, value_name = "N", conflicts_with = "from_beginning")]
+    #[arg(long, value_name = "N", conflicts_with = "from_beginning", help_heading = "Start and end")]
     pub tail: Option<i64>,
     /// Exit after this many records
-    #[arg(short = 'n', long, value_name = "N")]
+    #[arg(short = 'n', long, value_name = "N", help_heading = "Start and end")]
     pub max_messages: Option<u64>,
     /// Exit on reaching the current end of all partitions
-    #[arg(short = 'e', long)]
+    #[arg(short = 'e', long, help_heading = "Start and end")]
     pub exit_at_end: bool,
     /// Exit if no record arrives for this many milliseconds
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", help_heading = "Start and end")]
     pub timeout_ms: Option<u64>,
     /// Join this consumer group, sharing partitions with its members and resuming from its committed offsets
-    #[arg(short = 'g', long, value_name = "GROUP")]
+    #[arg(short = 'g', long, value_name = "GROUP", help_heading = "Consumer group")]
     pub group: Option<String>,
+    /// Start at this group's committed offsets, without joining the group or moving it
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "queue", "offset", "from_beginning", "tail"], help_heading = "Consumer group")]
+    pub from_group: Option<String>,
     /// Join this share group: each record goes to one member, and is accepted once it is printed
-    #[arg(long, value_name = "GROUP")]
+    #[arg(long, value_name = "GROUP", help_heading = "Share group")]
     pub queue: Option<String>,
     /// With --queue, run this shell command for each record. The value is on stdin, and KQ_TOPIC, KQ_PARTITION,
     /// KQ_OFFSET, KQ_TIMESTAMP, KQ_DELIVERY_COUNT, KQ_KEY and KQ_HEADERS (both percent-encoded) are set. Exit code 0
     /// accepts the record; after any other, kq retries it, and gives it up if later records succeed or after
     /// --max-hold. This retry policy is a preview
-    #[arg(long, value_name = "CMD", requires = "queue", conflicts_with_all = FORMAT_FLAGS)]
+    #[arg(long, value_name = "CMD", requires = "queue", conflicts_with_all = FORMAT_FLAGS, help_heading = "Share group")]
     pub exec: Option<String>,
     /// Exit codes with which the --exec command rejects a record at once. The record is dropped unless the group has a
     /// dead-letter topic (preview)
-    #[arg(long, value_name = "CODE,...", value_delimiter = ',', value_parser = parse_reject_exit_code, requires = "exec")]
+    #[arg(long, value_name = "CODE,...", value_delimiter = ',', value_parser = parse_reject_exit_code, requires = "exec", help_heading = "Share group")]
     pub reject_exit_code: Vec<i32>,
     /// Longest pause after a failed --exec command. The pause starts at 100ms and doubles with each failure (preview)
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration, requires = "exec")]
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration, requires = "exec", help_heading = "Share group")]
     pub max_backoff: Duration,
     /// Release a failing record that has blocked later records for this long, until its delivery attempts are used up.
     /// The default is 2m with a dead-letter topic. Without one there is no default, and key order ignores the flag
     /// (preview)
-    #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "exec")]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "exec", help_heading = "Share group")]
     pub max_hold: Option<Duration>,
     /// Wait for a topic that does not exist yet
-    #[arg(long)]
+    #[arg(long, help_heading = "Topics")]
     pub wait_topic: bool,
-    /// Isolation level; with read_committed, a partition ends at its oldest open transaction
-    #[arg(long, value_name = "LEVEL", value_enum)]
+    /// read_uncommitted, or read_committed, which hides aborted records and ends at the oldest open transaction
+    #[arg(long, value_name = "LEVEL", value_enum, hide_possible_values = true, help_heading = "Filters")]
     pub isolation_level: Option<Isolation>,
     /// Print only records that match k:REGEX (key), v:REGEX (value), h:NAME=REGEX (header) or a test of a JSON field,
     /// such as 'v.total>100'; if repeated, all must match
-    #[arg(long, value_name = "WHAT:REGEX")]
+    #[arg(long, value_name = "WHAT:REGEX", help_heading = "Filters")]
     pub grep: Vec<Condition>,
 
-    /// Output format
-    #[arg(long, value_name = "FORM", value_enum, help_heading = "Output")]
+    /// Output format: text, json (one object per line), pretty, hex or raw (values without separators)
+    #[arg(long, value_name = "FORM", value_enum, hide_possible_values = true, help_heading = "Output")]
     pub output: Option<OutputFormat>,
+    /// In json and pretty, write a key or value that is a JSON object or array as that, and not as a string
+    #[arg(long, help_heading = "Output")]
+    pub embed_json: bool,
     /// Template: %k key, %v value, %t topic, %p partition, %o offset, %T timestamp, %h headers, %K and %V lengths; \t \n
     #[arg(short = 'f', long, value_name = "TEMPLATE", conflicts_with = "output", help_heading = "Output")]
     pub format: Option<Template>,
@@ -142,24 +167,32 @@ pub struct ConsumerArgs {
     #[arg(long, help_heading = "Output")]
     pub skip_message_on_error: bool,
     /// Do not decode records with the schema registry
-    #[arg(long, conflicts_with = "registry", help_heading = "Output")]
+    #[arg(long, conflicts_with = "registry", help_heading = "Schemas")]
     pub no_registry: bool,
+    #[command(flatten)]
+    pub proto: ProtoArgs,
+    /// Protobuf message of the values in --proto [default: its only one]
+    #[arg(long, value_name = "NAME", requires = "proto", help_heading = "Schemas")]
+    pub value_message: Option<String>,
+    /// Protobuf message of the keys in --proto
+    #[arg(long, value_name = "NAME", requires = "proto", help_heading = "Schemas")]
+    pub key_message: Option<String>,
     /// Kafka deserializer class for keys (String, Long, …)
-    #[arg(long, value_name = "CLASS", help_heading = "Output")]
+    #[arg(long, value_name = "CLASS", help_heading = "Kafka's formatter")]
     pub key_deserializer: Option<String>,
     /// Kafka deserializer class for values (String, Long, …)
-    #[arg(long, value_name = "CLASS", help_heading = "Output")]
+    #[arg(long, value_name = "CLASS", help_heading = "Kafka's formatter")]
     pub value_deserializer: Option<String>,
     /// Kafka formatter class; DefaultMessageFormatter and NoOpMessageFormatter are supported
-    #[arg(long, value_name = "CLASS", help_heading = "Output")]
+    #[arg(long, value_name = "CLASS", help_heading = "Kafka's formatter")]
     pub formatter: Option<String>,
     /// Properties file for the formatter
-    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    #[arg(long, value_name = "FILE", help_heading = "Kafka's formatter")]
     pub formatter_config: Option<PathBuf>,
     /// Formatter property: print.key, print.timestamp, print.partition, print.offset, print.epoch, print.headers,
     /// print.value, key.separator, line.separator, headers.separator, null.literal, key.deserializer,
     /// value.deserializer, headers.deserializer
-    #[arg(long, value_name = "K=V", conflicts_with = "property", help_heading = "Output")]
+    #[arg(long, value_name = "K=V", conflicts_with = "property", help_heading = "Kafka's formatter")]
     pub formatter_property: Vec<String>,
     /// Old name of --formatter-property
     #[arg(long, value_name = "K=V", hide = true)]
@@ -202,7 +235,9 @@ impl ConsumerArgs {
     /// Returns a usage error for an invalid setting of the registry.
     pub fn decoder(&self, settings: &Settings, output: &Output) -> Result<Decoder, Failure> {
         let registry = if self.no_registry { None } else { Registry::from_settings(settings)? };
-        Ok(Decoder::new(registry, &output.parts_to_decode(!self.grep.is_empty() || self.exec.is_some())))
+        let plain = self.proto.messages(self.key_message.as_deref(), self.value_message.as_deref())?;
+        Ok(Decoder::new(registry, &output.parts_to_decode(!self.grep.is_empty() || self.exec.is_some()))
+            .with_plain(plain))
     }
 
     /// The consumer group to join, if any.
@@ -214,6 +249,7 @@ impl ConsumerArgs {
         if let Some((flag, ..)) = self.waits.given().first().filter(|_| self.queue.is_none()) {
             return Err(Failure::usage(format!("{flag} needs --queue, because it configures a share group")));
         }
+        let group_id = group_id.filter(|_| self.from_group.is_none());
         let Some(group) = self.group.as_deref().or(group_id).filter(|group| !group.is_empty()) else { return Ok(None) };
         if let Some(id) = group_id.filter(|id| *id != group) {
             return Err(Failure::usage(format!("--group {group} conflicts with group.id={id}")));
@@ -269,8 +305,12 @@ impl ConsumerArgs {
     /// Returns a usage error for an invalid position.
     pub fn range(&self, auto_offset_reset: Option<&str>) -> Result<Range, Failure> {
         let mut range = match &self.offset {
+            Some(text) if ["yaml", "table", "wide", "tsv", "csv"].contains(&text.as_str()) => {
+                let failure = Failure::usage(format!("-o {text}: records cannot be printed in that format"));
+                return Err(failure.hint("use -o json, pretty, text, hex or raw, or a template with -f"));
+            }
             Some(text) => Range::parse(text, now_ms()).map_err(|why| Failure::usage(format!("--offset: {why}")))?,
-            None if self.from_beginning => Range { from: Point::Start, to: None },
+            None if self.from_beginning || self.from_group.is_some() => Range { from: Point::Start, to: None },
             None if self.tail.is_some() => {
                 Range { from: Point::BeforeEnd(self.tail.unwrap_or(0).max(0)), to: Some(Point::End) }
             }
@@ -293,6 +333,9 @@ impl ConsumerArgs {
     /// # Errors
     /// Returns a usage error for unknown classes or fields, or invalid properties.
     pub fn output(&self) -> Result<Output, Failure> {
+        if self.embed_json && !matches!(self.output, Some(OutputFormat::Json | OutputFormat::Pretty)) {
+            return Err(Failure::usage("--embed-json needs -o json or -o pretty"));
+        }
         let flags: Vec<String> = self.formatter_property.iter().chain(&self.property).cloned().collect();
         let properties = Properties::load(self.formatter_config.as_deref(), "--formatter-property", &flags)?;
         let (key, value) = (self.key_deserializer.as_deref(), self.value_deserializer.as_deref());

@@ -5,14 +5,17 @@
 
 mod args;
 mod queue;
+mod start;
 
 pub use args::ConsumerArgs;
 
 use crate::client::admin::share::group::ShareGroup;
 use crate::client::admin::share::start::prepare_group;
 use crate::client::connection::Kafka;
+use crate::client::records::console::Template;
 use crate::client::records::consumer::fetcher::{Fetched, Next};
 use crate::client::records::consumer::group_consumer::GroupConsumer;
+use crate::client::records::consumer::json;
 use crate::client::records::consumer::limits::Limits;
 use crate::client::records::consumer::offset_resolver::TopicPartition;
 use crate::client::records::consumer::output::OutputRecord;
@@ -39,6 +42,7 @@ const MISSING_TOPIC_WAIT: Duration = Duration::from_secs(1);
 /// # Errors
 /// Fails if a topic does not exist, a partition cannot be read, or data is corrupt.
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
+    args.format.iter().filter_map(Template::warning).for_each(|warning| ui.warn(warning));
     let mut kafka = ctx.kafka(ui, &args.connect(), None)?;
     if let Some(group) = &args.queue {
         return run_queue(ui, &mut kafka, args, group);
@@ -57,7 +61,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
     if args.max_messages != Some(0) && !topic_partitions.is_empty() {
         let mut reader = match &group {
             None => {
-                Reader::Standalone(Box::new(StandaloneConsumer::new(&mut kafka, ui, &topic_partitions, range, limits)?))
+                Reader::Standalone(Box::new(start::standalone(&mut kafka, ui, args, &topic_partitions, range, limits)?))
             }
             Some(group) => {
                 let grouped = GroupConsumer::new(
@@ -81,9 +85,12 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
             let before = come;
             let mut show = |fetched: Fetched<'_>| {
                 come += 1;
-                let decoded = decoder.decode(ui, fetched.topic, fetched.record).map_err(undecoded)?;
+                let mut decoded = decoder.decode(ui, fetched.topic, fetched.record).map_err(undecoded)?;
                 if !args.grep.iter().all(|condition| condition.holds(&decoded.apply(fetched.record))) {
                     return Ok(Next::More);
+                }
+                if args.embed_json {
+                    json::embed(fetched.record, &mut decoded);
                 }
                 let record = OutputRecord::from(&fetched);
                 let length = out.len();
@@ -146,6 +153,7 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
         max_messages: args.max_messages,
         idle_timeout: args.idle_timeout(),
         skip_on_error: args.skip_message_on_error,
+        embeds_json: args.embed_json,
     };
     let interrupted = stop_flag()?;
     let (mut processed, mut result) = (0, Ok(()));

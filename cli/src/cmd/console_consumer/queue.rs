@@ -2,6 +2,7 @@
 
 use super::undecoded;
 use crate::client::admin::share::group::ShareGroup;
+use crate::client::records::consumer::json;
 use crate::client::records::consumer::output::Output;
 use crate::client::records::registry::{Decoded, Decoder};
 use crate::client::records::share::{AcknowledgeType, RecordId, ShareConsumer, ShareRecord};
@@ -32,6 +33,7 @@ pub struct QueueOptions<'a> {
     pub idle_timeout: Option<Duration>,
     /// Whether a record that cannot be formatted is rejected instead of ending the command.
     pub skip_on_error: bool,
+    pub embeds_json: bool,
 }
 
 /// Processes records until a limit is reached or `stop` is set, and counts them in `processed`.
@@ -77,7 +79,10 @@ pub fn consume(
         let result = consumer.poll(ui, wanted, POLL_TIMEOUT, &mut |record| {
             is_idle = false;
             if *processed < limit {
-                let decoded = decoder.decode(ui, record.data.topic, record.data.record).map_err(undecoded)?;
+                let mut decoded = decoder.decode(ui, record.data.topic, record.data.record).map_err(undecoded)?;
+                if options.embeds_json {
+                    json::embed(record.data.record, &mut decoded);
+                }
                 *processed += u64::from(printer.print(ui, options, &record, &decoded)?);
             }
             Ok(())

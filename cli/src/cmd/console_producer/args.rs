@@ -6,6 +6,8 @@ use crate::client::records::console::{Properties, Template};
 use crate::client::records::producer::config::{Compression, ProducerConfig};
 use crate::client::records::producer::transaction::TransactionConfig;
 use crate::client::records::registry::{Encoder, Part, Registry, SchemaChoice};
+use crate::cmd::flags::proto::ProtoArgs;
+use crate::cmd::help::EXAMPLES_FIRST;
 use crate::failure::Failure;
 use crate::time;
 use clap::{Args, ValueEnum};
@@ -25,6 +27,9 @@ const TRANSACTION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
 /// The flags that need a schema registry.
 const SCHEMA_FLAGS: [&str; 5] = ["registry", "value_schema", "key_schema", "value_message", "key_message"];
+
+/// The flags that say how the input is read.
+const INPUT_FLAGS: [&str; 7] = ["file", "whole", "input", "format", "reader_property", "property", "reader_config"];
 
 /// The input format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
@@ -75,58 +80,74 @@ fn acks(text: &str) -> Result<i16, String> {
     }
 }
 
+const EXAMPLES: &str = "\
+Examples:
+  kq produce orders                         type one record on each line
+  kq produce orders -k 17 --value hello     write one record
+  kq produce orders --file orders.txt       one record for each line
+  kq produce orders --file a.json --whole   the whole file as one record
+  kq produce orders -f '%k %v\\n'            a key and a value on each line
+  kq produce orders --proto order.proto     encode JSON lines as Protobuf";
+
+const NOTES: &str = "If a schema registry is known and has the subject TOPIC-value or TOPIC-key, that part is read as JSON \
+    and encoded. The flags of kafka-console-producer.sh work too. The exit code is 1 if any record could not be sent.";
+
 /// Write records to a topic
-///
-/// By default, reads one record per line from standard input. If a schema registry is known and has the subject
-/// TOPIC-value or TOPIC-key, that part is read as JSON and encoded. Accepts both the current and the deprecated flags of
-/// Kafka's kafka-console-producer.sh. Exits with code 1 if any record could not be sent.
 #[derive(Args, Clone, Debug, Default)]
+#[command(before_help = EXAMPLES, after_help = NOTES, help_template = EXAMPLES_FIRST)]
 pub struct ProducerArgs {
     /// Topic to write to; the flag may be left out, as in `kq produce orders`
-    #[arg(short = 't', long, value_name = "TOPIC")]
+    #[arg(short = 't', long, value_name = "TOPIC", help_heading = "Records")]
     pub topic: String,
+    /// Write this value instead of reading the input; can be repeated
+    #[arg(long = "value", value_name = "TEXT", allow_hyphen_values = true, conflicts_with_all = INPUT_FLAGS, help_heading = "Records")]
+    pub values: Vec<String>,
     /// Key for every record
-    #[arg(short = 'k', long, value_name = "KEY")]
+    #[arg(short = 'k', long, value_name = "KEY", help_heading = "Records")]
     pub key: Option<String>,
     /// Header to add to every record; may be repeated
-    #[arg(short = 'H', long = "header", value_name = "NAME:VALUE")]
+    #[arg(short = 'H', long = "header", value_name = "NAME:VALUE", help_heading = "Records")]
     pub headers: Vec<Header>,
     /// Partition for every record [default: by key hash, or sticky partitioning for records without a key]
-    #[arg(short = 'p', long, value_name = "N")]
+    #[arg(short = 'p', long, value_name = "N", help_heading = "Records")]
     pub partition: Option<i32>,
     /// Compression codec: none, gzip, snappy, lz4 or zstd, with an optional level as in zstd:9
-    #[arg(short = 'z', long, visible_alias = "compress", value_name = "CODEC", num_args = 0..=1, default_missing_value = "gzip")]
+    #[arg(short = 'z', long, visible_alias = "compress", value_name = "CODEC", num_args = 0..=1, default_missing_value = "gzip", help_heading = "Sending")]
     pub compression_codec: Option<Compression>,
     /// Send empty values as tombstones (null)
-    #[arg(short = 'Z', long)]
+    #[arg(short = 'Z', long, help_heading = "Records")]
     pub tombstone: bool,
     /// Timestamp for every record: epoch milliseconds, 2026-11-23T01:02:03Z or -1h [default: from the input, or now]
-    #[arg(long, value_name = "TIME", value_parser = moment, allow_hyphen_values = true)]
+    #[arg(long, value_name = "TIME", value_parser = moment, allow_hyphen_values = true, help_heading = "Records")]
     pub timestamp: Option<i64>,
     /// Required acknowledgements: all (-1), 1 or 0
-    #[arg(long, visible_alias = "request-required-acks", value_name = "N", value_parser = acks, allow_hyphen_values = true)]
+    #[arg(long, visible_alias = "request-required-acks", value_name = "N", value_parser = acks, allow_hyphen_values = true, help_heading = "Sending")]
     pub acks: Option<i16>,
     /// Read from a file instead of standard input
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = "Input")]
     pub file: Option<PathBuf>,
+    /// Write all of the input as one record, such as a file or a JSON document of several lines
+    #[arg(long, conflicts_with = "format", help_heading = "Input")]
+    pub whole: bool,
     /// Maximum number of records per second
-    #[arg(long, value_name = "N/s", value_parser = rate)]
+    #[arg(long, value_name = "N/s", value_parser = rate, help_heading = "Sending")]
     pub rate: Option<f64>,
     /// Send every record N times
-    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Input")]
     pub repeat: u32,
     /// Print a line for each acknowledged record: %t topic, %p partition, %o offset, %T append time; \n
-    #[arg(long, value_name = "TEMPLATE")]
+    #[arg(long, value_name = "TEMPLATE", help_heading = "Output")]
     pub ack_format: Option<Template>,
     /// Write all of the input or none, in one transaction. Fences any other producer with this ID
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", help_heading = "Sending")]
     pub transactional_id: Option<String>,
     /// Abort the transaction if it is still open this long after its first batch (30s, 10m) [default: 60s]
-    #[arg(long, value_name = "TIME", value_parser = time::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_duration, help_heading = "Sending")]
     pub transaction_timeout: Option<Duration>,
 
-    /// Input format
-    #[arg(long, value_name = "FORM", value_enum, help_heading = "Input")]
+    /// Input format: raw (one record per line), json (as `kq consume -o json` writes it), or csv with a header row of key,
+    /// value, partition, timestamp and header.NAME
+    #[arg(long, value_name = "FORM", value_enum, hide_possible_values = true, help_heading = "Input")]
     pub input: Option<InputFormat>,
     /// Input template: %k key, %v value, %h headers (a=1,b=2), %p partition, %T timestamp; \t and \n are allowed as
     /// separators. The trailing literal text terminates a record
@@ -150,10 +171,10 @@ pub struct ProducerArgs {
     pub line_reader: Option<String>,
 
     /// Encode values with this schema [default: the latest of TOPIC-value, if it exists]
-    #[arg(long, value_name = "SUBJECT[@VERSION]", help_heading = "Schemas")]
+    #[arg(long, value_name = "SUBJECT[@VERSION]", conflicts_with = "proto", help_heading = "Schemas")]
     pub value_schema: Option<SchemaChoice>,
     /// Encode keys with this schema [default: the latest of TOPIC-key, if it exists]
-    #[arg(long, value_name = "SUBJECT[@VERSION]", help_heading = "Schemas")]
+    #[arg(long, value_name = "SUBJECT[@VERSION]", conflicts_with = "proto", help_heading = "Schemas")]
     pub key_schema: Option<SchemaChoice>,
     /// Protobuf message of the values [default: the schema's first]
     #[arg(long, value_name = "NAME", help_heading = "Schemas")]
@@ -161,6 +182,8 @@ pub struct ProducerArgs {
     /// Protobuf message of the keys [default: the schema's first]
     #[arg(long, value_name = "NAME", help_heading = "Schemas")]
     pub key_message: Option<String>,
+    #[command(flatten)]
+    pub proto: ProtoArgs,
     /// Write the input as it is, although the topic has a schema
     #[arg(long, conflicts_with_all = SCHEMA_FLAGS, help_heading = "Schemas")]
     pub no_registry: bool,
@@ -232,6 +255,10 @@ impl ProducerArgs {
     /// # Errors
     /// The registry fails, or a flag names a schema that does not exist.
     pub fn encoders(&self, settings: &Settings) -> Result<Vec<Encoder>, Failure> {
+        if self.proto.proto.is_some() {
+            let messages = self.proto.messages(self.key_message.as_deref(), self.value_message.as_deref())?;
+            return Ok(messages.into_iter().map(|(part, message)| Encoder::plain(part, message)).collect());
+        }
         let parts =
             [(Part::Key, &self.key_schema, &self.key_message), (Part::Value, &self.value_schema, &self.value_message)];
         let is_asked_for = parts.iter().any(|(_, schema, message)| schema.is_some() || message.is_some());
@@ -290,6 +317,7 @@ impl ProducerArgs {
         };
         Ok(ProducerConfig {
             compression,
+            changes_codec: false,
             acks,
             idempotent,
             batch_bytes: batch_bytes.min(request_bytes_max),

@@ -4,10 +4,11 @@
 //! record could not be sent. With a transactional id, it commits at the end of the input and otherwise aborts.
 
 pub mod args;
+mod new_topic;
 
 use crate::client::connection::{Kafka, URL_SETTING};
 use crate::client::records::console::escape::unescape;
-use crate::client::records::console::template::{Field, Piece};
+use crate::client::records::console::template::{Field, Piece, Template};
 use crate::client::records::producer::message::{self, LineReader, Message};
 use crate::client::records::producer::sender::Sender;
 use crate::client::records::producer::{csv, json};
@@ -73,7 +74,11 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
         (None, InputFormat::Json) => (Reader::Json, Delimiter::TextLine),
         (None, InputFormat::Csv) => (Reader::Csv(None), Delimiter::TextLine),
     };
-    let mut source = Source::open(args.file.as_deref(), cut)?;
+    if args.whole && matches!(reader, Reader::Csv(_)) {
+        return Err(Failure::usage("--whole cannot be used with --input csv"));
+    }
+    args.format.iter().chain(&args.ack_format).filter_map(Template::warning).for_each(|warning| ui.warn(warning));
+    let mut source = Source::open(args.file.as_deref(), if args.whole { Delimiter::Nothing } else { cut })?;
     let mut kafka = ctx.kafka(ui, &args.connect(), args.max_block_ms.map(Duration::from_millis))?;
     let sending = args.producer_config(kafka.settings())?;
     let (linger, is_transactional) = (sending.linger, sending.transaction.is_some());
@@ -90,12 +95,13 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
         }
     }
     if !args.no_registry
+        && args.proto.proto.is_none()
         && kafka.settings().get(URL_SETTING).is_some_and(|url| !url.is_empty())
         && encoders.iter().all(|it| it.part != Part::Value)
     {
         ui.note(format!("the registry has no subject {}-value, so values are written as they are", args.topic));
     }
-    let mut sender = Sender::new(&mut kafka, &args.topic, sending)?;
+    let mut sender = new_topic::open_sender(ui, &mut kafka, &args.topic, sending)?;
     sender.acknowledgements = args.ack_format.is_some().then(Vec::new);
     if let Some(partition) = args.partition.filter(|&partition| !sender.has_partition(partition)) {
         return Err(Failure::usage(format!("--partition {partition}: topic {} has no such partition", args.topic)));
@@ -108,24 +114,31 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
         linger,
         taken: 0,
         number: 0,
+        // A transaction has all of its input or none.
+        skips_mistakes: !is_transactional,
+        mistakes: 0,
         started: Instant::now(),
         clock_ms: now_ms(),
         interrupted,
     };
-    let taken = job.run(ui, &mut kafka, &mut source, &mut sender);
+    let taken = match args.values.as_slice() {
+        [] => job.run(ui, &mut kafka, &mut source, &mut sender),
+        values => values.iter().try_for_each(|value| job.take(ui, &mut kafka, &mut sender, value.as_bytes())),
+    };
     if is_transactional {
         return end_transaction(ui, &mut kafka, args, sender, taken, &job.interrupted);
     }
     // Records accepted before an error are still sent.
     let flushed = flush(ui, &mut kafka, args, &mut sender);
     ui.flush()?;
-    ui.note(format!("{} produced, {} failed", sender.produced, sender.failed));
+    let failed = sender.failed + job.mistakes;
+    ui.note(format!("{} produced, {failed} failed", sender.produced));
     taken?;
     flushed?;
     if job.interrupted.load(Ordering::Relaxed) {
         std::process::exit(130);
     }
-    match sender.failed {
+    match failed {
         0 => Ok(()),
         failed => Err(Failure::new("NOT_SENT", format!("{failed} records were not written to {}", args.topic))),
     }
@@ -181,7 +194,7 @@ fn end_transaction(
     while result.is_ok() && !sender.is_idle() && !interrupted.load(Ordering::Relaxed) {
         result = flush_some(ui, kafka, args, &mut sender);
     }
-    let result = result.and_then(|()| sender.check_transaction()).and_then(|()| ui.flush());
+    let result = result.and_then(|()| sender.check_failures()).and_then(|()| ui.flush());
     let produced = sender.produced;
     let Some(transaction) = sender.take_transaction(kafka, ui) else { return result };
     // Acknowledgements remain only if the transaction is about to be aborted, whose cause is the error to report.
@@ -212,6 +225,9 @@ struct Job<'a> {
     linger: Duration,
     taken: u64,
     number: u64,
+    /// Whether a mistake at the prompt is reported and counted. Otherwise it ends the input.
+    skips_mistakes: bool,
+    mistakes: u64,
     started: Instant,
     /// The last reading of the clock, which is never older than the buffered input.
     clock_ms: i64,
@@ -229,7 +245,13 @@ impl Job<'_> {
                 if is_plain {
                     self.take_plain(ui, kafka, sender, source.bytes(range))?;
                 } else {
-                    self.take(ui, kafka, sender, source.bytes(range))?;
+                    match self.take(ui, kafka, sender, source.bytes(range)) {
+                        Err(failure) if prompts && self.skips_mistakes && failure.code == "BAD_INPUT" => {
+                            ui.error(&failure);
+                            self.mistakes += 1;
+                        }
+                        taken => taken?,
+                    }
                 }
                 if let (true, Reader::Csv(Some(table))) = (lacked_heading, &self.reader) {
                     source.use_csv_rows(table.delimiter());
@@ -250,7 +272,7 @@ impl Job<'_> {
                 source.flush_until_input(sender, self.linger, &self.interrupted, |sender| {
                     flush_some(ui, kafka, self.args, sender)
                 })?;
-                sender.check_transaction()?;
+                sender.check_failures()?;
                 if prompts && !source.is_ready(Some(Duration::ZERO)) {
                     eprint!("> ");
                 }
@@ -281,13 +303,14 @@ impl Job<'_> {
         let key = self.args.key.as_ref().map(|key| key.as_bytes());
         sender.push(kafka, ui, self.args.partition, timestamp, key, Some(line), &[])?;
         self.taken += 1;
-        sender.check_transaction()
+        sender.check_failures()
     }
 
     fn take(&mut self, ui: &mut Ui, kafka: &mut Kafka, sender: &mut Sender, bytes: &[u8]) -> Result<(), Failure> {
         self.number += 1;
         // A blank line is skipped, unless it is a null or fits the schemas.
         if !self.encoders.is_empty()
+            && self.args.values.is_empty()
             && matches!(self.reader, Reader::Lines(_))
             && bytes.trim_ascii().is_empty()
             && !self.args.tombstone
@@ -342,7 +365,7 @@ impl Job<'_> {
             if self.args.sync {
                 flush(ui, kafka, self.args, sender)?;
             }
-            sender.check_transaction()?;
+            sender.check_failures()?;
             if self.interrupted.load(Ordering::Relaxed) {
                 break;
             }
@@ -368,8 +391,12 @@ impl Job<'_> {
                 encoder.encode_as(message.protobuf_messages[part as usize].as_deref(), text).map_err(|why| {
                     let what =
                         format!("record {} of the input: the {} does not fit {schema}", self.number, part.name());
-                    Failure::new("BAD_INPUT", format!("{what}: {why}"))
-                        .hint("`kq schema get` shows the schema, and --no-registry writes the input as it is")
+                    let failure = Failure::new("BAD_INPUT", format!("{what}: {why}"));
+                    match self.args.proto.proto {
+                        Some(_) => failure,
+                        None => failure
+                            .hint("`kq schema get` shows the schema, and --no-registry writes the input as it is"),
+                    }
                 })?;
             *text = encoded.into();
             // The header of a copied record would name another schema.

@@ -46,4 +46,5 @@ macro_rules! values {
 
 mod fleet;
 mod perf;
+pub mod proto;
 mod queue;

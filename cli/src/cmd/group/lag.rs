@@ -139,7 +139,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.flush()?;
         while Instant::now() < next {
             if interrupted.load(Ordering::Relaxed) {
-                return Err(Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", "stopped watching") });
+                return Err(Failure::stopped_watching());
             }
             std::thread::sleep(Duration::from_millis(50).min(next.saturating_duration_since(Instant::now())));
         }

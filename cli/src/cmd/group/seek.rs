@@ -35,8 +35,8 @@ pub struct Args {
     /// Group id, for compatibility with kafka-consumer-groups.sh
     #[arg(long = "group", value_name = "GROUP", hide = true, conflicts_with = "group")]
     named: Option<String>,
-    /// New position: earliest, latest, current, an OFFSET, +N or -N (shift by N records), @TIME, -PT1H, group:GROUP,
-    /// file:CSV
+    /// New position: beginning, end, an offset, -1h, a date, @MILLISECONDS, +N or -N (shift by N records), current,
+    /// group:GROUP, file:CSV
     #[arg(long, value_name = "PLACE", allow_hyphen_values = true)]
     to: String,
     /// Reset only this topic, or these partitions of it [default: all partitions with a committed offset]

@@ -175,7 +175,7 @@ fn watch(ui: &mut Ui, kafka: &mut Kafka, args: &Args, first: &Mirror) -> Result<
             std::thread::sleep(Duration::from_millis(50).min(args.interval));
         }
         if interrupted.load(Ordering::Relaxed) {
-            return Err(Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", "stopped watching") });
+            return Err(Failure::stopped_watching());
         }
         kafka.reset_deadline();
         match find_mirror(kafka, &args.name) {

@@ -11,6 +11,7 @@ use crate::failure::Failure;
 use crate::output::{Format, Ui};
 use crate::playground::cluster::{ClusterOptions, LocalCluster};
 use crate::playground::dir::PlaygroundDir;
+use crate::playground::state::PROFILE;
 use crate::playground::state::StateDir;
 use crate::signal::graceful_stop_flag_on;
 use faults::BrokerArgs;
@@ -20,8 +21,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Maximum number of brokers in a playground.
 const BROKERS_MAX: i64 = 9;
-/// The profile that points to the running playground.
-const PROFILE: &str = "playground";
 /// With `--tiered`, records reach the store and leave the disk within seconds, so that one can watch it happen.
 const TIERED_BROKER: [&str; 2] = ["remote.log.manager.task.interval.ms=500", "remote.log.backup.max.age.ms=5000"];
 const TIERED_TOPIC: [(&str, &str); 3] = [

@@ -1,6 +1,7 @@
 //! `kq topic`: topics and their settings.
 
 mod alter;
+mod copy;
 mod create;
 mod delete;
 mod describe;
@@ -24,6 +25,7 @@ pub enum Verb {
     Alter(alter::Args),
     #[command(alias = "rm")]
     Delete(delete::Args),
+    Copy(Box<copy::Args>),
     Trim(trim::Args),
     Erase(erase::Args),
     Offsets(offsets::Args),
@@ -43,6 +45,7 @@ impl Verb {
             }
             Verb::Alter(args) => perform("topic.alter", args.common.settings(), |ui| alter::run(ui, ctx, &args)),
             Verb::Delete(args) => perform("topic.delete", args.common.settings(), |ui| delete::run(ui, ctx, &args)),
+            Verb::Copy(args) => perform("topic.copy", args.common.settings(), |ui| copy::run(ui, ctx, &args)),
             Verb::Trim(args) => perform("topic.trim", args.common.settings(), |ui| trim::run(ui, ctx, &args)),
             Verb::Erase(args) => perform("topic.erase", args.common.settings(), |ui| erase::run(ui, ctx, &args)),
             Verb::Offsets(args) => perform("topic.offsets", args.common.settings(), |ui| offsets::run(ui, ctx, &args)),

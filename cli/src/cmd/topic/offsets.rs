@@ -9,7 +9,7 @@ use crate::client::records::offsets::{
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
-use crate::time::{format_time, now_ms, parse_time};
+use crate::time::{format_time, now_ms, parse_position_time};
 use serde_json::json;
 
 /// Show the start and end offset of each partition, or the offset at a given time
@@ -67,11 +67,11 @@ fn found_offset(row: &OffsetAtTimeRow) -> Option<OffsetAndTimestamp> {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let timestamp = match args.time.as_deref() {
         None => None,
-        Some("earliest" | "start") => Some(EARLIEST),
+        Some("earliest" | "start" | "beginning") => Some(EARLIEST),
         Some("latest" | "end") => Some(LATEST),
         Some("max" | "max-timestamp") => Some(MAX_TIMESTAMP),
         Some(text) => {
-            let ms = parse_time(text, now_ms());
+            let ms = parse_position_time(text, now_ms());
             Some(
                 ms.map_err(|why| Failure::usage(format!("--time: {why}; earliest, latest and max are also accepted")))?,
             )

@@ -1,26 +1,27 @@
 //! `kq topic trim`.
 
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::topics::trim::{Row, delete_records, dry_run_rows, target_offsets};
-use crate::client::records::offsets::{LATEST, select_partitions};
+use crate::client::admin::topics::trim::{Row, bound, delete_records, dry_run_rows, target_offsets};
+use crate::client::records::consumer::range::{POSITIONS, Point};
+use crate::client::records::offsets::select_partitions;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, Ui};
-use crate::time::{now_ms, parse_time};
+use crate::time::now_ms;
 use serde_json::json;
 
 /// Delete a topic's oldest records
 #[derive(clap::Args, Debug)]
 #[command(
     after_help = "Deletes all records below the offset. The record at the offset is kept.\n\nExamples:\n  kq topic \
-         trim orders --to @-7d\n  kq topic trim orders --to 1000 -p 0\n  kq topic trim orders --to end"
+         trim orders --to -7d\n  kq topic trim orders --to 1000 -p 0\n  kq topic trim orders --to end"
 )]
 pub struct Args {
     /// Topic name
     #[arg(value_name = "NAME")]
     name: String,
-    /// New log start offset: a number, end, or @TIME (the first record at or after it)
-    #[arg(long, value_name = "OFFSET|@TIME|end")]
+    /// New log start offset: an offset, end, or a time such as -7d or a date (the first record at or after it)
+    #[arg(long, value_name = "PLACE", allow_hyphen_values = true)]
     to: String,
     /// Only these partitions
     #[arg(short = 'p', long = "partition", value_name = "P", value_delimiter = ',')]
@@ -41,17 +42,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if ui.wants_schema() {
         return ui.rows(COLUMNS, &[]);
     }
-    let time = match args.to.as_str() {
-        "end" | "latest" => Some(LATEST),
-        text if text.starts_with('@') => {
-            Some(parse_time(text, now_ms()).map_err(|why| Failure::usage(format!("--to: {why}")))?)
-        }
-        _ => None,
-    };
-    let number = args.to.parse::<i64>().ok().filter(|&n| n >= 0);
-    if time.is_none() && number.is_none() {
-        return Err(Failure::usage(format!("--to {}: expected an offset, end, or @TIME", args.to)));
-    }
+    let point = Point::parse(&args.to, now_ms()).map_err(|why| Failure::usage(format!("--to: {why}")))?;
+    let (time, number) =
+        bound(point).ok_or_else(|| Failure::usage(format!("--to {}: expected {POSITIONS}", args.to)))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     kafka.require_topics(&[&args.name])?;
     let wanted = select_partitions(&kafka, &args.name, &args.partitions)?;

@@ -10,7 +10,6 @@ use crate::client::procedures::groups::reset_plan::{plan, read_csv_rows, to_csv}
 use crate::client::procedures::groups::reset_target::Target;
 use crate::client::records::commits::{Committed, Offsets};
 use crate::failure::Failure;
-use crate::time::{now_ms, parse_time};
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
@@ -24,12 +23,8 @@ fn parse_target(request: &Request, to: &str) -> Result<Target, Failure> {
     match to {
         "earliest" => Ok(Target::Earliest),
         "latest" => Ok(Target::Latest),
-        "offset" => request.number("value")?.map(Target::At).ok_or_else(missing),
+        "offset" | "time" => request.position("value", to == "time")?.map(Target::from).ok_or_else(missing),
         "shift" => request.number("value")?.map(Target::Shift).ok_or_else(missing),
-        "time" => {
-            let text = request.get("value").ok_or_else(missing)?;
-            parse_time(text.trim(), now_ms()).map(Target::Time).map_err(Failure::usage)
-        }
         _ => Err(Failure::usage("to: expected earliest, latest, time, offset or shift")),
     }
 }

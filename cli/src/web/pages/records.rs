@@ -11,7 +11,6 @@ use crate::client::records::consumer::scan::{Cursor, Mark, Scan, Scanned};
 use crate::client::records::offsets::select_partitions;
 use crate::failure::Failure;
 use crate::output::printable;
-use crate::time::{now_ms, parse_time};
 use crate::web::clients::registry;
 use crate::web::request::{Request, encode};
 use crate::web::route::Reply;
@@ -92,11 +91,7 @@ fn start_point(request: &Request, from: &str) -> Result<Point, Failure> {
     let missing = || Failure::usage(format!("enter the {from} to start at"));
     match from {
         "newest" | "oldest" | "tail" => Ok(Point::Start),
-        "offset" => request.number("at")?.map(Point::At).ok_or_else(missing),
-        "time" => {
-            let text = request.get("at").ok_or_else(missing)?;
-            parse_time(text.trim(), now_ms()).map(Point::Time).map_err(Failure::usage)
-        }
+        "offset" | "time" => request.position("at", from == "time")?.ok_or_else(missing),
         _ => Err(Failure::usage("from: expected newest, oldest, offset, time or tail")),
     }
 }

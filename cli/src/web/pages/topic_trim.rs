@@ -1,10 +1,11 @@
 //! Deletes the oldest records of a topic, as `kq topic trim` does.
 
-use crate::client::admin::topics::trim::{delete_records, target_offsets};
+use crate::client::admin::topics::trim::{bound, delete_records, target_offsets};
 use crate::client::connection::Kafka;
+use crate::client::records::consumer::range::Point;
 use crate::client::records::offsets::{LATEST, select_partitions};
 use crate::failure::Failure;
-use crate::time::{now_ms, parse_time};
+use crate::time::now_ms;
 use crate::web::request::Request;
 use crate::web::route::Reply;
 
@@ -34,7 +35,10 @@ fn parse_bound(request: &Request) -> Result<(Option<i64>, Option<i64>), Failure>
     match (request.require("before")?, request.get("at")) {
         ("end", None) => Ok((Some(LATEST), None)),
         ("end", Some(_)) => Err(Failure::usage("deleting all records takes no offset or time")),
-        ("time", Some(text)) => Ok((Some(parse_time(text.trim(), now_ms()).map_err(Failure::usage)?.max(0)), None)),
+        ("time", Some(text)) => {
+            let point = Point::parse_as_time(text.trim(), now_ms()).map_err(Failure::usage)?;
+            Ok(bound(point).expect("a time is no count"))
+        }
         ("time", None) => Err(Failure::usage("enter the time of the first record to keep")),
         ("offset", _) => match (request.number::<i64>("at")?, request.get("partition")) {
             (Some(offset), Some(_)) if offset >= 0 => Ok((None, Some(offset))),

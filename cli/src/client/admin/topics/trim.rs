@@ -4,6 +4,7 @@ use super::lookup::split;
 use crate::client::admin::configs::{Documented, Entity, describe_configs};
 use crate::client::admin::guard_rails::{protected_topics, protection_failure, values};
 use crate::client::connection::{Kafka, To, TopicPartition};
+use crate::client::records::consumer::range::Point;
 use crate::client::records::offsets::{EARLIEST, LATEST, call_leaders, list_offsets};
 use crate::failure::Failure;
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
@@ -16,6 +17,18 @@ pub struct Row {
     pub partition: i32,
     pub start: Option<i64>,
     pub result: &'static str,
+}
+
+/// The `time` and the `number` of [`target_offsets`] for a position. A count from the end is refused, because `-1` is the
+/// end of the log in Kafka's tools.
+pub fn bound(point: Point) -> Option<(Option<i64>, Option<i64>)> {
+    match point {
+        Point::Start => Some((Some(EARLIEST), None)),
+        Point::End => Some((Some(LATEST), None)),
+        Point::Time(ms) => Some((Some(ms), None)),
+        Point::At(offset) | Point::AfterStart(offset) => Some((None, Some(offset))),
+        Point::BeforeEnd(_) => None,
+    }
 }
 
 /// Returns each partition's new log start offset: the offset at `time` if given, otherwise `number`.

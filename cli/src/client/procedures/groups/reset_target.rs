@@ -1,6 +1,6 @@
 //! Parses the `--to` target of `kq group seek`.
 
-use crate::time::{iso_age_ms, parse_time};
+use crate::client::records::consumer::range::{POSITIONS, Point};
 use std::path::PathBuf;
 
 /// The position to reset offsets to.
@@ -25,23 +25,13 @@ pub enum Target {
 }
 
 impl Target {
-    /// Parses `earliest`, `latest`, `current`, `42`, `+10`, `-10`, `@TIME`, `-PT1H` (a duration before now), `group:G`
-    /// or `file:PATH`.
+    /// Parses a [`Point`], `current`, `group:G` or `file:PATH`.
     ///
     /// # Errors
     /// A message that lists the accepted forms.
     pub fn parse(text: &str, now_ms: i64) -> Result<Target, String> {
-        let wrong = || {
-            format!(
-                "`{text}` is not a valid position: expected earliest, latest, current, an OFFSET, +N, -N, @TIME, \
-                 -PT1H, group:GROUP or file:CSV"
-            )
-        };
-        match text {
-            "earliest" | "start" => return Ok(Target::Earliest),
-            "latest" | "end" => return Ok(Target::Latest),
-            "current" => return Ok(Target::Current),
-            _ => {}
+        if text == "current" {
+            return Ok(Target::Current);
         }
         if let Some(group) = text.strip_prefix("group:").filter(|group| !group.is_empty()) {
             return Ok(Target::Group(group.into()));
@@ -49,24 +39,24 @@ impl Target {
         if let Some(path) = text.strip_prefix("file:").filter(|path| !path.is_empty()) {
             return Ok(Target::File(path.into()));
         }
-        if text.starts_with('@') {
-            return parse_time(text, now_ms).map(Target::Time);
-        }
-        if let Some(ms) =
-            Some(text.strip_prefix('-').unwrap_or(text)).filter(|age| age.starts_with('P')).and_then(iso_age_ms)
-        {
-            return Ok(Target::Time(now_ms.saturating_sub(ms).max(0)));
-        }
-        let digits = text.trim_start_matches(['+', '-']);
-        if digits.is_empty() || text.len() > digits.len() + 1 || !digits.bytes().all(|b| b.is_ascii_digit()) {
-            return Err(wrong());
-        }
-        let number: i64 = digits.parse().map_err(|_| format!("{text} is too large"))?;
-        Ok(match text.as_bytes()[0] {
-            b'+' => Target::Shift(number),
-            b'-' => Target::Shift(-number),
-            _ => Target::At(number),
+        Point::parse(text, now_ms).map(Target::from).map_err(|why| match why.ends_with(POSITIONS) {
+            true => format!("{why}, +N, -N, current, group:GROUP or file:CSV"),
+            false => why,
         })
+    }
+}
+
+/// A group counts from its committed offset.
+impl From<Point> for Target {
+    fn from(point: Point) -> Target {
+        match point {
+            Point::Start => Target::Earliest,
+            Point::End => Target::Latest,
+            Point::At(offset) => Target::At(offset),
+            Point::BeforeEnd(count) => Target::Shift(-count),
+            Point::AfterStart(count) => Target::Shift(count),
+            Point::Time(ms) => Target::Time(ms),
+        }
     }
 }
 
@@ -79,6 +69,9 @@ mod tests {
         let now = 1_000_000_000;
         let target = |text: &str| Target::parse(text, now);
         assert_eq!(target("earliest"), Ok(Target::Earliest));
+        assert_eq!(target("beginning"), Ok(Target::Earliest));
+        assert_eq!(target("-1h"), target("@-1h"));
+        assert!(target("@1767225600").is_err());
         assert_eq!(target("42"), Ok(Target::At(42)));
         assert_eq!(target("+10"), Ok(Target::Shift(10)));
         assert_eq!(target("-10"), Ok(Target::Shift(-10)));

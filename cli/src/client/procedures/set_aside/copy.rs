@@ -2,13 +2,12 @@
 
 use super::{Entry, read};
 use crate::client::connection::Kafka;
-use crate::client::records::producer::config::{Compression, ProducerConfig};
+use crate::client::records::producer::config::ProducerConfig;
 use crate::client::records::producer::sender::Sender;
 use crate::failure::Failure;
 use crate::report::Reporter;
-use kq::record::{Codec, Marker, RecordError, batches, decode};
+use kq::record::{Marker, RecordError, batches, decode};
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 const DECODED_BYTES_MAX: usize = 256 << 20;
 
@@ -19,24 +18,6 @@ pub struct Summary {
     pub aborted: u64,
     pub undecided: u64,
     pub damaged_bytes: i64,
-}
-
-fn producer_config() -> ProducerConfig {
-    ProducerConfig {
-        // The original may have fitted into `max.message.bytes` only when compressed.
-        compression: Compression { codec: Codec::Lz4, level: None },
-        acks: -1,
-        idempotent: true,
-        batch_bytes: 256 << 10,
-        linger: Duration::from_millis(100),
-        retries: u64::MAX,
-        backoff: Duration::from_millis(100),
-        delivery_timeout: Duration::from_secs(120),
-        in_flight_max: 5,
-        memory_bytes: DECODED_BYTES_MAX,
-        request_bytes_max: DECODED_BYTES_MAX,
-        transaction: None,
-    }
 }
 
 /// Keeps keys, values, headers and timestamps. Without a `target`, the records are only counted.
@@ -55,7 +36,7 @@ pub fn copy(
         }
         Ok(())
     })?;
-    let mut sender = target.map(|topic| Sender::new(kafka, topic, producer_config())).transpose()?;
+    let mut sender = target.map(|topic| Sender::new(kafka, topic, ProducerConfig::for_copies())).transpose()?;
     let count =
         target.and_then(|topic| kafka.cluster.topics.get(topic)).map_or(1, |topic| topic.partitions.len().max(1));
     // Records return to their own partition, and those without a key stay in order.

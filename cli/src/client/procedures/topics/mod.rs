@@ -1,5 +1,6 @@
-//! Changes the leaders and the replicas of selected topics.
+//! Copies topics, and changes their leaders and replicas.
 
+pub mod copy;
 pub mod elect;
 pub mod reassign;
 pub mod replication;

@@ -77,6 +77,18 @@ impl std::str::FromStr for Template {
 }
 
 impl Template {
+    /// A warning about the first modifier of rpk's, such as `%v{hex}`, which is plain text here.
+    pub fn warning(&self) -> Option<String> {
+        self.pieces.windows(2).find_map(|pair| {
+            let [Piece::Field(_), Piece::Bytes(after)] = pair else { return None };
+            let text = String::from_utf8_lossy(after);
+            let (modifier, _) = text.strip_prefix('{')?.split_once('}')?;
+            modifier.starts_with(|first: char| first.is_ascii_alphanumeric()).then(|| {
+                format!("{{{modifier}}} in the template is taken as plain text, because fields have no modifiers")
+            })
+        })
+    }
+
     fn push_bytes(&mut self, bytes: &[u8]) {
         match self.pieces.last_mut() {
             _ if bytes.is_empty() => {}

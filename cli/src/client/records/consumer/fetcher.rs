@@ -146,6 +146,21 @@ impl Fetcher {
         *self = Fetcher { links, ..Fetcher::at(from, Some(to), self.limits) };
     }
 
+    /// The offsets that remain to be read of each partition that has an end.
+    pub fn remaining(&self) -> BTreeMap<TopicPartition, std::ops::Range<i64>> {
+        self.states.iter().filter_map(|(key, state)| Some((key.clone(), state.position..state.end?))).collect_map()
+    }
+
+    /// Moves those of the partitions that are being read. No fetch for them may be in flight.
+    pub fn move_to(&mut self, positions: impl Iterator<Item = (TopicPartition, i64)>) {
+        for (partition, position) in positions {
+            if let Some(state) = self.states.get_mut(&partition) {
+                state.position = position;
+                self.delivered.insert(partition, position);
+            }
+        }
+    }
+
     /// Whether this partition is being read.
     pub fn reads(&self, partition: &TopicPartition) -> bool {
         self.states.contains_key(partition)

@@ -3,6 +3,8 @@
 use super::output::OutputRecord;
 use crate::client::records::console::base64;
 use crate::client::records::registry::Decoded;
+use kq::record::Record;
+use serde_json::value::RawValue;
 
 /// The whitespace of an object.
 #[derive(Clone, Copy)]
@@ -75,6 +77,34 @@ pub(super) fn write(shown: &OutputRecord<'_>, decoded: &Decoded, layout: Layout,
         write_text(message, out);
     }
     layout.put("}\n", "\n}\n", out);
+}
+
+/// Takes each part of the record that is a JSON object or array as decoded, so that it is not written as a string.
+pub fn embed(record: &Record<'_>, decoded: &mut Decoded) {
+    for (bytes, json) in [(record.key, &mut decoded.key), (record.value, &mut decoded.value)] {
+        if json.is_none() {
+            *json = bytes.and_then(compact_document);
+        }
+    }
+}
+
+/// Removes the white space between the tokens. Numbers keep their digits.
+fn compact_document(bytes: &[u8]) -> Option<Vec<u8>> {
+    let text = serde_json::from_slice::<&RawValue>(bytes).ok()?.get();
+    if !text.starts_with(['{', '[']) {
+        return None;
+    }
+    let mut compact = Vec::with_capacity(text.len());
+    let mut is_in_string = false;
+    let mut is_escaped = false;
+    for byte in text.bytes() {
+        is_in_string ^= byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        if is_in_string || !byte.is_ascii_whitespace() {
+            compact.push(byte);
+        }
+    }
+    Some(compact)
 }
 
 /// Writes a key or a value: its JSON if it was decoded with a schema, and otherwise its bytes.

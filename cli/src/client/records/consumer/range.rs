@@ -1,6 +1,10 @@
-//! Parses the start and end positions of `-o`.
+//! The grammar of positions in a log, which all commands and the web console share.
 
-use crate::time::parse_time;
+use crate::time::{iso_age_ms, parse_position_time, parse_time, refuse_seconds};
+use kq::config::excerpt;
+
+/// The forms that every command accepts.
+pub const POSITIONS: &str = "beginning, end, an offset, -1h, a date such as 2026-11-23T08:00Z, @MILLISECONDS";
 
 /// A position in a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,54 +32,85 @@ pub struct Range {
 }
 
 impl Range {
-    /// Parses `start`, `end`, `42`, `-10`, `+10`, `@TIME`, or two of these separated by a colon.
+    /// Parses a [`Point`], or two of them separated by a colon.
     ///
     /// # Errors
     /// Returns a message that lists the valid forms.
     pub fn parse(text: &str, now_ms: i64) -> Result<Range, String> {
-        if let Ok(from) = point(text, now_ms) {
+        if let Ok(from) = Point::parse(text, now_ms) {
             return Ok(Range { from, to: None });
         }
         for (at, _) in text.match_indices(':') {
             let (from, to) = (&text[..at], &text[at + 1..]);
             let timed = from.starts_with('@');
-            let from = if from.is_empty() { Ok(Point::Start) } else { point(from, now_ms) };
+            let from = if from.is_empty() { Ok(Point::Start) } else { Point::parse(from, now_ms) };
             let to = match to {
                 "" => Ok(None),
                 // If the start is a timestamp, the end is one too, and its @ is optional.
-                to if timed && !to.starts_with(['@', 'e']) => point(&format!("@{to}"), now_ms).map(Some),
-                to => point(to, now_ms).map(Some),
+                to if timed && !to.starts_with(['@', 'e']) => Point::parse(&format!("@{to}"), now_ms).map(Some),
+                to => Point::parse(to, now_ms).map(Some),
             };
             if let (Ok(from), Ok(to)) = (from, to) {
                 return Ok(Range { from, to });
             }
         }
+        if text.contains('@') {
+            text.split(':').try_for_each(refuse_seconds)?;
+        }
         Err(format!(
-            "invalid position `{text}`: expected start, end, 42, -10 (before the end), +10 (after the start), \
-             @TIME, or A:B"
+            "invalid position `{}`: expected {POSITIONS}, -10 (before the end), +10 (after the start), or A:B",
+            excerpt(text)
         ))
     }
 }
 
-fn point(text: &str, now_ms: i64) -> Result<Point, String> {
-    match text {
-        "start" | "earliest" | "beginning" | "oldest" => return Ok(Point::Start),
-        "end" | "latest" | "newest" => return Ok(Point::End),
-        _ => {}
+impl Point {
+    /// Parses one of [`POSITIONS`], `-10` or `+10`. A time needs `@` only if it would otherwise be a number.
+    ///
+    /// # Errors
+    /// Says why a time or a number is invalid, or lists the forms.
+    pub fn parse(text: &str, now_ms: i64) -> Result<Point, String> {
+        match text {
+            "start" | "earliest" | "beginning" | "oldest" => return Ok(Point::Start),
+            "end" | "latest" | "newest" => return Ok(Point::End),
+            _ if text.starts_with('@') => return parse_position_time(text, now_ms).map(Point::Time),
+            _ => {}
+        }
+
+        let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
+        if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            let number = digits.parse().map_err(|_| format!("{} is too large", excerpt(text)))?;
+            return Ok(match text.as_bytes()[0] {
+                b'-' => Point::BeforeEnd(number),
+                b'+' => Point::AfterStart(number),
+                _ => Point::At(number),
+            });
+        }
+
+        let age_ms =
+            Some(text.strip_prefix('-').unwrap_or(text)).filter(|age| age.starts_with('P')).and_then(iso_age_ms);
+        // Without a unit, `-1.5` is neither a count nor a time.
+        let has_unit = !text.starts_with('-') || text.ends_with(|last: char| last.is_ascii_alphabetic());
+        let time = age_ms.map(|ms| now_ms.saturating_sub(ms).max(0));
+        let time = time.or_else(|| parse_time(text, now_ms).ok().filter(|_| has_unit));
+        time.map(Point::Time)
+            .ok_or_else(|| format!("`{}` is not a valid position: expected {POSITIONS}", excerpt(text)))
     }
-    if let Some(time) = text.strip_prefix('@') {
-        return parse_time(time, now_ms).map(Point::Time);
+
+    /// For a field that was marked as a time, in which a number is in milliseconds.
+    ///
+    /// # Errors
+    /// See [`Point::parse`].
+    pub fn parse_as_time(text: &str, now_ms: i64) -> Result<Point, String> {
+        match Point::parse(text, now_ms)? {
+            Point::Start => Ok(Point::Start),
+            Point::End => Ok(Point::End),
+            Point::Time(ms) => Ok(Point::Time(ms)),
+            Point::At(_) | Point::BeforeEnd(_) | Point::AfterStart(_) => {
+                parse_position_time(text, now_ms).map(Point::Time)
+            }
+        }
     }
-    let digits = text.trim_start_matches(['-', '+']);
-    if digits.is_empty() || text.len() > digits.len() + 1 || !digits.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(text.into());
-    }
-    let number = digits.parse().map_err(|_| format!("{text} is too large"))?;
-    Ok(match text.as_bytes()[0] {
-        b'-' => Point::BeforeEnd(number),
-        b'+' => Point::AfterStart(number),
-        _ => Point::At(number),
-    })
 }
 
 #[cfg(test)]
@@ -97,7 +132,14 @@ mod tests {
         assert_eq!(range("@5:end"), Ok((Point::Time(5), Some(Point::End))));
         let (from, to) = range("@1970-01-01T00:00:01Z:1970-01-01T00:00:02Z").unwrap();
         assert_eq!((from, to), (Point::Time(1000), Some(Point::Time(2000))));
-        for wrong in ["", "soon", "--1", "5:soon", "1.5", "99999999999999999999"] {
+        assert_eq!(range("-1s:end"), Ok((Point::Time(999_000), Some(Point::End))));
+        assert_eq!(range("1970-01-02"), Ok((Point::Time(86_400_000), None)));
+        assert_eq!(range("1970-01-01T00:00:01Z:1970-01-02"), Ok((Point::Time(1000), Some(Point::Time(86_400_000)))));
+        assert_eq!(range("1767225600"), Ok((Point::At(1_767_225_600), None)));
+        for seconds in ["@1767225600", "@1767225600:end", "@5:1767225600"] {
+            assert!(range(seconds).unwrap_err().contains("@1767225600000 or 2026-01-01T00:00:00Z"), "{seconds}");
+        }
+        for wrong in ["-1.5", "", "soon", "--1", "5:soon", "1.5", "99999999999999999999"] {
             assert!(range(wrong).is_err(), "{wrong}");
         }
     }

@@ -7,6 +7,7 @@ use super::range::Point;
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
 use crate::report::Silent;
+use crate::signal::is_stopping;
 use kq::record::Record;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -54,6 +55,24 @@ impl Reader {
             }
         }
     }
+}
+
+/// Visits the records in a range of each of several partitions. The ranges must not go beyond the ends.
+pub fn read_ranges(
+    kafka: &mut Kafka,
+    ranges: &BTreeMap<TopicPartition, Range<i64>>,
+    limits: Limits,
+    visit: &mut dyn FnMut(&Fetched<'_>),
+) -> Result<(), Failure> {
+    let starts = ranges.iter().map(|(key, range)| (key.clone(), range.start)).collect();
+    let ends = ranges.iter().map(|(key, range)| (key.clone(), range.end)).collect();
+    let mut fetcher = Fetcher::at(starts, Some(ends), Limits { min_bytes: 1, ..limits });
+    let mut show = |fetched: Fetched<'_>| {
+        visit(&fetched);
+        Ok(Next::More)
+    };
+    while !is_stopping() && fetcher.poll(kafka, &Silent, &mut show)? == Next::More {}
+    Ok(())
 }
 
 /// The offsets that a partition's log has. Its topic must be in the cached metadata.

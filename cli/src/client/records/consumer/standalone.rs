@@ -4,11 +4,12 @@ use super::fetcher::{Fetched, Fetcher, Next};
 use super::limits::Limits;
 use super::offset_resolver::TopicPartition;
 use super::range::{Point, Range};
+use super::tail::tail_starts;
 use crate::client::connection::{Kafka, UNREACHABLE};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::collections::CollectSet;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// How long to wait for a leaderless partition before starting with the others.
@@ -22,6 +23,8 @@ pub struct StandaloneConsumer {
     range: Range,
     /// Partitions that have no leader yet.
     leaderless: BTreeSet<TopicPartition>,
+    /// The offsets at which partitions begin in place of the start of the range.
+    starts: BTreeMap<TopicPartition, i64>,
     refreshed_at: Instant,
     /// Interval between checks for new partitions (`metadata.max.age.ms`).
     metadata_age: Duration,
@@ -68,7 +71,30 @@ impl StandaloneConsumer {
             }
         })?;
         let metadata_age = Duration::from_millis(metadata_age).max(LEADERLESS_REFRESH_INTERVAL);
-        Ok(StandaloneConsumer { fetcher, range, leaderless: absent, refreshed_at: Instant::now(), metadata_age })
+        Ok(StandaloneConsumer {
+            fetcher,
+            range,
+            leaderless: absent,
+            starts: BTreeMap::new(),
+            refreshed_at: Instant::now(),
+            metadata_age,
+        })
+    }
+
+    /// Begins these partitions at other offsets. Call it before the first poll.
+    pub fn start_at(&mut self, starts: BTreeMap<TopicPartition, i64>) {
+        self.fetcher.move_to(starts.clone().into_iter());
+        self.starts = starts;
+    }
+
+    /// Begins each partition `count` records before the end of its range. Call it before the first poll.
+    ///
+    /// # Errors
+    /// A partition cannot be read.
+    pub fn start_at_tail(&mut self, kafka: &mut Kafka, count: i64, limits: Limits) -> Result<(), Failure> {
+        let ends = self.fetcher.remaining().into_iter().map(|(partition, range)| (partition, range.end)).collect();
+        self.start_at(tail_starts(kafka, &ends, count, limits)?);
+        Ok(())
     }
 
     /// See [`Fetcher::storage_failure`].
@@ -113,6 +139,7 @@ impl StandaloneConsumer {
         let (late, new): (Vec<TopicPartition>, Vec<TopicPartition>) =
             come.into_iter().partition(|partition| self.leaderless.contains(partition));
         self.fetcher.add(kafka, &late, self.range.from)?;
+        self.fetcher.move_to(late.iter().filter_map(|key| Some((key.clone(), *self.starts.get(key)?))));
         self.leaderless.retain(|partition| !late.contains(partition));
         self.fetcher.add(kafka, &new, Point::Start)
     }

@@ -8,6 +8,8 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub struct ProducerConfig {
     pub compression: Compression,
+    /// Whether a record that is too large for the broker is tried again with a codec that makes it smaller.
+    pub changes_codec: bool,
     pub acks: i16,
     /// `enable.idempotence`
     pub idempotent: bool,
@@ -29,6 +31,32 @@ pub struct ProducerConfig {
     pub request_bytes_max: usize,
     /// Set if all records are written in one transaction.
     pub transaction: Option<TransactionConfig>,
+}
+
+/// A copy takes any record that a broker may have stored.
+const COPY_BYTES_MAX: usize = 256 << 20;
+
+impl ProducerConfig {
+    /// For records that are copied from a log: in order, once, and with patience.
+    pub fn for_copies() -> ProducerConfig {
+        ProducerConfig {
+            compression: Compression { codec: Codec::Lz4, level: None },
+            // The original may have fitted into `max.message.bytes` only with its own codec.
+            changes_codec: true,
+            acks: -1,
+            idempotent: true,
+            batch_bytes: 256 << 10,
+            linger: Duration::from_millis(100),
+            retries: u64::MAX,
+            backoff: Duration::from_millis(100),
+            delivery_timeout: Duration::from_secs(120),
+            // A broker that does not know the producer yet would accept a batch after a rejected one.
+            in_flight_max: 1,
+            memory_bytes: COPY_BYTES_MAX,
+            request_bytes_max: COPY_BYTES_MAX,
+            transaction: None,
+        }
+    }
 }
 
 /// A compression codec and optional level, written as `CODEC[:LEVEL]`.

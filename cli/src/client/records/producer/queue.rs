@@ -3,9 +3,17 @@
 use super::config::Compression;
 use crate::client::connection::Link;
 use kq::record::batch::add_sequence;
-use kq::record::{BatchHeader, Builder, decode};
+use kq::record::{BatchHeader, Builder, Codec, decode};
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::Instant;
+
+/// The codecs that are tried for a record that is too large. One of them is the best for almost any data.
+const STRONGEST: [Compression; 3] = [
+    Compression { codec: Codec::None, level: None },
+    Compression { codec: Codec::Gzip, level: Some(9) },
+    Compression { codec: Codec::Zstd, level: Some(12) },
+];
 
 /// A sealed batch.
 pub struct Batch {
@@ -30,25 +38,33 @@ impl Batch {
 
     /// Splits the batch in two, keeping the sequence numbers. Returns no batches if it cannot be decoded.
     pub fn halves(&self, compression: Compression) -> Vec<Batch> {
-        let Ok(decoded) = decode(&self.bytes, usize::MAX) else { return Vec::new() };
+        let count = self.header().count;
+        [0..count / 2, count / 2..count].into_iter().filter_map(|records| self.part(records, compression)).collect()
+    }
+
+    /// The same records with the codec that suits them best, if that makes the batch smaller.
+    pub fn shrunk(&self) -> Option<Batch> {
+        let all = STRONGEST.into_iter().filter_map(|compression| self.part(0..self.header().count, compression));
+        all.min_by_key(|batch| batch.bytes.len()).filter(|batch| batch.bytes.len() < self.bytes.len())
+    }
+
+    fn part(&self, records: Range<i32>, compression: Compression) -> Option<Batch> {
+        let decoded = decode(&self.bytes, usize::MAX).ok()?;
         let header = decoded.header;
-        let build = |from: i32, to: i32| {
-            let mut builder = Builder::new(compression.codec, compression.level);
-            for record in decoded.iter().flatten().skip(from as usize).take((to - from) as usize) {
-                let headers: Vec<_> = record.headers.clone().collect();
-                builder.push(record.timestamp, record.key, record.value, &headers);
-            }
-            if header.has_producer() {
-                let sequence = add_sequence(header.base_sequence, from);
-                builder.set_producer(header.producer_id, header.producer_epoch, sequence);
-            }
-            if header.is_transactional() {
-                builder.set_transactional();
-            }
-            Batch { bytes: builder.finish(), order: self.order + from as u64, sealed_at: self.sealed_at, tries: 0 }
-        };
-        let half = header.count / 2;
-        vec![build(0, half), build(half, header.count)]
+        let mut builder = Builder::new(compression.codec, compression.level);
+        for record in decoded.iter().flatten().skip(records.start as usize).take(records.len()) {
+            let headers: Vec<_> = record.headers.clone().collect();
+            builder.push(record.timestamp, record.key, record.value, &headers);
+        }
+        if header.has_producer() {
+            let sequence = add_sequence(header.base_sequence, records.start);
+            builder.set_producer(header.producer_id, header.producer_epoch, sequence);
+        }
+        if header.is_transactional() {
+            builder.set_transactional();
+        }
+        let order = self.order + records.start as u64;
+        Some(Batch { bytes: builder.finish(), order, sealed_at: self.sealed_at, tries: 0 })
     }
 }
 
@@ -81,7 +97,7 @@ pub struct LeaderConnection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kq::record::{Codec, check_produced};
+    use kq::record::check_produced;
 
     #[test]
     fn halves_keep_records_and_sequence_numbers() {

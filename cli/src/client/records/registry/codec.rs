@@ -1,11 +1,11 @@
-//! Decodes the keys and values of records to JSON, and encodes JSON, with the schemas of a registry.
+//! Decodes the keys and values of records to JSON, and encodes JSON, with the schemas of a registry or of files.
 
 use super::{Registry, is_not_found, optional};
 use crate::failure::Failure;
 use crate::report::Reporter;
 use kq::record::Record;
 use kq_registry::frame::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
-use kq_registry::{Parsed, SchemaType};
+use kq_registry::{Parsed, PlainMessage, SchemaType};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
@@ -35,8 +35,13 @@ impl Part {
         (if self == Part::Key { KEY_HEADER } else { VALUE_HEADER }).as_bytes()
     }
 
+    /// The value of that header in a record.
+    pub fn header_of<'a>(self, record: &Record<'a>) -> Option<&'a [u8]> {
+        record.headers.clone().filter(|(name, _)| *name == self.header()).last().and_then(|(_, value)| value)
+    }
+
     /// The part's subject by the usual naming strategy.
-    fn subject(self, topic: &str) -> String {
+    pub fn subject(self, topic: &str) -> String {
         format!("{topic}-{}", self.name())
     }
 }
@@ -80,11 +85,45 @@ pub struct Decoder {
     parts: Vec<Part>,
     schemas: BTreeMap<(String, SchemaId), Result<Parsed, (String, Instant)>>,
     warned: BTreeSet<(Part, SchemaId)>,
+    /// The parts that are Protobuf without a schema ID.
+    plain: Vec<(Part, PlainMessage)>,
+    plain_failures: usize,
 }
 
 impl Decoder {
     pub fn new(registry: Option<Registry>, parts: &[Part]) -> Decoder {
-        Decoder { registry, parts: parts.to_vec(), schemas: BTreeMap::new(), warned: BTreeSet::new() }
+        Decoder {
+            registry,
+            parts: parts.to_vec(),
+            schemas: BTreeMap::new(),
+            warned: BTreeSet::new(),
+            plain: Vec::new(),
+            plain_failures: 0,
+        }
+    }
+
+    pub fn with_plain(self, plain: Vec<(Part, PlainMessage)>) -> Decoder {
+        Decoder { plain, ..self }
+    }
+
+    /// `None` if the part is null or is not that message.
+    fn decode_plain(
+        &mut self,
+        reporter: &dyn Reporter,
+        topic: &str,
+        record: &Record<'_>,
+        part: Part,
+    ) -> Option<Vec<u8>> {
+        let (_, message) = self.plain.iter().find(|(other, _)| *other == part)?;
+        let decoded = message.decode(if part == Part::Key { record.key } else { record.value }?);
+        if let Err(why) = &decoded {
+            self.plain_failures += 1;
+            if self.plain_failures <= WARNINGS_MAX {
+                let what = format!("{topic} at offset {}: the {}", record.offset, part.name());
+                reporter.warn(&format!("{what} is not decoded as {}: {why}", message.name()));
+            }
+        }
+        decoded.ok().map(String::into_bytes)
     }
 
     /// Decodes one part of a record, or returns `None` if it names no schema.
@@ -93,8 +132,7 @@ impl Decoder {
     /// The registry cannot be reached, or refuses the login.
     pub fn read(&mut self, topic: &str, record: &Record<'_>, part: Part) -> Result<Option<Reading>, Failure> {
         let Some(registry) = &self.registry else { return Ok(None) };
-        let header =
-            record.headers.clone().filter(|(name, _)| *name == part.header()).last().and_then(|(_, value)| value);
+        let header = part.header_of(record);
         let bytes = if part == Part::Key { record.key } else { record.value };
         let Some(framed) = bytes.and_then(|bytes| Framed::parse(bytes, header)) else { return Ok(None) };
         let key = (part.subject(topic), framed.id);
@@ -119,8 +157,14 @@ impl Decoder {
     pub fn decode(&mut self, reporter: &dyn Reporter, topic: &str, record: &Record<'_>) -> Result<Decoded, Failure> {
         let mut decoded = Decoded::default();
         for (part, text) in [(Part::Key, &mut decoded.key), (Part::Value, &mut decoded.value)] {
-            let reading = if self.parts.contains(&part) { self.read(topic, record, part)? } else { None };
-            match reading {
+            if !self.parts.contains(&part) {
+                continue;
+            }
+            if self.plain.iter().any(|(other, _)| *other == part) {
+                *text = self.decode_plain(reporter, topic, record, part);
+                continue;
+            }
+            match self.read(topic, record, part)? {
                 Some(Reading { json: Ok(json), message, .. }) => {
                     (*text, decoded.messages[part as usize]) = (Some(json.into_bytes()), message);
                 }
@@ -177,10 +221,14 @@ impl FromStr for SchemaChoice {
     }
 }
 
+enum Encoding {
+    Registered { schema: Parsed, id: i32 },
+    Plain(PlainMessage),
+}
+
 /// Encodes one part of records with one schema.
 pub struct Encoder {
-    schema: Parsed,
-    id: i32,
+    encoding: Encoding,
     allows_bare_strings: bool,
     message: Option<String>,
     pub part: Part,
@@ -213,12 +261,20 @@ impl Encoder {
         let (schema, name) = (registry.parse(&found.schema)?, format!("{}@{}", found.subject, found.version));
         schema.check_message(message).map_err(|why| Failure::usage(format!("{name}: {why}")))?;
         let allows_bare_strings = allows_bare_strings(&schema);
-        Ok(Some(Encoder { schema, allows_bare_strings, id: found.id, message: message.map(str::to_owned), part, name }))
+        let encoding = Encoding::Registered { schema, id: found.id };
+        Ok(Some(Encoder { encoding, allows_bare_strings, message: message.map(str::to_owned), part, name }))
+    }
+
+    /// The encoder for Protobuf without a schema ID.
+    pub fn plain(part: Part, message: PlainMessage) -> Encoder {
+        let name = message.name().to_owned();
+        Encoder { encoding: Encoding::Plain(message), allows_bare_strings: false, message: None, part, name }
     }
 
     /// The Protobuf message that is written because none of several was chosen.
     pub fn assumed_message(&self) -> Option<String> {
-        let messages = self.schema.messages();
+        let Encoding::Registered { schema, .. } = &self.encoding else { return None };
+        let messages = schema.messages();
         messages.first().filter(|_| self.message.is_none() && messages.len() > 1).cloned()
     }
 
@@ -235,7 +291,10 @@ impl Encoder {
     /// # Errors
     /// Also fails if the schema has no such message.
     pub fn encode_as(&self, message: Option<&str>, text: &[u8]) -> Result<Vec<u8>, String> {
-        let encode = |text: &str| self.schema.encode_text(self.id, self.message.as_deref().or(message), text);
+        let encode = |text: &str| match &self.encoding {
+            Encoding::Registered { schema, id } => schema.encode_text(*id, self.message.as_deref().or(message), text),
+            Encoding::Plain(plain) => plain.encode(text),
+        };
         let text = std::str::from_utf8(text).map_err(|error| format!("invalid JSON: {error}"))?;
         match encode(text.trim_start_matches('\u{feff}')) {
             Err(why) if self.allows_bare_strings && serde_json::from_str::<String>(text).is_err() => {

@@ -1,22 +1,16 @@
 //! Batches records and sends them to the partition leaders, in order, with idempotence and retries.
-//!
-//! Each partition's batches carry sequence numbers. After an error, the sender waits for all in-flight requests and
-//! then resends in the original order with the original sequence numbers, so that the broker can detect duplicates. A
-//! batch that fails permanently leaves a sequence gap, so the sender then gets a new producer ID. In a
-//! transaction it stops instead.
+
+mod recovery;
 
 use super::config::ProducerConfig;
 use super::partitioner;
 use super::queue::{Batch, LeaderConnection, PartitionQueue};
-use super::startup::{leaders, request_producer_id, wait_for_topic};
+use super::startup::{leaders, wait_for_topic};
 use super::transaction::{self, Transaction};
 use crate::client::connection::{Kafka, PRODUCE_VERSION_MAX};
-use crate::client::records::transactions::explain;
-use crate::failure::{Failure, Kind};
+use crate::failure::Failure;
 use crate::report::Reporter;
-use crate::stall;
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
-use kq::client::{Verdict, verdict};
 use kq::error::ErrorCode;
 use kq::record::Builder;
 use kq::record::batch::add_sequence;
@@ -24,10 +18,9 @@ use kq::record::builder::HeaderRef;
 use kq::wire::Records;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant};
-
-/// Maximum number of failures that are reported individually.
-const FAILURES_REPORTED_MAX: u64 = 10;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Instant;
 
 /// A batch that the broker has acknowledged or, with acks=0, that has been sent.
 pub struct Acknowledgement {
@@ -62,6 +55,10 @@ pub struct Sender {
     failure_count: u64,
     /// Collects the acknowledgements if the caller sets it to `Some`. The caller then drains it.
     pub acknowledgements: Option<Vec<Acknowledgement>>,
+    /// Whether nothing more is sent once a record has failed, as in a transaction.
+    pub stops_at_failure: bool,
+    /// Once this flag is set, the sender fails instead of retrying.
+    pub interrupt: Option<Arc<AtomicBool>>,
 }
 
 impl Sender {
@@ -99,6 +96,8 @@ impl Sender {
             failed: 0,
             failure_count: 0,
             acknowledgements: None,
+            stops_at_failure: false,
+            interrupt: None,
         };
         sender.update_leaders(kafka);
         sender.init_producer_id(kafka)?;
@@ -223,12 +222,10 @@ impl Sender {
         Ok(())
     }
 
-    /// Checks that the transaction, if there is one, can still be committed.
-    ///
     /// # Errors
-    /// Fails if a record of the transaction has failed.
-    pub fn check_transaction(&self) -> Result<(), Failure> {
-        if self.transaction.is_some() && self.failed > 0 {
+    /// Fails if a record has failed in a transaction, or with `stops_at_failure`.
+    pub fn check_failures(&self) -> Result<(), Failure> {
+        if (self.transaction.is_some() || self.stops_at_failure) && self.failed > 0 {
             return Err(Failure::new(
                 "NOT_SENT",
                 format!("{} records were not written to {}", self.failed, self.topic),
@@ -277,7 +274,7 @@ impl Sender {
             if self.needs_recovery() {
                 self.recover(kafka, reporter)?;
             }
-            self.check_transaction()?;
+            self.check_failures()?;
             if let Some(transaction) = &mut self.transaction {
                 let ready = self.queues.iter().filter(|queue| !queue.ready.is_empty());
                 transaction.add_partitions(kafka, &self.topic, ready.map(|queue| queue.index))?;
@@ -444,152 +441,5 @@ impl Sender {
         if let Some(acknowledgements) = &mut self.acknowledgements {
             acknowledgements.push(Acknowledgement { partition, base_offset, records, append_time_ms });
         }
-    }
-
-    /// Splits, retries or fails a batch that the broker rejected.
-    fn handle_error(
-        &mut self,
-        reporter: &dyn Reporter,
-        at: usize,
-        mut batch: Batch,
-        code: ErrorCode,
-        words: Option<&str>,
-    ) {
-        let what = format!("{}-{}: {} records", self.topic, self.queues[at].index, batch.records());
-        let failure = match self.transaction {
-            Some(_) => explain(code, what, words),
-            None => Failure::from_error_code(code, what, words),
-        };
-        batch.tries += 1;
-        let in_time = batch.tries <= self.config.retries && batch.sealed_at.elapsed() < self.config.delivery_timeout;
-        // Either an earlier batch is about to be retried, or the broker no longer knows this producer ID.
-        let sequence = matches!(
-            code,
-            ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch
-        );
-        let follows_retry = self.to_retry.iter().any(|(queue_index, _)| *queue_index == at);
-        // A transaction cannot continue under a new producer ID.
-        let recoverable = follows_retry || self.transaction.is_none();
-        if code == ErrorCode::MessageTooLarge && batch.records() > 1 {
-            self.to_retry.extend(batch.halves(self.config.compression).into_iter().map(|half| (at, half)));
-        } else if sequence && self.producer.is_some() && recoverable && in_time {
-            self.sequence_gap |= !follows_retry;
-            self.to_retry.push((at, batch));
-        } else if verdict(code) != Verdict::Fail && in_time {
-            tracing::debug!("{}; retrying", failure.message);
-            stall::retrying(batch.sealed_at, stall::describe(&failure));
-            self.to_retry.push((at, batch));
-        } else {
-            self.sequence_gap |= self.producer.is_some();
-            self.fail_records(reporter, batch.records(), failure);
-        }
-    }
-
-    fn fail_records(&mut self, reporter: &dyn Reporter, records: u64, failure: Failure) {
-        self.failed += records;
-        self.failure_count += 1;
-        match self.failure_count {
-            ..=FAILURES_REPORTED_MAX => reporter.error(&failure),
-            n if n == FAILURES_REPORTED_MAX + 1 => reporter.warn("further failures are counted but not printed"),
-            _ => {}
-        }
-    }
-
-    /// Handles a lost connection. The outcome of its in-flight batches is unknown, so they are retried unless expired.
-    fn handle_disconnect(&mut self, reporter: &dyn Reporter, leader: i32, failure: Failure) {
-        let unanswered = self.connections.remove(&leader).into_iter().flat_map(|wire| wire.in_flight).flatten();
-        self.to_retry.extend(unanswered);
-        let is_interrupted = failure.kind == Kind::Interrupted;
-        let expired = |batch: &Batch| is_interrupted || batch.sealed_at.elapsed() >= self.config.delivery_timeout;
-        let again = std::mem::take(&mut self.to_retry);
-        let (late, again): (Vec<_>, Vec<_>) = again.into_iter().partition(|(_, batch)| expired(batch));
-        self.to_retry = again;
-        if late.is_empty() {
-            tracing::debug!("{}; retrying", failure.message);
-            explain_wait(self.to_retry.iter().map(|(_, batch)| batch), &failure);
-            return;
-        }
-        self.sequence_gap |= self.producer.is_some();
-        let records = late.iter().map(|(_, batch)| batch.records()).sum();
-        self.fail_records(reporter, records, failure);
-    }
-
-    /// Waits for all in-flight requests, backs off, requeues the batches to retry in order, and refreshes metadata.
-    fn recover(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<(), Failure> {
-        self.receive_all(kafka, reporter)?;
-        self.check_transaction()?;
-        std::thread::sleep(self.config.backoff);
-        for (at, batch) in std::mem::take(&mut self.to_retry) {
-            self.queues[at].ready.push_back(batch);
-        }
-        for queue in &mut self.queues {
-            queue.ready.make_contiguous().sort_by_key(|batch| batch.order);
-        }
-        kafka.set_deadline(Instant::now() + self.config.delivery_timeout.min(Duration::from_secs(5)));
-        let refreshed = kafka.refresh(&[self.topic.as_str()]);
-        let ready = match refreshed {
-            Ok(()) if self.sequence_gap && self.producer.is_some() => self.init_producer_id(kafka),
-            refreshed => refreshed,
-        };
-        match ready {
-            Ok(()) => {
-                self.update_leaders(kafka);
-                let led = self.queues.iter().all(|queue| queue.has_leader);
-                (self.sequence_gap, self.leaderless) = (false, false);
-                if !led {
-                    self.expire(
-                        reporter,
-                        Failure::from_error_code(ErrorCode::LeaderNotAvailable, self.topic.clone(), None),
-                    );
-                }
-            }
-            Err(failure) if failure.is_authentication() => return Err(failure),
-            Err(failure) => self.expire(reporter, failure),
-        }
-        kafka.set_deadline(Instant::now() + kafka.settings().timeout);
-        Ok(())
-    }
-
-    /// Fails the batches that have exceeded the delivery timeout.
-    fn expire(&mut self, reporter: &dyn Reporter, failure: Failure) {
-        let timeout = self.config.delivery_timeout;
-        let mut late = 0;
-        for queue in &mut self.queues {
-            while queue.ready.front().is_some_and(|batch| batch.sealed_at.elapsed() >= timeout) {
-                late += queue.ready.pop_front().map_or(0, |batch| batch.records());
-            }
-        }
-        if late > 0 {
-            self.sequence_gap |= self.producer.is_some();
-            self.fail_records(reporter, late, failure);
-        } else {
-            explain_wait(self.queues.iter().filter_map(|queue| queue.ready.front()), &failure);
-        }
-    }
-
-    /// Gets a new producer ID and reassigns the sequence numbers of all queued batches.
-    fn init_producer_id(&mut self, kafka: &mut Kafka) -> Result<(), Failure> {
-        if !self.config.idempotent || self.transaction.is_some() {
-            return Ok(());
-        }
-        self.producer = request_producer_id(kafka)?;
-        self.config.idempotent = self.producer.is_some();
-        for queue in &mut self.queues {
-            queue.next_sequence = 0;
-            for batch in &mut queue.ready {
-                let count = batch.header().count;
-                if let Some((id, epoch)) = self.producer {
-                    kq::record::batch::set_producer(&mut batch.bytes, id, epoch, queue.next_sequence);
-                }
-                queue.next_sequence = add_sequence(queue.next_sequence, count);
-            }
-        }
-        Ok(())
-    }
-}
-
-fn explain_wait<'a>(batches: impl Iterator<Item = &'a Batch>, failure: &Failure) {
-    if let Some(oldest) = batches.map(|batch| batch.sealed_at).min() {
-        stall::retrying(oldest, stall::describe(failure));
     }
 }

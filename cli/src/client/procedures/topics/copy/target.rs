@@ -1,0 +1,150 @@
+//! The topic that a copy writes to, as it is or as it is going to be created.
+
+use super::{READ_UNCOMMITTED, Side};
+use crate::client::admin::configs::{Entity, ResourceKind};
+use crate::client::admin::propagation::await_logs;
+use crate::client::admin::topics::create::{NewTopics, create};
+use crate::client::connection::{To, check};
+use crate::client::records::consumer::range::Point;
+use crate::failure::Failure;
+use crate::report::Reporter;
+use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
+use kq::declared;
+use kq::error::ErrorCode;
+use kq::mirror::copied_settings;
+use std::collections::BTreeMap;
+
+pub(super) const BYTES_MAX: &str = declared!(Topic, "max.message.bytes");
+pub(super) const TIMESTAMP_TYPE: &str = declared!(Topic, "message.timestamp.type");
+pub(super) const PAST_MS_MAX: &str = declared!(Topic, "message.timestamp.before.max.ms");
+pub(super) const FUTURE_MS_MAX: &str = declared!(Topic, "message.timestamp.after.max.ms");
+
+/// A topic's settings by name.
+#[derive(Clone, Default)]
+pub(super) struct Settings(BTreeMap<String, String>);
+
+impl Settings {
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    /// `None` if the setting is missing or unlimited.
+    pub fn limit(&self, name: &str) -> Option<i64> {
+        self.get(name)?.parse().ok().filter(|limit| (0..i64::MAX).contains(limit))
+    }
+
+    pub fn has_policy(&self, policy: &str) -> bool {
+        self.get(declared!(Topic, "cleanup.policy")).is_some_and(|policies| policies.contains(policy))
+    }
+}
+
+pub struct Target {
+    pub is_new: bool,
+    pub(super) partitions: usize,
+    pub(super) is_empty: bool,
+    /// All settings of an existing topic, or the overrides of a new one.
+    pub(super) settings: Settings,
+    pub(super) source_partitions: usize,
+    pub(super) source_settings: Settings,
+}
+
+impl Target {
+    /// Describes the target, or has its broker validate the topic that it would become.
+    ///
+    /// # Errors
+    /// A topic cannot be described, or the target cannot be created.
+    pub fn find(source: &mut Side, target: &mut Side, reporter: &dyn Reporter) -> Result<Target, Failure> {
+        let source_partitions = source.kafka.topic(&source.topic)?.partitions.len();
+        let (source_settings, copied) = describe(source)?;
+        let mut found = Target {
+            is_new: true,
+            partitions: source_partitions,
+            is_empty: true,
+            settings: overrides(copied, &source_settings),
+            source_partitions,
+            source_settings,
+        };
+
+        let known = target.kafka.cluster.topics.get(&target.topic);
+        if known.is_none_or(|topic| topic.error == ErrorCode::UnknownTopicOrPartition) {
+            found.drop_refused_settings(target, reporter)?;
+            return Ok(found);
+        }
+        let indexes: Vec<i32> = target.kafka.topic(&target.topic)?.partitions.iter().map(|it| it.index).collect();
+        let starts = target.offsets(&indexes, Point::Start, READ_UNCOMMITTED)?;
+        let is_empty = starts == target.offsets(&indexes, Point::End, READ_UNCOMMITTED)?;
+        Ok(Target { is_new: false, partitions: indexes.len(), is_empty, settings: describe(target)?.0, ..found })
+    }
+
+    /// Another product or release may not know a setting.
+    fn drop_refused_settings(&mut self, target: &mut Side, reporter: &dyn Reporter) -> Result<(), Failure> {
+        while let Err(failure) = self.request_creation(target, true) {
+            let is_named =
+                |name: &&String| failure.code == ErrorCode::InvalidConfig.name() && failure.message.contains(*name);
+            let Some(name) = self.settings.0.keys().filter(is_named).max_by_key(|name| name.len()).cloned() else {
+                return Err(failure);
+            };
+            self.settings.0.remove(&name);
+            if name != PAST_MS_MAX && name != FUTURE_MS_MAX {
+                reporter.warn(&format!("{name} is not copied: {failure}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates the topic if it is new.
+    ///
+    /// # Errors
+    /// The broker refuses.
+    pub fn ensure(&self, target: &mut Side) -> Result<(), Failure> {
+        if self.is_new {
+            self.request_creation(target, false)?;
+            let names = [target.topic.clone()];
+            target.kafka.await_topics(&names)?;
+            await_logs(&mut target.kafka, &names);
+        }
+        Ok(())
+    }
+
+    fn request_creation(&self, target: &mut Side, dry_run: bool) -> Result<(), Failure> {
+        let configs: Vec<(&str, &str)> = self.settings.0.iter().map(|(name, value)| (&**name, &**value)).collect();
+        let new = NewTopics {
+            names: std::slice::from_ref(&target.topic),
+            partitions: i32::try_from(self.partitions).ok(),
+            replication_factor: None,
+            assignments: &[],
+            configs: &configs,
+            if_not_exists: false,
+            dry_run,
+        };
+        target.kafka.reset_deadline();
+        create(&mut target.kafka, &new)?.1.into_iter().next().map_or(Ok(()), Err)
+    }
+}
+
+/// The settings that a mirror copies, and those with which a topic takes every record as it is.
+fn overrides(Settings(mut copied): Settings, source: &Settings) -> Settings {
+    copied.extend(source.get(BYTES_MAX).map(|bytes| (BYTES_MAX.to_owned(), bytes.to_owned())));
+    copied.insert(TIMESTAMP_TYPE.to_owned(), "CreateTime".to_owned());
+    copied.extend([PAST_MS_MAX, FUTURE_MS_MAX].map(|name| (name.to_owned(), i64::MAX.to_string())));
+    Settings(copied)
+}
+
+/// All settings of a topic, and those that a mirror copies.
+fn describe(side: &mut Side) -> Result<(Settings, Settings), Failure> {
+    let resource = DescribeConfigsResource {
+        resource_type: ResourceKind::Topic as i8,
+        resource_name: side.topic.clone().into(),
+        configuration_keys: None,
+    };
+    side.kafka.reset_deadline();
+    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+    let answer = side.kafka.call::<DescribeConfigs>(To::Any, &request)?;
+    let response = answer.read()?;
+    let result =
+        response.results.first().ok_or_else(|| Failure::new("BAD_ANSWER", "the broker has described no topic"))?;
+    check(result.error_code, Entity::Topic(side.topic.clone()), result.error_message.as_deref())?;
+    let all =
+        result.configs.iter().filter_map(|entry| Some((entry.name.to_string(), entry.value.as_deref()?.to_owned())));
+    Ok((Settings(all.collect()), Settings(copied_settings(&result.configs).copied)))
+}
