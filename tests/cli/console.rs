@@ -159,7 +159,7 @@ fn produce_and_consume_errors_are_reported() {
             !   hint:  reset the group's offsets with `kq group seek readers`, or use --partition without --group
             exit 2
             $ kq console-consumer -t console-small -o soon
-            ! error: --offset: invalid position `soon`: expected start, end, 42, -10 (before the end), +10 (after the start), @TIME, or A:B
+            ! error: --offset: invalid position `soon`: expected beginning, end, an offset, -1h, a date such as 2026-11-23T08:00Z, @MILLISECONDS, -10 (before the end), +10 (after the start), or A:B
             exit 2
         "#]],
     );

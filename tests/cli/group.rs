@@ -123,7 +123,7 @@ fn seek_describe_lag_copy_delete() {
             ! dry run: nothing was changed; add -y (or --execute) to apply
             exit 0
             $ kq group seek mover --to nowhere
-            ! error: --to: `nowhere` is not a valid position: expected earliest, latest, current, an OFFSET, +N, -N, @TIME, -PT1H, group:GROUP or file:CSV
+            ! error: --to: `nowhere` is not a valid position: expected beginning, end, an offset, -1h, a date such as 2026-11-23T08:00Z, @MILLISECONDS, +N, -N, current, group:GROUP or file:CSV
             exit 2
             $ kq group seek mover --to earliest --topic moved:9
             ! Plan for the cluster at BROKER

@@ -62,7 +62,7 @@ fn invalid_arguments_are_usage_errors() {
             ! For more information, try '--help'.
             exit 2
             $ kq topic trim t --to yesterday -b 127.0.0.1:1
-            ! error: --to yesterday: expected an offset, end, or @TIME
+            ! error: --to: `yesterday` is not a valid position: expected beginning, end, an offset, -1h, a date such as 2026-11-23T08:00Z, @MILLISECONDS
             exit 2
             $ kq topic list -b http://x
             ! error: cannot connect to x:9092

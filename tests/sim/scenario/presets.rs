@@ -143,7 +143,7 @@ pub const PRESETS: &[Preset] = &[
     ),
     script(preset("late-batches", &[OneBroker, Transactions], &[NODE], 10), coordinators::late_batches),
     script(
-        preset("deposed-coordinator", &[DedicatedControllers, Transactions], &[NODE], 15),
+        preset("deposed-coordinator", &[DedicatedControllers, Transactions], &[NODE], 50),
         coordinators::deposed_coordinator,
     ),
     script(preset("moving-tasks", &[OneBroker, StreamsGroup], &[NODE], 6), coordinators::moving_tasks),
