@@ -340,7 +340,9 @@ impl Ui {
             return Err(Failure::usage(format!("{action}: cannot ask for confirmation without a terminal"))
                 .hint("add -y to proceed without confirmation"));
         }
-        eprint!("{} [y/N] ", printable(&self.with_cluster(question)));
+        // In one write, so that the echo of an early answer cannot split it.
+        let prompt = format!("{} [y/N] ", printable(&self.with_cluster(question)));
+        eprint!("{prompt}");
         let mut line = String::new();
         let read = io::stdin().read_line(&mut line);
         match read {
