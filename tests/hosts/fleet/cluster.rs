@@ -44,7 +44,9 @@ fn lifecycle(stage: &mut Stage) {
     let up = stage.kq(&["cluster", "deploy", "--start"]).exits_with(0).prints("kq topic create -C prod");
     println!("{}  bare hosts to healthy: {:?}", up.stderr, up.took);
     let again = stage.kq(&["cluster", "deploy", "--start"]).exits_with(0);
-    assert!(!again.stderr.contains("  done  ") || again.stderr.matches("  done  ").count() == 1, "{}", again.stderr);
+    // Only the wait for health and an election without effect run again.
+    let changes = again.stderr.lines().filter(|line| line.contains("  done  ") && !line.contains("every partition is"));
+    assert!(changes.count() <= 1, "{}", again.stderr);
 
     stage.kq(&["topic", "create", "-C", "prod", "load", "-p", "6"]).exits_with(0);
     let lines = (0..RECORDS).fold(String::new(), |mut text, number| {
