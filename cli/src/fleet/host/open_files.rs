@@ -24,7 +24,7 @@ pub fn raise_limit() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
-/// Prepares this process for a command that may contact so many hosts.
+/// Prepares this process for a command that may contact the given number of hosts.
 pub fn reserve(hosts: usize) {
     let batch = || batch_for(hosts, getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX));
     if batch().is_some() {

@@ -184,7 +184,7 @@ fn reason_to_halt(cx: &dyn Context, replicas: &BTreeMap<NodeId, usize>) -> Optio
     if stored_healing_state(cx).is_paused { Some(Obstacle::Paused) } else { outage(cx, replicas) }
 }
 
-/// Whether so many brokers are down that copying their replicas could fill the other disks.
+/// Whether copying the replicas of all brokers that are down could fill the other disks.
 pub(super) fn outage(cx: &dyn Context, replicas: &BTreeMap<NodeId, usize>) -> Option<Obstacle> {
     let (mut down, mut all) = (0, 0);
     let mut racks: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
