@@ -1,4 +1,4 @@
-"""Helpers of the backup and restore tests, which use a directory as the remote store."""
+"""Helpers for tests with a directory as the remote store, and `kq` with its arguments in one string."""
 import contextlib
 import itertools
 import json

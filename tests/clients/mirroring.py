@@ -1,4 +1,4 @@
-"""What the mirroring tests share: `kq` with JSON output, topics with awkward records, and sources of older releases."""
+"""What mirroring and other tests share: `kq` with JSON output, topics with awkward records, and older Kafka brokers."""
 import contextlib
 import itertools
 import json
