@@ -125,7 +125,8 @@ impl Cluster {
         let after = self.moved_bytes();
         let rate = |host: usize, kind: usize| after[host][kind].saturating_sub(before[host][kind]) * 1_000 / ms as u64;
         let idle_rate = self.scenario.tuning().idle_rate;
-        let exceeds = |peer: usize| (0..2).any(|kind| rate(h, kind) > idle_rate.max(2 * rate(peer, kind)));
+        let limit = |peer: usize, kind: usize| idle_rate.max(rate(peer, kind) * [125, 200][kind] / 100);
+        let exceeds = |peer: usize| (0..2).any(|kind| rate(h, kind) > limit(peer, kind));
         h < self.brokers && (0..self.brokers).filter(|peer| *peer != h).all(exceeds)
     }
 

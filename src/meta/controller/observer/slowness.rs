@@ -12,8 +12,10 @@ use crate::meta::healing::{HealthReport, SLOW_FACTOR};
 use crate::types::{Millis, NodeId};
 use std::collections::BTreeSet;
 
-/// A load is like one that is up to this many times as high.
-const LIKE_LOAD_FACTOR: u64 = 2;
+/// The highest load that is like a peer's, in percent of that, for the disks and for the link. Replicas store the same bytes,
+/// so the first allows only for reports from different times, and a broker that catches up counts as busy. The bytes that
+/// a broker sends depend on the few partitions that it leads.
+const LIKE_LOAD_PERCENT: [u64; 2] = [125, 200];
 
 pub(super) struct Slowness {
     pub cause: String,
@@ -166,8 +168,9 @@ impl Observer {
 
     /// Whether neither the disks nor the link of broker `id` have much more to do than those of `peer`.
     fn has_like_load(&self, cx: &dyn Context, peer: NodeId, id: NodeId) -> bool {
-        let mut rates = self.throughput.rates(id).into_iter().zip(self.throughput.rates(peer));
-        rates.all(|(own, other)| own <= cx.tuning().idle_rate.max(other.saturating_mul(LIKE_LOAD_FACTOR)))
+        let limits = self.throughput.rates(peer).into_iter().zip(LIKE_LOAD_PERCENT);
+        let limits = limits.map(|(rate, percent)| cx.tuning().idle_rate.max(rate.saturating_mul(percent) / 100));
+        self.throughput.rates(id).into_iter().zip(limits).all(|(rate, limit)| rate <= limit)
     }
 }
 

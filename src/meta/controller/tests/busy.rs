@@ -95,7 +95,7 @@ fn long_waits_without_a_load_give_a_mark_whatever_came_before() {
 #[test]
 fn load_does_not_excuse_a_disk_if_others_carry_it_with_ease() {
     for (others_percent, others_wait_ms, expected) in
-        [(100, SHORT_WAIT_MS, vec![1]), (60, SHORT_WAIT_MS, vec![1]), (30, SHORT_WAIT_MS, vec![]), (100, 1_000, vec![])]
+        [(100, SHORT_WAIT_MS, vec![1]), (85, SHORT_WAIT_MS, vec![1]), (60, SHORT_WAIT_MS, vec![]), (100, 1_000, vec![])]
     {
         let mut load = Load { others_percent, others_wait_ms, ..Load::on(Device::Disk) };
         assert_eq!(load.run(60, HIGH_RATE, LONG_WAIT_MS), expected, "others {others_wait_ms} ms at {others_percent}%");
