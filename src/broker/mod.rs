@@ -38,6 +38,7 @@ mod topic_creation;
 mod txn;
 
 pub use crate::compat::group::GroupResult;
+pub use crate::compat::hosted_partition::HostedPartition;
 pub use crate::compat::renamed::broker::*;
 pub use crate::step::{RemoteJob, RemoteResult};
 pub use crate::types::META_LOG;
@@ -49,7 +50,7 @@ pub use fetch::{
 pub use metadata_log::VoterChange;
 pub use metrics::MetricsCursor;
 pub use purgatory::{PARKED_REQUESTS_MAX, PartitionStatus, Token, WAIT_MS_MAX, WakeReason};
-pub use replica_manager::{HostedPartition, Reader, RejectedSequences, SequenceRange, State, TopicRef};
+pub use replica_manager::{Reader, RejectedSequences, SequenceRange, State, TopicRef};
 
 pub(crate) use crate::step::Pool;
 pub(crate) use cluster::{
@@ -69,7 +70,8 @@ pub(crate) use peer_queue::{CORRELATION_ID_MAX, PeerQueue};
 pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, then, wait_ms};
 pub(crate) use remote::{ReadFailure, ReadResult, RemoteLogManager};
 pub(crate) use replica_manager::{
-    AppendInfo, AppendWait, BatchRejection, ReplicaManager, TxnProducer, VerificationGuard, WaitFor, validation_rules,
+    AppendInfo, AppendWait, BatchRejection, Damage, DelayedProducers, HostedReplica, IN_FLIGHT_WINDOW_MS, OffsetQueue,
+    ReplicaManager, TxnProducer, VerificationGuard, WaitFor, record_rejected_batch, validation_rules,
 };
 pub(crate) use security::{Access, Caller};
 pub(crate) use share::dead_letter::{DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch};

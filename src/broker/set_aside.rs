@@ -3,7 +3,7 @@
 
 use super::Callback;
 use super::context::{Cx, NodeState};
-use super::replica_manager::{Damage, HostedPartition, ReplicaManager};
+use super::replica_manager::{HostedReplica, ReplicaManager};
 use crate::collections::{SharedSort, SmallMap};
 use crate::event::{Level, StorageError};
 use crate::health::Problem;
@@ -187,9 +187,9 @@ fn release_of(cx: &Cx<'_, '_>, replicas: &ReplicaManager, stray: &Stray) -> Opti
 }
 
 /// A whole log may go once the replica is in sync again, and has all of its records.
-fn release_of_replaced(cx: &Cx<'_, '_>, hosted: &HostedPartition, stray: &Stray) -> Option<Removal> {
+fn release_of_replaced(cx: &Cx<'_, '_>, hosted: &HostedReplica, stray: &Stray) -> Option<Removal> {
     let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
-    let is_intact = hosted.damage == Damage::None && hosted.damaged_ranges.is_empty();
+    let is_intact = !hosted.integrity.is_damaged() && hosted.integrity.damaged_ranges().is_empty();
     if !is_intact || !known.isr.contains(&cx.node) || !hosted.log_start()?.lacked_from(stray.offsets.start).is_empty() {
         return None;
     }

@@ -6,6 +6,7 @@ mod convert;
 pub(crate) mod event;
 pub mod flaw;
 pub(crate) mod group;
+pub(crate) mod hosted_partition;
 pub(crate) mod messages;
 pub(crate) mod meta;
 pub mod node;

@@ -4,7 +4,7 @@
 
 use super::{EraseRecords, EraseRecordsRequest, deleted_topics, replicas_of};
 use crate::api::Api;
-use crate::broker::{Broker, HostedPartition, ReplyTo, cx, respond};
+use crate::broker::{Broker, HostedReplica, ReplyTo, cx, respond};
 use crate::message;
 use crate::remote::erasure::{CopyKind, ErasedCopy, LedPartition, keys_by_partition, purged_copies};
 use crate::remote::{Mode, Store, StoreResult, join_all};
@@ -122,7 +122,7 @@ fn reply(to: ReplyTo, items: Items, out: &mut Vec<Effect<'_>>) {
 }
 
 /// `None` unless this broker maintains the partition's objects.
-fn led_partition(broker: &Broker, hosted: &HostedPartition) -> Option<LedPartition> {
+fn led_partition(broker: &Broker, hosted: &HostedReplica) -> Option<LedPartition> {
     broker.remote.settings()?;
     Some(LedPartition {
         topic_id: hosted.name.topic_id,
@@ -134,7 +134,7 @@ fn led_partition(broker: &Broker, hosted: &HostedPartition) -> Option<LedPartiti
     })
 }
 
-fn replica_item(hosted: &HostedPartition) -> ErasedItem<'static> {
+fn replica_item(hosted: &HostedReplica) -> ErasedItem<'static> {
     let (start_offset, end_offset) = hosted.open_replica().map_or((-1, -1), |(view, _)| (view.start(), view.end()));
     ErasedItem {
         kind: "replica".into(),

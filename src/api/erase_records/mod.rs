@@ -9,7 +9,7 @@ use super::restore_backup::error_fields;
 use super::{Api, Context, ServedBy};
 use crate::broker::ReplyTo;
 use crate::broker::backup::BackupRequest;
-use crate::broker::{Broker, HostedPartition, cx, respond};
+use crate::broker::{Broker, HostedReplica, cx, respond};
 use crate::error::ErrorCode;
 use crate::event::StorageError;
 use crate::message;
@@ -154,7 +154,7 @@ fn deleted_topics(broker: &Broker, topic: &str) -> Vec<TopicBackup> {
     TopicBackup::all(&broker.state.image).filter(|row| row.name == topic).collect()
 }
 
-fn replicas_of<'a>(broker: &'a Broker, topic: &str) -> impl Iterator<Item = (LogId, &'a HostedPartition)> {
+fn replicas_of<'a>(broker: &'a Broker, topic: &str) -> impl Iterator<Item = (LogId, &'a HostedReplica)> {
     broker.replicas.all_hosted().filter(move |(_, hosted)| hosted.name.topic == topic)
 }
 

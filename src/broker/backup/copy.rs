@@ -6,7 +6,7 @@
 use super::verify::{has_dropped_segments, record_gap};
 use super::{BackupResult, Parts, Task, is_due, refusal_of, warn};
 use crate::broker::continuation::to_backups;
-use crate::broker::{Callback, Cx, HostedPartition, PartitionStatus, Pool, ReplicaManager, WaitFor};
+use crate::broker::{Callback, Cx, HostedReplica, PartitionStatus, Pool, ReplicaManager, WaitFor};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::log_message::LogMessage;
@@ -77,7 +77,7 @@ pub(super) fn source_of(image: &Image, replicas: &ReplicaManager, log: LogId) ->
 
 /// Whether a partition must refuse producers and markers, because its restored records are not all appended.
 #[inline]
-pub(crate) fn is_being_restored(image: &Image, hosted: &HostedPartition) -> bool {
+pub(crate) fn is_being_restored(image: &Image, hosted: &HostedReplica) -> bool {
     let copying = RestoredTopic::copying(image, hosted.name.topic_id, hosted.name.partition);
     copying.is_some_and(|(_, offsets)| hosted.leader().is_ok_and(|leader| leader.end() < offsets.end))
 }

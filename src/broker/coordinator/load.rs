@@ -77,7 +77,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
             (state.shard, load.next) = (S::default(), leader.start());
         }
         let mut upto = leader.high_watermark().min(load.end);
-        for range in replicas.hosted(state.log).into_iter().flat_map(|hosted| &hosted.damaged_ranges) {
+        for range in replicas.hosted(state.log).into_iter().flat_map(|hosted| hosted.integrity.damaged_ranges()) {
             if range.contains(&load.next) && !is_replicated(cx, S::TOPIC, partition) {
                 let (topic, first, last) = (S::TOPIC, load.next, range.end - 1);
                 cx.log(Level::Warn, format!("{topic}-{partition}: skipped the damaged offsets {first} to {last}"));

@@ -11,7 +11,7 @@
 use super::load::{Load, ShardRead};
 use crate::broker::continuation::StorageCall;
 use crate::broker::purgatory::{Purgatory, Token};
-use crate::broker::{Cx, HostedPartition, ReplicaManager, TxnProducer};
+use crate::broker::{Cx, HostedReplica, ReplicaManager, TxnProducer};
 use crate::config::BrokerSettings;
 use crate::error::ErrorCode;
 use crate::group::Loaded;
@@ -174,7 +174,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
     pub fn check(&self, cx: &Cx<'_, '_>, replicas: &ReplicaManager, partition: Partition) -> Result<(), ErrorCode> {
         let log = cx.image.topic(S::TOPIC).and_then(|topic| replicas.find(topic.id, partition));
         let log = log.filter(|log| replicas.check_not_suspended(*log).is_ok());
-        match log.and_then(|log| replicas.hosted(log)).map(HostedPartition::leader) {
+        match log.and_then(|log| replicas.hosted(log)).map(HostedReplica::leader) {
             Some(Ok(_)) => {}
             Some(Err(ErrorCode::LeaderNotAvailable)) => return Err(ErrorCode::CoordinatorLoadInProgress),
             Some(Err(_)) | None => return Err(ErrorCode::NotCoordinator),

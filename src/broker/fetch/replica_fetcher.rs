@@ -13,7 +13,7 @@ use super::leaders::Leaders;
 use super::next_epoch;
 use crate::broker::cluster::PeerAddresses;
 use crate::broker::context::{Cx, NodeState};
-use crate::broker::replica_manager::{Damage, HostedPartition, ReplicaManager, State};
+use crate::broker::replica_manager::{HostedReplica, ReplicaManager, State};
 use crate::collections::LookupMap;
 use crate::error::ErrorCode;
 use crate::event::{Level, PeerChannel};
@@ -429,15 +429,16 @@ impl ReplicaFetcher {
             return None;
         }
         // A damaged replica must be reported to the controller first, because fetching would hide the loss.
-        let is_reported = |hosted: &HostedPartition| hosted.damage != Damage::Unreported || !replicas.dirs().have_ids();
+        let is_reported =
+            |hosted: &HostedReplica| !hosted.integrity.is_damage_unreported() || !replicas.dirs().have_ids();
         let follower = |log: &LogId| match replicas.hosted(*log).filter(|hosted| is_reported(hosted)) {
-            Some(hosted @ HostedPartition { state: State::Following(follower), .. }) if follower.leader == node => {
+            Some(hosted @ HostedReplica { state: State::Following(follower), .. }) if follower.leader == node => {
                 (!hosted.suspension.is_stalled).then_some((follower, hosted))
             }
             _ => None,
         };
         let reads_synced = state.reads_synced;
-        let position_of = |follower: &Follower, hosted: &HostedPartition| {
+        let position_of = |follower: &Follower, hosted: &HostedReplica| {
             let may_fetch_ahead = || reads_synced && replicas.may_fetch_ahead(cx.state, hosted);
             follower.position_ahead(cx.now).filter(|(position, synced)| *synced >= position.offset || may_fetch_ahead())
         };

@@ -9,7 +9,7 @@
 use super::lag_times::LagTimeScan;
 use super::{SERIES_MAX, Slice, Sources};
 use crate::broker::lag::Position;
-use crate::broker::{HostedPartition, State};
+use crate::broker::{HostedReplica, State};
 use crate::collections::CollectMap;
 use crate::group::offsets::Stored;
 use crate::group::{GroupId, Shard};
@@ -236,7 +236,7 @@ fn is_valid(stored: &Stored, topic: &TopicImage) -> bool {
 }
 
 /// The log start offset and the high watermark of a local replica, if it is current.
-fn local_range(node: NodeId, known: &PartitionImage, hosted: &HostedPartition) -> Option<(Offset, Offset)> {
+fn local_range(node: NodeId, known: &PartitionImage, hosted: &HostedReplica) -> Option<(Offset, Offset)> {
     match &hosted.state {
         State::Online(leader) => Some((leader.log_start(), leader.high_watermark())),
         State::Following(follower) if known.isr.contains(&node) => {

@@ -1,7 +1,7 @@
 //! The scan of all partitions: the health of those led here, the controller's cluster totals, and traffic by topic.
 
 use super::{SERIES_MAX, Slice, Sources};
-use crate::broker::{HostedPartition, State};
+use crate::broker::{HostedReplica, State};
 use crate::meta::{NO_LEADER, PartitionImage, TopicImage};
 use crate::metrics;
 use crate::types::{NodeId, Offset, Partition};
@@ -64,7 +64,7 @@ impl PartitionScan {
         true
     }
 
-    fn add_replica(&mut self, sources: &Sources<'_>, known: &PartitionImage, hosted: &HostedPartition) {
+    fn add_replica(&mut self, sources: &Sources<'_>, known: &PartitionImage, hosted: &HostedReplica) {
         self.replicas += 1;
         self.offline_replicas += u64::from(matches!(hosted.state, State::Offline(_)));
         let Ok(leader) = hosted.leader() else { return };
@@ -82,7 +82,7 @@ impl PartitionScan {
         }
     }
 
-    fn add_to_cluster(&mut self, sources: &Sources<'_>, known: &PartitionImage, hosted: Option<&HostedPartition>) {
+    fn add_to_cluster(&mut self, sources: &Sources<'_>, known: &PartitionImage, hosted: Option<&HostedReplica>) {
         let is_offline = match known.leader {
             NO_LEADER => true,
             id if id == sources.state.node => hosted.is_some_and(|hosted| matches!(hosted.state, State::Offline(_))),

@@ -3,7 +3,7 @@
 use super::leader::LeaderState;
 use super::{RemoteLogManager, interval_ms};
 use crate::broker::context::Cx;
-use crate::broker::replica_manager::HostedPartition;
+use crate::broker::replica_manager::HostedReplica;
 use crate::config::remote::RemoteSettings;
 use crate::meta::backup::RestoredTopic;
 use crate::meta::mirror::State;
@@ -13,7 +13,7 @@ use crate::types::{LogId, Millis};
 
 pub(super) fn grace_rules(
     cx: &Cx<'_, '_>,
-    hosted: &HostedPartition,
+    hosted: &HostedReplica,
     settings: &RemoteSettings,
     state: &LeaderState,
 ) -> GraceRules {
@@ -33,7 +33,7 @@ pub(super) fn grace_rules(
 
 impl RemoteLogManager {
     /// Has a leader delete those copies. Returns whether any may be left. The caller repeats that, since leaders change.
-    pub fn erase(&mut self, now: Millis, hosted: &HostedPartition, log: LogId, begins: bool) -> bool {
+    pub fn erase(&mut self, now: Millis, hosted: &HostedReplica, log: LogId, begins: bool) -> bool {
         let (Some(tracked), Ok(leader)) = (self.partitions.get_mut(&log), hosted.leader()) else { return false };
         let state = &mut tracked.leader;
         let is_erased = state.manifest.as_ref().is_some_and(|manifest| {

@@ -5,7 +5,7 @@ use super::status::Operation;
 use super::{IS_HOSTED, IS_TRACKED, RemoteLogManager, closed_log};
 use crate::broker::context::Cx;
 use crate::broker::continuation::remote_call;
-use crate::broker::replica_manager::{HostedPartition, ReplicaManager, State};
+use crate::broker::replica_manager::{HostedReplica, ReplicaManager, State};
 use crate::config::RemoteSettings;
 use crate::log::LogSeed;
 use crate::remote::{FollowerTask, Store, StoreResult};
@@ -102,7 +102,7 @@ impl RemoteLogManager {
     }
 }
 
-fn follower_of(hosted: &HostedPartition) -> &Follower {
+fn follower_of(hosted: &HostedReplica) -> &Follower {
     let State::Following(follower) = &hosted.state else { unreachable!("a follower's term ends with its role") };
     follower
 }

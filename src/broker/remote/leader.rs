@@ -6,7 +6,7 @@ use super::truncate::Truncation;
 use super::{HAS_STORE, IS_HOSTED, IS_TRACKED, Phase, RemoteLogManager, Role, closed_log, interval_ms};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::{ControllerCall, remote_call};
-use crate::broker::replica_manager::{HostedPartition, ReplicaManager, State};
+use crate::broker::replica_manager::{HostedReplica, ReplicaManager, State};
 use crate::config::RemoteSettings;
 use crate::meta::{Command, IsrChange, ResourceType, splitmix};
 use crate::record::Marker;
@@ -64,7 +64,7 @@ pub(super) struct LeaderState {
 }
 
 impl LeaderState {
-    pub fn new(cx: &Cx<'_, '_>, hosted: &HostedPartition, settings: &RemoteSettings) -> Self {
+    pub fn new(cx: &Cx<'_, '_>, hosted: &HostedReplica, settings: &RemoteSettings) -> Self {
         LeaderState {
             claim: None,
             truncation: None,
@@ -138,7 +138,7 @@ impl RemoteLogManager {
     }
 
     /// A check of the bucket has found a gap. The partition fails until an audit repairs it or finds it whole.
-    pub fn report_gap(&mut self, cx: &Cx<'_, '_>, hosted: &HostedPartition, log: LogId, gap: &Gap) {
+    pub fn report_gap(&mut self, cx: &Cx<'_, '_>, hosted: &HostedReplica, log: LogId, gap: &Gap) {
         // A client can verify a partition that this replica does not upload.
         let (Some(settings), Some(tracked)) = (&self.settings, self.partitions.get_mut(&log)) else { return };
         if tracked.role.is_leader {
@@ -156,13 +156,7 @@ impl RemoteLogManager {
     }
 
     /// Uploads a leader's records below `end` at once, if it backs them up. Returns what they still wait for.
-    pub fn flush(
-        &mut self,
-        cx: &Cx<'_, '_>,
-        hosted: &HostedPartition,
-        log: LogId,
-        end: Offset,
-    ) -> Option<&'static str> {
+    pub fn flush(&mut self, cx: &Cx<'_, '_>, hosted: &HostedReplica, log: LogId, end: Offset) -> Option<&'static str> {
         let (tracked, leader, remote) = (self.partitions.get_mut(&log)?, hosted.leader().ok()?, hosted.remote.settings);
         // A diverged partition reports its own error, and must not hold back the others.
         let is_settled =
@@ -232,7 +226,7 @@ impl RemoteLogManager {
         self.uploaders.push_back(log);
     }
 
-    fn claim(&mut self, cx: &mut Cx<'_, '_>, hosted: &HostedPartition, log: LogId) {
+    fn claim(&mut self, cx: &mut Cx<'_, '_>, hosted: &HostedReplica, log: LogId) {
         let tracked = self.partitions.get(&log).expect(IS_TRACKED);
         let replica = view(hosted).expect("a replica with a role is open");
         let (term, role, known) = (tracked.term, tracked.role, tracked.leader.manifest.as_ref());
@@ -490,7 +484,7 @@ impl RemoteLogManager {
     }
 }
 
-fn view(hosted: &HostedPartition) -> Option<ReplicaView<'_>> {
+fn view(hosted: &HostedReplica) -> Option<ReplicaView<'_>> {
     match &hosted.state {
         State::Online(leader) => Some(ReplicaView::Leader(leader)),
         State::Following(follower) => Some(ReplicaView::Follower(follower)),
@@ -502,7 +496,7 @@ fn early_check(cx: &Cx<'_, '_>, settings: &RemoteSettings) -> Millis {
     cx.now.saturating_add(settings.orphan_check_interval_ms / EARLY_CHECK_DIVISOR)
 }
 
-fn topic_info(cx: &Cx<'_, '_>, hosted: &HostedPartition) -> TopicInfo {
+fn topic_info(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> TopicInfo {
     let name = &hosted.name;
     let known = cx.image.partition(name.topic_id, name.partition);
     TopicInfo {
@@ -535,7 +529,7 @@ fn end_transactions(
     transactions: &[OpenTransaction],
 ) {
     // A mirror copies the markers again, at their offsets.
-    if replicas.hosted(log).is_some_and(HostedPartition::is_read_only) {
+    if replicas.hosted(log).is_some_and(HostedReplica::is_read_only) {
         return;
     }
     for txn in transactions {

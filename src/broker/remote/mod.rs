@@ -16,7 +16,7 @@ mod truncate;
 pub(crate) use read::{ReadFailure, ReadResult};
 
 use super::context::{Cx, Event};
-use super::replica_manager::{HostedPartition, ReplicaManager, State};
+use super::replica_manager::{HostedReplica, ReplicaManager, State};
 use crate::config::{BrokerSettings, RemoteSettings};
 use crate::event::Level;
 use crate::meta::splitmix;
@@ -102,7 +102,7 @@ struct Tracked {
 }
 
 impl Role {
-    fn of(hosted: &HostedPartition) -> Option<Role> {
+    fn of(hosted: &HostedReplica) -> Option<Role> {
         let (mode, generation) = (Mode::of(&hosted.remote.settings)?, hosted.generation);
         match &hosted.state {
             State::Online(leader) => Some(Role { generation, epoch: leader.epoch, is_leader: true }),

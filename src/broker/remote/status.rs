@@ -2,7 +2,7 @@
 
 use super::{RemoteLogManager, Tracked};
 use crate::broker::context::NodeState;
-use crate::broker::replica_manager::{HostedPartition, ReplicaManager};
+use crate::broker::replica_manager::{HostedReplica, ReplicaManager};
 use crate::metrics::{self, Sink};
 use crate::remote::Mode;
 use crate::types::{LogId, Millis, Offset};
@@ -24,7 +24,7 @@ pub(super) struct Counters([(u64, u64, u64); 4]);
 /// A partition that this broker leads and uploads.
 #[derive(Debug)]
 pub(crate) struct PartitionSummary<'a> {
-    pub hosted: &'a HostedPartition,
+    pub hosted: &'a HostedReplica,
     /// `None` before the partition is claimed.
     pub remote_end: Option<Offset>,
     pub local_bytes: u64,

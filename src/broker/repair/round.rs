@@ -3,7 +3,7 @@
 use super::serve::{Action, RecopyAnswer, ReplicaCall, ReplicaResult, serves_repairs};
 use super::status::{RangeState, log_state};
 use super::{Entry, Operation, Outcome, READ_BYTES_MAX, Repairs, Source, repair_call, retry_interval_ms_max, send};
-use crate::broker::{Cx, HostedPartition, META_LOG, RemoteLogManager, ReplicaManager};
+use crate::broker::{Cx, HostedReplica, META_LOG, RemoteLogManager, ReplicaManager};
 use crate::collections::SharedSort;
 use crate::error::ErrorCode;
 use crate::health::DamagedRange;
@@ -129,7 +129,7 @@ impl Repairs {
     fn on_fetched(
         &mut self,
         cx: &mut Cx<'_, '_>,
-        hosted: Option<&HostedPartition>,
+        hosted: Option<&HostedReplica>,
         (log, range): (LogId, DamagedRange),
         source: Source,
         is_last_resort: bool,

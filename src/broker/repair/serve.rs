@@ -3,7 +3,7 @@
 use super::{READ_BYTES_MAX, Repairs, repair_call, retry_interval_ms_max, send};
 use crate::broker::peer_queue::PeerCall;
 use crate::broker::replica_manager::PendingRestart;
-use crate::broker::{Callback, Cx, HostedPartition, ReplicaManager};
+use crate::broker::{Callback, Cx, HostedReplica, ReplicaManager};
 use crate::error::ErrorCode;
 use crate::event::StorageError;
 use crate::meta::feature::REPAIR_FEATURE;
@@ -65,7 +65,7 @@ impl RecopyAnswer {
 }
 
 impl ReplicaCall {
-    pub(super) fn new(cx: &Cx<'_, '_>, hosted: &HostedPartition, action: Action, offsets: Range<Offset>) -> Self {
+    pub(super) fn new(cx: &Cx<'_, '_>, hosted: &HostedReplica, action: Action, offsets: Range<Offset>) -> Self {
         let name = &hosted.name;
         ReplicaCall { caller: cx.node, topic_id: name.topic_id, partition: name.partition, action, offsets }
     }
@@ -161,7 +161,7 @@ impl Repairs {
         operation: Callback<ReplicaResult>,
     ) {
         let hosted = replicas.find(call.topic_id, call.partition).and_then(|log| replicas.hosted(log));
-        let Some((view, _)) = hosted.and_then(HostedPartition::open_replica) else {
+        let Some((view, _)) = hosted.and_then(HostedReplica::open_replica) else {
             return cx.complete(operation, Err(ErrorCode::NotLeaderOrFollower));
         };
         let (log, offsets) = (view.log(), call.offsets.start..call.offsets.end.min(view.appended()));

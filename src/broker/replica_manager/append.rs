@@ -160,7 +160,7 @@ impl ReplicaManager {
         }
         let validation = validation.unwrap_or_else(|| rules.validate(&bytes, &mut 0));
         let (bytes, header) = prepare(wall_time, &settings, bytes, header, validation)?;
-        if hosted.findings.is_some() && hosted.must_await_repair(&header) {
+        if hosted.integrity.findings().is_some() && hosted.must_await_repair(&header) {
             hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
             let message =
                 "damaged records must be repaired first, because they may include this batch (hint: kq cluster scrub)";

@@ -3,7 +3,7 @@
 //! Storage repeats rounds by itself while there is work. A check skips the logs that cannot have gained any, so idle
 //! partitions cost almost nothing. The retention pass covers every log, and so retries a round that failed.
 
-use super::{HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::config::guard_rails::is_protected;
 use crate::event::Tombstones;
@@ -92,7 +92,7 @@ impl ReplicaManager {
 }
 
 /// Asks storage to apply retention and compaction below the high watermark.
-pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedPartition) {
+pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedReplica) {
     if hosted.remote.settings.is_backed_up && cx.image.awaits_backup_merge() {
         return;
     }

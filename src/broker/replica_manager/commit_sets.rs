@@ -3,7 +3,7 @@
 
 use super::loss::partition_of;
 use super::metadata_delta::effective_min_isr;
-use super::{Damage, HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, Event, NodeState};
 use crate::config::internal::CommitRule;
 use crate::meta::commit_set::{CommitSetChange, FinalEnd, FinalEnds};
@@ -40,7 +40,7 @@ impl ReplicaManager {
         }
     }
 
-    fn allows_commit_set(&self, state: &NodeState, hosted: &HostedPartition, known: &PartitionImage) -> bool {
+    fn allows_commit_set(&self, state: &NodeState, hosted: &HostedReplica, known: &PartitionImage) -> bool {
         // A reassignment cannot end while a replica that it removes is in the set.
         let is_ending = known.adding.is_empty() && !known.removing.is_empty();
         self.commit_sets.is_supported
@@ -54,7 +54,7 @@ impl ReplicaManager {
     }
 
     /// Whether the partition commits without this replica's syncs, as long as the other members keep up.
-    pub(super) fn is_sync_spared(&self, state: &NodeState, hosted: &HostedPartition) -> bool {
+    pub(super) fn is_sync_spared(&self, state: &NodeState, hosted: &HostedReplica) -> bool {
         let members = state.image.commit_set(hosted.name.topic_id, hosted.name.partition);
         partition_of(state, hosted).is_some_and(|known| {
             members.contains(&state.node)
@@ -109,7 +109,9 @@ impl ReplicaManager {
     /// The ends of the intact logs that an election may have to compare.
     pub(crate) fn final_ends(&self, state: &NodeState) -> FinalEnds {
         let mut ends = FinalEnds::new();
-        for (_, hosted) in self.all_hosted().filter(|(_, it)| it.damage == Damage::None && it.loss.is_none()) {
+        for (_, hosted) in
+            self.all_hosted().filter(|(_, it)| !it.integrity.is_damaged() && it.integrity.loss().is_none())
+        {
             let key = (hosted.name.topic_id, hosted.name.partition);
             if let State::Following(follower) = &hosted.state
                 && follower.leader == NO_LEADER

@@ -1,28 +1,18 @@
 //! Replicas that have come back from a crash. Nothing records where their logs ended, so a disk may have lost the last
 //! records unnoticed. While such a replica may be elected, the broker reports its log end, and the controller compares.
 
+use super::integrity::Standing;
 use super::{ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::meta::{BrokerImage, Image, LogEnds, NO_LEADER, directory};
 use crate::types::{LogId, NodeId};
-
-/// Whether a replica is known to have all committed records whenever it is in the ISR or ELR.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Completeness {
-    #[default]
-    Known,
-    /// The log was recovered from a crash.
-    Unknown,
-    /// It has also left the ISR, to which it returns only by catching up.
-    KnownOnReturn,
-}
 
 impl ReplicaManager {
     /// Call when this process has registered. After a crash, even a log that was not found may have had records.
     pub(super) fn judge_earlier_replicas(&mut self, cx: &Cx<'_, '_>, has_crashed: bool) {
         for log in (0..self.hosted.len()).map(|index| LogId(index as u32)) {
             if let Some(hosted) = self.hosted_mut(log).filter(|_| has_crashed) {
-                hosted.completeness = Completeness::Unknown;
+                hosted.integrity.crashed();
             }
             self.update_completeness(cx, log);
         }
@@ -31,23 +21,20 @@ impl ReplicaManager {
     /// Call after a log is opened or its partition changes.
     pub(super) fn update_completeness(&mut self, cx: &Cx<'_, '_>, log: LogId) {
         let is_current = self.replication.registered;
-        let Some(hosted) = self.hosted_mut(log).filter(|it| is_current && it.completeness != Completeness::Known)
-        else {
+        let Some(hosted) = self.hosted_mut(log).filter(|it| is_current && it.integrity.is_unverified()) else {
             return;
         };
         let Some(known) = cx.image.partition(hosted.name.topic_id, hosted.name.partition) else { return };
-        let is_in_sync = known.isr.contains(&cx.node);
-        hosted.completeness = match hosted.completeness {
-            _ if matches!(hosted.state, State::Online(_)) => Completeness::Known,
-            _ if !is_in_sync => Completeness::KnownOnReturn,
-            Completeness::Unknown => Completeness::Unknown,
-            Completeness::Known | Completeness::KnownOnReturn => Completeness::Known,
-        };
+        hosted.integrity.standing_changed(match hosted.state {
+            State::Online(_) => Standing::Leader,
+            _ if known.isr.contains(&cx.node) => Standing::InSync,
+            _ => Standing::OutOfSync,
+        });
     }
 
     /// Whether a replica that may be elected has crashed, and has neither led nor caught up since.
     pub(crate) fn awaits_comparison(&self, image: &Image, node: NodeId) -> bool {
-        self.all_hosted().filter(|(_, hosted)| hosted.completeness != Completeness::Known).any(|(_, hosted)| {
+        self.all_hosted().filter(|(_, hosted)| hosted.integrity.is_unverified()).any(|(_, hosted)| {
             let known = image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|it| it.replicas.len() > 1 && (it.isr.contains(&node) || it.elr.contains(&node)))
         })
@@ -69,8 +56,8 @@ impl ReplicaManager {
             // An operator's election also compares the replicas that count as lost.
             let is_lost = known.leader == NO_LEADER && known.directory(cx.node) == directory::LOST;
             let is_wanted = match is_member {
-                _ if is_lost || hosted.loss.is_some() => true,
-                true => hosted.completeness != Completeness::Known || is_compared(),
+                _ if is_lost || hosted.integrity.loss().is_some() => true,
+                true => hosted.integrity.is_unverified() || is_compared(),
                 false => known.needs_log_end_of(cx.node),
             };
             match &hosted.state {

@@ -6,48 +6,15 @@
 
 use super::{ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
-use crate::event::{Level, Opened};
+use crate::event::Level;
 use crate::log::Truncation;
 use crate::meta::{PartitionImage, directory};
-use crate::planted::Flaw;
 use crate::removal::Removal;
-use crate::replica::Durability;
 use crate::step::Effect;
-use crate::types::{LogId, NodeId};
+use crate::types::LogId;
 
 /// Number of rejections by the controller before an error is logged. Attempts are half a second apart.
 const REJECTIONS_BEFORE_ERROR: u32 = 20;
-
-/// Progress of reporting a damaged log to the controller.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Damage {
-    /// The log is intact, or the damage has been dealt with.
-    #[default]
-    None,
-    /// The controller still considers this replica complete.
-    Unreported,
-    /// The controller has marked the replica as lost. Counts how often it has refused to accept it as a new replica
-    /// because the partition has no leader.
-    Reported(u32),
-    /// The log is complete, but is copied again from this leader once the controller has marked it as lost.
-    Leaving(NodeId),
-    /// The log has been discarded for that, and the leader may not know yet.
-    Emptied,
-}
-
-impl Damage {
-    /// Whether the controller should consider the replica lost.
-    pub(super) fn counts_as_lost(self) -> bool {
-        matches!(self, Damage::Unreported | Damage::Leaving(_) | Damage::Emptied)
-    }
-}
-
-/// Whether a log has lost flushed records.
-pub(super) fn is_damaged(opened: &Opened, durability: Durability) -> bool {
-    // With disk durability, every committed record had been flushed here.
-    let lacks_committed = opened.unclean && durability == Durability::Disk && opened.high_watermark > opened.end;
-    (opened.damaged || lacks_committed) && !Flaw::DamageUntold.is_planted()
-}
 
 impl ReplicaManager {
     /// Whether another node's replica is in the ISR or ELR, and so has all acknowledged records.
@@ -61,18 +28,19 @@ impl ReplicaManager {
         let Some(hosted) = self.hosted(log) else { return };
         let Some(known) = cx.image.partition(hosted.name.topic_id, hosted.name.partition) else { return };
         let is_lost = known.directory(cx.node) == directory::LOST;
-        if hosted.damage == Damage::None && !is_lost {
+        if !hosted.integrity.is_damaged() && !is_lost {
             return;
         }
-        if let (State::Following(follower), Damage::Leaving(leader)) = (&hosted.state, hosted.damage)
+        let recopy_leader = hosted.integrity.recopy_leader();
+        if let State::Following(follower) = &hosted.state
             && is_lost
-            && known.leader == leader
+            && recopy_leader == Some(known.leader)
             && !known.isr.contains(&cx.node)
             && !known.elr.contains(&cx.node)
             && let Some(leader_start) = hosted.leader_start()
         {
             let start = follower.log_start();
-            self.expect_hosted_mut(log).damage = Damage::Emptied;
+            self.expect_hosted_mut(log).integrity.emptied();
             return self.truncate_follower_log(
                 cx,
                 log,
@@ -80,27 +48,27 @@ impl ReplicaManager {
                 Removal::of_recopy(start, leader_start),
             );
         }
-        let damage = match (&hosted.state, hosted.damage) {
-            (_, Damage::None) | (State::Online(_), Damage::Leaving(_)) => Damage::None,
-            (State::Online(_), _) => {
+
+        let hosted = self.expect_hosted_mut(log);
+        let is_unanswered = hosted.leader_start().is_none();
+        let integrity = &mut hosted.integrity;
+        if matches!(hosted.state, State::Online(_)) {
+            // A log that was only going to be copied again is still complete.
+            if integrity.elected() && recopy_leader.is_none() {
                 let name = hosted.name.dir_name();
                 let message = format!("{name}: a damaged replica is the leader; acknowledged records may be lost");
                 cx.log(Level::Error, message);
                 cx.out.push(Effect::ForgetLoss { log });
-                Damage::None
             }
-            (_, Damage::Leaving(leader)) if known.leader == leader && hosted.leader_start().is_none() => hosted.damage,
-            (_, Damage::Unreported | Damage::Leaving(_)) if is_lost => Damage::Reported(0),
-            (_, Damage::Reported(_)) if !is_lost => Damage::None,
-            // The ISR or ELR may have changed.
-            (_, damage) => damage,
-        };
-        if let Some(hosted) = self.hosted_mut(log) {
-            hosted.damage = damage;
-            let needs_answer = damage == Damage::Emptied || (damage != Damage::None && hosted.leader_start().is_none());
-            if needs_answer && let State::Following(follower) = &mut hosted.state {
-                follower.request_answer();
-            }
+        } else if !is_lost {
+            integrity.not_marked_lost();
+        } else if recopy_leader != Some(known.leader) || !is_unanswered {
+            integrity.marked_lost();
+        }
+
+        let needs_answer = integrity.is_emptied() || (integrity.is_damaged() && is_unanswered);
+        if needs_answer && let State::Following(follower) = &mut hosted.state {
+            follower.request_answer();
         }
         cx.emit(Event::FollowerChanged(log));
         self.queue_dir_assignment(log);
@@ -110,9 +78,7 @@ impl ReplicaManager {
     /// the missing records.
     pub(super) fn on_damaged_replica_rejected(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         let Some(hosted) = self.hosted_mut(log) else { return };
-        let Damage::Reported(refusals) = &mut hosted.damage else { return };
-        *refusals = refusals.saturating_add(1);
-        if *refusals == REJECTIONS_BEFORE_ERROR {
+        if hosted.integrity.return_refused() == Some(REJECTIONS_BEFORE_ERROR) {
             let (topic, partition) = (&hosted.name.topic, hosted.name.partition);
             let message = format!(
                 "{topic}-{partition} has no leader: the local replica is damaged and is waiting for another replica \

@@ -1,7 +1,7 @@
 //! Delayed requests that wait on a partition: for offsets to be written or committed, for new data, or for the log to
 //! open.
 
-use super::{HostedPartition, ReplicaManager, partition};
+use super::{HostedReplica, ReplicaManager, partition};
 use crate::broker::context::{Cx, Event};
 use crate::broker::purgatory::{Callback, PartitionStatus, Token, Waiting, WakeReason};
 use crate::error::ErrorCode;
@@ -129,7 +129,7 @@ impl ReplicaManager {
         &mut self,
         cx: &mut Cx<'_, '_>,
         log: LogId,
-        queue: fn(&mut HostedPartition) -> &mut partition::OffsetQueue,
+        queue: fn(&mut HostedReplica) -> &mut partition::OffsetQueue,
         reached: Offset,
     ) {
         while let Some(hosted) = self.hosted_mut(log) {
@@ -142,7 +142,7 @@ impl ReplicaManager {
         &mut self,
         cx: &mut Cx<'_, '_>,
         log: LogId,
-        queue: fn(&mut HostedPartition) -> &mut partition::OffsetQueue,
+        queue: fn(&mut HostedReplica) -> &mut partition::OffsetQueue,
         code: ErrorCode,
     ) {
         let Some(hosted) = self.hosted_mut(log) else { return };

@@ -1,8 +1,7 @@
 //! Follower replicas: applies the leader's fetch responses to the local logs.
 
 use super::flow::Appender;
-use super::loss::Loss;
-use super::{Damage, ReplicaManager, State};
+use super::{ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::removal::LogStart;
 
@@ -27,9 +26,7 @@ impl ReplicaManager {
         is_verified: bool,
     ) {
         let mut response = self.drop_batches_if_full(cx, log, response);
-        if !response.batches.is_empty()
-            && self.hosted(log).is_some_and(|hosted| matches!(hosted.loss, Some(Loss::Outdated { .. })))
-        {
+        if !response.batches.is_empty() && self.hosted(log).is_some_and(|hosted| hosted.integrity.is_outdated()) {
             // The log is about to be set aside, and must stay as it was found.
             response.batches = &[];
             self.pause_follower(log, cx.now + FOLLOW_BACKOFF_MS);
@@ -43,7 +40,7 @@ impl ReplicaManager {
         let State::Following(follower) = &mut hosted.state else { return };
         let (epoch, known) = (follower.epoch, follower.high_watermark());
         let is_accepted = response.error == ErrorCode::None && response.diverging.is_none();
-        let ends_loss = hosted.damage == Damage::Emptied && is_accepted && position.offset == follower.end();
+        let ends_loss = hosted.integrity.is_emptied() && is_accepted && position.offset == follower.end();
         let has_start = response.start >= 0 && position.epoch == epoch;
         let is_first_answer =
             has_start && hosted.leader_start.replace((epoch, leader_start)).is_none_or(|(earlier, _)| earlier != epoch);
@@ -74,7 +71,7 @@ impl ReplicaManager {
         let is_committed = self.expect_hosted(log).known_high_watermark() > known;
         self.follow_log_start(cx, log);
         if ends_loss {
-            self.expect_hosted_mut(log).damage = Damage::Reported(0);
+            self.expect_hosted_mut(log).integrity.emptied_log_seen_by_leader();
         }
         if ends_loss || is_first_answer {
             self.update_damage_state(cx, log);

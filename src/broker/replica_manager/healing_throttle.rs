@@ -4,7 +4,7 @@
 //! applies while the metadata has the move, so there is no setting to remove afterwards.
 
 use super::replication::bytes_per_second;
-use super::{HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::replica::{FetchPartitionResponse, Throttle};
 use crate::types::{LogId, Millis, Offset};
@@ -34,7 +34,7 @@ impl HealingThrottle {
 
 impl ReplicaManager {
     /// When a throttled replica may fetch again, and how many bytes at once. An operator's throttle applies too.
-    pub fn fetch_quota(&self, cx: &Cx<'_, '_>, hosted: &HostedPartition) -> Option<(Millis, u32)> {
+    pub fn fetch_quota(&self, cx: &Cx<'_, '_>, hosted: &HostedReplica) -> Option<(Millis, u32)> {
         let manual = Self::is_follower_throttled(cx.image, cx.node, hosted)
             .then(|| (self.follower_throttle_free_at(cx.now), cx.settings.cluster.replica.follower_throttled_rate));
         let own = &self.replication.healing_throttle;
@@ -68,7 +68,7 @@ impl ReplicaManager {
 }
 
 /// `None` unless self-healing is copying this replica.
-fn healing_rate(cx: &Cx<'_, '_>, hosted: &HostedPartition) -> Option<i64> {
+fn healing_rate(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> Option<i64> {
     let (topic, index) = (hosted.name.topic_id, hosted.name.partition);
     let is_copying =
         cx.image.healing_move(topic, index)?.to == cx.node && !cx.image.partition(topic, index)?.isr.contains(&cx.node);

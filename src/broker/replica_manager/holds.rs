@@ -1,7 +1,7 @@
 //! Keeps the records that a restore to the last restore point needs. It aborts later transactions, so compaction must
 //! not have dropped values in their favour, and Kafka Streams reads its repartition topics again.
 
-use super::{HostedPartition, ReplicaManager};
+use super::{HostedReplica, ReplicaManager};
 use crate::broker::context::NodeState;
 use crate::types::{LogId, Millis, Offset};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -27,7 +27,7 @@ pub(crate) struct PointHolds {
     /// When the latest restore point began, and for how long it holds compaction.
     began: Option<(Millis, Millis)>,
     /// Compaction has been allowed beyond the latest point. That is noticed when a cleanup is requested.
-    /// A `Cell` would take `Sync` from [`HostedPartition`].
+    /// A `Cell` would take `Sync` from [`HostedReplica`].
     is_released: AtomicBool,
     deletion_until: Option<Millis>,
     requested_start: Offset,
@@ -36,7 +36,7 @@ pub(crate) struct PointHolds {
     complete: Limits,
 }
 
-impl HostedPartition {
+impl HostedReplica {
     /// Whether this is the leader of a compacted log in which a restore may abort transactions.
     fn may_roll_back(&self) -> bool {
         self.settings.compact

@@ -2,7 +2,7 @@
 //! KIP-497). Expansion is triggered by a follower's fetch, and shrinking by a periodic check.
 
 use super::metadata_delta::effective_min_isr;
-use super::{HostedPartition, ReplicaManager};
+use super::{HostedReplica, ReplicaManager};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::fetch::{FollowerFetchSessions, contact_timeout_ms};
@@ -49,7 +49,7 @@ impl ReplicaManager {
         if nodes.is_empty() {
             return;
         }
-        let lacks_one = |hosted: &HostedPartition| {
+        let lacks_one = |hosted: &HostedReplica| {
             let known = image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.replicas.iter().any(|id| nodes.contains(id) && !known.isr.contains(id)))
         };
@@ -73,7 +73,7 @@ impl ReplicaManager {
             return;
         }
         if self.proposals.scan_at.is_some() {
-            let behind = |(log, hosted): (LogId, &HostedPartition)| {
+            let behind = |(log, hosted): (LogId, &HostedReplica)| {
                 let leader = hosted.leader().ok()?;
                 leader.wants_isr_change(cx.now, lag_max_ms).then_some(log)
             };

@@ -7,7 +7,7 @@
 //!
 //! A follower that finds committed records missing on its leader asks in the same way to depose it.
 
-use super::HostedPartition;
+use super::HostedReplica;
 use super::metadata_delta::effective_min_isr;
 use super::{ReplicaManager, State};
 use crate::broker::context::Cx;
@@ -141,7 +141,7 @@ impl ReplicaManager {
         let epoch = self
             .hosted(log)
             .filter(|hosted| matches!(hosted.state, State::Following(_)))
-            .and_then(HostedPartition::role_epoch);
+            .and_then(HostedReplica::role_epoch);
         epoch.is_some_and(|epoch| self.resignations.reports.get(&log) == Some(&(epoch, Report::Pending)))
     }
 

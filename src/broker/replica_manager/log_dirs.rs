@@ -4,7 +4,6 @@
 //! controller then elects new leaders for the affected partitions only. A replica whose directory is missing at startup
 //! stays offline and is not recreated elsewhere, because the directory may come back.
 
-use super::damage::Damage;
 use super::{ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
@@ -182,7 +181,10 @@ impl ReplicaManager {
     /// KAFKA_STORAGE_ERROR if the source or destination directory is offline.
     pub fn start_log_move(&mut self, cx: &mut Cx<'_, '_>, log: LogId, dir: usize) -> Result<(), ErrorCode> {
         let hosted = self.hosted(log).ok_or(ErrorCode::ReplicaNotAvailable)?;
-        if hosted.loss.is_some() || self.dirs.offline.contains(&dir) || matches!(hosted.state, State::Offline(_)) {
+        if hosted.integrity.loss().is_some()
+            || self.dirs.offline.contains(&dir)
+            || matches!(hosted.state, State::Offline(_))
+        {
             return Err(ErrorCode::KafkaStorageError);
         }
         cx.out.push(Effect::Carry { log, generation: hosted.generation, dir });
@@ -193,7 +195,7 @@ impl ReplicaManager {
     /// storage holds while it switches directories.
     pub fn on_future_log_caught_up(&mut self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32, dir: usize) {
         let Some(hosted) = self.hosted(log) else { return };
-        if let Some(dir) = hosted.dir.filter(|_| hosted.loss.is_some()) {
+        if let Some(dir) = hosted.dir.filter(|_| hosted.integrity.loss().is_some()) {
             // The evidence of the loss would stay behind, so the move is cancelled.
             return cx.out.push(Effect::Carry { log, generation: hosted.generation, dir });
         }
@@ -284,7 +286,7 @@ impl ReplicaManager {
                     let has_moved = self
                         .changed_dir_assignment(cx, *log)
                         .is_some_and(|assignment| assignment.directory != reported[at]);
-                    if is_refused || self.hosted(*log).is_some_and(|hosted| hosted.damage != Damage::None) {
+                    if is_refused || self.hosted(*log).is_some_and(|hosted| hosted.integrity.is_damaged()) {
                         self.dirs.not_before = cx.now.saturating_add(RETRY_MS);
                     } else if !has_moved {
                         self.dirs.unreported.remove(log);
@@ -300,8 +302,8 @@ impl ReplicaManager {
         let hosted = self.hosted(log)?;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition)?;
         let directory = match (hosted.dir, &hosted.state) {
-            _ if hosted.loss.is_some() => directory::LOST,
-            _ if hosted.damage.counts_as_lost() && self.has_other_eligible_replica(cx, known) => directory::LOST,
+            _ if hosted.integrity.loss().is_some() => directory::LOST,
+            _ if hosted.integrity.counts_as_lost() && self.has_other_eligible_replica(cx, known) => directory::LOST,
             (Some(dir), _) => *self.dirs.ids.get(dir)?,
             // The log failed to open and has no recorded directory. A recorded one is left unchanged, since it may come
             // back.

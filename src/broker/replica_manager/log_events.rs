@@ -1,10 +1,8 @@
 //! Handles storage completions for partitions: open, append, flush, trim and their failures.
 
 use super::cleanup::request_cleanup;
-use super::crash::Completeness;
-use super::damage::{Damage, is_damaged};
-use super::loss::Loss;
-use super::{HostedPartition, ReplicaManager, State};
+use super::integrity::Loss;
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::PartitionStatus;
 use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
@@ -12,7 +10,7 @@ use crate::event::{Appended, Level, Opened, StorageError};
 use crate::planted::Flaw;
 use crate::record::producer::Producers;
 use crate::removal::Trim;
-use crate::replica::{Durability, FOLLOW_BACKOFF_MS, Moved};
+use crate::replica::{FOLLOW_BACKOFF_MS, Moved};
 use crate::step::{Effect, Findings};
 use crate::types::{LogId, Millis, Offset, ProducerId, promotion_offset};
 
@@ -48,19 +46,11 @@ impl ReplicaManager {
                 }
                 opened.producers.expect_first(&std::mem::take(&mut hosted.rejected_producers));
                 hosted.dir = Some(opened.dir);
-                hosted.findings.take_if(|(found_in, _)| *found_in != generation);
-                let findings = hosted.findings.map(|(_, findings)| findings).unwrap_or_default();
+                let findings = hosted.integrity.opened(generation, &opened, hosted.durability());
                 if hosted.producers_complete_from == ProducerId::MAX || findings.state_gap_end.is_some() {
                     hosted.producers_complete_from = issued;
                 }
-                if is_damaged(&opened, hosted.durability()) {
-                    hosted.damage = Damage::Unreported;
-                }
-                hosted.may_have_lost_tail |=
-                    !is_damaged(&opened, hosted.durability()) && is_damaged(&opened, Durability::Disk);
-                if opened.unclean {
-                    hosted.completeness = Completeness::Unknown;
-                } else if !cx.status.logs_loaded() && !super::space::is_internal(cx.state, hosted) {
+                if !opened.unclean && !cx.status.logs_loaded() && !super::space::is_internal(cx.state, hosted) {
                     let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
                     hosted.stopped_in_epoch =
                         known.filter(|known| known.leader == cx.node).map(|known| known.leader_epoch);
@@ -72,7 +62,7 @@ impl ReplicaManager {
                     let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
                     cx.out.push(Effect::Configure { log, config });
                 }
-                if findings.is_short && hosted.damage == Damage::Unreported && !Flaw::ShortLogServed.is_planted() {
+                if findings.is_short && hosted.integrity.is_damage_unreported() && !Flaw::ShortLogServed.is_planted() {
                     self.hold_incomplete(cx, log, Loss::Short);
                 }
                 self.hold_if_outdated(cx, log);
@@ -107,7 +97,7 @@ impl ReplicaManager {
     pub(crate) fn set_findings(&mut self, log: LogId, generation: u32, findings: Findings) {
         // The producer state outlives a move to another log directory.
         if let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.open_replica().is_none()) {
-            hosted.findings = Some((generation, findings));
+            hosted.integrity.inspected(generation, findings);
         }
     }
 
@@ -234,7 +224,7 @@ impl ReplicaManager {
         if let Some(start) = moved {
             self.save_producers_below(cx, log, start);
             // The segments of a tiered log, or on a full disk, do not wait for the next retention pass.
-            let is_open = |hosted: &&HostedPartition| matches!(hosted.state, State::Online(_) | State::Following(_));
+            let is_open = |hosted: &&HostedReplica| matches!(hosted.state, State::Online(_) | State::Following(_));
             if let Some(hosted) = self.hosted(log).filter(is_open)
                 && (hosted.remote.settings.is_tiered || super::space::full_dir(cx, hosted).is_some())
             {
@@ -342,7 +332,15 @@ impl ReplicaManager {
         let Some(hosted) = self.hosted(log) else { return };
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
         let (name, dir) = (hosted.name.clone(), hosted.dir);
-        cx.out.push(Effect::Open { log, generation, name, dir, config, replay: false, must_exist: hosted.must_exist });
+        cx.out.push(Effect::Open {
+            log,
+            generation,
+            name,
+            dir,
+            config,
+            replay: false,
+            must_exist: hosted.integrity.must_exist(),
+        });
     }
 
     /// Retries the logs that failed to open for lack of space.
@@ -353,7 +351,7 @@ impl ReplicaManager {
             self.reopen_at = Some(cx.now.saturating_add(REOPEN_MS));
             return;
         }
-        let waits = |hosted: &HostedPartition| matches!(&hosted.state, State::Offline(fault) if fault.passes);
+        let waits = |hosted: &HostedReplica| matches!(&hosted.state, State::Offline(fault) if fault.passes);
         let logs: Vec<LogId> = self.all_hosted().filter(|(_, hosted)| waits(hosted)).map(|(log, _)| log).collect();
         logs.into_iter().for_each(|log| self.reopen_offline_log(cx, log));
     }

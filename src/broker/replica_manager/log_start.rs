@@ -1,7 +1,7 @@
 //! Log start offsets that differ between replicas (rule 22). A follower deletes only the records that its leader has
 //! deleted for a reason that applies to all replicas. It keeps the others under its own retention.
 
-use super::{HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, NodeState};
 use crate::health::Problem;
 use crate::meta::healing::REPORTED_REPLICAS_MAX;
@@ -11,7 +11,7 @@ use crate::step::Effect;
 use crate::types::{LogId, Offset};
 use std::collections::BTreeSet;
 
-impl HostedPartition {
+impl HostedReplica {
     /// The partition's first offset as this replica has it, if the log is open.
     pub(crate) fn log_start(&self) -> Option<LogStart> {
         let offset = self.open_replica()?.0.log_start();

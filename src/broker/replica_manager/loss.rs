@@ -4,7 +4,8 @@
 //! Such a replica serves no clients, and the controller counts it as lost. That ends when another replica leads, from which it
 //! copies, or when the operator accepts the loss with an unclean election or `--accept-lost-logs`.
 
-use super::{Damage, HostedPartition, ReplicaManager, State};
+use super::integrity::Loss;
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, NodeState};
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -15,14 +16,6 @@ use crate::removal::{Cause, Removal};
 use crate::replica::Follower;
 use crate::step::Effect;
 use crate::types::LogId;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Loss {
-    /// The records that are left are a prefix of the partition.
-    Short,
-    /// The log may also have records that the partition has since deleted, so all of it is copied again.
-    Outdated { dir: usize },
-}
 
 impl Loss {
     fn describe(self) -> &'static str {
@@ -40,11 +33,9 @@ impl ReplicaManager {
             cx.out.push(Effect::KeepLoss { log });
         }
         let hosted = self.expect_hosted_mut(log);
-        if hosted.loss == Some(loss) || matches!(hosted.loss, Some(Loss::Outdated { .. })) {
+        if !hosted.integrity.loss_found(loss) {
             return;
         }
-        hosted.loss = Some(loss);
-        hosted.damage = Damage::Unreported;
         let name = hosted.name.dir_name();
         if is_sole(cx.state, hosted) && self.dirs.accept_lost && !cx.status.is_ready() {
             return self.accept_loss(cx, log);
@@ -89,11 +80,11 @@ impl ReplicaManager {
         if hosted.leader_start().is_none() || known.isr.contains(&cx.node) {
             return;
         }
-        if hosted.loss == Some(Loss::Short) || follower.start() == follower.end() {
+        if hosted.integrity.loss() == Some(Loss::Short) || follower.start() == follower.end() {
             return self.end_loss(cx, log);
         }
         let truncation = Truncation::All(follower.log_start());
-        hosted.damage = Damage::Emptied;
+        hosted.integrity.emptied();
         self.truncate_follower_log(cx, log, truncation, Removal::setting_aside(Cause::Outdated));
     }
 
@@ -107,7 +98,7 @@ impl ReplicaManager {
         }
 
         let mut hint = "start any broker that is down".to_owned();
-        if hosted.loss.is_some() {
+        if hosted.integrity.loss().is_some() {
             hint += ", or stop this one and replace the directory with the right one";
         }
         hint += &format!(
@@ -122,13 +113,14 @@ impl ReplicaManager {
 
     /// The partition of an incomplete replica, once the controller counts that as lost.
     fn reported_loss<'s>(&self, cx: &Cx<'s, '_>, log: LogId) -> Option<&'s PartitionImage> {
-        let hosted = self.hosted(log).filter(|hosted| hosted.loss.is_some() && self.outdated_dirs.is_checked)?;
+        let hosted =
+            self.hosted(log).filter(|hosted| hosted.integrity.loss().is_some() && self.outdated_dirs.is_checked)?;
         partition_of(cx.state, hosted).filter(|known| known.directory(cx.node) == directory::LOST)
     }
 
     fn accept_loss(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         let hosted = self.expect_hosted(log);
-        let Some(loss) = hosted.loss else { return };
+        let Some(loss) = hosted.integrity.loss() else { return };
         cx.log(
             Level::Warn,
             format!("{} {}; the operator has accepted the loss", hosted.name.dir_name(), loss.describe()),
@@ -137,24 +129,24 @@ impl ReplicaManager {
     }
 
     fn end_loss(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        if let Some(Loss::Outdated { .. }) = self.expect_hosted_mut(log).loss.take() {
+        if let Some(Loss::Outdated { .. }) = self.expect_hosted_mut(log).integrity.loss_ended() {
             self.outdated_dirs.schedule_save(cx.now);
         }
         cx.out.push(Effect::ForgetLoss { log });
     }
 }
 
-pub(super) fn partition_of<'s>(state: &'s NodeState, hosted: &HostedPartition) -> Option<&'s PartitionImage> {
+pub(super) fn partition_of<'s>(state: &'s NodeState, hosted: &HostedReplica) -> Option<&'s PartitionImage> {
     state.image.partition(hosted.name.topic_id, hosted.name.partition)
 }
 
-pub(super) fn is_sole(state: &NodeState, hosted: &HostedPartition) -> bool {
+pub(super) fn is_sole(state: &NodeState, hosted: &HostedReplica) -> bool {
     partition_of(state, hosted).is_some_and(|known| known.replicas == [state.node])
 }
 
 /// The controller takes a lost replica back only under a leader, even if its files have been put back.
-fn describe_loss(state: &NodeState, hosted: &HostedPartition) -> Option<&'static str> {
+fn describe_loss(state: &NodeState, hosted: &HostedReplica) -> Option<&'static str> {
     let known = partition_of(state, hosted)?;
     let is_distrusted = known.leader == NO_LEADER && known.directory(state.node) == directory::LOST;
-    hosted.loss.map(Loss::describe).or(is_distrusted.then_some("has been reported as lost"))
+    hosted.integrity.loss().map(Loss::describe).or(is_distrusted.then_some("has been reported as lost"))
 }

@@ -1,8 +1,8 @@
 //! Applies metadata changes to the local replicas: opens and deletes logs, assigns roles, and updates topic settings.
 
-use super::damage::Damage;
+use super::integrity::{IfMissing, Integrity};
 use super::log_dirs::{LogLocation, offline_dir_error};
-use super::{HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::PartitionStatus;
 use crate::broker::context::{Cx, Event};
 use crate::config::TopicSettings;
@@ -41,14 +41,9 @@ impl ReplicaManager {
         match (self.find(id, partition), is_assigned) {
             (Some(log), true) => {
                 let has_others = cx.image.partition(id, partition).is_some_and(|known| known.replication_factor() > 1);
-                if let Some(hosted) =
-                    self.hosted_mut(log).filter(|hosted| hosted.must_exist && has_others && !hosted.may_have_moved)
-                {
-                    // Other replicas exist, so the log may be recreated empty.
-                    hosted.must_exist = false;
-                    if matches!(hosted.state, State::Offline(_)) {
-                        self.reopen_offline_log(cx, log);
-                    }
+                let hosted = self.expect_hosted_mut(log);
+                if has_others && hosted.integrity.replicated() && matches!(hosted.state, State::Offline(_)) {
+                    self.reopen_offline_log(cx, log);
                 }
                 self.change_role(cx, log);
                 // The recorded directory may predate a later move.
@@ -86,12 +81,19 @@ impl ReplicaManager {
         let may_have_moved = may_be_missing && known.replication_factor() > 1 && matches!(location, LogLocation::In(_));
         // A sole replica has no other source for its data.
         let is_lost = known.directory(cx.node) == directory::LOST && !self.dirs.accept_lost;
-        let must_exist = may_have_moved || (known.replication_factor() == 1 && (may_be_missing || is_lost));
-        let mut hosted = HostedPartition::new(name.clone(), generation, settings, lead_after);
+        let if_missing = if may_have_moved {
+            IfMissing::Fail
+        } else if known.replication_factor() == 1 && (may_be_missing || is_lost) {
+            IfMissing::FailWhileSole
+        } else {
+            IfMissing::Create
+        };
+        let mut hosted = HostedReplica::new(name.clone(), generation, settings, lead_after);
         hosted.internal = cx.state.internal_topic_settings(&name.topic, &hosted.settings);
         hosted.remote.settings = hosted.internal.remote;
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
-        (hosted.must_exist, hosted.may_have_moved) = (must_exist, may_have_moved);
+        hosted.integrity = Integrity::new(if_missing);
+        let must_exist = hosted.integrity.must_exist();
         if known.isr.contains(&cx.node) {
             hosted.in_sync_epoch = known.leader_epoch;
         }
@@ -119,7 +121,7 @@ impl ReplicaManager {
 
     /// Removes replicas that are not assigned to this node, once the image has reached this process's registration.
     pub fn remove_unassigned_replicas(&mut self, cx: &mut Cx<'_, '_>) {
-        let is_current = |hosted: &HostedPartition| {
+        let is_current = |hosted: &HostedReplica| {
             let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.replicas.contains(&cx.node))
         };
@@ -193,7 +195,7 @@ impl ReplicaManager {
     /// After a metadata snapshot is installed: makes deposed leaders step down. This comes before the new configs,
     /// which might let them commit records that only they have.
     pub fn resign_lost_leaderships(&mut self, cx: &mut Cx<'_, '_>) {
-        let leads = |hosted: &HostedPartition| {
+        let leads = |hosted: &HostedReplica| {
             let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
             known.is_some_and(|known| known.leader == cx.node)
         };
@@ -213,7 +215,7 @@ impl ReplicaManager {
     }
 
     /// The partition's assignment and leader according to the image, and whether this node should lead.
-    fn role_of(&self, cx: &Cx<'_, '_>, hosted: &HostedPartition) -> (Assignment, NodeId, ShouldLead) {
+    fn role_of(&self, cx: &Cx<'_, '_>, hosted: &HostedReplica) -> (Assignment, NodeId, ShouldLead) {
         let node = cx.node;
         let known = cx.image.partition(hosted.name.topic_id, hosted.name.partition);
         let min_isr = effective_min_isr(&hosted.settings, known);
@@ -231,9 +233,9 @@ impl ReplicaManager {
             proposed: hosted.proposed.clone(),
         };
         // A sole replica cannot diverge from any other.
-        let is_intact = hosted.damage == Damage::None || !self.has_other_eligible_replica(cx, known);
+        let is_intact = !hosted.integrity.is_damaged() || !self.has_other_eligible_replica(cx, known);
         let is_new_epoch = known.leader_epoch > hosted.lead_after || Flaw::OldEpochResumed.is_planted();
-        let may_lead = hosted.loss.is_none() && (known.replicas.len() == 1 || (is_new_epoch && is_intact));
+        let may_lead = hosted.integrity.loss().is_none() && (known.replicas.len() == 1 || (is_new_epoch && is_intact));
         let leads = match (known.leader == node, may_lead) {
             (true, true) => ShouldLead::Yes,
             (true, false) => ShouldLead::AfterEpochBump,
@@ -358,9 +360,9 @@ impl ReplicaManager {
             let durability = hosted.durability();
             // Under the new settings the controller considers the replica complete, although it crashed under weaker
             // ones.
-            let lost_tail = hosted.may_have_lost_tail && !registered && durability == Durability::Disk;
+            let lost_tail = hosted.integrity.may_have_lost_tail() && !registered && durability == Durability::Disk;
             if lost_tail && !matches!(hosted.state, State::Online(_)) {
-                hosted.damage = Damage::Unreported;
+                hosted.integrity.damage_found();
                 self.update_damage_state(cx, log);
             }
             self.watch_for_compaction(cx, log);
@@ -386,7 +388,7 @@ impl ReplicaManager {
                 // The new config is sent to storage once the log is open.
                 State::Opening | State::Offline(_) => hosted.reconfigured = true,
             }
-            let flush_at = self.hosted(log).and_then(HostedPartition::flush_deadline);
+            let flush_at = self.hosted(log).and_then(HostedReplica::flush_deadline);
             self.flush_watch.extend(flush_at.map(|at| (at, log)));
         }
     }

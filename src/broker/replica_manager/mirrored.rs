@@ -1,7 +1,7 @@
 //! The logs of mirrored partitions: appends at the source's offsets, and the change to accepting writes.
 
 use super::append::append;
-use super::{HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::error::ErrorCode;
 use crate::log::Truncation;
@@ -19,7 +19,7 @@ use crate::types::{Epoch, LogId, Offset, PROMOTED_EPOCH, changes_producers};
 /// The most offsets that one empty batch spans.
 const FILLER_OFFSETS_MAX: Offset = 1 << 30;
 
-impl HostedPartition {
+impl HostedReplica {
     /// Whether this node leads the partition, and only its mirror may write to it.
     pub(crate) fn is_read_only(&self) -> bool {
         self.mirror_state.is_some() && self.leader().is_ok()

@@ -7,11 +7,13 @@ mod commit_sets;
 mod crash;
 mod damage;
 mod delayed;
+mod first_batches;
 mod flow;
 mod follower;
 mod handover;
 mod healing_throttle;
 mod holds;
+mod integrity;
 mod isolation;
 mod isr;
 mod isr_self_removal;
@@ -29,6 +31,7 @@ mod repair;
 mod replication;
 mod space;
 mod stall;
+mod state;
 mod tiered;
 mod traffic;
 mod transactions;
@@ -36,12 +39,14 @@ mod truncation;
 
 pub(crate) use admission::AppendWait;
 pub use append::{AppendInfo, BatchRejection, validation_rules};
-pub use damage::Damage;
 pub use delayed::{Reader, WaitFor};
+pub(crate) use first_batches::{DelayedProducers, IN_FLIGHT_WINDOW_MS, record_rejected_batch};
+pub use integrity::Damage;
 pub(crate) use isolation::MetadataContact;
-pub use partition::{HostedPartition, State};
+pub use partition::{HostedReplica, OffsetQueue};
 pub use pre_leadership::TopicRef;
 pub use rejected_sequences::{RejectedSequences, SequenceRange};
+pub use state::State;
 pub use transactions::{TxnProducer, VerificationGuard};
 pub(crate) use truncation::PendingRestart;
 
@@ -54,7 +59,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub struct ReplicaManager {
     /// Indexed by [`LogId`]. The first entry is reserved for the metadata log.
-    hosted: Vec<Option<Box<HostedPartition>>>,
+    hosted: Vec<Option<Box<HostedReplica>>>,
     /// Logs by topic and partition; `None` if this node has no replica.
     by_topic: BTreeMap<TopicId, Vec<Option<LogId>>>,
     /// The last generation given to a log.
@@ -156,22 +161,22 @@ impl ReplicaManager {
         *self.by_topic.get(&topic)?.get(usize::try_from(partition).ok()?)?
     }
 
-    pub fn hosted(&self, log: LogId) -> Option<&HostedPartition> {
+    pub fn hosted(&self, log: LogId) -> Option<&HostedReplica> {
         self.hosted.get(log.0 as usize)?.as_deref()
     }
 
-    fn hosted_mut(&mut self, log: LogId) -> Option<&mut HostedPartition> {
+    fn hosted_mut(&mut self, log: LogId) -> Option<&mut HostedReplica> {
         self.hosted.get_mut(log.0 as usize)?.as_deref_mut()
     }
 
     /// A partition that the caller has already found in this step. Only a metadata change removes one.
     #[track_caller]
-    fn expect_hosted(&self, log: LogId) -> &HostedPartition {
+    fn expect_hosted(&self, log: LogId) -> &HostedReplica {
         self.hosted(log).expect("the partition is hosted")
     }
 
     #[track_caller]
-    fn expect_hosted_mut(&mut self, log: LogId) -> &mut HostedPartition {
+    fn expect_hosted_mut(&mut self, log: LogId) -> &mut HostedReplica {
         self.hosted_mut(log).expect("the partition is hosted")
     }
 
@@ -185,7 +190,7 @@ impl ReplicaManager {
     }
 
     /// All partitions hosted here.
-    pub fn all_hosted(&self) -> impl Iterator<Item = (LogId, &HostedPartition)> {
+    pub fn all_hosted(&self) -> impl Iterator<Item = (LogId, &HostedReplica)> {
         self.hosted.iter().enumerate().filter_map(|(i, hosted)| Some((LogId(i as u32), hosted.as_deref()?)))
     }
 
@@ -211,7 +216,7 @@ impl ReplicaManager {
     pub fn replica_at(&self, node: NodeId, log: LogId, current_epoch: Epoch) -> Result<ReplicaView<'_>, ErrorCode> {
         let hosted = self.hosted(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         match &hosted.state {
-            State::Following(_) if hosted.loss.is_some() => Err(ErrorCode::NotLeaderOrFollower),
+            State::Following(_) if hosted.integrity.loss().is_some() => Err(ErrorCode::NotLeaderOrFollower),
             State::Following(follower) if follower.leader >= 0 && follower.leader != node => match current_epoch {
                 -1 => Ok(ReplicaView::Follower(follower)),
                 epoch if epoch < follower.epoch => Err(ErrorCode::FencedLeaderEpoch),

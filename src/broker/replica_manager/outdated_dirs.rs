@@ -4,8 +4,9 @@
 //! or a run without the disk, therefore never leaves a directory behind the metadata.
 
 use super::ReplicaManager;
+use super::integrity::Loss;
 use super::log_dirs::LogLocation;
-use super::loss::{Loss, is_sole, partition_of};
+use super::loss::{is_sole, partition_of};
 use crate::broker::context::Cx;
 use crate::log::DirEpoch;
 use crate::meta::{NO_LEADER, directory};
@@ -58,7 +59,7 @@ impl ReplicaManager {
         logs.iter().for_each(|log| self.hold_if_outdated(cx, *log));
         self.outdated_dirs.is_checked = true;
 
-        logs.retain(|log| self.expect_hosted(*log).damage != super::Damage::None);
+        logs.retain(|log| self.expect_hosted(*log).integrity.is_damaged());
         for log in logs {
             self.accept_loss_at_startup(cx, log);
             self.change_role(cx, log);
@@ -113,7 +114,8 @@ impl ReplicaManager {
     fn save_dir_epochs(&mut self, cx: &mut Cx<'_, '_>) {
         let broker_epoch = cx.image.broker(cx.node).map_or(0, |own| own.epoch);
         for dir in 0..self.outdated_dirs.stored.len() {
-            let outdated = self.all_hosted().filter(|(_, hosted)| hosted.loss == Some(Loss::Outdated { dir }));
+            let outdated =
+                self.all_hosted().filter(|(_, hosted)| hosted.integrity.loss() == Some(Loss::Outdated { dir }));
             let outdated_logs = outdated.map(|(_, hosted)| (hosted.name.topic_id, hosted.name.partition)).collect();
 
             // The metadata may be a restored copy, whose broker epochs are lower.

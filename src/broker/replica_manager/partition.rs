@@ -1,49 +1,30 @@
-//! A hosted partition: the state of its log, its leader or follower, and the requests waiting on it.
+//! A hosted replica: the state of its log, its leader or follower, and the requests waiting on it.
 
-use super::damage::Damage;
+use super::State;
+use super::first_batches::{DelayedProducers, IN_FLIGHT_WINDOW_MS, record_rejected_batch};
+use super::integrity::Integrity;
 use super::tiered::RemoteState;
 use crate::broker::purgatory::Token;
 use crate::config::TopicSettings;
 use crate::config::internal::InternalTopicSettings;
 use crate::error::ErrorCode;
-use crate::event::{LogName, StorageError};
+use crate::event::LogName;
 use crate::log::{LogCheckpoint, LogConfig};
 use crate::record::BatchHeader;
 use crate::record::producer::Producers;
 use crate::removal::LogStart;
-use crate::replica::{Durability, Follower, IsrChange, Leader};
-use crate::step::{Effect, Findings};
+use crate::replica::{Durability, IsrChange, Leader};
+use crate::step::Effect;
 use crate::types::{Epoch, Millis, Offset, ProducerId};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-
-/// Maximum number of producers remembered whose first batch was rejected.
-const REJECTED_PRODUCERS_MAX: usize = 10_000;
-/// Time within which all batches that were in flight with a rejected one have arrived, in milliseconds.
-pub(super) const IN_FLIGHT_WINDOW_MS: Millis = 30_000;
-/// The Java producer's default `request.timeout.ms`, and time for its retry. A batch that was sent to a dead host returns
-/// only then.
-const FIRST_BATCH_WAIT_MS: Millis = 35_000;
-
-/// The state of a hosted partition.
-#[derive(Debug)]
-pub enum State {
-    /// Its log is being opened.
-    Opening,
-    /// This node is the leader.
-    Online(Box<Leader>),
-    /// Another node is the leader, there is no leader, or this node may not lead yet.
-    Following(Box<Follower>),
-    /// Its log directory is offline, or its log could not be opened.
-    Offline(StorageError),
-}
 
 /// Requests waiting for an offset: the offset, the request's token, and the index of the partition in the request.
 pub type OffsetQueue = VecDeque<(Offset, Token, usize)>;
 
 /// A local replica of a partition.
 #[derive(Debug)]
-pub struct HostedPartition {
+pub struct HostedReplica {
     pub name: LogName,
     /// Storage completions with a different generation are stale.
     pub generation: u32,
@@ -65,9 +46,7 @@ pub struct HostedPartition {
     /// Idempotent producers that lost a batch to a failed append or because this node was not the leader yet. Kept
     /// until it leads.
     pub rejected_producers: Producers,
-    /// Producers held back because their first batch may still be in flight: the lowest rejected sequence, and the time
-    /// until which all of their later batches are rejected.
-    delayed_producers: BTreeMap<ProducerId, (i32, Millis)>,
+    delayed_producers: DelayedProducers,
     /// Requests waiting for the log to open.
     pub until_open: Vec<(Token, usize)>,
     /// Consumer fetches waiting for new data.
@@ -77,18 +56,7 @@ pub struct HostedPartition {
     /// If there are other replicas, this node leads only in leader epochs above this one. A previous incarnation may
     /// have led in the others.
     pub lead_after: Epoch,
-    /// This node does not lead while it lacks records that other replicas have.
-    pub damage: Damage,
-    /// The offsets that storage cannot read, ascending.
-    pub(crate) damaged_ranges: Vec<crate::health::DamagedRange>,
-    /// The log must not be recreated if it is missing, because it was the only replica, or may have moved.
-    pub must_exist: bool,
-    /// Before a crash, the log may have moved to a directory that is now missing, without the controller knowing.
-    pub may_have_moved: bool,
-    /// After a crash the log ended below its last known high watermark. This did not count as damage, because
-    /// the settings known at the time did not require acknowledged records to be on disk.
-    pub may_have_lost_tail: bool,
-    pub(crate) completeness: super::crash::Completeness,
+    pub(crate) integrity: Integrity,
     /// The pending ISR proposal, kept while the log is reopened.
     pub proposed: Option<IsrChange>,
     /// After a failed append, a follower does not fetch before this time, since a full disk is unlikely to clear at
@@ -110,9 +78,6 @@ pub struct HostedPartition {
     /// cluster stops. Records up to that epoch may have been acknowledged although no other replica has them.
     pub(super) stopped_in_epoch: Option<Epoch>,
     pub(super) flow: super::flow::LogFlow,
-    pub(super) loss: Option<super::loss::Loss>,
-    /// What the log lacked when it was opened in this generation.
-    pub(super) findings: Option<(u32, Findings)>,
     /// Why the local log starts where it does, once storage has said so.
     pub(super) start_reason: Option<LogStart>,
     /// From the last fetch response, with its leader epoch.
@@ -121,10 +86,10 @@ pub struct HostedPartition {
     pub(super) in_sync_epoch: Epoch,
 }
 
-impl HostedPartition {
+impl HostedReplica {
     /// A partition whose log is yet to be opened.
     pub fn new(name: LogName, generation: u32, settings: Arc<TopicSettings>, lead_after: Epoch) -> Self {
-        HostedPartition {
+        HostedReplica {
             name,
             generation,
             dir: None,
@@ -137,17 +102,12 @@ impl HostedPartition {
             until_committed: VecDeque::new(),
             until_trimmed: VecDeque::new(),
             rejected_producers: Producers::new(),
-            delayed_producers: BTreeMap::new(),
+            delayed_producers: DelayedProducers::default(),
             until_open: Vec::new(),
             fetches: BTreeSet::new(),
             high_watermark: -1,
             lead_after,
-            damage: Damage::None,
-            damaged_ranges: Vec::new(),
-            must_exist: false,
-            may_have_moved: false,
-            may_have_lost_tail: false,
-            completeness: Default::default(),
+            integrity: Integrity::default(),
             proposed: None,
             backoff_until: Millis::MIN,
             stash: None,
@@ -158,8 +118,6 @@ impl HostedPartition {
             remote: RemoteState::default(),
             stopped_in_epoch: None,
             flow: Default::default(),
-            loss: None,
-            findings: None,
             start_reason: None,
             leader_start: None,
             in_sync_epoch: -1,
@@ -169,51 +127,12 @@ impl HostedPartition {
     /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
     /// the previous leader. The producer then retries in order.
     pub fn check_first_batch_order(&mut self, now: Millis, batch: &BatchHeader) -> Option<ErrorCode> {
-        let leader = self.leader().ok()?;
-        if batch.base_sequence <= 0 || leader.producers().get(batch.producer_id).is_some() {
-            self.delayed_producers.remove(&batch.producer_id);
-            return None;
-        }
-        if batch.producer_id >= self.producers_complete_from {
-            return Some(ErrorCode::OutOfOrderSequenceNumber);
-        }
-        // The producer's state may instead have expired here. Such a producer would treat a sequence error as data
-        // loss, so it is only delayed briefly. After the delay, the lowest rejected sequence is accepted first.
-        // The delay counts from the first rejection, because the producer may learn of this leader long after its election.
-        let is_recent = leader.took_over_within(now, IN_FLIGHT_WINDOW_MS);
-        let is_remembered = |until: Millis| now < until.saturating_add(IN_FLIGHT_WINDOW_MS);
-        let held = self.delayed_producers.get(&batch.producer_id).copied().filter(|(_, until)| is_remembered(*until));
-        if held.map_or(!is_recent, |(first, until)| until <= now && batch.base_sequence <= first) {
-            self.delayed_producers.remove(&batch.producer_id);
-            return None;
-        }
-        let first = held.map_or(batch.base_sequence, |(first, _)| first.min(batch.base_sequence));
-        let until = held.map_or(now.saturating_add(FIRST_BATCH_WAIT_MS), |(_, until)| until);
-        if self.delayed_producers.len() >= REJECTED_PRODUCERS_MAX {
-            self.delayed_producers.retain(|_, (_, until)| is_remembered(*until));
-        }
-        if self.delayed_producers.len() < REJECTED_PRODUCERS_MAX
-            || self.delayed_producers.contains_key(&batch.producer_id)
-        {
-            self.delayed_producers.insert(batch.producer_id, (first, until));
-        }
-        Some(ErrorCode::NotEnoughReplicas)
+        self.delayed_producers.check(now, batch, self.state.leader().ok()?, self.producers_complete_from)
     }
 
-    /// Expires producers that have been idle for `expire_ms`.
-    pub fn expire_producers(&mut self, now: Millis, expire_ms: i64) {
-        self.remove_idle_producers(now, expire_ms);
-    }
-
-    /// Like [`HostedPartition::expire_producers`], and returns whether there were any.
+    /// Expires producers that have been idle for `expire_ms`, and returns whether there were any.
     pub(super) fn remove_idle_producers(&mut self, now: Millis, expire_ms: i64) -> bool {
-        let last = match &mut self.state {
-            State::Online(leader) => leader.expire_producers(now, expire_ms),
-            State::Following(follower) => follower.expire_producers(now, expire_ms),
-            State::Opening | State::Offline(_) => None,
-        };
-        self.producers_complete_from = self.producers_complete_from.max(last.map_or(0, |last| last.saturating_add(1)));
-        last.is_some()
+        self.state.expire_producers(now, expire_ms, &mut self.producers_complete_from)
     }
 
     /// The effect that takes a checkpoint at the end of the log, if that is open.
@@ -234,69 +153,31 @@ impl HostedPartition {
     /// LEADER_NOT_AVAILABLE while the log is being opened, NOT_LEADER_OR_FOLLOWER for a follower, KAFKA_STORAGE_ERROR
     /// if it is offline.
     pub fn leader(&self) -> Result<&Leader, ErrorCode> {
-        match &self.state {
-            State::Online(leader) => Ok(leader),
-            State::Opening => Err(ErrorCode::LeaderNotAvailable),
-            State::Following(_) => Err(ErrorCode::NotLeaderOrFollower),
-            State::Offline(_) => Err(ErrorCode::KafkaStorageError),
-        }
+        self.state.leader()
     }
 
     /// The leader state, mutably.
     ///
     /// # Errors
-    /// As [`HostedPartition::leader`].
+    /// As [`HostedReplica::leader`].
     pub fn leader_mut(&mut self) -> Result<&mut Leader, ErrorCode> {
-        match &mut self.state {
-            State::Online(leader) => Ok(leader),
-            State::Opening => Err(ErrorCode::LeaderNotAvailable),
-            State::Following(_) => Err(ErrorCode::NotLeaderOrFollower),
-            State::Offline(_) => Err(ErrorCode::KafkaStorageError),
-        }
+        self.state.leader_mut()
     }
 
     /// The last known high watermark.
     pub fn known_high_watermark(&self) -> Offset {
-        match &self.state {
-            State::Online(leader) => leader.high_watermark(),
-            State::Following(follower) => follower.high_watermark(),
-            State::Opening | State::Offline(_) => self.high_watermark,
-        }
+        self.state.high_watermark().unwrap_or(self.high_watermark)
     }
 
     /// When the next time-based flush is due.
     pub fn flush_deadline(&self) -> Option<Millis> {
-        let at = match &self.state {
-            State::Online(leader) => leader.flush_deadline(),
-            State::Following(follower) => follower.flush_deadline(),
-            State::Opening | State::Offline(_) => None,
-        };
-        at.filter(|at| *at < Millis::MAX)
-    }
-
-    /// The log's start and end offsets and its producer state at the end; `None` while an append is in progress.
-    pub fn quiescent_state(&self) -> Option<(Offset, Offset, &Producers)> {
-        let (start, appended, end, producers) = match &self.state {
-            State::Online(leader) => (leader.start(), leader.appended(), leader.end(), leader.producers()),
-            State::Following(f) => (f.start(), f.appended(), f.end(), f.producers()),
-            State::Opening | State::Offline(_) => return None,
-        };
-        (end == appended).then_some((start, end, producers))
+        self.state.flush_deadline()
     }
 
     /// Records a producer's first batch that is rejected because this node is not the leader yet, so that later
     /// in-flight batches are not accepted ahead of it after the election.
     pub fn record_pre_leadership_batch(&mut self, now: Millis, batch: &[u8]) {
-        let Ok(header) = BatchHeader::peek(batch) else { return };
-        if header.base_sequence != 0 || !matches!(self.state, State::Opening | State::Following(_)) {
-            return;
-        }
-        if self.rejected_producers.len() >= REJECTED_PRODUCERS_MAX {
-            self.expire_rejected_producers(now);
-        }
-        if self.rejected_producers.len() < REJECTED_PRODUCERS_MAX {
-            self.rejected_producers.apply_rejected(&header, now);
-        }
+        record_rejected_batch(&mut self.rejected_producers, &self.state, now, batch);
     }
 
     /// Expires rejected batches whose successors can no longer be in flight.

@@ -2,7 +2,7 @@
 //! producer retries such a batch, and its later batches must not be accepted ahead of the retry.
 
 use super::ReplicaManager;
-use super::partition::IN_FLIGHT_WINDOW_MS;
+use super::first_batches::IN_FLIGHT_WINDOW_MS;
 use crate::event::LogName;
 use crate::record::BatchHeader;
 use crate::record::producer::Producers;

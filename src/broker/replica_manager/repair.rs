@@ -4,7 +4,7 @@
 //! It stays lost until the leader has seen its new position, because the old one would put it back into the ISR.
 
 use super::metadata_delta::effective_min_isr;
-use super::{Damage, HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -17,16 +17,16 @@ use crate::replica::{Epochs, ReplicaView};
 use crate::step::Effect;
 use crate::types::{LogId, NodeId, Offset};
 
-impl HostedPartition {
+impl HostedReplica {
     /// Whether some producers must wait until the damage is repaired or given up.
     pub(crate) fn holds_producers(&self) -> bool {
-        self.leader().is_ok() && self.findings.is_some_and(|(_, findings)| findings.state_gap_end.is_some())
+        self.leader().is_ok() && self.integrity.findings().is_some_and(|findings| findings.state_gap_end.is_some())
     }
 
     /// Whether a batch may be the retry or the successor of a damaged one, which the producer state lacks.
     #[cold]
     pub(super) fn must_await_repair(&self, batch: &BatchHeader) -> bool {
-        let (Some((_, findings)), Ok(leader)) = (self.findings, self.leader()) else { return false };
+        let (Some(findings), Ok(leader)) = (self.integrity.findings(), self.leader()) else { return false };
         if !findings.lacks_batches || !batch.has_producer() || Flaw::DamagedBatchRetried.is_planted() {
             return false;
         }
@@ -54,7 +54,7 @@ impl HostedPartition {
 impl ReplicaManager {
     pub(crate) fn set_damaged_ranges(&mut self, cx: &mut Cx<'_, '_>, log: LogId, ranges: Vec<DamagedRange>) {
         let Some(hosted) = self.hosted_mut(log) else { return };
-        hosted.damaged_ranges = ranges;
+        hosted.integrity.damaged_ranges_changed(ranges);
         if let Ok(leader) = hosted.leader() {
             // More may be readable, so a coordinator continues its load.
             cx.emit(Event::LeaderAdvanced { log, appended: leader.appended(), committed: true });
@@ -72,7 +72,7 @@ impl ReplicaManager {
     }
 
     pub(crate) fn is_recopying(&self, log: LogId) -> bool {
-        self.hosted(log).is_some_and(|hosted| matches!(hosted.damage, Damage::Leaving(_) | Damage::Emptied))
+        self.hosted(log).is_some_and(|hosted| hosted.integrity.is_recopying())
     }
 
     /// The leader, if this is a follower that `min.insync.replicas` does not need.
@@ -88,8 +88,7 @@ impl ReplicaManager {
 
     /// Copies the whole log again from `leader`, which has verified its own, unless the partition has changed.
     pub(crate) fn begin_recopy(&mut self, cx: &mut Cx<'_, '_>, log: LogId, leader: NodeId) {
-        if self.recopy_source(cx, log) == Some(leader) && self.expect_hosted(log).damage == Damage::None {
-            self.expect_hosted_mut(log).damage = Damage::Leaving(leader);
+        if self.recopy_source(cx, log) == Some(leader) && self.expect_hosted_mut(log).integrity.recopy_chosen(leader) {
             self.update_damage_state(cx, log);
         }
     }

@@ -2,7 +2,7 @@
 //! checkpoints.
 
 use super::healing_throttle::HealingThrottle;
-use super::{HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::collections::SmallMap;
 use crate::error::ErrorCode;
@@ -102,7 +102,7 @@ impl ReplicaManager {
     }
 
     /// Whether this node's replication of a partition is throttled. An in-sync replica is not.
-    pub fn is_follower_throttled(image: &Image, node: NodeId, hosted: &HostedPartition) -> bool {
+    pub fn is_follower_throttled(image: &Image, node: NodeId, hosted: &HostedReplica) -> bool {
         let name = &hosted.name;
         hosted.settings.follower_throttled.has(name.partition, node)
             && image.partition(name.topic_id, name.partition).is_some_and(|known| !known.isr.contains(&node))
@@ -224,7 +224,7 @@ impl ReplicaManager {
     /// because its whole log is committed.
     pub(super) fn save_high_watermarks(&mut self, cx: &mut Cx<'_, '_>) {
         // After a crash, a log that ends below its checkpoint counts as damaged.
-        let durable = |log: LogId, hosted: &HostedPartition| match hosted.open_replica() {
+        let durable = |log: LogId, hosted: &HostedReplica| match hosted.open_replica() {
             Some((replica, _)) => replica.durable_high_watermark(),
             None => {
                 let checkpointed = &self.replication.checkpointed;

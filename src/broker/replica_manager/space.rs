@@ -3,7 +3,7 @@
 
 use super::cleanup::request_cleanup;
 use super::metadata_delta::effective_min_isr;
-use super::{BatchRejection, HostedPartition, ReplicaManager, State};
+use super::{BatchRejection, HostedReplica, ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::broker::context::NodeState;
 use crate::collections::SmallMap;
@@ -32,17 +32,17 @@ pub(super) struct FullDirs {
 }
 
 /// The health of a replica's directory, if that is full.
-pub(super) fn full_dir<'s>(cx: &Cx<'s, '_>, hosted: &HostedPartition) -> Option<&'s DirHealth> {
+pub(super) fn full_dir<'s>(cx: &Cx<'s, '_>, hosted: &HostedReplica) -> Option<&'s DirHealth> {
     cx.state.dir_health.get(&hosted.dir?).filter(|health| health.is_full)
 }
 
 /// Whether a replica's directory is full, and it may not use the reserve.
-pub(super) fn lacks_space(cx: &Cx<'_, '_>, hosted: &HostedPartition) -> bool {
+pub(super) fn lacks_space(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> bool {
     full_dir(cx, hosted).is_some() && !is_internal(cx.state, hosted)
 }
 
 /// Whether a coordinator or the schema registry writes the replica's topic.
-pub(super) fn is_internal(state: &NodeState, hosted: &HostedPartition) -> bool {
+pub(super) fn is_internal(state: &NodeState, hosted: &HostedReplica) -> bool {
     let topic = hosted.name.topic.as_str();
     [OFFSETS_TOPIC, STATE_TOPIC, SHARE_STATE_TOPIC].contains(&topic) || state.internal.is_registry_topic(topic)
 }

@@ -5,7 +5,7 @@
 //! `replica.lag.time.max.ms`.
 
 use super::loss::partition_of;
-use super::{HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, Event, NodeState};
 use crate::error::ErrorCode;
 use crate::event::Level;
@@ -23,7 +23,7 @@ pub(crate) struct Suspension {
     pub is_cut_off: bool,
 }
 
-impl HostedPartition {
+impl HostedReplica {
     pub(crate) fn is_suspended(&self) -> bool {
         self.suspension.is_stalled || self.suspension.is_cut_off
     }
@@ -37,14 +37,14 @@ impl HostedPartition {
 impl ReplicaManager {
     /// Fails with NOT_LEADER_OR_FOLLOWER if the replica is suspended.
     pub(crate) fn check_not_suspended(&self, log: LogId) -> Result<(), ErrorCode> {
-        match self.hosted(log).is_some_and(HostedPartition::is_suspended) {
+        match self.hosted(log).is_some_and(HostedReplica::is_suspended) {
             true => Err(ErrorCode::NotLeaderOrFollower),
             false => Ok(()),
         }
     }
 
     pub(crate) fn serves_committed_only(&self, log: LogId) -> bool {
-        self.hosted(log).is_some_and(HostedPartition::serves_committed_only)
+        self.hosted(log).is_some_and(HostedReplica::serves_committed_only)
     }
 
     pub(crate) fn is_stalled(&self, log: LogId) -> bool {

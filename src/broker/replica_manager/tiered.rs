@@ -3,8 +3,7 @@
 //! A leader that may lack committed records does not serve until it has compared its log with the bucket. Otherwise it
 //! could assign offsets that the bucket already has.
 
-use super::damage::Damage;
-use super::{HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, Event};
 use crate::config::remote::TopicRemoteSettings;
 use crate::log::{LogSeed, Truncation};
@@ -33,7 +32,7 @@ pub(crate) struct RemoteState {
     checked_epoch: Option<Epoch>,
 }
 
-impl HostedPartition {
+impl HostedReplica {
     /// Whether a reversed mirror is removing the partition's tail, so that uploads and retention wait.
     pub(crate) fn is_truncating(&self) -> bool {
         self.mirror_state == Some(MirrorState::Truncating)
@@ -51,7 +50,7 @@ impl HostedPartition {
             return false;
         }
         // No other replica can lead, so reporting the damage would only leave the partition without a leader.
-        self.remote.is_damaged |= std::mem::take(&mut self.damage) != Damage::None;
+        self.remote.is_damaged |= self.integrity.elected();
         let is_unchecked = known.recovering && self.remote.checked_epoch != Some(known.leader_epoch);
         self.remote.is_held = is_unchecked || self.remote.is_damaged;
         self.remote.is_held
@@ -166,7 +165,7 @@ impl ReplicaManager {
     /// Syncs a leader's log although its durability setting does not require it, because only synced records are
     /// uploaded.
     pub(crate) fn sync_for_upload(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        if let Some(Ok(leader)) = self.hosted_mut(log).map(HostedPartition::leader_mut)
+        if let Some(Ok(leader)) = self.hosted_mut(log).map(HostedReplica::leader_mut)
             && leader.request_sync()
         {
             cx.out.push(Effect::Sync { log, generation: leader.generation });

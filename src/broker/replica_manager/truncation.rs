@@ -1,6 +1,6 @@
 //! Truncates a follower's log, or starts it again at its leader's log start offset.
 
-use super::{Damage, ReplicaManager, State};
+use super::{ReplicaManager, State};
 use crate::broker::Cx;
 use crate::broker::context::Event;
 use crate::change_log::Change;
@@ -44,7 +44,7 @@ impl ReplicaManager {
                 .unverified_epoch(name.topic_id, name.partition)
                 .max(hosted.stopped_in_epoch.map(|epoch| epoch + 1)),
             is_eligible: is_member
-                && hosted.damage == Damage::None
+                && !hosted.integrity.is_damaged()
                 && !self.resignations.is_report_refused(log, follower.epoch),
             is_mirrored: hosted.mirror_state.is_some(),
         };
@@ -129,7 +129,7 @@ impl ReplicaManager {
             Truncation::All(start) => {
                 let hosted = self.expect_hosted(log);
                 // The log has not diverged in these two cases, so it keeps its own producers.
-                let is_same_log = (hosted.stash.is_some() || hosted.damage == Damage::Emptied)
+                let is_same_log = (hosted.stash.is_some() || hosted.integrity.is_emptied())
                     && hosted.mirror_state.is_none()
                     && !hosted.remote.settings.is_tiered;
                 let own = hosted.open_replica().filter(|_| is_same_log).map(|(view, _)| view.producers().below(start));
@@ -152,12 +152,10 @@ impl ReplicaManager {
         let high_watermark = follower.high_watermark();
         let (retained_end, to, reason) = match truncation {
             Truncation::From(to) => (to, to, "it diverges from the leader's log"),
-            Truncation::All(at) if hosted.damage == Damage::Emptied && hosted.loss.is_some() => {
+            Truncation::All(at) if hosted.integrity.is_emptied() && hosted.integrity.loss().is_some() => {
                 (start, at, "it is outdated, and is copied again")
             }
-            Truncation::All(at) if hosted.damage == Damage::Emptied => {
-                (start, at, "it is damaged, and is copied again")
-            }
+            Truncation::All(at) if hosted.integrity.is_emptied() => (start, at, "it is damaged, and is copied again"),
             Truncation::All(at) => (start, at, "it is outside the leader's log, so all of it is discarded"),
         };
         let is_reversed = hosted.mirror_state == Some(crate::meta::mirror::State::Truncating);
@@ -169,7 +167,7 @@ impl ReplicaManager {
             line.field("from", end).field("to", to).field("high_watermark", high_watermark).field("leader", leader)
         });
         hosted.expire_rejected_producers(cx.now);
-        hosted.expire_producers(cx.now, expire_ms);
+        hosted.remove_idle_producers(cx.now, expire_ms);
         let keeps_producers = matches!(truncation, Truncation::From(_)) && start > 0 && hosted.mirror_state.is_none();
         let kept = hosted.open_replica().filter(|_| keeps_producers).map(|(view, _)| view.producers().below(start));
         hosted.kept_producers = kept.map(Box::new);

@@ -6,7 +6,7 @@
 mod waits;
 mod watch;
 
-use super::{HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::purgatory::{PartitionStatus, Token};
 use crate::collections::SmallMap;
@@ -134,7 +134,7 @@ impl Flow {
     }
 }
 
-impl HostedPartition {
+impl HostedReplica {
     pub(super) fn gates(&self) -> impl Iterator<Item = Gate> {
         let pace = self.flow.watched.as_ref().and_then(|watched| watched.paced_by);
         [pace.map(Gate::Pace), self.dir.map(Gate::Window)].into_iter().flatten()
@@ -278,7 +278,7 @@ impl ReplicaManager {
     }
 
     /// Whether a follower's directory has room for more records that are not synced.
-    pub(crate) fn may_fetch_ahead(&self, state: &NodeState, hosted: &HostedPartition) -> bool {
+    pub(crate) fn may_fetch_ahead(&self, state: &NodeState, hosted: &HostedReplica) -> bool {
         self.backlog(hosted.flow.dir).is_none_or(|backlog| !backlog.is_full(&state.tuning))
     }
 

@@ -6,7 +6,7 @@
 use super::waits::{CommitWaits, Timed};
 use super::{Flow, LogFlow, bytes_of};
 use crate::broker::context::{Cx, Event, NodeState};
-use crate::broker::replica_manager::{HostedPartition, ReplicaManager, State};
+use crate::broker::replica_manager::{HostedReplica, ReplicaManager, State};
 use crate::collections::{CollectMap, SmallMap};
 use crate::flow::{Pace, Replicated, Tuning};
 use crate::health::Problem;
@@ -276,7 +276,7 @@ fn is_waited_for(state: &NodeState, leader: &Leader, replica: Reached, offset: O
 }
 
 /// Whether a replica is kept behind on purpose, so that producers would give way in vain.
-fn is_held_back(state: &NodeState, hosted: &HostedPartition, replica: Reached) -> bool {
+fn is_held_back(state: &NodeState, hosted: &HostedReplica, replica: Reached) -> bool {
     let (name, settings) = (&hosted.name, &hosted.settings);
     let is_healing = || {
         let moves = &state.image.tables().healing_moves.get_or_default(&name.topic_id).moves;

@@ -6,7 +6,7 @@
 mod stop;
 
 use super::space::full_dir;
-use super::{HostedPartition, ReplicaManager, State};
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, Event, NodeState};
 use crate::broker::purgatory::{PartitionStatus, Token};
 use crate::event::Level;
@@ -218,14 +218,14 @@ impl ReplicaManager {
     fn await_successor(
         &self,
         cx: &Cx<'_, '_>,
-        (hosted, leader): (&HostedPartition, &Leader),
+        (hosted, leader): (&HostedReplica, &Leader),
         successor: NodeId,
         handover: &mut (Stage, Millis),
     ) -> Option<OfferKind> {
         let timing = Timing::of(cx.state);
         let is_marked = cx.image.tables().demotions.get_or_default(&cx.node).cause.is_some();
         let is_lagging = hosted.dir.and_then(|dir| self.backlog(dir)).is_some_and(Backlog::is_at_limit);
-        let has_fault = is_marked || is_lagging || !hosted.damaged_ranges.is_empty();
+        let has_fault = is_marked || is_lagging || !hosted.integrity.damaged_ranges().is_empty();
         let was_paused = matches!(handover.0, Stage::Paused);
         let is_near = was_paused || leader.is_nearly_caught_up(successor, cx.now, timing.lag_ms);
         let is_safe = leader.has_acknowledged(successor);
@@ -252,7 +252,7 @@ impl ReplicaManager {
 }
 
 /// A leader that is stalled, cut off or full takes no writes, so a wait would only prolong the outage.
-fn can_wait(cx: &Cx<'_, '_>, hosted: &HostedPartition) -> bool {
+fn can_wait(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> bool {
     !hosted.is_suspended() && full_dir(cx, hosted).is_none()
 }
 
@@ -260,7 +260,7 @@ fn followers(leader: &Leader) -> impl Iterator<Item = NodeId> {
     leader.in_sync_followers().map(|(node, _)| node)
 }
 
-fn offer(state: &NodeState, hosted: &HostedPartition, kind: OfferKind) -> Option<Offer> {
+fn offer(state: &NodeState, hosted: &HostedReplica, kind: OfferKind) -> Option<Offer> {
     let name = &hosted.name;
     let complete = |leader: &Leader| followers(leader).filter(|node| leader.has_acknowledged(*node)).collect();
     Some(Offer {

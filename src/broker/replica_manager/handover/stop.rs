@@ -3,7 +3,7 @@
 
 use super::{Timing, can_wait, followers, offer};
 use crate::broker::context::{Cx, Event, NodeState};
-use crate::broker::replica_manager::{HostedPartition, ReplicaManager};
+use crate::broker::replica_manager::{HostedReplica, ReplicaManager};
 use crate::event::Level;
 use crate::meta::handover::{Offer, OfferKind};
 use crate::replica::Leader;
@@ -58,7 +58,7 @@ fn has_complete_successor(leader: &Leader) -> bool {
     leader.has_committed_acknowledged() || followers(leader).any(|node| leader.has_acknowledged(node))
 }
 
-fn stop_offer(state: &NodeState, hosted: &HostedPartition) -> Option<Offer> {
+fn stop_offer(state: &NodeState, hosted: &HostedReplica) -> Option<Offer> {
     let complete = offer(state, hosted, OfferKind::Stop)?;
     if !complete.successors.is_empty() {
         return Some(complete);

@@ -1,0 +1,76 @@
+//! Keeps a producer's later batches from overtaking its first one around a change of leader.
+
+use super::State;
+use crate::error::ErrorCode;
+use crate::record::BatchHeader;
+use crate::record::producer::Producers;
+use crate::replica::Leader;
+use crate::types::{Millis, ProducerId};
+use std::collections::BTreeMap;
+
+/// Maximum number of producers remembered whose first batch was rejected.
+const REJECTED_PRODUCERS_MAX: usize = 10_000;
+/// Time within which all batches that were in flight with a rejected one have arrived, in milliseconds.
+pub(crate) const IN_FLIGHT_WINDOW_MS: Millis = 30_000;
+/// The Java producer's default `request.timeout.ms`, and time for its retry. A batch that was sent to a dead host returns
+/// only then.
+const FIRST_BATCH_WAIT_MS: Millis = 35_000;
+
+/// Producers held back because their first batch may still be in flight: the lowest rejected sequence, and the time until
+/// which all of their later batches are rejected.
+#[derive(Debug, Default)]
+pub(crate) struct DelayedProducers(BTreeMap<ProducerId, (i32, Millis)>);
+
+impl DelayedProducers {
+    /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
+    /// the previous leader. The producer then retries in order. The leader knows all producers from `complete_from` up.
+    pub fn check(
+        &mut self,
+        now: Millis,
+        batch: &BatchHeader,
+        leader: &Leader,
+        complete_from: ProducerId,
+    ) -> Option<ErrorCode> {
+        if batch.base_sequence <= 0 || leader.producers().get(batch.producer_id).is_some() {
+            self.0.remove(&batch.producer_id);
+            return None;
+        }
+        if batch.producer_id >= complete_from {
+            return Some(ErrorCode::OutOfOrderSequenceNumber);
+        }
+        // The producer's state may instead have expired here. Such a producer would treat a sequence error as data
+        // loss, so it is only delayed briefly. After the delay, the lowest rejected sequence is accepted first.
+        // The delay counts from the first rejection, because the producer may learn of this leader long after its election.
+        let is_recent = leader.took_over_within(now, IN_FLIGHT_WINDOW_MS);
+        let is_remembered = |until: Millis| now < until.saturating_add(IN_FLIGHT_WINDOW_MS);
+        let held = self.0.get(&batch.producer_id).copied().filter(|(_, until)| is_remembered(*until));
+        if held.map_or(!is_recent, |(first, until)| until <= now && batch.base_sequence <= first) {
+            self.0.remove(&batch.producer_id);
+            return None;
+        }
+        let first = held.map_or(batch.base_sequence, |(first, _)| first.min(batch.base_sequence));
+        let until = held.map_or(now.saturating_add(FIRST_BATCH_WAIT_MS), |(_, until)| until);
+        if self.0.len() >= REJECTED_PRODUCERS_MAX {
+            self.0.retain(|_, (_, until)| is_remembered(*until));
+        }
+        if self.0.len() < REJECTED_PRODUCERS_MAX || self.0.contains_key(&batch.producer_id) {
+            self.0.insert(batch.producer_id, (first, until));
+        }
+        Some(ErrorCode::NotEnoughReplicas)
+    }
+}
+
+/// Records a producer's first batch that is rejected because this node is not the leader yet, so that later in-flight
+/// batches are not accepted ahead of it after the election.
+pub(crate) fn record_rejected_batch(rejected: &mut Producers, state: &State, now: Millis, batch: &[u8]) {
+    let Ok(header) = BatchHeader::peek(batch) else { return };
+    if header.base_sequence != 0 || !matches!(state, State::Opening | State::Following(_)) {
+        return;
+    }
+    if rejected.len() >= REJECTED_PRODUCERS_MAX {
+        rejected.expire(now, IN_FLIGHT_WINDOW_MS);
+    }
+    if rejected.len() < REJECTED_PRODUCERS_MAX {
+        rejected.apply_rejected(&header, now);
+    }
+}

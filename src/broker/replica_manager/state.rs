@@ -1,0 +1,84 @@
+//! [`State`]: whether a hosted partition's log is open, and its role.
+
+use crate::error::ErrorCode;
+use crate::event::StorageError;
+use crate::record::producer::Producers;
+use crate::replica::{Follower, Leader};
+use crate::types::{Millis, Offset, ProducerId};
+
+/// The state of a hosted partition.
+#[derive(Debug)]
+pub enum State {
+    /// Its log is being opened.
+    Opening,
+    /// This node is the leader.
+    Online(Box<Leader>),
+    /// Another node is the leader, there is no leader, or this node may not lead yet.
+    Following(Box<Follower>),
+    /// Its log directory is offline, or its log could not be opened.
+    Offline(StorageError),
+}
+
+impl State {
+    #[inline]
+    pub(crate) fn leader(&self) -> Result<&Leader, ErrorCode> {
+        match self {
+            State::Online(leader) => Ok(leader),
+            State::Opening => Err(ErrorCode::LeaderNotAvailable),
+            State::Following(_) => Err(ErrorCode::NotLeaderOrFollower),
+            State::Offline(_) => Err(ErrorCode::KafkaStorageError),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn leader_mut(&mut self) -> Result<&mut Leader, ErrorCode> {
+        match self {
+            State::Online(leader) => Ok(leader),
+            State::Opening => Err(ErrorCode::LeaderNotAvailable),
+            State::Following(_) => Err(ErrorCode::NotLeaderOrFollower),
+            State::Offline(_) => Err(ErrorCode::KafkaStorageError),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn high_watermark(&self) -> Option<Offset> {
+        match self {
+            State::Online(leader) => Some(leader.high_watermark()),
+            State::Following(follower) => Some(follower.high_watermark()),
+            State::Opening | State::Offline(_) => None,
+        }
+    }
+
+    /// When the next time-based flush is due.
+    #[inline]
+    pub(crate) fn flush_deadline(&self) -> Option<Millis> {
+        let at = match self {
+            State::Online(leader) => leader.flush_deadline(),
+            State::Following(follower) => follower.flush_deadline(),
+            State::Opening | State::Offline(_) => None,
+        };
+        at.filter(|at| *at < Millis::MAX)
+    }
+
+    /// The log's start and end offsets and its producer state at the end; `None` while an append is in progress.
+    pub(crate) fn quiescent(&self) -> Option<(Offset, Offset, &Producers)> {
+        let (start, appended, end, producers) = match self {
+            State::Online(leader) => (leader.start(), leader.appended(), leader.end(), leader.producers()),
+            State::Following(f) => (f.start(), f.appended(), f.end(), f.producers()),
+            State::Opening | State::Offline(_) => return None,
+        };
+        (end == appended).then_some((start, end, producers))
+    }
+
+    /// Expires producers that have been idle for `expire_ms`, and raises `complete_from` above their IDs. Returns whether
+    /// there were any.
+    pub(crate) fn expire_producers(&mut self, now: Millis, expire_ms: i64, complete_from: &mut ProducerId) -> bool {
+        let last = match self {
+            State::Online(leader) => leader.expire_producers(now, expire_ms),
+            State::Following(follower) => follower.expire_producers(now, expire_ms),
+            State::Opening | State::Offline(_) => None,
+        };
+        *complete_from = last.map_or(0, |last| last.saturating_add(1)).max(*complete_from);
+        last.is_some()
+    }
+}
