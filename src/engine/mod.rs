@@ -12,7 +12,7 @@ pub use crate::planted::*;
 pub use crate::step::{ConnectionFact, Effect, FailedLogin, Input, RemoteJob, RemoteResult, TelemetryPush};
 pub use assembly::{Machine, assemble, has_peers};
 pub use config::{EngineConfig, LogDirFacts};
-pub use status::{Commits, Status};
+pub use status::{AutomaticAction, Commits, Status};
 
 use crate::api;
 use crate::broker::{Broker, Cx, cx};

@@ -28,6 +28,14 @@ pub struct Commits<'e> {
     pub commit_set: &'e [NodeId],
 }
 
+/// See [`Status::automatic_actions`].
+#[derive(Clone, Copy, Debug)]
+pub enum AutomaticAction<'e> {
+    Demotion { broker: NodeId, cause: &'e str },
+    Move { topic: TopicId, partition: Partition, to: NodeId },
+    Stall { log_dir: &'e str },
+}
+
 impl<'e> Status<'e> {
     /// The cluster id; `None` while it is a placeholder.
     pub fn cluster_id(&self) -> Option<&'e str> {
@@ -134,6 +142,20 @@ impl<'e> Status<'e> {
             let commit_set = broker.state.image.commit_set(topic, partition);
             Some(Commits { topic, partition, high_watermark: leader.high_watermark(), isr: leader.isr(), commit_set })
         })
+    }
+
+    /// What self-healing has done, as far as it is still in force and this node knows of it.
+    pub fn automatic_actions(&self) -> impl Iterator<Item = AutomaticAction<'e>> {
+        let state = &self.broker.state;
+        let tables = state.image.tables();
+        let demotions = tables.demotions.iter().filter_map(|(broker, mark)| {
+            Some(AutomaticAction::Demotion { broker: *broker, cause: mark.cause.as_deref()? })
+        });
+        let moves = tables.healing_moves.iter().flat_map(|(&topic, row)| {
+            row.moves.iter().map(move |(&partition, it)| AutomaticAction::Move { topic, partition, to: it.to })
+        });
+        let stalled = state.dir_health.values().filter(|health| health.stalled_since.is_some());
+        demotions.chain(moves).chain(stalled.map(|health| AutomaticAction::Stall { log_dir: &health.path }))
     }
 
     /// The end offset of the metadata that this node has applied.

@@ -59,6 +59,7 @@ pub const WORK: &[&str] = &[
     "records saved by a fail-back",
     "restores",
     "quorum recoveries",
+    "automatic demotions",
     "crashes",
 ];
 

@@ -1,35 +1,40 @@
-//! Counts the automatic actions against brokers and log directories, and checks that a cluster without faults takes none.
+//! Collects the automatic actions against brokers and log directories, and checks that a cluster without faults takes none.
 
-use super::oracle::Oracle;
-use kq::types::NodeId;
+use crate::coverage;
+use crate::world::Cluster;
+use kq::engine::AutomaticAction;
+use kq::types::{NodeId, Partition, TopicId};
 use std::collections::BTreeSet;
 
-const DEMOTION: &str = "broker demoted";
-const MOVE: &str = "self-healing is moving a replica";
-/// A part of the log message of each action. A slow mark has no message, but is only added to an automatic demotion.
-const ACTIONS: [&str; 4] = [DEMOTION, "is stalled", MOVE, "self-healing moves"];
-/// The reason in the log message of a manual demotion.
-const MANUAL: &str = "requested by an operator";
-
-/// The automatic actions of a run.
+/// The automatic actions of a run. A slow mark is only ever added to a demotion.
 #[derive(Debug, Default)]
 pub struct Actions {
     pub demoted: BTreeSet<NodeId>,
-    pub moves: usize,
+    /// Each with the broker that gets the new replica.
+    pub moves: BTreeSet<(TopicId, Partition, NodeId)>,
 }
 
-impl Oracle {
-    pub fn check_log_message(&mut self, host: usize, message: &str) {
-        if !ACTIONS.iter().any(|action| message.contains(action)) || message.contains(MANUAL) {
-            return;
+impl Cluster {
+    /// Call after each step of a node.
+    pub fn check_automatic_actions(&mut self, host: usize) {
+        let Some(process) = &self.hosts[host].process else { return };
+        let oracle = &mut self.oracle;
+        for action in process.node.status().automatic_actions() {
+            match action {
+                AutomaticAction::Demotion { broker, .. } if oracle.actions.demoted.insert(broker) => {
+                    coverage::work("automatic demotions", 1);
+                }
+                AutomaticAction::Move { topic, partition, to } => {
+                    _ = oracle.actions.moves.insert((topic, partition, to))
+                }
+                AutomaticAction::Demotion { .. } | AutomaticAction::Stall { .. } => {}
+            }
+            if oracle.is_fault_free {
+                oracle.violated(format!("an automatic action without a fault, seen on n{}: {action:?}", host + 1));
+            }
         }
-        self.actions.moves += usize::from(message.contains(MOVE));
-        if message.contains(DEMOTION) {
-            let broker = message.split(' ').find_map(|word| word.strip_prefix("broker=")?.parse().ok());
-            self.actions.demoted.insert(broker.expect("a demotion names its broker"));
-        }
-        if self.is_fault_free {
-            self.violated(format!("an automatic action without a fault, logged by n{}: {message}", host + 1));
+        if let Some(log) = process.store.manager.relieving_log().filter(|_| oracle.is_fault_free) {
+            oracle.violated(format!("n{} moves {log:?} to another log directory without a fault", host + 1));
         }
     }
 }

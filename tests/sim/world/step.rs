@@ -43,6 +43,7 @@ impl Cluster {
     }
 
     pub fn perform(&mut self, h: usize, effects: Vec<Effect<'_>>) {
+        self.check_automatic_actions(h);
         let (mut stopped, mut again) = (false, Vec::new());
         if let Some(drops) =
             self.hosts[h].process.as_ref().map(|it| it.node.status().dropped_share_records()).filter(|it| *it != (0, 0))
@@ -65,7 +66,6 @@ impl Cluster {
             match process.store.submit(now, effect) {
                 Some(Effect::Note { message, .. }) => {
                     coverage::log_message(&message);
-                    self.oracle.check_log_message(h, &message);
                     process.misses_logs |= message.contains("--accept-lost-logs");
                     if Exemption::UnrecordedEpoch.when(message.contains("cannot record new leader epochs")) {
                         self.invariants.forget_batches();
@@ -133,7 +133,6 @@ impl Cluster {
             process.store.set_ready(process.node.status().is_ready());
             for (level, message) in process.store.manager.output().log_events.drain(..) {
                 coverage::log_message(&message);
-                self.oracle.check_log_message(h, &message);
                 self.oracle.trace(|| format!("{} n{} {level:?}: {message}", self.now, h + 1));
             }
             if process.store.manager.all_dirs_offline() {

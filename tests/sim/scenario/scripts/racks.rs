@@ -206,7 +206,7 @@ impl Cluster {
     fn check_actions(&mut self, allowed: &[usize], demoted_max: usize) {
         let actions = &self.oracle.actions;
         let is_allowed = |id: &NodeId| allowed.contains(&(*id as usize - 1));
-        if actions.moves > 0 || actions.demoted.len() > demoted_max || !actions.demoted.iter().all(is_allowed) {
+        if !actions.moves.is_empty() || actions.demoted.len() > demoted_max || !actions.demoted.iter().all(is_allowed) {
             let message = format!("the automatic actions are out of proportion to the fault: {actions:?}");
             self.oracle.violated(message);
         }
