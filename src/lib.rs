@@ -19,6 +19,7 @@
 //!  1  removal                                     why records may go, and whether they are set aside
 //!  1  flow                                        how much may be queued for a log directory, and for how long
 //!  1  placement                                   which broker gets a replica
+//!  0  pacing                                      backoff and rate limits
 //!  0  types  error  planted  metrics  log_message  random  collections
 //! ```
 
@@ -46,6 +47,8 @@ pub mod log_message;
 pub mod meta;
 pub mod metrics;
 pub mod mirror;
+#[doc(hidden)]
+pub mod pacing;
 #[doc(hidden)]
 pub mod placement;
 mod planted;

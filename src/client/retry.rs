@@ -1,12 +1,10 @@
 //! Retry classification of error codes, and exponential backoff.
 
 use crate::error::ErrorCode;
+use crate::pacing::Backoff;
 use crate::types::Millis;
 
-/// Initial retry backoff. It doubles after each attempt.
-const BACKOFF_MS_INITIAL: Millis = 20;
-/// Maximum retry backoff.
-const BACKOFF_MS_MAX: Millis = 1_000;
+const RETRY_BACKOFF: Backoff = Backoff::new(20, 1_000);
 
 /// How a client should react to an error code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,13 +50,13 @@ pub struct Retry {
 impl Retry {
     /// Allows retries until `deadline`.
     pub fn until(deadline: Millis) -> Self {
-        Retry { deadline, pause_ms: BACKOFF_MS_INITIAL }
+        Retry { deadline, pause_ms: RETRY_BACKOFF.delay_ms(0) }
     }
 
     /// Returns the backoff before the next attempt, or `None` if it would reach the deadline.
     pub fn pause_ms(&mut self, now: Millis) -> Option<Millis> {
         let pause = self.pause_ms;
-        self.pause_ms = (pause * 2).min(BACKOFF_MS_MAX);
+        self.pause_ms = RETRY_BACKOFF.next_ms(pause);
         (now.saturating_add(pause) < self.deadline).then_some(pause)
     }
 }

@@ -2,6 +2,7 @@
 
 use super::key::declared;
 use super::{ConfigError, ShareGroupSettings, TimestampType, TopicSettings, excerpt, setting};
+use crate::pacing::Backoff;
 use crate::types::Millis;
 use std::collections::BTreeMap;
 
@@ -35,7 +36,8 @@ impl WaitTimes {
 
     /// The waits before a record's last delivery, with the largest jitter and without the time for processing.
     fn total(self, deliveries: i64) -> Millis {
-        let waits = std::iter::successors(Some(self.backoff), |wait| Some((wait * 2).min(self.backoff_max)));
+        let backoff = Backoff::new(self.backoff, self.backoff_max);
+        let waits = std::iter::successors(Some(self.backoff), |wait| Some(backoff.next_ms(*wait)));
         let retries = deliveries.clamp(1, i64::from(i16::MAX)) as usize - 1;
         self.delay + waits.take(retries).map(|wait| wait + wait / 5).sum::<Millis>()
     }

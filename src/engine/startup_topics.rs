@@ -3,10 +3,10 @@
 
 use crate::broker::{Cx, create_missing_topics};
 use crate::meta::NewTopic;
+use crate::pacing::Backoff;
 use crate::types::Millis;
 
-const BACKOFF_MS_MIN: Millis = 250;
-const BACKOFF_MS_MAX: Millis = 30_000;
+const RETRY_BACKOFF: Backoff = Backoff::new(250, 30_000);
 
 #[derive(Debug, Default)]
 pub(super) struct StartupTopics {
@@ -32,7 +32,7 @@ impl StartupTopics {
 
     pub fn create(&mut self, cx: &mut Cx<'_, '_>) {
         create_missing_topics(cx, &mut self.missing);
-        self.backoff_ms = (self.backoff_ms * 2).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+        self.backoff_ms = RETRY_BACKOFF.next_ms(self.backoff_ms);
         self.retry_at = (!self.missing.is_empty()).then_some(cx.now + self.backoff_ms);
     }
 }

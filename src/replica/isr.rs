@@ -9,6 +9,7 @@
 
 use super::progress::Progress;
 use crate::error::ErrorCode;
+use crate::pacing::Backoff;
 use crate::planted::Flaw;
 use crate::types::{Epoch, Millis, NodeId, Offset};
 
@@ -349,7 +350,7 @@ impl Isr {
         for f in &mut self.followers {
             if !self.members.contains(&f.node) && proposal.isr.contains(&(f.node, f.broker_epoch)) {
                 f.forget_position();
-                f.backoff_ms = f.backoff_ms.saturating_mul(2).min(max_ms).max(BACKOFF_MS);
+                f.backoff_ms = Backoff::new(BACKOFF_MS, max_ms.max(BACKOFF_MS)).next_ms(f.backoff_ms);
                 f.may_join_at = now.saturating_add(f.backoff_ms);
                 ends.push(f.may_join_at);
             }

@@ -3,6 +3,7 @@
 //! configuration. Only the first start of kqd gets the flags. SIGTERM stops both processes.
 
 use crate::time::{format_time, now_ms};
+use kq::pacing::Backoff;
 use rustix::process::{Pid, Signal, kill_process, setsid};
 use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
@@ -19,8 +20,7 @@ pub const FLAG: &str = "--keep";
 /// Prefix of the supervisor's own lines in kqd's stderr file.
 pub const LINE_PREFIX: &str = "kept: ";
 
-/// The initial and the maximum restart backoff.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+const RESTART_BACKOFF: Backoff = Backoff::new(500, 30_000);
 /// The backoff is reset after kqd has run for this long.
 const BACKOFF_RESET: Duration = Duration::from_secs(60);
 /// kqd's exit code for an invalid configuration.
@@ -36,7 +36,7 @@ pub fn supervise(config: &OsStr, log: &Path, mut first_flags: Vec<OsString>) -> 
     let mut signals = Signals::new([SIGTERM, SIGINT, SIGCHLD])?;
     // Use the kqd of the supervisor's own release, even if the active release changes.
     let program = std::env::current_exe()?.with_file_name("kqd");
-    let mut pause = BACKOFF.0;
+    let mut restarts: u32 = 0;
     loop {
         let began = Instant::now();
         let words = File::options().create(true).append(true).open(log)?;
@@ -46,15 +46,16 @@ pub fn supervise(config: &OsStr, log: &Path, mut first_flags: Vec<OsString>) -> 
             return Ok(());
         }
         if began.elapsed() > BACKOFF_RESET {
-            pause = BACKOFF.0;
+            restarts = 0;
         }
+        let pause = RESTART_BACKOFF.delay(restarts);
         let mut words = File::options().create(true).append(true).open(log)?;
         // Keep supervising even if the disk is full.
         let _ = writeln!(words, "{LINE_PREFIX}{} kqd exited: {status}; restarting in {pause:?}", format_time(now_ms()));
         if sleep_unless_stopped(pause, &mut signals) {
             return Ok(());
         }
-        pause = (pause * 2).min(BACKOFF.1);
+        restarts = restarts.saturating_add(1);
     }
 }
 

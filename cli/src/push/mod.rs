@@ -22,6 +22,7 @@ use crate::client::records::share::{AcknowledgeType, RecordId, ShareConsumer, Sh
 use crate::failure::Failure;
 use crate::report::Reporter;
 use endpoint::{Outcome, Response};
+use kq::pacing::Backoff;
 use message::Message;
 use rule::{Group, Verdict};
 use scheduler::{Request, Scheduler};
@@ -33,6 +34,8 @@ use std::time::{Duration, Instant};
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// The pause before a failed request to the schema registry is repeated.
 const REGISTRY_BACKOFF: Duration = Duration::from_millis(500);
+/// The pause before failed records are released, if the group has no backoff of its own. It doubles up to 16 times.
+const RELEASE_BACKOFF: Backoff = Backoff::new(1_000, 1_000 << 16);
 /// Minimum interval between warnings about retries.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -219,8 +222,8 @@ impl Pusher<'_> {
             && !self.group.has_backoff()
             && self.group.is_last_delivery(message.delivery_count) != Some(true)
         {
-            let until =
-                Instant::now() + backoff_max.min(Duration::from_secs(1 << (message.delivery_count - 1).clamp(0, 16)));
+            let retries = u32::try_from(message.delivery_count - 1).unwrap_or(0);
+            let until = Instant::now() + RELEASE_BACKOFF.delay(retries).min(backoff_max);
             while Instant::now() < until && !stop.load(Ordering::Relaxed) {
                 std::thread::sleep(POLL_TIMEOUT.min(until.saturating_duration_since(Instant::now())));
             }

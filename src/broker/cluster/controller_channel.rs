@@ -12,6 +12,7 @@ use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::event::PeerChannel;
 use crate::meta::{Command, Created, Refusal, Reply};
+use crate::pacing::Backoff;
 use crate::types::{ConnId, Millis, NodeId};
 use std::collections::VecDeque;
 
@@ -24,8 +25,8 @@ const QUEUED_REQUESTS_MAX: usize = 10_000;
 const IN_FLIGHT_MAX: usize = 256;
 /// Further client requests are rejected while forwarded requests hold this many bytes.
 const FORWARDED_BYTES_MAX: usize = 256 << 20;
-/// Range of the exponential backoff after a request fails to reach the controller, in milliseconds.
-const RETRY_MS: std::ops::RangeInclusive<i64> = 5..=50;
+/// Backoff after a request fails to reach the controller.
+const RETRY_BACKOFF: Backoff = Backoff::new(5, 50);
 /// Backoff after the controller has denied a request of this node, in milliseconds.
 const DENIED_RETRY_MS: i64 = 1_000;
 /// A forwarded request is abandoned after it is blamed for this many connection failures.
@@ -280,7 +281,7 @@ impl ControllerChannel {
     /// Requeues a request that did not reach the active controller, with backoff.
     pub fn retry_controller_request(&mut self, now: Millis, request: ControllerRequest) {
         if self.not_before <= now {
-            self.backoff_ms = (2 * self.backoff_ms).clamp(*RETRY_MS.start(), *RETRY_MS.end());
+            self.backoff_ms = RETRY_BACKOFF.next_ms(self.backoff_ms);
             self.not_before = now.saturating_add(self.backoff_ms);
         }
         self.outbox.push_front(request.repeated());

@@ -7,6 +7,7 @@ use super::runtime::{CoordinatorRuntime, Shard, ShardState};
 use crate::broker::context::Event;
 use crate::broker::{Cx, ReplicaManager};
 use crate::event::{Level, QueryResult, Read, StorageQuery};
+use crate::pacing::Backoff;
 use crate::record::batch;
 use crate::types::{LogId, Millis, Offset, Partition};
 
@@ -14,10 +15,8 @@ use crate::types::{LogId, Millis, Offset, Partition};
 const LOAD_BYTES_MAX: usize = 256 << 10;
 /// The smallest share of one partition.
 const LOAD_BYTES_MIN: usize = 4 << 10;
-/// Initial backoff after a failed load. It doubles with each failure.
-const LOAD_BACKOFF_MS_MIN: Millis = 1_000;
-/// Maximum backoff after a failed load.
-const LOAD_BACKOFF_MS_MAX: Millis = 300_000;
+/// Backoff after a failed load.
+const LOAD_BACKOFF: Backoff = Backoff::new(1_000, 300_000);
 
 #[derive(Debug)]
 pub(super) struct Load {
@@ -136,7 +135,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
             }
             // A partially loaded shard must not serve requests.
             Err(reason) => {
-                load.backoff_ms = load.backoff_ms.saturating_mul(2).clamp(LOAD_BACKOFF_MS_MIN, LOAD_BACKOFF_MS_MAX);
+                load.backoff_ms = LOAD_BACKOFF.next_ms(load.backoff_ms);
                 load.retry_at = Some(cx.now.saturating_add(load.backoff_ms));
                 self.retry_at = [self.retry_at, load.retry_at].into_iter().flatten().min();
                 let (topic, backoff_ms) = (S::TOPIC, load.backoff_ms);

@@ -8,6 +8,7 @@ use crate::meta::quorum::{self, Quorum, QuorumConfig, Restored, Write};
 use crate::meta::record::BadRecord;
 use crate::meta::zookeeper::LocalCopy;
 use crate::meta::{MetaLog, local_log};
+use crate::pacing::Backoff;
 use crate::removal::{Cleanup, Trim};
 use crate::step::Effect;
 use crate::types::META_LOG;
@@ -15,9 +16,9 @@ use crate::types::{Millis, Offset, Uuid};
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// Range of the exponential backoff after a failed snapshot write, in milliseconds. It starts low because observers get
-/// no updates from a leader without a snapshot.
-const SNAPSHOT_BACKOFF_MS: std::ops::RangeInclusive<Millis> = 250..=30_000;
+/// Backoff after a failed snapshot write. It starts low because observers get no updates from a leader without a
+/// snapshot.
+const SNAPSHOT_BACKOFF: Backoff = Backoff::new(250, 30_000);
 
 /// Number of leader heartbeats per election timeout. Each one wakes every node.
 const HEARTBEATS_PER_TIMEOUT: i64 = 3;
@@ -285,8 +286,7 @@ impl MetadataLog {
 
     /// Doubles the backoff after a failed write, and returns its end.
     pub(super) fn extend_snapshot_backoff(&mut self, now: Millis) -> Millis {
-        self.snapshot_backoff_ms =
-            (2 * self.snapshot_backoff_ms).clamp(*SNAPSHOT_BACKOFF_MS.start(), *SNAPSHOT_BACKOFF_MS.end());
+        self.snapshot_backoff_ms = SNAPSHOT_BACKOFF.next_ms(self.snapshot_backoff_ms);
         now.saturating_add(self.snapshot_backoff_ms)
     }
 

@@ -20,6 +20,7 @@ use super::replica_manager::{HostedReplica, ReplicaManager, State};
 use crate::config::{BrokerSettings, RemoteSettings};
 use crate::event::Level;
 use crate::meta::splitmix;
+use crate::pacing::Backoff;
 use crate::remote::{Cache, Mode, StoreError, StoreErrorKind};
 use crate::replica::Throttle;
 use crate::step::{Effect, RemoteJob, RemoteResult};
@@ -331,8 +332,8 @@ impl RemoteLogManager {
                     let hosted = replicas.hosted(log).expect(IS_HOSTED);
                     self.health.report(cx, log, &hosted.name, &error);
                 }
-                let backoff = settings.retry_backoff_ms.saturating_mul(1 << (tracked.failures - 1).min(30));
-                let backoff = backoff.min(settings.retry_backoff_max_ms).min(interval_ms(settings));
+                let max_ms = settings.retry_backoff_max_ms.min(interval_ms(settings));
+                let backoff = Backoff::new(settings.retry_backoff_ms, max_ms).delay_ms((tracked.failures - 1).min(30));
                 // Partitions that have failed together do not retry together.
                 backoff - (splitmix(&mut self.random) % (backoff.unsigned_abs() / 5 + 1)) as Millis
             }

@@ -7,6 +7,7 @@ use crate::broker::{Cx, HostedReplica, META_LOG, RemoteLogManager, ReplicaManage
 use crate::collections::SharedSort;
 use crate::error::ErrorCode;
 use crate::health::DamagedRange;
+use crate::pacing::Backoff;
 use crate::record::batch;
 use crate::remote::Mode;
 use crate::replica::Epochs;
@@ -190,8 +191,8 @@ impl Repairs {
             }
             entry.tried.clear();
         }
-        let first_ms = cx.settings.cluster.broker_heartbeat_interval_ms / 4;
-        task.backoff_ms = task.backoff_ms.saturating_mul(2).max(first_ms).clamp(1, retry_interval_ms_max(cx));
+        let first_ms = (cx.settings.cluster.broker_heartbeat_interval_ms / 4).max(1);
+        task.backoff_ms = Backoff::new(first_ms, retry_interval_ms_max(cx)).next_ms(task.backoff_ms);
         let at = cx.now.saturating_add(task.backoff_ms);
         self.schedule(log, at);
     }

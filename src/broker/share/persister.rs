@@ -6,6 +6,7 @@ use crate::broker::peer_queue::{PeerCall, PeerQueue};
 use crate::broker::purgatory::{Callback, map};
 use crate::broker::{Cx, ReplicaManager};
 use crate::error::ErrorCode;
+use crate::pacing::Backoff;
 use crate::share::{ShareError, SharePartitionKey, StateBatch, StateCommand, StateRequest, StateResult};
 use crate::types::Millis;
 use std::collections::BTreeMap;
@@ -14,9 +15,7 @@ use std::mem::discriminant;
 /// How long a call is retried. This outlasts the fencing of a failed broker, and leaves time for one more attempt
 /// within a client's default request timeout.
 const RETRY_MS_MAX: Millis = 15_000;
-/// Backoff after the first failure. It doubles with each failure.
-const BACKOFF_MS_MIN: Millis = 10;
-const BACKOFF_MS_MAX: Millis = 500;
+const RETRY_BACKOFF: Backoff = Backoff::new(10, 500);
 /// Minimum interval between requests to create the state topic.
 const CREATE_INTERVAL_MS: Millis = 1_000;
 
@@ -92,7 +91,7 @@ impl Persister {
         operation: Callback<StateResult>,
     ) {
         let retry_until = cx.now.saturating_add(RETRY_MS_MAX);
-        self.send(cx, coordinator, replicas, Attempt { call, operation, retry_until, backoff_ms: BACKOFF_MS_MIN });
+        self.send(cx, coordinator, replicas, Attempt { call, operation, retry_until, backoff_ms: 0 });
     }
 
     /// Sends the retries that are due.
@@ -117,11 +116,11 @@ impl Persister {
         if !is_retriable {
             return cx.complete(attempt.operation, result);
         }
+        attempt.backoff_ms = RETRY_BACKOFF.next_ms(attempt.backoff_ms);
         let retry_at = cx.now.saturating_add(attempt.backoff_ms);
         if retry_at > attempt.retry_until || cx.status.is_shut_down {
             return cx.complete(attempt.operation, Err(unavailable()));
         }
-        attempt.backoff_ms = BACKOFF_MS_MAX.min(2 * attempt.backoff_ms);
         self.last_sequence += 1;
         self.retries.insert((retry_at, self.last_sequence), attempt);
     }

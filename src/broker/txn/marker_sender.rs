@@ -8,15 +8,15 @@ use crate::broker::context::Event;
 use crate::broker::purgatory::Callback;
 use crate::error::ErrorCode;
 use crate::event::Level;
+use crate::pacing::Backoff;
 use crate::planted::Flaw;
 use crate::record::Marker;
 use crate::txn::{Markers, TopicPartition};
 use crate::types::{Epoch, Millis, NodeId, Partition};
 use std::collections::BTreeMap;
 
-/// Initial delay before a marker is sent again. It doubles with each failure.
-const BACKOFF_MS_MIN: Millis = 10;
-const BACKOFF_MS_MAX: Millis = 250;
+/// Backoff before a marker is sent again.
+const RETRY_BACKOFF: Backoff = Backoff::new(10, 250);
 
 /// Markers on their way to some of a transaction's partitions.
 #[derive(Debug)]
@@ -112,7 +112,7 @@ impl MarkerSender {
         if failed.is_empty() {
             return Some(delivery.markers);
         }
-        let backoff_ms = (2 * delivery.backoff_ms).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+        let backoff_ms = RETRY_BACKOFF.next_ms(delivery.backoff_ms);
         self.add(cx.now.saturating_add(backoff_ms), MarkerDelivery { backoff_ms, ..delivery.for_partitions(failed) });
         (!delivery.markers.partitions.is_empty()).then_some(delivery.markers)
     }

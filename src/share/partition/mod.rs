@@ -14,12 +14,12 @@
 mod acknowledge;
 mod acquire;
 mod admission;
-mod backoff;
 mod dead_letters;
 mod handover;
 mod index;
 mod keys;
 mod ranges;
+mod retry_timer;
 mod types;
 mod waits;
 mod writes;
@@ -37,9 +37,9 @@ use crate::planted::Flaw;
 use crate::share::{RecordState, ShareState};
 use crate::types::{Epoch, Millis, Offset};
 use admission::Admission;
-use backoff::Backoff;
 use index::Index;
 use ranges::{Delivery, Ranges};
+use retry_timer::RetryTimer;
 use writes::Summary;
 
 /// One group's view of one partition.
@@ -58,9 +58,9 @@ pub struct SharePartition {
     /// What the share coordinator has once the writes in flight have succeeded. `None` if that depends on their order,
     /// or after a failure.
     written_summary: Option<Summary>,
-    write_backoff: Backoff,
+    write_backoff: RetryTimer,
     dead_letters_in_flight: usize,
-    dead_letter_backoff: Backoff,
+    dead_letter_backoff: RetryTimer,
     waits: WaitSettings,
     budget: Budget,
     /// Present if the group has a delay or key order.
@@ -112,9 +112,9 @@ impl SharePartition {
             acknowledgements_queued: false,
             writes_in_flight: 0,
             written_summary: Some(summary),
-            write_backoff: Backoff::default(),
+            write_backoff: RetryTimer::default(),
             dead_letters_in_flight: 0,
-            dead_letter_backoff: Backoff::default(),
+            dead_letter_backoff: RetryTimer::default(),
             waits: WaitSettings::default(),
             budget: Budget::PARTITION_MAX,
             drops: Drops::default(),

@@ -6,6 +6,7 @@
 use super::admission::{Admission, SKIPPED_OFFSETS_MAX};
 use super::ranges::Delivery;
 use super::{DeliverySettings, SharePartition};
+use crate::pacing::Backoff;
 use crate::planted::Flaw;
 use crate::types::{Millis, Offset};
 use std::ops::Range;
@@ -74,7 +75,8 @@ impl WaitSettings {
         if self.backoff_ms <= 0 || delivery.count <= 0 || !delivery.is_available() {
             return;
         }
-        let wait_ms = self.backoff_ms.saturating_mul(1_i64 << (delivery.count - 1).min(62)).min(self.backoff_max_ms);
+        let retries = u32::from(delivery.count.unsigned_abs()) - 1;
+        let wait_ms = Backoff::new(self.backoff_ms, self.backoff_max_ms).delay_ms(retries);
         // Records that were first delivered together get the same jitter, so their range stays whole.
         let seed = delivery.first_delivery.start.unsigned_abs() ^ (u64::from(delivery.count.unsigned_abs()) << 48);
         let fraction = (seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 56) as Millis;

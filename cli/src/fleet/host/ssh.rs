@@ -10,6 +10,7 @@ use super::{ConnectOptions, Host, MuxSession, Process};
 use crate::failure::{Failure, Kind};
 use crate::stall;
 use aws_lc_rs::digest::{Context, SHA256};
+use kq::pacing::Backoff;
 use openssh::Session;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::collections::BTreeMap;
@@ -42,9 +43,8 @@ const NO_ANSWER: [&str; 4] = ["timed out", "No route to host", "Connection refus
 const DROPPED: [&str; 4] = ["_exchange_identification", "Connection closed by", "Connection reset by", "MaxStartups"];
 /// What it prints in addition if a jump host had a reason that another attempt does not change.
 const REFUSED: [&str; 5] = ["open failed", "Permission denied", "verification failed", "resolve", "Too many auth"];
-/// The longest pause after the first drop. It doubles up to [`RETRY_PAUSE_MAX`].
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The longest pause after each dropped connection.
+const RETRY_BACKOFF: Backoff = Backoff::new(100, 1_000);
 
 /// The hosts that [`Ssh::is_down`] has found, each with its failure.
 static DOWN: Mutex<BTreeMap<String, Failure>> = Mutex::new(BTreeMap::new());
@@ -136,13 +136,13 @@ fn launch_with_retries(
     parent: &Path,
 ) -> Result<PathBuf, ConnectError> {
     let deadline = Instant::now() + options.response_timeout();
-    let mut pause = RETRY_PAUSE;
+    let mut retries = 0;
     loop {
         match launch_master(name, login, options, parent) {
             Err(ConnectError::Dropped(_)) if Instant::now() < deadline => {
                 let random = RandomState::new().hash_one(name);
-                std::thread::sleep(pause.mul_f64(random as f64 / u64::MAX as f64));
-                pause = RETRY_PAUSE_MAX.min(2 * pause);
+                std::thread::sleep(RETRY_BACKOFF.delay(retries).mul_f64(random as f64 / u64::MAX as f64));
+                retries += 1;
             }
             result => return result,
         }

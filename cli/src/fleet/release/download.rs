@@ -3,6 +3,7 @@
 use super::home::cannot;
 use crate::failure::{Failure, Kind};
 use crate::report::Reporter;
+use kq::pacing::Backoff;
 use reqwest::StatusCode;
 use reqwest::blocking::{Client, Response};
 use reqwest::header::{CONTENT_RANGE, RANGE, RETRY_AFTER};
@@ -19,6 +20,7 @@ const TEXT_MAX: u64 = 4 << 20;
 const FILE_MAX: u64 = 4 << 30;
 /// Maximum number of consecutive attempts without progress.
 const TRIES: u32 = 4;
+const RETRY_BACKOFF: Backoff = Backoff::uncapped(100);
 
 fn client(url: &str) -> Result<Client, Failure> {
     kq_connect::tls::check_cert_file_size().map_err(|why| Failure::new("HTTP", why))?;
@@ -95,7 +97,7 @@ pub fn file(url: &str, path: &Path, reporter: &dyn Reporter, is_complete: impl F
 }
 
 fn back_off(failures: u32) {
-    std::thread::sleep(Duration::from_millis(100 << failures));
+    std::thread::sleep(RETRY_BACKOFF.delay(failures));
 }
 
 /// Appends the body of one response. Returns the length of the whole file, if the server gives it.

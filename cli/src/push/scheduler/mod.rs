@@ -8,18 +8,19 @@ use super::endpoint::{Outcome, Response};
 use super::message::Message;
 use super::rule::{Cause, Failures, Group, Rule, Verdict};
 use crate::client::records::share::RecordId;
+use kq::pacing::Backoff;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-/// The pause after the first failure. It doubles with each further one.
-const BACKOFF_INITIAL: Duration = Duration::from_millis(100);
+/// The pause after a failure. [`Limits::backoff_max`] caps it.
+const RETRY_BACKOFF: Backoff = Backoff::uncapped(100);
 /// A batch is closed before it exceeds this size, unless it has a single record.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 /// No records are acquired while those in memory have this size.
 const HELD_BYTES_MAX: usize = 64 << 20;
 /// While this many records wait for a retry, new records slow down as the retries do.
 const FAILED_RECORDS_MAX: usize = 2_000;
-/// After this many new requests have failed in a row, requests are [`BACKOFF_INITIAL`] apart.
+/// After this many new requests have failed in a row, requests are spaced by the first [`RETRY_BACKOFF`].
 const FAILED_REQUESTS_MAX: usize = 32;
 /// A batch that fails this often is split, to find the record that causes it.
 const BATCH_FAILURES_MAX: u32 = 3;
@@ -330,7 +331,7 @@ impl Scheduler {
     /// The pause after `failures` failures. `spread` shortens it by up to a quarter, so that requests that failed
     /// together are not retried together.
     fn backoff(&self, failures: u32, spread: u64) -> Duration {
-        let full = BACKOFF_INITIAL.saturating_mul(2_u32.saturating_pow(failures - 1)).min(self.limits.backoff_max);
+        let full = RETRY_BACKOFF.delay(failures - 1).min(self.limits.backoff_max);
         full - full / 64 * (spread % 16) as u32
     }
 

@@ -4,6 +4,7 @@ use crate::input::{read_bytes, too_large};
 use crate::tasks;
 use kq::config::security::EndpointOptions;
 use kq::config::text::{Legacy, decode, with_pasted_cause};
+use kq::pacing::Backoff;
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, RequestBuilder, Response, StatusCode, Url};
 use serde_json::Value;
@@ -18,7 +19,7 @@ pub const BODY_BYTES_MAX: u64 = 1 << 20;
 /// The default read timeout. With the connect timeout, it limits a whole request from the hostname lookup on.
 const READ_TIMEOUT_MS: u64 = 10_000;
 /// The shortest delay before a retry, whatever the settings.
-const BACKOFF_MS_MIN: u64 = 10;
+const BACKOFF_MIN: Duration = Duration::from_millis(10);
 
 /// The location of a key set or of tokens. It is displayed without credentials and query.
 #[derive(Clone)]
@@ -87,8 +88,9 @@ impl fmt::Display for Endpoint {
 
 /// The delay before the next attempt, after `failures` in a row.
 pub fn backoff(options: &EndpointOptions, failures: u32) -> Duration {
-    let delay_ms = options.retry_backoff_ms.max(1).saturating_mul(2_u64.saturating_pow(failures.saturating_sub(1)));
-    Duration::from_millis(delay_ms.min(options.retry_backoff_max_ms).max(BACKOFF_MS_MIN))
+    let initial_ms = i64::try_from(options.retry_backoff_ms.max(1)).unwrap_or(i64::MAX);
+    let max_ms = i64::try_from(options.retry_backoff_max_ms).unwrap_or(i64::MAX);
+    Backoff::new(initial_ms, max_ms).delay(failures.saturating_sub(1)).max(BACKOFF_MIN)
 }
 
 /// Parses a response or a file, which may have a byte order mark.

@@ -12,6 +12,7 @@ use crate::net::transport::Transport;
 use crate::oauth::Tokens;
 use crate::tls::{Session, Target};
 use kq::event::{DisconnectReason, PeerChannel};
+use kq::pacing::Backoff;
 use kq::types::{Millis, NodeId};
 use kq_connect::client::{ConnectError, Race, detect_dead_host};
 use rustix::event::epoll::{self, EventData, EventFlags};
@@ -27,9 +28,7 @@ use std::time::Duration;
 pub const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Timeout for a connection attempt, covering name resolution and all addresses of the host.
 const CONNECT_MS_MAX: i64 = 2000;
-/// Initial reconnect backoff. It doubles with each failure, up to [`BACKOFF_MS_MAX`].
-const BACKOFF_MS: i64 = 20;
-const BACKOFF_MS_MAX: i64 = 1000;
+const RECONNECT_BACKOFF: Backoff = Backoff::new(20, 1_000);
 /// A connection that stayed open this long resets the backoff.
 const STABLE_MS: i64 = 1000;
 const DEAD_HOST_TIMEOUT: Duration = Duration::from_secs(4);
@@ -290,7 +289,7 @@ impl PeerConnection {
         {
             self.failures = 0;
         }
-        self.retry_at = now + (BACKOFF_MS << self.failures.min(16)).min(BACKOFF_MS_MAX);
+        self.retry_at = now + RECONNECT_BACKOFF.delay_ms(self.failures);
         self.failures = self.failures.saturating_add(1);
         self.state = State::Idle;
         self.is_abandoned = false;

@@ -12,6 +12,7 @@ use crate::error::ErrorCode;
 use crate::meta::backup_state::{BackupField, keep_longer, set};
 use crate::meta::feature::HANDOVER_FEATURE;
 use crate::meta::{Controller, Image, MetadataRecord, NO_LEADER, Refusal, ResourceType};
+use crate::pacing::Backoff;
 use crate::remote::{Store, StoreResult};
 use crate::types::{Millis, NodeId, Uuid};
 
@@ -421,7 +422,7 @@ impl PointController {
         } else {
             // An attempt may delay commits, so they get rarer.
             self.failures = self.failures.saturating_add(1);
-            self.due_at = now + (self.check_ms() << self.failures.min(10)).min(self.interval_ms() / 2);
+            self.due_at = now + Backoff::new(self.check_ms(), self.interval_ms() / 2).delay_ms(self.failures.min(10));
         }
         (self.known.round, self.known.problem) = (None, result.err().map(|refusal| refusal.message));
         self.known.has_new_phase = true;

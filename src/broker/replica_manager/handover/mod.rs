@@ -13,6 +13,7 @@ use crate::event::Level;
 use crate::flow::Backlog;
 use crate::health::Problem;
 use crate::meta::handover::{Offer, OfferKind};
+use crate::pacing::Backoff;
 use crate::replica::Leader;
 use crate::types::{LogId, Millis, NodeId};
 use std::collections::BTreeMap;
@@ -21,8 +22,8 @@ const DEADLINE_MS_MAX: Millis = 3_000;
 const POLL_MS: Millis = 2;
 /// Each poll visits all partitions, so every this many add a millisecond between two polls.
 const LOGS_PER_POLL_MS: usize = 200;
-/// The back-off starts with the length of an attempt, and doubles up to this many times.
-const DOUBLINGS_MAX: u32 = 4;
+/// The backoff starts with the length of an attempt, and grows to this multiple of it.
+const BACKOFF_FACTOR_MAX: Millis = 16;
 
 /// The times of a handover. The values in the comments are those of the default session timeout.
 #[derive(Clone, Copy)]
@@ -178,7 +179,8 @@ impl ReplicaManager {
     fn retry_handovers(&mut self, cx: &mut Cx<'_, '_>) {
         let handovers = &mut self.handovers;
         let attempt_ms = Timing::of(cx.state).attempt_ms;
-        let retry_at = handovers.attempt_end + (attempt_ms << handovers.failed_attempts.min(DOUBLINGS_MAX));
+        let backoff = Backoff::new(attempt_ms, BACKOFF_FACTOR_MAX * attempt_ms);
+        let retry_at = handovers.attempt_end + backoff.delay_ms(handovers.failed_attempts);
         let lagging = handovers.pending.values().filter(|(stage, _)| matches!(stage, Stage::CatchingUp)).count();
         if lagging > 0 && cx.now >= retry_at {
             handovers.attempt_end = cx.now + attempt_ms;

@@ -16,6 +16,7 @@ use crate::failure::{Failure, Kind, unless_denied};
 use crate::report::Reporter;
 use kq::collections::{CollectMap, CollectSet, SharedSort};
 use kq::error::ErrorCode;
+use kq::pacing::Backoff;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
@@ -26,9 +27,8 @@ const IN_PROGRESS_REPLICAS_MAX: usize = 1_500;
 const ELECTION_PARTITIONS_MAX: usize = 1_000;
 /// Kafka's election type for the preferred leader.
 const PREFERRED_ELECTION: i8 = 0;
-/// Bounds on the interval between polls. It doubles while a step waits.
-const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
-const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
+/// The interval between polls, which grows while a step waits.
+const POLL_BACKOFF: Backoff = Backoff::new(50, 500);
 /// Minimum interval between progress reports.
 const REPORT_INTERVAL_MIN: Duration = Duration::from_millis(400);
 /// Timeout for reading the sizes of new replicas, which only the progress reports use.
@@ -151,7 +151,7 @@ impl<'a> Execution<'a> {
         kafka: &mut Kafka,
         step: impl Fn(&mut Self, &mut Kafka) -> Result<Status, Failure>,
     ) -> Result<(), Failure> {
-        let mut interval = POLL_INTERVAL_MIN;
+        let mut idle_polls: u32 = 0;
         let mut failing_since: Option<Instant> = None;
         self.advanced_at = Instant::now();
         loop {
@@ -165,7 +165,8 @@ impl<'a> Execution<'a> {
             match step(self, kafka) {
                 Ok(Status::Done) => return Ok(()),
                 Ok(Status::Advanced) => {
-                    (interval, failing_since) = (POLL_INTERVAL_MIN, None);
+                    idle_polls = 0;
+                    failing_since = None;
                     self.advanced_at = Instant::now();
                 }
                 Ok(Status::Waiting) => failing_since = None,
@@ -177,8 +178,8 @@ impl<'a> Execution<'a> {
                     tracing::debug!("rebalance: retrying after: {failure}");
                 }
             }
-            std::thread::sleep(interval);
-            interval = (interval * 2).min(POLL_INTERVAL_MAX);
+            std::thread::sleep(POLL_BACKOFF.delay(idle_polls));
+            idle_polls = idle_polls.saturating_add(1);
         }
     }
 

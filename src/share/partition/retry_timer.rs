@@ -1,18 +1,18 @@
 //! The delay before a failed write is repeated.
 
+use crate::pacing::Backoff;
 use crate::types::Millis;
 
-const BACKOFF_MS_MIN: Millis = 100;
-const BACKOFF_MS_MAX: Millis = 10_000;
+const RETRY_BACKOFF: Backoff = Backoff::new(100, 10_000);
 
 /// A delay that doubles until a write succeeds.
 #[derive(Debug, Default)]
-pub(super) struct Backoff {
+pub(super) struct RetryTimer {
     delay_ms: Millis,
     deadline: Option<Millis>,
 }
 
-impl Backoff {
+impl RetryTimer {
     /// The end of the current delay, if there is one.
     pub fn deadline(&self) -> Option<Millis> {
         self.deadline
@@ -23,7 +23,7 @@ impl Backoff {
         if succeeded {
             self.delay_ms = 0;
         } else if self.deadline.is_none() {
-            self.delay_ms = (self.delay_ms * 2).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+            self.delay_ms = RETRY_BACKOFF.next_ms(self.delay_ms);
             self.deadline = Some(now.saturating_add(self.delay_ms));
         }
     }

@@ -1,0 +1,7 @@
+//! When to try again, and when to transfer more. This module is internal to kq's own crates, and is no interface.
+//!
+//! Client quotas do not use it, because Kafka specifies their algorithms. They are in `security::quota`.
+
+mod backoff;
+
+pub use backoff::Backoff;
