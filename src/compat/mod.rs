@@ -14,3 +14,4 @@ pub mod node;
 pub mod parked;
 pub(crate) mod renamed;
 pub(crate) mod storage;
+pub(crate) mod throttle;

@@ -10,11 +10,11 @@ mod progress;
 mod succession;
 #[cfg(test)]
 mod tests;
-mod throttle;
 mod tiered;
 mod view;
 
 pub use crate::compat::renamed::replica::*;
+pub use crate::compat::throttle::Throttle;
 pub(crate) use commit_set::{CommitSet, Reached, can_spare_sync};
 pub use epochs::Epochs;
 pub use follower::{
@@ -22,5 +22,4 @@ pub use follower::{
 };
 pub use isr::{Assignment, IsrChange, Refused};
 pub use leader::{Accepted, Durability, Leader, Moved};
-pub use throttle::Throttle;
 pub use view::ReplicaView;

@@ -15,6 +15,7 @@ use crate::config::BrokerSettings;
 use crate::event::{Level, Tombstones};
 use crate::log::compact::{PendingSwap, Round};
 use crate::log::{Compacted, Disk, DiskError, DiskErrorKind, DiskResult};
+use crate::pacing::RateLimiter;
 use crate::removal::Cleanup;
 use crate::step::{Effect, Input};
 use crate::types::{LogId, Millis, Offset};
@@ -24,9 +25,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// How long retention waits for a log's running round.
 const RETENTION_WAIT_MS: Millis = 3_600_000;
 /// The most that one job reads and writes, unless a single batch is larger.
-const STEP_BYTES_MAX: f64 = (16 << 20) as f64;
+const STEP_BYTES_MAX: i64 = 16 << 20;
 /// How far compaction may run ahead of its rate limit.
-const BURST_MS: f64 = 100.0;
+const BURST_MS: Millis = 100;
 
 /// The arguments of the latest [`Effect::Retain`] for a log.
 #[derive(Clone, Copy)]
@@ -90,22 +91,25 @@ struct RunningRound {
 /// `log.cleaner.io.max.bytes.per.second`, shared by all rounds.
 #[derive(Default)]
 struct Throttle {
-    bytes_per_ms: f64,
-    /// When the I/O so far is within the rate.
-    resume_at: f64,
+    bytes_per_second: i64,
+    limiter: RateLimiter,
 }
 
 impl Throttle {
+    fn new(bytes_per_second: i64) -> Self {
+        Throttle { bytes_per_second, limiter: RateLimiter::with_burst(BURST_MS, Millis::MIN) }
+    }
+
     fn record(&mut self, now: Millis, bytes: u64) {
-        self.resume_at = self.resume_at.max(now as f64 - BURST_MS) + bytes as f64 / self.bytes_per_ms;
+        self.limiter.charge(now, self.bytes_per_second, bytes);
     }
 
     fn deadline(&self) -> Millis {
-        self.resume_at.ceil() as Millis
+        self.limiter.deadline()
     }
 
     fn step_bytes(&self) -> u64 {
-        (self.bytes_per_ms * BURST_MS).clamp(1.0, STEP_BYTES_MAX) as u64
+        (self.bytes_per_second.saturating_mul(BURST_MS) / 1_000).clamp(1, STEP_BYTES_MAX).unsigned_abs()
     }
 }
 
@@ -135,9 +139,9 @@ impl<D: Disk> Cleaner<D> {
             keys_bytes_max: usize::try_from(settings.log_cleaner_dedupe_buffer_size).unwrap_or(0) / threads.max(1),
         };
         self.retention_interval_ms = settings.log_retention_check_interval_ms;
-        let bytes_per_ms = settings.log_cleaner_io_max_bytes_per_second.max(1.0) / 1000.0;
-        if bytes_per_ms != self.throttle.bytes_per_ms {
-            self.throttle = Throttle { bytes_per_ms, resume_at: f64::MIN };
+        let bytes_per_second = settings.log_cleaner_io_max_bytes_per_second.max(1.0) as i64;
+        if bytes_per_second != self.throttle.bytes_per_second {
+            self.throttle = Throttle::new(bytes_per_second);
         }
     }
 

@@ -426,7 +426,7 @@ impl RemoteLogManager {
         backlog: Option<Backlog>,
     ) {
         let settings = self.settings.clone().expect(HAS_STORE);
-        self.copy_quota.copied(cx.now, settings.copy_bytes_per_second, progress.uploaded_bytes);
+        self.copy_quota.charge(cx.now, settings.copy_bytes_per_second, progress.uploaded_bytes);
         let operation = if progress.uploads > 0 { Operation::Copy } else { Operation::Metadata };
         self.counters.count(operation, progress.uploads, progress.uploaded_bytes, result.is_err());
         self.counters.count(Operation::Delete, progress.deletions, 0, progress.undeleted.0 > 0);

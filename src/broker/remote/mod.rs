@@ -20,9 +20,8 @@ use super::replica_manager::{HostedReplica, ReplicaManager, State};
 use crate::config::{BrokerSettings, RemoteSettings};
 use crate::event::Level;
 use crate::meta::splitmix;
-use crate::pacing::Backoff;
+use crate::pacing::{Backoff, RateLimiter};
 use crate::remote::{Cache, Mode, StoreError, StoreErrorKind};
-use crate::replica::Throttle;
 use crate::step::{Effect, RemoteJob, RemoteResult};
 use crate::types::{Epoch, LogId, Millis, Offset};
 use health::Health;
@@ -65,8 +64,8 @@ pub struct RemoteLogManager {
     /// Reads and lookups that have no result from the store yet.
     pending_reads: usize,
     cache: Cache,
-    copy_quota: Throttle,
-    fetch_quota: Throttle,
+    copy_quota: RateLimiter,
+    fetch_quota: RateLimiter,
     health: Health,
     counters: Counters,
     random: u64,
@@ -131,8 +130,8 @@ impl RemoteLogManager {
             jobs: JobQueue::default(),
             pending_reads: 0,
             cache: Cache::default(),
-            copy_quota: Throttle::default(),
-            fetch_quota: Throttle::default(),
+            copy_quota: RateLimiter::default(),
+            fetch_quota: RateLimiter::default(),
             health: Health::default(),
             counters: Counters::default(),
             random: seed,

@@ -161,7 +161,7 @@ impl RemoteLogManager {
             let bytes = result.as_ref().map_or(0, |(bytes, _)| *bytes);
             let rate = manager.settings().expect(HAS_STORE).fetch_bytes_per_second;
             manager.pending_reads -= 1;
-            manager.fetch_quota.copied(cx.now, rate, bytes);
+            manager.fetch_quota.charge(cx.now, rate, bytes);
             manager.counters.count(Operation::Fetch, 1, bytes, result.is_err());
             if let (Err(error), Some(hosted)) = (&result, replicas.hosted(log)) {
                 // Retention may have deleted a missing object since the read began.

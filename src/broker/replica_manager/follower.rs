@@ -35,7 +35,7 @@ impl ReplicaManager {
         self.traffic.replication_bytes_in += response.batches.len() as u64;
         if !response.batches.is_empty() && Self::is_follower_throttled(cx.image, cx.node, hosted) {
             let rate = cx.settings.cluster.replica.follower_throttled_rate;
-            self.replication.follower_throttle.copied(cx.now, rate, response.batches.len() as u64);
+            self.replication.follower_throttle.charge(cx.now, rate, response.batches.len() as u64);
         }
         let State::Following(follower) = &mut hosted.state else { return };
         let (epoch, known) = (follower.epoch, follower.high_watermark());

@@ -6,14 +6,15 @@
 use super::replication::bytes_per_second;
 use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::Cx;
-use crate::replica::{FetchPartitionResponse, Throttle};
+use crate::pacing::RateLimiter;
+use crate::replica::FetchPartitionResponse;
 use crate::types::{LogId, Millis, Offset};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 #[derive(Debug, Default)]
 pub(super) struct HealingThrottle {
-    throttle: Throttle,
+    throttle: RateLimiter,
     /// The rate at which the bytes so far were charged.
     rate: i64,
     /// The lowest number of offsets by which each replica has been behind its leader.
@@ -60,10 +61,10 @@ impl ReplicaManager {
         }
         let own = &mut self.replication.healing_throttle;
         if own.rate != rate {
-            (own.throttle, own.rate) = (Throttle::default(), rate);
+            (own.throttle, own.rate) = (RateLimiter::default(), rate);
         }
         let bytes = own.backlog_bytes(log, copied, response.high_watermark, response.batches.len() as u64);
-        own.throttle.copied(cx.now, rate, bytes);
+        own.throttle.charge(cx.now, rate, bytes);
     }
 }
 

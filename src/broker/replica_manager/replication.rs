@@ -7,8 +7,9 @@ use crate::broker::context::{Cx, Event};
 use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::meta::Image;
+use crate::pacing::RateLimiter;
 use crate::planted::Flaw;
-use crate::replica::{Moved, Throttle};
+use crate::replica::Moved;
 use crate::step::Effect;
 use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::BTreeSet;
@@ -24,8 +25,8 @@ pub(super) struct Replication {
     /// Logs that this node leads and that have followers.
     pub led: BTreeSet<LogId>,
     /// Replication throttles for the leader side and the follower side.
-    pub leader_throttle: Throttle,
-    pub follower_throttle: Throttle,
+    pub leader_throttle: RateLimiter,
+    pub follower_throttle: RateLimiter,
     pub healing_throttle: HealingThrottle,
     checkpoint_at: Option<Millis>,
     checkpointed: Vec<(LogId, Offset)>,
@@ -91,7 +92,7 @@ impl ReplicaManager {
         self.traffic.replication_bytes_out += bytes;
         if self.is_throttled(cx, log, node) {
             let rate = cx.settings.cluster.replica.leader_throttled_rate;
-            self.replication.leader_throttle.copied(cx.now, rate, bytes);
+            self.replication.leader_throttle.charge(cx.now, rate, bytes);
         }
     }
 

@@ -1,20 +1,28 @@
 //! A bandwidth limit shared by all hosts, so that hosts that have finished leave their share to the others.
 
+use kq::pacing::RateLimiter;
+use kq::types::Millis;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Maximum unused time that can be caught up, which limits the burst after a pause.
-const BURST_MAX: Duration = Duration::from_millis(100);
+const BURST_MS: Millis = 100;
 
-/// A rate limit, and the time at which the bytes sent so far are paid for.
-pub struct RateLimiter {
-    bytes_per_s: u64,
-    free: Mutex<Instant>,
+/// A [`RateLimiter`] that threads share and sleep on.
+pub struct BandwidthLimit {
+    bytes_per_s: i64,
+    /// Time 0 of the limiter.
+    began: Instant,
+    limiter: Mutex<RateLimiter>,
 }
 
-impl RateLimiter {
-    pub fn new(bytes_per_s: u64) -> RateLimiter {
-        RateLimiter { bytes_per_s: bytes_per_s.max(1), free: Mutex::new(Instant::now()) }
+impl BandwidthLimit {
+    pub fn new(bytes_per_s: u64) -> BandwidthLimit {
+        BandwidthLimit {
+            bytes_per_s: i64::try_from(bytes_per_s).unwrap_or(i64::MAX),
+            began: Instant::now(),
+            limiter: Mutex::new(RateLimiter::with_burst(BURST_MS, 0)),
+        }
     }
 
     /// Accounts for `bytes` sent and sleeps until more may be sent.
@@ -23,10 +31,10 @@ impl RateLimiter {
     }
 
     fn delay(&self, bytes: u64, now: Instant) -> Duration {
-        let mut free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
-        let begins = now.checked_sub(BURST_MAX).map_or(now, |earliest| earliest.max(*free));
-        *free = begins + Duration::from_secs_f64(bytes as f64 / self.bytes_per_s as f64);
-        free.saturating_duration_since(now)
+        let now_ms = Millis::try_from(now.duration_since(self.began).as_millis()).unwrap_or(Millis::MAX);
+        let mut limiter = self.limiter.lock().unwrap_or_else(PoisonError::into_inner);
+        limiter.charge(now_ms, self.bytes_per_s, bytes);
+        Duration::from_millis(limiter.free_at(now_ms).abs_diff(now_ms))
     }
 }
 
@@ -36,7 +44,7 @@ mod tests {
 
     #[test]
     fn all_senders_share_one_limit() {
-        let (pace, now) = (RateLimiter::new(1_000), Instant::now() + Duration::from_secs(9));
+        let (pace, now) = (BandwidthLimit::new(1_000), Instant::now() + Duration::from_secs(9));
         let ms = |ms| Duration::from_millis(ms);
         assert_eq!(pace.delay(100, now), ms(0), "a small burst is allowed after a pause");
         assert_eq!(pace.delay(1_000, now), ms(1_000));

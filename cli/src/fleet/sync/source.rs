@@ -6,7 +6,7 @@ use super::chunk_cache::ChunkCache;
 use super::entry::{Entry, Kind, Meta, encode, sum};
 use super::identity::Identity;
 use super::protect::{Excludes, enclosing_data_dir, is_data_dir};
-use super::rate_limit::RateLimiter;
+use super::rate_limit::BandwidthLimit;
 use super::replace::PARTIAL;
 use super::{Item, Options};
 use crate::failure::Failure;
@@ -32,7 +32,7 @@ pub struct Source {
     pub(super) batches: Vec<Batch>,
     pub(super) pieces: ChunkCache,
     /// The bandwidth limit, if any.
-    pub(super) pace: Option<RateLimiter>,
+    pub(super) pace: Option<BandwidthLimit>,
     /// The number of files, symlinks and directories.
     pub entries: u64,
     /// Whether the listing is complete, which makes it safe to delete extraneous files on the hosts.
@@ -70,7 +70,7 @@ impl Source {
             items: items.to_vec(),
             batches: Vec::new(),
             pieces: ChunkCache::new(hosts),
-            pace: options.bytes_per_s.map(RateLimiter::new),
+            pace: options.bytes_per_s.map(BandwidthLimit::new),
             entries: 0,
             complete: true,
             special: Vec::new(),

@@ -1,29 +1,24 @@
 //! A replication quota in bytes per second, shared by throttled replicas (KIP-73). Bytes are charged after they are
 //! copied and delay the next transfer, so a single batch may exceed one second's quota.
 
+use crate::pacing::RateLimiter;
 use crate::types::Millis;
-
-const US_PER_MS: i64 = 1_000;
-const US_PER_SECOND: i64 = 1_000_000;
 
 /// A rate limiter for replication traffic.
 #[derive(Debug, Default)]
 pub struct Throttle {
-    /// The time, in microseconds, at which the bytes copied so far are within the quota.
-    throttled_until_us: i64,
+    limiter: RateLimiter,
 }
 
 impl Throttle {
     /// The earliest time at which more may be copied. Never before `now`.
     pub fn free_at(&self, now: Millis) -> Millis {
-        now.max(self.throttled_until_us.saturating_add(US_PER_MS - 1) / US_PER_MS)
+        self.limiter.free_at(now)
     }
 
     /// Charges `bytes` against a quota of `rate` bytes per second.
     pub fn copied(&mut self, now: Millis, rate: i64, bytes: u64) {
-        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        let us = bytes.saturating_mul(US_PER_SECOND) / rate.max(1);
-        self.throttled_until_us = self.throttled_until_us.max(now.saturating_mul(US_PER_MS)).saturating_add(us);
+        self.limiter.charge(now, rate, bytes);
     }
 }
 
