@@ -32,7 +32,7 @@ impl<'a> Change<'a> {
 
 /// The recent changes with one level, text and reason.
 #[derive(Debug)]
-struct Window {
+struct RecentChanges {
     level: Level,
     text: &'static str,
     reason: String,
@@ -44,7 +44,7 @@ struct Window {
 
 #[derive(Debug, Default)]
 pub(crate) struct ChangeLog {
-    windows: Vec<Window>,
+    windows: Vec<RecentChanges>,
     pending: Vec<(Level, String)>,
     summary_at: Option<Millis>,
 }
@@ -60,10 +60,19 @@ impl ChangeLog {
     /// Returns whether the change is within its limit, and otherwise adds it to the next summary.
     fn admit(&mut self, now: Millis, Change { level, text, subject, reason }: Change<'_>) -> bool {
         self.windows.retain(|window| window.ends_at > now || window.omitted > 0);
-        let is_same = |window: &&mut Window| (window.level, window.text, &*window.reason) == (level, text, reason);
+        let is_same =
+            |window: &&mut RecentChanges| (window.level, window.text, &*window.reason) == (level, text, reason);
         let Some(window) = self.windows.iter_mut().find(is_same) else {
             let (reason, ends_at) = (reason.to_owned(), now.saturating_add(WINDOW_MS));
-            self.windows.push(Window { level, text, reason, ends_at, logged: 1, omitted: 0, examples: Vec::new() });
+            self.windows.push(RecentChanges {
+                level,
+                text,
+                reason,
+                ends_at,
+                logged: 1,
+                omitted: 0,
+                examples: Vec::new(),
+            });
             return true;
         };
         if window.logged < LINES_MAX {

@@ -26,7 +26,7 @@ use super::write_txn_markers::WriteTxnMarkers;
 use super::{Api, Context, Row, ServedBy};
 use crate::broker::clients::Measure;
 use crate::broker::security::Origin;
-use crate::broker::security::quotas::{ClientRequest, Throttle, Usage};
+use crate::broker::security::quotas::{ClientRequest, ResponseThrottle, Usage};
 use crate::broker::{Access, Broker};
 use crate::security::acl::Operation;
 use crate::step::Effect;
@@ -92,7 +92,7 @@ pub(crate) fn on_replies(broker: &mut Broker, earlier: usize, out: &mut [Effect<
 }
 
 /// Writes the delay into a response, unless the controller has reported a longer one. Returns the longer of the two.
-fn report(throttle: Throttle, chunks: &mut [Chunk]) -> i32 {
+fn report(throttle: ResponseThrottle, chunks: &mut [Chunk]) -> i32 {
     let delay_ms = i32::try_from(throttle.delay_ms).unwrap_or(i32::MAX);
     if delay_ms == 0 && !super::find(throttle.api_key).is_some_and(|row| row.at == ServedBy::Controller) {
         return 0;

@@ -1,6 +1,6 @@
 //! [`DirFlow`]: decides who may append to one log directory.
 
-use super::{Backlog, Tuning, Turns, Window};
+use super::{Backlog, CongestionWindow, Tuning, Turns};
 use crate::types::{ConnId, Millis};
 
 #[derive(Debug, Default)]
@@ -9,7 +9,7 @@ pub(crate) struct DirFlow {
     pub appended_bytes: u64,
     pub backlog: Backlog,
     pub turns: Turns,
-    window: Window,
+    window: CongestionWindow,
     renewed_at: Millis,
     depended_on_until: Millis,
 }

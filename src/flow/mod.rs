@@ -25,4 +25,4 @@ pub(crate) use dir::DirFlow;
 pub(crate) use gather::Gathering;
 pub(crate) use pace::{Pace, Replicated};
 pub(crate) use turns::Turns;
-pub(crate) use window::Window;
+pub(crate) use window::CongestionWindow;

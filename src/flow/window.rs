@@ -1,10 +1,10 @@
-//! [`Window`]: limits the bytes that are queued for a disk or a follower to what it completes in a short time.
+//! [`CongestionWindow`]: limits the bytes that are queued for a disk or a follower to what it completes in a short time.
 
 use super::Tuning;
 use crate::types::Millis;
 
 #[derive(Debug, Default)]
-pub(crate) struct Window {
+pub(crate) struct CongestionWindow {
     queued_bytes: u64,
     /// The floor applies if it is higher.
     limit_bytes: u64,
@@ -21,7 +21,7 @@ struct Measurement {
     completed_bytes: u64,
 }
 
-impl Window {
+impl CongestionWindow {
     pub fn limit_bytes(&self, tuning: &Tuning) -> u64 {
         self.limit_bytes.max(tuning.floor_bytes)
     }
@@ -82,7 +82,7 @@ mod tests {
     const TUNING: &Tuning = &Tuning::DEFAULT;
 
     /// Keeps the window full on a device, and returns its limit.
-    fn fill(window: &mut Window, now: &mut Millis, latency_ms: Millis, bytes_per_ms: u64) -> u64 {
+    fn fill(window: &mut CongestionWindow, now: &mut Millis, latency_ms: Millis, bytes_per_ms: u64) -> u64 {
         for _ in 0..20 {
             let bytes = window.free_bytes(TUNING);
             window.add(*now, bytes, TUNING);
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn the_limit_follows_the_rate_of_the_device() {
-        let window = &mut Window::default();
+        let window = &mut CongestionWindow::default();
         let now = &mut 0;
         assert_eq!(fill(window, now, 0, 100_000) / 100_000, 150);
         assert_eq!(fill(window, now, 0, 20_000) / 20_000, 150);
@@ -104,6 +104,6 @@ mod tests {
 
     #[test]
     fn a_long_latency_does_not_close_the_window() {
-        assert!(fill(&mut Window::default(), &mut 0, 160, 100_000) > 10_000_000);
+        assert!(fill(&mut CongestionWindow::default(), &mut 0, 160, 100_000) > 10_000_000);
     }
 }

@@ -39,7 +39,7 @@ pub(super) struct CleanRequest {
 
 pub(super) struct Cleaner<D: Disk> {
     limits: Limits,
-    throttle: Throttle,
+    throttle: CleanerThrottle,
     /// Logs that have work and wait for a thread, in order.
     queue: VecDeque<LogId>,
     /// The request of each log in `queue`, and when the log was queued.
@@ -90,14 +90,14 @@ struct RunningRound {
 
 /// `log.cleaner.io.max.bytes.per.second`, shared by all rounds.
 #[derive(Default)]
-struct Throttle {
+struct CleanerThrottle {
     bytes_per_second: i64,
     limiter: RateLimiter,
 }
 
-impl Throttle {
+impl CleanerThrottle {
     fn new(bytes_per_second: i64) -> Self {
-        Throttle { bytes_per_second, limiter: RateLimiter::with_burst(BURST_MS, Millis::MIN) }
+        CleanerThrottle { bytes_per_second, limiter: RateLimiter::with_burst(BURST_MS, Millis::MIN) }
     }
 
     fn record(&mut self, now: Millis, bytes: u64) {
@@ -117,7 +117,7 @@ impl<D: Disk> Default for Cleaner<D> {
     fn default() -> Self {
         Cleaner {
             limits: Limits::default(),
-            throttle: Throttle::default(),
+            throttle: CleanerThrottle::default(),
             queue: VecDeque::new(),
             queued: BTreeMap::new(),
             awaiting_sync: BTreeMap::new(),
@@ -141,7 +141,7 @@ impl<D: Disk> Cleaner<D> {
         self.retention_interval_ms = settings.log_retention_check_interval_ms;
         let bytes_per_second = settings.log_cleaner_io_max_bytes_per_second.max(1.0) as i64;
         if bytes_per_second != self.throttle.bytes_per_second {
-            self.throttle = Throttle::new(bytes_per_second);
+            self.throttle = CleanerThrottle::new(bytes_per_second);
         }
     }
 

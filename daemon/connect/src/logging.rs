@@ -20,10 +20,10 @@ static SUPPRESSED: AtomicU64 = AtomicU64::new(0);
 
 /// The limit for one kind of message. Each kind has its own, so that a client cannot hide one by causing another.
 #[derive(Default)]
-pub struct LogLimit(Mutex<Window>);
+pub struct LogLimit(Mutex<RecentMessages>);
 
 #[derive(Default)]
-struct Window {
+struct RecentMessages {
     /// The times and hashes of the messages that were logged in the last interval, oldest first.
     logged: VecDeque<(Instant, u64)>,
     /// Messages suppressed since the last one that was logged.
@@ -50,7 +50,7 @@ pub fn suppressed_messages() -> u64 {
 
 impl LogLimit {
     pub const fn new() -> LogLimit {
-        LogLimit(Mutex::new(Window { logged: VecDeque::new(), suppressed: 0 }))
+        LogLimit(Mutex::new(RecentMessages { logged: VecDeque::new(), suppressed: 0 }))
     }
 
     /// Logs a message at `level`, or at DEBUG if it is a repeat or exceeds the limit.
@@ -70,14 +70,14 @@ impl LogLimit {
         let mut hasher = DefaultHasher::new();
         message.hash(&mut hasher);
         let hash = hasher.finish();
-        let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        window.logged.retain(|(at, _)| now.duration_since(*at) < INTERVAL);
-        if window.logged.len() >= MESSAGES_MAX || window.logged.iter().any(|(_, logged)| *logged == hash) {
-            window.suppressed += 1;
+        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        recent.logged.retain(|(at, _)| now.duration_since(*at) < INTERVAL);
+        if recent.logged.len() >= MESSAGES_MAX || recent.logged.iter().any(|(_, logged)| *logged == hash) {
+            recent.suppressed += 1;
             return None;
         }
-        window.logged.push_back((now, hash));
-        Some(std::mem::take(&mut window.suppressed))
+        recent.logged.push_back((now, hash));
+        Some(std::mem::take(&mut recent.suppressed))
     }
 }
 

@@ -5,7 +5,7 @@
 
 use crate::broker::context::NodeState;
 use crate::collections::SmallMap;
-use crate::flow::Window;
+use crate::flow::CongestionWindow;
 use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub(crate) struct FollowerWindows {
 
 #[derive(Debug, Default)]
 struct Follower {
-    window: Window,
+    window: CongestionWindow,
     sent: BTreeMap<LogId, Vec<Sent>>,
 }
 

@@ -1,7 +1,7 @@
 //! Quota usage on this node, and the requests in progress that are subject to a quota.
 
 use crate::broker::{NodeState, ReplyTo};
-use crate::security::quota::{SampledRate, Sensors, TokenBucket, Window};
+use crate::security::quota::{QuotaWindow, SampledRate, Sensors, TokenBucket};
 use crate::security::quota_config::QuotaKind;
 use crate::types::{ConnId, Millis};
 use std::collections::BTreeMap;
@@ -30,7 +30,7 @@ struct SensorKey {
 struct Limit {
     key: SensorKey,
     per_second: f64,
-    window: Window,
+    window: QuotaWindow,
 }
 
 impl Limit {
@@ -39,9 +39,9 @@ impl Limit {
         let settings = &state.settings.security;
         let window = match kind {
             QuotaKind::ControllerMutationRate => {
-                Window::new(settings.controller_quota_window_count, settings.controller_quota_window_ms)
+                QuotaWindow::new(settings.controller_quota_window_count, settings.controller_quota_window_ms)
             }
-            _ => Window::new(settings.quota_window_count, settings.quota_window_ms),
+            _ => QuotaWindow::new(settings.quota_window_count, settings.quota_window_ms),
         };
         let client_id = &client_id.as_bytes()[..client_id.len().min(CLIENT_ID_BYTES_MAX)];
         let key = SensorKey {
@@ -95,7 +95,7 @@ pub(crate) struct ClientRequest<'a> {
 
 /// How a response is throttled.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Throttle {
+pub(crate) struct ResponseThrottle {
     pub api_key: i16,
     pub version: i16,
     /// 0 if the client is within its quotas on this node.
@@ -172,7 +172,13 @@ impl Quotas {
     }
 
     /// Ends the tracking of a request whose response has `response_bytes`. `None` if no quota applies to it.
-    pub(crate) fn finish(&mut self, now: Millis, conn: ConnId, slot: u64, response_bytes: usize) -> Option<Throttle> {
+    pub(crate) fn finish(
+        &mut self,
+        now: Millis,
+        conn: ConnId,
+        slot: u64,
+        response_bytes: usize,
+    ) -> Option<ResponseThrottle> {
         let request = self.requests.remove(&(conn, slot))?;
         let usage_delay_ms = match (request.throttled_until, request.usage, &request.usage_limit) {
             (Some(until), _, _) => until - now,
@@ -185,7 +191,7 @@ impl Quotas {
         };
         // As in Kafka, a Produce request with acks=0 is delayed only for its bytes.
         let time_delay_ms = if response_bytes == 0 { 0 } else { request.time_delay_ms(&mut self.rates, now) };
-        Some(Throttle {
+        Some(ResponseThrottle {
             api_key: request.api_key,
             version: request.version,
             delay_ms: usage_delay_ms.max(time_delay_ms),
@@ -249,7 +255,7 @@ impl Quotas {
         if settings.is_controller_listener(listener) {
             return None;
         }
-        let window = Window::new(settings.security.quota_window_count, settings.security.quota_window_ms);
+        let window = QuotaWindow::new(settings.security.quota_window_count, settings.security.quota_window_ms);
         let broker_rate = settings.security.max_connection_creation_rate;
         let broker_limit =
             (broker_rate < i32::MAX && !settings.is_for_nodes(listener)).then_some(f64::from(broker_rate));

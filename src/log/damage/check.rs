@@ -1,7 +1,7 @@
 //! Checks a segment's batches and indexes in steps, and reads verified batches. Both block, and use a snapshot.
 
 use super::Mark;
-use super::verifier::{Boundary, Part, Verifier, Window};
+use super::verifier::{Boundary, FileBuffer, Part, Verifier};
 use crate::log::disk::DiskErrorKind;
 use crate::log::disk::{Disk, DiskResult};
 use crate::log::index::{read_offset_entry, read_time_entry};
@@ -185,7 +185,7 @@ impl<D: Disk> Log<D> {
                         if is_full || head.base_offset >= offsets.end {
                             return Ok(batches);
                         }
-                        batches.extend_from_slice(verifier.window.get(position, u64::from(head.size))?);
+                        batches.extend_from_slice(verifier.buffer.get(position, u64::from(head.size))?);
                     }
                 }
             }
@@ -239,10 +239,10 @@ impl<D: Disk> Log<D> {
             Err(error) if may_be_lost && error.kind == DiskErrorKind::NotFound => None,
             file => Some(file?),
         };
-        let window = Window::new(file, size, chunk_bytes, bypasses_cache);
+        let buffer = FileBuffer::new(file, size, chunk_bytes, bypasses_cache);
         let (at, end) = (Boundary::new(0, segment), Boundary::new(size, self.segment_end(i)));
         let must_reach_end = self.must_reach_next_segment(i);
-        Ok(Verifier { window, segment, at, end, must_reach_end, marks: self.marks_of(segment), epochs })
+        Ok(Verifier { buffer, segment, at, end, must_reach_end, marks: self.marks_of(segment), epochs })
     }
 
     /// Moves a new verifier to an indexed batch below `offset`, if the entry and the batch confirm each other.

@@ -40,7 +40,7 @@ pub(super) enum Part {
 }
 
 /// A buffered part of a file. Bytes that are lost or unreadable read as zeros, as do those of a missing file.
-pub(super) struct Window<F> {
+pub(super) struct FileBuffer<F> {
     file: Option<F>,
     size: u64,
     chunk_bytes: u64,
@@ -49,9 +49,9 @@ pub(super) struct Window<F> {
     bytes: Vec<u8>,
 }
 
-impl<F: DiskFile> Window<F> {
+impl<F: DiskFile> FileBuffer<F> {
     pub fn new(file: Option<F>, size: u64, chunk_bytes: u64, bypasses_cache: bool) -> Self {
-        Window { file, size, chunk_bytes, bypasses_cache, start: 0, bytes: Vec::new() }
+        FileBuffer { file, size, chunk_bytes, bypasses_cache, start: 0, bytes: Vec::new() }
     }
 
     pub fn get(&mut self, position: u64, len: u64) -> DiskResult<&[u8]> {
@@ -86,7 +86,7 @@ impl<F: DiskFile> Window<F> {
 }
 
 pub(super) struct Verifier<'a, F> {
-    pub window: Window<F>,
+    pub buffer: FileBuffer<F>,
     pub segment: Offset,
     pub at: Boundary,
     pub end: Boundary,
@@ -109,14 +109,14 @@ pub(in crate::log) fn visit_intact<F: DiskFile>(
     bytes: Range<u64>,
     mut visit: impl FnMut(u64, &BatchSummary, &[u8]) -> bool,
 ) -> DiskResult<(u64, u64)> {
-    let window = Window::new(Some(file.clone()), bytes.end, SCAN_BYTES as u64, false);
+    let buffer = FileBuffer::new(Some(file.clone()), bytes.end, SCAN_BYTES as u64, false);
     let (at, end) = (Boundary::new(bytes.start, 0), Boundary::new(bytes.end, Offset::MAX));
-    let mut verifier = Verifier { window, segment: 0, at, end, must_reach_end: false, marks: Vec::new(), epochs: &[] };
+    let mut verifier = Verifier { buffer, segment: 0, at, end, must_reach_end: false, marks: Vec::new(), epochs: &[] };
     let mut damaged_bytes = 0;
     while let Some(part) = verifier.next_part()? {
         match part {
             Part::Damage(mark) => damaged_bytes += mark.bytes.end - mark.bytes.start,
-            Part::Batch(at, head) if visit(at, &head, verifier.window.get(at, u64::from(head.size))?) => {}
+            Part::Batch(at, head) if visit(at, &head, verifier.buffer.get(at, u64::from(head.size))?) => {}
             Part::Batch(..) => break,
         }
     }
@@ -161,7 +161,7 @@ impl<F: DiskFile> Verifier<'_, F> {
     pub fn intact(&mut self, at: Boundary, limit: Boundary) -> DiskResult<Option<BatchSummary>> {
         let Some(head) = self.fitting_header(at, limit)? else { return Ok(None) };
         if (head.size > TRUSTED_LENGTH_MAX && !self.has_successor(at.position, &head, limit)?)
-            || batch::check(self.window.get(at.position, u64::from(head.size))?).is_err()
+            || batch::check(self.buffer.get(at.position, u64::from(head.size))?).is_err()
         {
             return Ok(None);
         }
@@ -196,7 +196,7 @@ impl<F: DiskFile> Verifier<'_, F> {
             }
         }
         let mut position = from.position + HEADER - 1;
-        while let Some(next) = self.window.find_magic(position + 1, limit.position)? {
+        while let Some(next) = self.buffer.find_magic(position + 1, limit.position)? {
             position = next;
             let at = Boundary::new(position, from.offset + 1);
             if let Some(head) = self.fitting_header(at, limit)?
@@ -227,6 +227,6 @@ impl<F: DiskFile> Verifier<'_, F> {
         if position + HEADER > limit.position {
             return Ok(None);
         }
-        Ok(BatchSummary::parse(self.window.get(position, HEADER)?))
+        Ok(BatchSummary::parse(self.buffer.get(position, HEADER)?))
     }
 }

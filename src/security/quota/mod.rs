@@ -14,14 +14,14 @@ use crate::types::Millis;
 
 /// The period over which usage is measured: `samples` samples of `sample_ms` each.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Window {
+pub(crate) struct QuotaWindow {
     samples: i64,
     sample_ms: Millis,
 }
 
-impl Window {
-    pub(crate) fn new(samples: i32, sample_ms: Millis) -> Window {
-        Window { samples: i64::from(samples.max(1)), sample_ms: sample_ms.max(1) }
+impl QuotaWindow {
+    pub(crate) fn new(samples: i32, sample_ms: Millis) -> QuotaWindow {
+        QuotaWindow { samples: i64::from(samples.max(1)), sample_ms: sample_ms.max(1) }
     }
 
     pub(crate) fn sample_ms(self) -> Millis {

@@ -1,7 +1,7 @@
 //! A rate measured over a sliding window of samples (KIP-13).
 
 use super::sensors::Sensor;
-use super::{Window, duration_ms};
+use super::{QuotaWindow, duration_ms};
 use crate::types::Millis;
 use std::collections::VecDeque;
 
@@ -20,7 +20,7 @@ pub(crate) struct SampledRate {
 }
 
 impl SampledRate {
-    pub(crate) fn record(&mut self, now: Millis, window: Window, amount: f64) {
+    pub(crate) fn record(&mut self, now: Millis, window: QuotaWindow, amount: f64) {
         while self.samples.front().is_some_and(|sample| sample.expires_at <= now) {
             self.samples.pop_front();
         }
@@ -36,7 +36,7 @@ impl SampledRate {
 
     /// The pause that brings the rate down to `limit`, if `extra` were recorded too: (rate - limit) / limit, times the
     /// measured time. 0 if the rate is within the limit.
-    pub(crate) fn delay_ms(&self, now: Millis, window: Window, limit: f64, extra: f64) -> Millis {
+    pub(crate) fn delay_ms(&self, now: Millis, window: QuotaWindow, limit: f64, extra: f64) -> Millis {
         let current = || self.samples.iter().filter(|sample| sample.expires_at > now);
         let total = extra + current().map(|sample| sample.total).sum::<f64>();
         let elapsed_ms = current().next().map_or(0, |oldest| now - oldest.started_at);
@@ -56,7 +56,7 @@ impl Sensor for SampledRate {
 mod tests {
     use super::*;
 
-    const WINDOW: Window = Window { samples: 11, sample_ms: 1_000 };
+    const WINDOW: QuotaWindow = QuotaWindow { samples: 11, sample_ms: 1_000 };
 
     #[test]
     fn the_delay_is_the_excess_over_the_measured_time() {
@@ -89,7 +89,7 @@ mod tests {
         assert_eq!(rate.delay_ms(5, WINDOW, 0.0, 0.0), 0);
         assert_eq!(rate.delay_ms(5, WINDOW, 0.0, 1.0), Millis::MAX - 10_000);
         assert_eq!(rate.delay_ms(5, WINDOW, f64::MAX, 1e18), 0);
-        assert_eq!(rate.delay_ms(5, Window::new(1, 1_000), 10.0, 15.0), 500);
-        assert_eq!(rate.delay_ms(5, Window::new(i32::MAX, Millis::MAX), 1.0, 1e9), 0);
+        assert_eq!(rate.delay_ms(5, QuotaWindow::new(1, 1_000), 10.0, 15.0), 500);
+        assert_eq!(rate.delay_ms(5, QuotaWindow::new(i32::MAX, Millis::MAX), 1.0, 1e9), 0);
     }
 }

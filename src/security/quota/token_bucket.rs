@@ -2,7 +2,7 @@
 //! may become negative.
 
 use super::sensors::Sensor;
-use super::{Window, duration_ms, seconds};
+use super::{QuotaWindow, duration_ms, seconds};
 use crate::types::Millis;
 
 #[derive(Debug, Default)]
@@ -21,7 +21,7 @@ impl TokenBucket {
     }
 
     /// The time until the bucket is no longer negative.
-    pub(crate) fn delay_ms(&self, now: Millis, window: Window, limit: f64) -> Millis {
+    pub(crate) fn delay_ms(&self, now: Millis, window: QuotaWindow, limit: f64) -> Millis {
         duration_ms(self.missing_at(now, limit), limit).saturating_sub(window.length_ms()).max(0)
     }
 
@@ -42,7 +42,7 @@ mod tests {
 
     #[test]
     fn the_bucket_goes_negative_and_refills_up_to_its_burst() {
-        let (mut bucket, window) = (TokenBucket::default(), Window::new(10, 1_000));
+        let (mut bucket, window) = (TokenBucket::default(), QuotaWindow::new(10, 1_000));
         bucket.take(0, 2.0, 20.0);
         assert_eq!(bucket.delay_ms(0, window, 2.0), 0);
         bucket.take(0, 2.0, 10.0);

@@ -147,7 +147,7 @@ impl SharePartition {
         let acquirable_end = span_end.max(self.ranges.end()).min(window_end);
         let mut selected: Vec<AcquiredRange> = Vec::new();
         let mut total = 0;
-        let mut throttle = None;
+        let mut redelivery_limit = None;
         for batch in batches.iter().filter(|batch| !batch.aborted) {
             if total >= max_records || batch.first_offset >= acquirable_end {
                 break;
@@ -158,16 +158,16 @@ impl SharePartition {
                 }
                 // Throttled records share a delivery only with the records that failed together with them.
                 if total == 0 {
-                    throttle = Throttle::of(delivery, settings);
-                } else if throttle != Throttle::of(delivery, settings) {
+                    redelivery_limit = RedeliveryLimit::of(delivery, settings);
+                } else if redelivery_limit != RedeliveryLimit::of(delivery, settings) {
                     return selected;
                 }
                 let mut count = offsets.end - offsets.start;
                 if delivery.count == 0 {
                     count = count.min(first_delivery_end - offsets.start);
                 }
-                if let Some(throttle) = &throttle {
-                    count = count.min(throttle.max_records - total);
+                if let Some(redelivery_limit) = &redelivery_limit {
+                    count = count.min(redelivery_limit.max_records - total);
                 }
                 if !whole_batches {
                     count = count.min(max_records - total);
@@ -196,15 +196,15 @@ impl SharePartition {
 /// The limit on a delivery of records that have failed repeatedly. It keeps one bad record from using up the attempts
 /// of the records around it.
 #[derive(PartialEq, Eq)]
-struct Throttle {
+struct RedeliveryLimit {
     first_delivery: Range<Offset>,
     delivery_count: i16,
     max_records: i64,
 }
 
-impl Throttle {
+impl RedeliveryLimit {
     /// From half the delivery limit on, each attempt halves the delivery, and the last attempt has a single record.
-    fn of(delivery: &Delivery, settings: &DeliverySettings) -> Option<Throttle> {
+    fn of(delivery: &Delivery, settings: &DeliverySettings) -> Option<RedeliveryLimit> {
         let (count, limit) = (i64::from(delivery.count), i64::from(settings.delivery_count_limit));
         let threshold = ((limit + 1) / 2).max(2);
         if count < threshold {
@@ -213,6 +213,6 @@ impl Throttle {
         let first_delivery = delivery.first_delivery.clone();
         let halvings = if count + 1 >= limit { 63 } else { (count - threshold + 1).min(63) };
         let max_records = ((first_delivery.end - first_delivery.start) >> halvings).max(1);
-        Some(Throttle { first_delivery, delivery_count: delivery.count, max_records })
+        Some(RedeliveryLimit { first_delivery, delivery_count: delivery.count, max_records })
     }
 }

@@ -1,7 +1,7 @@
 //! One cached share-partition: loads its state, resolves its start offset, and performs its writes and dead letters.
 
 use super::handover::HANDOVER_WAIT_MS;
-use super::window::Window;
+use super::waits::WaitState;
 use super::{CacheId, CallResult, RequestId, Timers, callback};
 use crate::broker::Cx;
 use crate::broker::context::Event;
@@ -96,7 +96,7 @@ pub(super) struct CachedPartition {
     pub is_in_gap: bool,
     /// As of the last read.
     pub bytes_per_offset: Option<u64>,
-    pub window: Window,
+    pub wait_state: WaitState,
     /// When the state is checked next, while it outlasts the group's sessions.
     unused_check_at: Option<Millis>,
     /// Nothing is delivered until this write or a later one has succeeded.
@@ -140,7 +140,7 @@ impl CachedPartition {
             is_reading: false,
             is_in_gap: false,
             bytes_per_offset: None,
-            window: Window::default(),
+            wait_state: WaitState::default(),
             unused_check_at: None,
             required_write: None,
             sweep_from: 0,
@@ -319,7 +319,8 @@ impl CachedPartition {
 
     /// Moves this share-partition's timer to its next deadline.
     pub fn schedule(&mut self, now: Millis, timers: &mut Timers) {
-        let waits = [Some(self.retry_at), self.stalls_at, self.window.scan_at, self.unused_check_at, self.handover_at];
+        let waits =
+            [Some(self.retry_at), self.stalls_at, self.wait_state.scan_at, self.unused_check_at, self.handover_at];
         let waits = waits.into_iter().flatten().filter(|at| *at > now);
         let partition = self.partition().filter(|_| self.handover_at.is_none());
         let next = waits.chain(partition.and_then(|partition| partition.deadline())).min();

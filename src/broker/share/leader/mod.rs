@@ -11,7 +11,7 @@ mod fetch;
 mod handover;
 mod request;
 mod results;
-mod window;
+mod waits;
 
 pub(crate) use request::{FetchLimits, PartitionResult, Requester, ShareRequest, ShareResult};
 
@@ -219,7 +219,7 @@ impl SharePartitionManager {
     /// The waiting records of a loaded share-partition, if its group has a back-off, a delay or key order.
     pub fn waits_of(&self, key: &SharePartitionKey) -> Option<ShareWaits> {
         let cached = self.cache.get(self.by_key.get(key)?)?;
-        Some(ShareWaits { is_paused: cached.window.is_paused, ..cached.partition()?.waits()? })
+        Some(ShareWaits { is_paused: cached.wait_state.is_paused, ..cached.partition()?.waits()? })
     }
 
     /// The topics that a session fetches from.
@@ -234,7 +234,7 @@ impl SharePartitionManager {
 
     /// Whether a share-partition is at the limit of waiting records. Unlike `waits_of`, it scans no keys.
     pub(crate) fn is_paused(&self, key: &SharePartitionKey) -> bool {
-        self.by_key.get(key).and_then(|id| self.cache.get(id)).is_some_and(|cached| cached.window.is_paused)
+        self.by_key.get(key).and_then(|id| self.cache.get(id)).is_some_and(|cached| cached.wait_state.is_paused)
     }
 
     fn update_session(&mut self, cx: &Cx<'_, '_>, request: &ShareRequest) -> Result<(), ErrorCode> {
@@ -430,7 +430,7 @@ impl SharePartitionManager {
     fn evict(&mut self, cx: &mut Cx<'_, '_>, id: CacheId, error: &ShareError) {
         let Some(mut cached) = self.cache.remove(&id) else { return };
         cached.cancel_timer(&mut self.timers);
-        self.budget_used = self.budget_used.minus(cached.window.budget_used);
+        self.budget_used = self.budget_used.minus(cached.wait_state.budget_used);
         let drops = cached.take_drops();
         self.drops.add(cx, &cached.key, drops);
         self.by_key.remove(&cached.key);

@@ -2,7 +2,7 @@
 
 use super::cached::CachedPartition;
 use super::fetch::PendingRead;
-use super::window::PendingScan;
+use super::waits::PendingScan;
 use super::{CacheId, RequestId, SharePartitionManager};
 use crate::broker::replica_manager::ReplicaManager;
 use crate::broker::{Callback, Cx, map};

@@ -26,7 +26,7 @@ const SCAN_RETRY_MS: Millis = 250;
 const WARNING_INTERVAL_MS: Millis = 60_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Window {
+pub(super) struct WaitState {
     pub budget_used: Budget,
     pub is_paused: bool,
     /// The end of the pause after a failed scan.
@@ -96,7 +96,7 @@ impl CachedPartition {
             delay_ms: settings.delivery_delay_ms,
             orders_by_key: settings.orders_by_key,
         };
-        let is_first = self.partition().is_some() && !std::mem::replace(&mut self.window.is_configured, true);
+        let is_first = self.partition().is_some() && !std::mem::replace(&mut self.wait_state.is_configured, true);
         let Some(partition) = self.partition_mut() else { return false };
         let has_changed = partition.configure(now, waits);
         if is_first {
@@ -107,13 +107,13 @@ impl CachedPartition {
 
     /// Admits records and starts the next scan. `used` and `partitions` are the broker's totals.
     pub fn maintain_window(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader, used: &mut Budget, partitions: usize) {
-        *used = used.minus(std::mem::take(&mut self.window.budget_used));
+        *used = used.minus(std::mem::take(&mut self.wait_state.budget_used));
         if !self.may_wait() {
             return;
         }
         let settings = cx.state.share_group_settings(&self.key.group);
         self.configure(cx.now, &settings);
-        let may_scan = !self.window.is_scanning && self.window.scan_at.is_none_or(|at| at <= cx.now);
+        let may_scan = !self.wait_state.is_scanning && self.wait_state.scan_at.is_none_or(|at| at <= cx.now);
         let Some(partition) = self.partition_mut() else { return };
         let delivery = delivery_settings(&settings);
         partition.set_budget(BROKER_BUDGET.minus(*used));
@@ -125,10 +125,10 @@ impl CachedPartition {
         let scan = if may_scan { partition.next_scan(leader.log_start()..end, i64::from(step)) } else { None };
         let (own, is_paused) = (partition.budget_used(&delivery), partition.is_paused(&delivery));
         *used = used.plus(own);
-        if is_paused && !self.window.is_paused {
+        if is_paused && !self.wait_state.is_paused {
             self.warn(cx, "share-partition paused", "too many records wait; new ones follow as these finish");
         }
-        (self.window.budget_used, self.window.is_paused) = (own, is_paused);
+        (self.wait_state.budget_used, self.wait_state.is_paused) = (own, is_paused);
         if let Some(scan) = scan {
             self.start_scan(cx, leader, scan, step * SCAN_BYTES_PER_OFFSET);
         }
@@ -160,15 +160,15 @@ impl CachedPartition {
     pub fn finish_scan(&mut self, now: Millis, mut pending: PendingScan, keys: Vec<Option<KeyHashes>>) {
         pending.add_keys(keys);
         let has_advanced = pending.batches.last().is_some_and(|batch| batch.end > pending.scan.offsets.start);
-        self.window.is_scanning = false;
-        self.window.scan_at = (!has_advanced).then_some(now.saturating_add(SCAN_RETRY_MS));
+        self.wait_state.is_scanning = false;
+        self.wait_state.scan_at = (!has_advanced).then_some(now.saturating_add(SCAN_RETRY_MS));
         if has_advanced && let Some(partition) = self.partition_mut() {
             partition.complete_scan(&pending.scan, pending.batches);
         }
     }
 
     fn start_scan(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader, mut scan: Scan, max_bytes: u32) {
-        self.window.is_scanning = true;
+        self.wait_state.is_scanning = true;
         let (id, offset) = (self.id, scan.offsets.start);
         // An empty result stands for all offsets of the read, so it must not reach from the bucket to the disk.
         if leader.is_tiered() && offset < leader.start() {
@@ -194,10 +194,10 @@ impl CachedPartition {
     }
 
     fn warn(&mut self, cx: &mut Cx<'_, '_>, event: &'static str, detail: &str) {
-        if self.window.warned_at.is_some_and(|at| cx.now.saturating_sub(at) < WARNING_INTERVAL_MS) {
+        if self.wait_state.warned_at.is_some_and(|at| cx.now.saturating_sub(at) < WARNING_INTERVAL_MS) {
             return;
         }
-        self.window.warned_at = Some(cx.now);
+        self.wait_state.warned_at = Some(cx.now);
         let message = LogMessage::new(event)
             .field("group", &self.key.group)
             .field("topic", cx.image.topic_by_id(self.key.topic_id).map_or("", |topic| topic.name.as_str()))
