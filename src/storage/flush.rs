@@ -6,26 +6,23 @@
 //! After a failed sync every later round fails too: Linux reports the error once and then treats
 //! the lost pages as clean.
 
-use super::dir::{InUseMark, sync_each_log};
-use super::ignore_missing;
+mod round;
+
+use super::dir::InUseMark;
 use super::job::SharedJob;
 use super::probe::Probe;
 use super::recover::OpenJob;
-use super::reserve::{Purpose, make_room, release_part};
 use super::truncate::TruncatedLog;
-use super::wal::{Limits, Request, RoundReport, WriteAheadLog, sync_tails};
+use super::wal::{Limits, Request, RoundReport, WriteAheadLog};
 use super::write::WriteJob;
-use crate::flow::{BypassTuning, Load};
-use crate::log::checkpoint::{CACHE_TRUSTED, LOG_STARTS, Offsets, RECOVERY_POINTS, write_offsets};
-use crate::log::start_reasons::{self, StartReasons};
+use crate::flow::BypassTuning;
+use crate::log::checkpoint::Offsets;
+use crate::log::start_reasons::StartReasons;
 use crate::log::{
-    DeferredIo, DirtyFiles, Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, Log, StagedEpochs, TailAppend,
-    UnsyncedTail,
+    DeferredIo, DirEpoch, DirtyFiles, Disk, DiskError, DiskResult, Log, TailAppend, UnsyncedTail, WholeLog,
 };
-use crate::log::{DirEpoch, WholeLog, synced_end};
-use crate::planted::Flaw;
 use crate::types::{LogId, Offset};
-use std::collections::BTreeSet;
+use round::FlushRound;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// A log, its generation, and an offset in it.
@@ -90,6 +87,15 @@ pub(super) enum Task<D: Disk> {
     Probe,
     /// The I/O of [`LogDir::take_offline`](super::LogDir::take_offline).
     DistrustCache,
+}
+
+impl<D: Disk> Task<D> {
+    fn frees_space(&self) -> bool {
+        match self {
+            Task::LogStarts { advanced, .. } => !advanced.is_empty(),
+            _ => matches!(self, Task::Delete(..)),
+        }
+    }
 }
 
 /// The state that a directory's flusher keeps between rounds.
@@ -173,18 +179,39 @@ impl<D: Disk> FlushJob<D> {
         self.wal_limits = later.wal_limits;
     }
 
+    /// Each phase relies on the earlier ones: a checkpoint, for example, may only name what is synced. After a failure,
+    /// nothing more is made durable.
     pub fn run(self) -> FlushResult<D> {
-        let disk = &self.disk;
         let mut flusher = self.flusher.lock().unwrap_or_else(PoisonError::into_inner);
-        let started = disk.elapsed_us();
-        let mut result = FlushResult {
-            dir: self.dir,
+        let mut round = FlushRound {
+            disk: &self.disk,
+            started_us: self.disk.elapsed_us(),
+            frees_space: self.tasks.iter().any(Task::frees_space),
+            result: FlushResult::new(&self, flusher.failure.clone()),
+            flusher: &mut flusher,
+        };
+
+        round.prepare_dir(&self.in_use);
+        let plan = round.take_tasks(self.tasks);
+        round.sync_logs(plan.syncs, self.wal_limits, &self.bypass);
+        round.record_metadata_end(plan.metadata_end);
+        round.rename_deleted(plan.deletions);
+        round.write_checkpoints(plan.checkpoints);
+        round.finish(plan.has_probe)
+    }
+}
+
+impl<D: Disk> FlushResult<D> {
+    /// The result before the first phase. `failure` is that of an earlier round.
+    fn new(job: &FlushJob<D>, failure: Option<DiskError>) -> Self {
+        FlushResult {
+            dir: job.dir,
             elapsed_us: 0,
-            jobs: self.jobs,
+            jobs: job.jobs,
             probe: None,
-            is_watch_only: !self.tasks.is_empty()
-                && self.tasks.iter().all(|task| matches!(task, Task::Probe | Task::DistrustCache)),
-            synced: Vec::with_capacity(self.tasks.len()),
+            is_watch_only: !job.tasks.is_empty()
+                && job.tasks.iter().all(|task| matches!(task, Task::Probe | Task::DistrustCache)),
+            synced: Vec::with_capacity(job.tasks.len()),
             advanced_starts: Vec::new(),
             released: Vec::new(),
             erased: Vec::new(),
@@ -194,238 +221,12 @@ impl<D: Disk> FlushJob<D> {
             opens: Vec::new(),
             wal: None,
             deferred_errors: Vec::new(),
-            failure: flusher.failure.clone(),
+            failure,
             checkpoint_failure: None,
             has_recorded_recovery_points: false,
             dir_epoch: None,
             set_aside: Vec::new(),
-        };
-        let mut dirty_set =
-            DirtySet { files: Vec::new(), dirs: Vec::new(), epochs: Vec::new(), tails: Vec::new(), everything: false };
-        let mut appends = Vec::with_capacity(self.tasks.len());
-        let mut cancelled = BTreeSet::new();
-        let mut requests = Vec::new();
-        let (mut log_starts, mut checkpoints) = (None, Vec::new());
-        let mut deletions = Vec::new();
-        let mut dir_epoch = None;
-        if result.failure.is_none() {
-            result.failure = self.in_use.ensure(disk).err();
         }
-        let frees_space = self.tasks.iter().any(|task| match task {
-            Task::LogStarts { advanced, .. } => !advanced.is_empty(),
-            _ => matches!(task, Task::Delete(..)),
-        });
-        if frees_space && result.failure.is_none() {
-            // Producer snapshots and renames get only one attempt.
-            make_room(disk, Purpose::Freeing);
-        }
-        let (mut has_probe, mut metadata_end, mut load) = (false, None, Load::default());
-        for task in self.tasks {
-            match task {
-                Task::Sync { log, generation, dirty, tail, bytes } => {
-                    load.appends += u64::from(bytes > 0);
-                    load.bytes += bytes;
-                    dirty_set.tails.extend(tail);
-                    result.synced.push((log, generation, dirty.end));
-                    dirty_set.files.extend(dirty.files);
-                    dirty_set.dirs.extend(dirty.dirs);
-                    dirty_set.epochs.extend(dirty.epochs);
-                }
-                Task::Append { log, generation, append } => {
-                    result.synced.push((log, generation, append.end));
-                    load.appends += 1;
-                    load.bytes += append.positions.len() as u64;
-                    appends.push(append);
-                }
-                Task::CancelAppends(name) => _ = cancelled.insert(name),
-                Task::WriteAhead(request) => requests.push(request),
-                Task::Deferred(io) => result.run_deferred(io, &mut dirty_set),
-                Task::Reserve { path, bytes } => {
-                    if let Ok(file) = disk.open(&path) {
-                        file.reserve(bytes);
-                    }
-                }
-                Task::RecordSynced(dir, end) => metadata_end = Some((dir, end)),
-                Task::Erase(token) => {
-                    requests.push(Request::Erase);
-                    result.erased.push(token);
-                }
-                Task::SyncEverything => dirty_set.everything = true,
-                Task::DirEpoch(epoch) => dir_epoch = Some(epoch),
-                Task::LogStarts { starts, reasons, advanced } => {
-                    result.advanced_starts.extend(advanced);
-                    log_starts = Some((starts, reasons));
-                }
-                Task::Checkpoint(name, offsets) => {
-                    // The latest version of a file replaces the earlier ones.
-                    checkpoints.retain(|(other, _)| *other != name);
-                    checkpoints.push((name, offsets));
-                }
-                Task::Release(name) => {
-                    cancelled.insert(name.clone());
-                    result.released.push(name);
-                }
-                Task::CancelWrite(write) => write.cancel(),
-                Task::Delete(log, kept) => deletions.push((log, kept)),
-                Task::Truncate(log) => result.truncations.push(*log),
-                Task::Promote { log, id } => result.promotions.push((log, id)),
-                Task::Open(job) => result.opens.push(*job),
-                Task::Probe => has_probe = true,
-                Task::DistrustCache => _ = disk.remove(CACHE_TRUSTED),
-            }
-        }
-        if result.failure.is_none() {
-            flusher.wal.set_limits(self.wal_limits);
-            let bypassing = flusher.wal.take_bypassing(&mut appends, load, &self.bypass);
-            let has_appends = !appends.is_empty();
-            let synced = dirty_set.sync_with(disk, &mut flusher, appends, &bypassing, &cancelled);
-            flusher.wal.note_round(started, disk.elapsed_us(), load, &self.bypass);
-            match synced.and_then(|()| flusher.wal.end_round(disk, requests, has_appends)) {
-                Ok(report) => result.wal = Some(report),
-                Err(error) => result.failure = Some(error),
-            }
-        }
-        if let Some((dir, end)) = metadata_end.filter(|_| result.failure.is_none()) {
-            result.failure = synced_end::write(disk, &dir, end).err().filter(|error| error.kind == DiskErrorKind::Io);
-        }
-        if !deletions.is_empty() {
-            result.rename_deleted(disk, deletions);
-            result.renamed.iter().for_each(|(name, _)| flusher.wal.discard(name));
-        }
-        if result.failure.is_none() {
-            let write = |replace: &dyn Fn() -> DiskResult<()>| loop {
-                match replace() {
-                    Err(error) if frees_space && release_part(disk, &error) => {}
-                    written => break written,
-                }
-            };
-            let (starts, reasons) = log_starts.unzip();
-            let mut written = Ok(());
-            if let Some(reasons) = reasons.filter(|reasons| flusher.start_reasons.as_ref() != Some(reasons)) {
-                written = write(&|| start_reasons::write(disk, &reasons));
-                flusher.start_reasons = written.is_ok().then_some(reasons);
-            }
-            for (name, offsets) in starts.map(|starts| (LOG_STARTS, starts)).iter().chain(&checkpoints) {
-                written = written.and_then(|()| write(&|| write_offsets(disk, name, offsets)));
-            }
-            result.dir_epoch = dir_epoch.map(|epoch| written.clone().and_then(|()| epoch.write(disk)).map(|()| epoch));
-            result.checkpoint_failure = written.err();
-            result.has_recorded_recovery_points =
-                result.checkpoint_failure.is_none() && checkpoints.iter().any(|(name, _)| *name == RECOVERY_POINTS);
-        }
-        // Writing a checkpoint syncs the log directory, so its IO errors are reported only once as well.
-        let epoch_error = result.dir_epoch.as_ref().and_then(|written| written.as_ref().err());
-        let checkpoint_error =
-            result.checkpoint_failure.iter().chain(epoch_error).find(|error| error.kind == DiskErrorKind::Io).cloned();
-        flusher.failure = result.failure.clone().or(checkpoint_error);
-        result.elapsed_us = disk.elapsed_us() - started;
-        result.probe = (has_probe && flusher.failure.is_none()).then(|| Probe::run(disk));
-        result
-    }
-}
-
-impl<D: Disk> FlushResult<D> {
-    fn run_deferred(&mut self, io: DeferredIo<D>, dirty_set: &mut DirtySet<D>) {
-        if self.failure.is_some() {
-            return;
-        }
-        match io.work.run() {
-            Ok(files) => dirty_set.files.extend(files),
-            Err(error) if error.kind == DiskErrorKind::Io => self.failure = Some(error),
-            Err(error) => self.deferred_errors.push(error),
-        }
-        dirty_set.dirs.push(io.dir);
-    }
-
-    /// Renames the directories of deleted logs, and makes that durable with one sync.
-    fn rename_deleted(&mut self, disk: &D, logs: Vec<(Box<Log<D>>, Option<WholeLog>)>) {
-        let names: Vec<String> = logs.iter().map(|(log, _)| log.name().dir_name()).collect();
-        if self.failure.is_none() {
-            let rename = |(log, kept): (Box<Log<D>>, Option<WholeLog>)| {
-                if let Some(kept) = kept {
-                    self.set_aside.extend(kept.set_aside(disk, log.name())?);
-                }
-                Ok((log.name().dir_name(), log.move_away()?))
-            };
-            let renamed: DiskResult<Vec<_>> = logs.into_iter().map(rename).collect();
-            match renamed.and_then(|renamed| disk.sync_dir("").map(|()| renamed)) {
-                Ok(renamed) => self.renamed = renamed,
-                Err(error) => self.failure = Some(error),
-            }
-        }
-        if self.failure.is_some() {
-            // The directory goes offline, so nothing has to wait for these names.
-            self.released.extend(names);
-        }
-    }
-}
-
-/// Everything that a round has to sync.
-struct DirtySet<D: Disk> {
-    files: Vec<D::File>,
-    dirs: Vec<String>,
-    epochs: Vec<StagedEpochs>,
-    /// Those of the logs in `files`.
-    tails: Vec<Arc<UnsyncedTail<D::File>>>,
-    everything: bool,
-}
-
-impl<D: Disk> DirtySet<D> {
-    /// Makes this set, `appends` and the segments of `bypassing` durable.
-    fn sync_with(
-        mut self,
-        disk: &D,
-        flusher: &mut Flusher<D>,
-        mut appends: Vec<TailAppend<D::File>>,
-        bypassing: &[Arc<UnsyncedTail<D::File>>],
-        cancelled: &BTreeSet<String>,
-    ) -> DiskResult<()> {
-        self.dirs.sort();
-        self.dirs.dedup();
-        // An append may precede its log's cancellation or follow it. And if its segment is new in this round, an entry
-        // could outlive that in a power cut, which would look like a lost segment.
-        let needs_sync = |dir: &String| cancelled.contains(dir) || self.dirs.binary_search(dir).is_ok();
-        let unordered: Vec<_> = appends.extract_if(.., |append| needs_sync(&append.tail.dir)).collect();
-        flusher.wal.cancel(cancelled)?;
-        for append in flusher.wal.append(appends)?.into_iter().chain(unordered) {
-            self.files.push(append.file);
-            self.tails.push(append.tail);
-        }
-        if !bypassing.is_empty() && !Flaw::BypassNotSynced.is_planted() {
-            // One commit of the file system's journal then covers all files.
-            self.files.iter().for_each(DiskFile::start_writeback);
-            sync_tails(bypassing)?;
-        }
-        let tails = std::mem::take(&mut self.tails);
-        self.sync(disk)?;
-        tails.iter().try_for_each(|tail| tail.check())
-    }
-
-    /// Only a start uses `syncfs`, because that also waits for all that other programs have written to the file system.
-    fn sync(self, disk: &D) -> DiskResult<()> {
-        let install_epochs = || self.epochs.iter().try_for_each(|epochs| ignore_missing(epochs.put_in_place(disk)));
-        if self.everything && disk.try_sync_file_system() {
-            install_epochs()?;
-            if !self.epochs.is_empty() && !disk.try_sync_file_system() {
-                sync_each_log(disk)?;
-            }
-            return Ok(());
-        }
-        if self.files.len() > 1 {
-            self.files.iter().for_each(DiskFile::start_writeback);
-        }
-        // See `sync_tails` for the order.
-        self.files.iter().rev().try_for_each(DiskFile::sync)?;
-        if self.everything {
-            sync_each_log(disk)?;
-        }
-        install_epochs()?;
-        self.dirs.iter().try_for_each(|dir| ignore_missing(disk.sync_dir(dir)))?;
-        if self.everything && !self.epochs.is_empty() {
-            // The directories in which the epoch files were renamed are not listed either.
-            sync_each_log(disk)?;
-        }
-        Ok(())
     }
 }
 
