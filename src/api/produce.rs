@@ -4,6 +4,7 @@
 //! second transaction protocol (KIP-890), and v13 topic ids (KIP-516).
 
 mod admit;
+mod append;
 mod convert;
 mod single;
 mod summarize;
@@ -12,12 +13,10 @@ mod verify;
 
 pub use summarize::summarize;
 
-use super::metadata::is_internal;
 use super::old_errors::adapt_error;
 use super::{Api, Context};
-use crate::broker::clients::Role;
 use crate::broker::{
-    AppendInfo, BatchRejection, Broker, Callback, Delayed, LiveBroker, ReplyTo, SequenceRange, TopicRef, WaitFor, cx,
+    AppendInfo, BatchRejection, Broker, Callback, Delayed, LiveBroker, ReplyTo, SequenceRange, WaitFor, cx,
 };
 use crate::broker::{PartitionStatus, wait_ms};
 use crate::error::ErrorCode;
@@ -27,6 +26,7 @@ use crate::record::batch::{self};
 use crate::step::Effect;
 use crate::types::{LogId, Offset, Uuid};
 use crate::wire::{Bytes, Records, Str};
+use append::Appender;
 use single::TopicName;
 use validate::Checks;
 
@@ -157,7 +157,7 @@ pub(super) fn handle<'a>(
     validate::validate_and_append(broker, sender, request, checks, out);
 }
 
-/// Appends the valid batches, then responds or delays the request.
+/// Takes each batch through the steps of [`Appender`], then responds or delays the request.
 fn append_and_respond<'a>(
     broker: &mut Broker,
     sender: Sender,
@@ -165,77 +165,36 @@ fn append_and_respond<'a>(
     mut checks: Checks,
     out: &mut Vec<Effect<'a>>,
 ) {
-    let (now, to, acks) = (broker.state.now, sender.to, request.acks);
-    let (mixed_producers, has_transactional_id) =
-        (verify::mixed_producers(&request), request.transactional_id.is_some());
+    let acks = request.acks;
+    let appender = Appender::new(sender, &request);
     // A request with one batch needs none of these vectors, unless it fails.
     let is_single = matches!(&request.topic_data[..], [topic] if topic.partition_data.len() == 1);
     let capacity = |length: usize| if is_single { 0 } else { length };
     let mut response =
         ProduceResponse { responses: Vec::with_capacity(capacity(request.topic_data.len())), ..Default::default() };
     let mut waits = Vec::new();
+
     for (t, topic) in request.topic_data.into_iter().enumerate() {
-        let known = checks.topic_of(broker, to.version, t, &topic);
-        if let Ok(id) = known {
-            let records = topic.partition_data.iter().filter_map(|data| data.records.as_ref());
-            broker.on_topic_request(to.conn, Role::Writer, id, records.map(|it| it.bytes().len()).sum());
-        }
-        let name = known.ok().and_then(|id| broker.state.image.topic_by_id(id)).map(|known| known.name.as_str());
-        let is_refused = name.is_some_and(is_internal) && !sender.is_admin;
+        let target = appender.resolve_topic(broker, &checks, t, &topic);
         let mut partition_responses = Vec::with_capacity(capacity(topic.partition_data.len()));
         for (p, data) in topic.partition_data.into_iter().enumerate() {
-            let log = known.and_then(|id| broker.cache().log_of(id, data.index));
-            if let (Err(_), Some(Records::Bytes(bytes))) = (log, &data.records) {
-                let topic_ref = match to.version {
-                    ..=12 => TopicRef::Name(topic.name.to_string()),
-                    _ => TopicRef::Id(topic.topic_id),
-                };
-                broker.replicas.record_unhosted_batch(now, topic_ref, data.index, bytes);
-            }
-            let batch =
-                data.records.as_ref().and_then(|records| SequenceRange::of(known.ok(), data.index, records.bytes()));
-            let result = match (log, acks) {
-                (_, ..=-2 | 2..) => Err(ErrorCode::InvalidRequiredAcks.into()),
-                _ if is_refused => {
-                    Err(BatchRejection::new(ErrorCode::InvalidTopicException, "Cannot append to internal topic"))
-                }
-                (Err(code), _) => Err(code.into()),
-                (Ok(log), _) if sender.is_conditional && ends_elsewhere(broker, log, data.records.as_ref()) => {
-                    Err(BatchRejection::new(ErrorCode::OffsetOutOfRange, "the log does not end at the batch's offset"))
-                }
-                (Ok(log), _) => {
-                    let header = verify::transactional_header(data.records.as_ref());
-                    let bytes = data
-                        .records
-                        .and_then(|records| if let Records::Bytes(bytes) = records { Some(bytes) } else { None });
-                    let cx = cx!(broker, out);
-                    let checked = match (mixed_producers, header.as_ref().zip(bytes.as_deref())) {
-                        (Some(code), _) => Err(code),
-                        (None, None) => Ok(()),
-                        (None, Some(_)) if !has_transactional_id => Err(ErrorCode::TransactionalIdAuthorizationFailed),
-                        (None, Some(batch)) => {
-                            let (protocol, verified) = (verify::protocol(to.version), checks.verified.remove(&(t, p)));
-                            broker.replicas.check_transactional_batch(cx, log, batch, protocol, verified)
-                        }
-                    };
-                    let appended = checked.map_err(BatchRejection::from).and_then(|()| {
-                        let validation = checks.validated.remove(&(t, p));
-                        match checks.summary {
-                            Some(summary) => {
-                                broker.replicas.append_summarized(cx, log, acks, bytes, validation, summary)
-                            }
-                            None => broker.replicas.append_produced(cx, log, acks, bytes, validation),
-                        }
-                    });
-                    appended.map(|info| (info, Wait { log, until: info.end, position: (t, p), batch }))
-                }
+            let index = data.index;
+            let log = appender.find_log(broker, target, &topic.name, topic.topic_id, &data);
+            let batch = data.records.as_ref().and_then(|it| SequenceRange::of(target.id.ok(), index, it.bytes()));
+            let appended = match appender.check_access(broker, target, log, data.records.as_ref()) {
+                Ok(log) => appender
+                    .append(broker, &mut checks, (t, p), log, data.records, out)
+                    .map(|info| (info, Wait { log, until: info.end, position: (t, p), batch })),
+                Err(rejection) => Err(rejection),
             };
-            let partition = match result {
+
+            let partition = match appended {
                 Ok((info, _)) if is_single && acks == 0 && info.base_offset.is_some() => {
-                    return finish_without_ack(to, &response, out);
+                    return finish_without_ack(sender.to, &response, out);
                 }
                 Ok((info, wait)) if is_single && acks != 0 => {
-                    let (name, topic_id, index) = (TopicName::new(&topic.name), topic.topic_id, data.index);
+                    let name = TopicName::new(&topic.name);
+                    let topic_id = topic.topic_id;
                     let delayed = Box::new(DelayedBatch { sender, acks, name, topic_id, index, info, wait });
                     return delay(broker, acks, request.timeout_ms, &[(wait.log, wait.until)], delayed, out);
                 }
@@ -245,7 +204,7 @@ fn append_and_respond<'a>(
                 }
                 Err(rejection) => rejected(broker.replicas.track_sequence_gap(batch, rejection)),
             };
-            partition_responses.push(PartitionProduceResponse { index: data.index, ..partition });
+            partition_responses.push(PartitionProduceResponse { index, ..partition });
         }
         response.responses.push(TopicProduceResponse {
             name: topic.name.into_owned().into(),
@@ -253,8 +212,9 @@ fn append_and_respond<'a>(
             partition_responses,
         });
     }
+
     match acks {
-        0 => finish_without_ack(to, &response, out),
+        0 => finish_without_ack(sender.to, &response, out),
         _ if waits.is_empty() => respond(broker, sender, &mut response, out),
         _ => {
             let offsets: Vec<_> = waits.iter().map(|wait| (wait.log, wait.until)).collect();
@@ -422,14 +382,6 @@ fn add_leader_hints(broker: &Broker, listener: usize, response: &mut ProduceResp
 fn endpoint(of: LiveBroker) -> NodeEndpoint<'static> {
     let LiveBroker { id, endpoint, rack, .. } = of;
     NodeEndpoint { node_id: id, host: endpoint.host.into(), port: i32::from(endpoint.port), rack: rack.map(Into::into) }
-}
-
-/// Whether this node leads a log that does not end at the batch's base offset.
-fn ends_elsewhere(broker: &Broker, log: LogId, records: Option<&Records<'_>>) -> bool {
-    let base_offset =
-        records.and_then(|records| batch::BatchHeader::peek(records.bytes()).ok()).map(|it| it.base_offset);
-    let leader = broker.replicas.hosted(log).and_then(|hosted| hosted.leader().ok());
-    leader.is_some_and(|leader| Some(leader.end()) != base_offset)
 }
 
 fn is_under_min_isr(broker: &Broker, log: LogId) -> bool {
