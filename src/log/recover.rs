@@ -546,7 +546,7 @@ fn end_offset_from_indexes<D: Disk>(
     file: &D::File,
     index_interval_bytes: u32,
 ) -> DiskResult<Option<Offset>> {
-    let Some(last) = segments.last_mut() else { return Ok(None) };
+    let last = segments.last_mut().expect("a log without a segment is given an empty one");
     if !last.load_indexes(disk, dir, index_interval_bytes)? {
         return Ok(None);
     }

@@ -180,7 +180,7 @@ impl<D: Disk> StorageManager<D> {
     }
 
     fn sync_files(&mut self, log: LogId, generation: u32) {
-        let Ok((dir, open)) = self.open_log(log, generation) else { return };
+        let (dir, open) = self.expect_open(log, generation);
         let bytes = open.untaken_bytes();
         let ((dirty, staging), tail) = (open.take_dirty_deferred(), open.unsynced_tail());
         self.dirs[dir].tasks.extend(staging.map(Task::Deferred));
@@ -189,9 +189,9 @@ impl<D: Disk> StorageManager<D> {
 
     /// Preallocates the active segment of the metadata log, so that a topic can still be deleted on a full disk.
     pub(super) fn reserve_metadata_space(&mut self) {
-        let Some(entry) = self.entry(META_LOG) else { return };
-        let Some(open) = &entry.log else { return };
-        let Some((base, _)) = open.segments().last() else { return };
+        let entry = self.entry(META_LOG).expect("the metadata log was just opened or rolled");
+        let open = entry.log.as_ref().expect("the metadata log was just opened or rolled");
+        let (base, _) = open.segments().last().expect("a log has an active segment");
         let (dir, path) = (entry.dir, format!("{}/{base:020}.log", open.name().dir_name()));
         let bytes = u64::from(open.config().segment_bytes);
         self.dirs[dir].tasks.push(Task::Reserve { path, bytes });

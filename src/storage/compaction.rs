@@ -243,7 +243,7 @@ impl<D: Disk> CompactJob<D> {
 }
 
 impl<D: Disk> StorageManager<D> {
-    /// Queues a log for compaction if it has work. [`StorageManager::run_cleaner`] starts the round.
+    /// Queues an open log for compaction if it has work. [`StorageManager::run_cleaner`] starts the round.
     pub(super) fn queue_compaction(&mut self, now: Millis, log: LogId, request: CleanRequest) -> DiskResult<()> {
         if self.moves.is_busy(&self.busy, log)
             || self.resume_swap(log, request.generation)
@@ -256,7 +256,7 @@ impl<D: Disk> StorageManager<D> {
             return Ok(());
         }
         let (clock, generation) = (self.record_clock, request.generation);
-        let Ok((_, open)) = self.open_log(log, generation) else { return Ok(()) };
+        let (_, open) = self.expect_open(log, generation);
         if !open.config().compact {
             return Ok(());
         }
@@ -280,7 +280,7 @@ impl<D: Disk> StorageManager<D> {
         }
         while self.cleaner.running.len() < self.cleaner.limits.threads && self.start_next_round(now) {}
         for _ in 0..self.cleaner.paused.len() {
-            let Some((log, round)) = self.cleaner.paused.pop_front() else { break };
+            let (log, round) = self.cleaner.paused.pop_front().expect("each pass takes one paused round");
             let step_bytes =
                 (!round.is_discarded() && !self.must_cancel(log)).then(|| self.cleaner.throttle.step_bytes());
             if step_bytes.is_some() && now < self.cleaner.throttle.deadline() {
@@ -319,7 +319,7 @@ impl<D: Disk> StorageManager<D> {
     /// Takes the first log from the queue, and starts a round if it still has work. Returns false if none was queued.
     fn start_next_round(&mut self, now: Millis) -> bool {
         let Some(log) = self.cleaner.queue.pop_front() else { return false };
-        let Some((request, queued_at)) = self.cleaner.queued.remove(&log) else { return true };
+        let (request, queued_at) = self.cleaner.queued.remove(&log).expect("a queued log has a request");
         let (clock, generation, limits) = (self.record_clock, request.generation, self.cleaner.limits);
         let Ok((dir, open)) = self.open_log(log, generation) else { return true };
         let dir_name = open.name().dir_name();
@@ -353,7 +353,10 @@ impl<D: Disk> StorageManager<D> {
     /// Whether a round's log was deleted, truncated or reconfigured, or waits to be moved. As in Kafka, new limits also
     /// restart the round.
     fn must_cancel(&mut self, log: LogId) -> bool {
-        let Some(&RunningRound { generation, limits, .. }) = self.cleaner.running.get(&log) else { return true };
+        let Some(&RunningRound { generation, limits, .. }) = self.cleaner.running.get(&log) else {
+            self.out.report_bug(log, "a paused round of compaction is not running");
+            return true;
+        };
         limits != self.cleaner.limits
             || !self.open_log(log, generation).is_ok_and(|(_, open)| open.config().compact)
             || self.entry(log).is_some_and(|entry| entry.deferred_move.is_some())
@@ -362,7 +365,9 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn compaction_stepped(&mut self, now: Millis, result: CompactResult<D>) {
         let CompactResult { log, io_bytes, state } = result;
         self.cleaner.throttle.record(now, io_bytes);
-        let Some(&RunningRound { generation, .. }) = self.cleaner.running.get(&log) else { return };
+        let Some(&RunningRound { generation, .. }) = self.cleaner.running.get(&log) else {
+            return self.out.report_bug(log, "a compaction job belongs to no running round");
+        };
         match state {
             RoundState::Paused(round) => self.cleaner.paused.push_back((log, round)),
             // A write in flight may have indexes of the old segments.
@@ -429,7 +434,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// Has the flusher continue a swap that stopped earlier. Returns false if the log has no unfinished swap.
     fn resume_swap(&mut self, log: LogId, generation: u32) -> bool {
-        let Ok((_, open)) = self.open_log(log, generation) else { return false };
+        let (_, open) = self.expect_open(log, generation);
         if !open.has_unfinished_swap() {
             return false;
         }
@@ -441,8 +446,8 @@ impl<D: Disk> StorageManager<D> {
     }
 
     fn queue_swap(&mut self, log: LogId, generation: u32, freed_bytes: u64, summary: String) {
-        let Ok((dir, open)) = self.open_log(log, generation) else { return };
-        let Some((pending, io)) = open.defer_swap() else { return };
+        let (dir, open) = self.expect_open(log, generation);
+        let (pending, io) = open.defer_swap().expect("the log has an unfinished swap");
         self.dirs[dir].tasks.push(Task::Deferred(io));
         self.cleaner.swapping.insert(log, Swap { pending, generation, freed_bytes, summary, held: Vec::new() });
     }
@@ -456,7 +461,7 @@ impl<D: Disk> StorageManager<D> {
             if outcome.is_none() && self.open_log(log, generation).is_ok() {
                 continue;
             }
-            let Some(swap) = self.cleaner.swapping.remove(&log) else { continue };
+            let swap = self.cleaner.swapping.remove(&log).expect("only this loop ends a swap");
             let may_continue = outcome.is_none_or(|outcome| self.swap_ended(now, log, &swap, outcome));
             swap.held.into_iter().for_each(|lookup| self.start_lookup(lookup));
             let is_installed = self.open_log(log, generation).is_ok_and(|(_, open)| !open.has_unfinished_swap());
@@ -475,7 +480,7 @@ impl<D: Disk> StorageManager<D> {
         let Ok((dir, open)) = self.open_log(log, swap.generation) else { return true };
         let (was_cleaned_to, has_transactions) = (open.cleaned_to(), open.has_transactions());
         let outcome = outcome.map(|()| open.queue_txn_indexes()).and_then(|()| self.write_side_files(log));
-        let Ok((_, open)) = self.open_log(log, swap.generation) else { return true };
+        let (_, open) = self.expect_open(log, swap.generation);
         if let Err(error) = outcome {
             if error.kind == DiskErrorKind::Full {
                 let message = format!("{}: compaction continues at the next check: {error}", open.name().dir_name());
@@ -503,7 +508,7 @@ impl<D: Disk> StorageManager<D> {
     /// round achieved nothing waits for the node's next request instead.
     fn end_round(&mut self, now: Millis, log: LogId, may_continue: bool) {
         let Some(RunningRound { request, is_retention_postponed, .. }) = self.cleaner.running.remove(&log) else {
-            return;
+            return self.out.report_bug(log, "a round of compaction has ended twice");
         };
         self.cleaner.installing.remove(&log);
         self.busy.remove(&log);

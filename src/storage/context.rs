@@ -72,6 +72,9 @@ pub(super) fn logs_from<D: Disk>(entries: &Entries<D>, first: LogId) -> impl Ite
 }
 
 /// A log and its directory, if that generation of it is open and online.
+///
+/// An effect or a completion may arrive after its log was deleted, reopened or taken offline. The node learns of that
+/// separately, so work that needs no answer is dropped when this fails.
 pub(super) fn open_log<'a, D: Disk>(
     entries: &'a mut Entries<D>,
     dirs: &[LogDir<D>],

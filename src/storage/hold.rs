@@ -303,7 +303,9 @@ impl<D: Disk> StorageManager<D> {
 
     /// Runs what a postponed roll has held, except the cleaning that would roll the log on the event loop.
     pub(super) fn release_without_roll(&mut self, now: Millis, log: LogId) {
-        let Some(Hold { mut held, .. }) = self.holds.by_log.remove(&log) else { return };
+        let Some(Hold { mut held, .. }) = self.holds.by_log.remove(&log) else {
+            return self.out.report_bug(log, "a postponed roll has no job");
+        };
         held.retain(
             |operation| !matches!(operation, Held::Effect(effect) if matches!(**effect, Effect::Retain { .. })),
         );
@@ -340,7 +342,7 @@ impl<D: Disk> StorageManager<D> {
             self.delete_at_once(now, log);
             return waiting.into_iter().for_each(|request| self.open(now, request));
         }
-        let Some(Hold { generation, job, mut held, .. }) = self.holds.by_log.remove(&log) else { return };
+        let Hold { generation, job, mut held, .. } = self.holds.by_log.remove(&log).expect("the log has a job");
         match job {
             Awaited::Write(write) => self.commit_write(log, generation, write.into_result()),
             Awaited::Roll => self.finish_roll(now, log, generation, &mut held),

@@ -163,7 +163,7 @@ impl<D: Disk> StorageManager<D> {
         if open.unindexed_for_cleanup(clock).is_none() {
             return false;
         }
-        let Ok(snapshot) = self.read_snapshot(id, 0) else { return false };
+        let snapshot = self.read_snapshot(id, 0).expect("the log was just found open");
         self.start_lookup(Lookup::Cleanup { snapshot, clock, cleanup, tombstones });
         true
     }

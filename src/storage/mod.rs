@@ -22,6 +22,7 @@ mod detach;
 mod dir;
 mod flush;
 mod hold;
+mod invariants;
 mod job;
 mod log_checkpoints;
 mod lookup;

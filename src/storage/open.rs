@@ -297,7 +297,7 @@ impl<D: Disk> StorageManager<D> {
             state.tasks.push(Task::Sync { log, generation, dirty, tail: None, bytes: 0 });
         }
         self.record_found_start(log, opened.start);
-        let Some(Some(entry)) = self.entries.get_mut(log.0 as usize) else { return };
+        let entry = self.entries[log.0 as usize].as_mut().expect("only a log with an entry is installed");
         let recovery_point = entry.recovery_point.take().unwrap_or(0);
         let findings = Findings {
             is_short: lacks_appends || (opened.damaged && opened.end < recovery_point),

@@ -5,7 +5,7 @@ use super::hold::{Awaited, Held};
 use super::job::{Work, Worker};
 use super::reserve::release_part;
 use super::watch::Queue;
-use super::{StorageManager, storage_error};
+use super::{Entry, StorageManager, storage_error};
 use crate::event::Appended;
 use crate::log::{Disk, DiskError, DiskErrorKind, Log};
 use crate::step::Input;
@@ -53,7 +53,7 @@ impl<D: Disk> StorageManager<D> {
     }
 
     fn spawn_roll(&mut self, log: LogId, generation: u32, frees_space: bool) {
-        let Ok((dir, open)) = self.open_log(log, generation) else { return };
+        let (dir, open) = self.expect_open(log, generation);
         let files = open.begin_roll_with(move |disk: &D, error: &DiskError| frees_space && release_part(disk, error));
         let id = self.holds.begin(log, generation, Awaited::Roll);
         self.timers.roll_at.get_or_insert(self.holds.now + self.tuning.slow_ms);
@@ -62,9 +62,10 @@ impl<D: Disk> StorageManager<D> {
 
     /// Makes the new segment the active one. After a failure, the appends that needed it are taken out of `held`.
     pub(super) fn finish_roll(&mut self, now: Millis, log: LogId, generation: u32, held: &mut VecDeque<Held>) {
-        let Some(entry) = self.entry(log) else { return };
-        let dir = entry.dir;
-        let Some(open) = &mut entry.log else { return };
+        let Some(Entry { dir, log: Some(open), .. }) = self.entry(log) else {
+            return self.out.report_bug(log, "the log was closed during a roll");
+        };
+        let dir = *dir;
         let (rolled, end) = (open.finish_roll(now), open.end());
         match rolled.and_then(|()| self.write_side_files(log)) {
             Ok(()) => {

@@ -116,7 +116,9 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn commit_write(&mut self, log: LogId, generation: u32, done: WriteResult<D>) {
         // If the directory fails, the node learns that after the result of the append.
         let position = self.out.inputs.len();
-        let Some(Entry { dir, log: Some(open), .. }) = self.entry(log) else { return };
+        let Some(Entry { dir, log: Some(open), .. }) = self.entry(log) else {
+            return self.out.report_bug(log, "the log was closed during a write");
+        };
         let dir = *dir;
         let side = done.side.map_or(Ok(()), |side| open.commit_side_writes(side));
         let error = match done.appended {

@@ -221,7 +221,7 @@ impl<D: Disk> Log<D> {
         }
         swap.cleaned_to = compacted.cleaned_to;
         for Output { covers, mut segment } in compacted.outputs {
-            let Some(at) = self.position_of_run(&covers) else { continue };
+            let at = self.position_of_run(&covers).expect("a result that is not stale has all its sources");
             segment.is_staged = true;
             // Records without a timestamp age from their last write, which the new file's time would postpone.
             let mut sources = self.segments[at..at + covers.len()].iter();

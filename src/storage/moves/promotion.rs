@@ -204,7 +204,9 @@ impl<D: Disk> Moves<D> {
     /// The log start offset must be durable in the target before the copy gets its name.
     pub fn checkpoint_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
         let (id, start) = (cx.holds.next_id(), cx.log_mut(log).map_or(0, |open| open.start()));
-        let Some(future) = self.future_logs.get_mut(&log) else { return };
+        let Some(future) = self.future_logs.get_mut(&log) else {
+            return cx.out.report_bug(log, "a promotion has no future log");
+        };
         future.checkpoint = Some((id, start));
         let (dir, name) = (future.dir, future.name.clone());
         forget_in_checkpoints(cx, dir, &name);

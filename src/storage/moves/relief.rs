@@ -58,7 +58,7 @@ impl<D: Disk> Moves<D> {
             .filter(|(_, _, open)| is_worthwhile(open.size_bytes()) && !open.has_unfinished_swap())
             .map(|(log, _, open)| (log, open.size_bytes()));
         let Some((log, bytes)) = choose_log(sizes, excess) else { return };
-        let Some(entry) = cx.entry(log) else { return };
+        let entry = cx.entry(log).expect("an open log has an entry");
         let (name, generation) = (entry.name.dir_name(), entry.generation);
         let message = format!(
             "self-healing moves {name} ({bytes} bytes) out of {}: its disk has exceeded \

@@ -190,7 +190,7 @@ impl Scrubber {
 
     fn apply_verdicts<D: Disk>(&mut self, cx: &mut Cx<'_, D>, check: &Check, view: &View<D>, mut checked: Checked) {
         let (name, is_writing) = (view.layout.name.dir_name(), cx.holds.contains(check.log));
-        let Some(open) = cx.log_mut(check.log) else { return };
+        let open = cx.log_mut(check.log).expect("a log with a layout is open");
         let rebuilt = open.adopt_rebuilt(&mut checked, is_writing);
         open.adopt_indexes(&view.log);
         checked.marks.retain(|mark| open.add_mark(mark.clone()));

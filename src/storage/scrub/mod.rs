@@ -131,7 +131,7 @@ impl Scrubber {
 
     /// Call this when a log has been opened.
     pub fn watch_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
-        let Some(open) = cx.log_mut(log) else { return };
+        let open = cx.log_mut(log).expect("the log was just opened");
         if log != META_LOG {
             open.keep_damage();
         }
