@@ -163,6 +163,7 @@ impl<D: Disk> Log<D> {
     /// Makes the new segment the active one. Blocks unless the work of [`Log::begin_roll`] has run. The rest of
     /// the old segment's indexes is queued as [side writes](super::side_writes).
     pub(crate) fn finish_roll(&mut self, now: Millis) -> DiskResult<()> {
+        // A blocking roll may have finished it already.
         let Some(roll) = self.pending_roll.take() else { return Ok(()) };
         self.roll_race = None;
         let RollFiles { index, time_index, next, preallocated } = roll.run()?.expect("a pending roll is not postponed");

@@ -301,6 +301,7 @@ impl Leader {
     /// Records a batch rejected with a retriable error. If it is a producer's first batch, later in-flight batches must
     /// not be accepted before it, and the log has no producer state to detect that.
     pub fn record_retriable_rejection(&mut self, now: Millis, batch: &[u8]) {
+        // Bytes that are no batch name no producer.
         let Ok(header) = BatchHeader::peek(batch) else { return };
         let is_first = header.has_producer() && header.base_sequence == 0;
         if is_first

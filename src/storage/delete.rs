@@ -76,6 +76,7 @@ impl<D: Disk> DiscardJob<D> {
 impl<D: Disk> StorageManager<D> {
     /// Notes whether a log that is about to be deleted must be set aside first.
     pub(super) fn prepare_deletion(&mut self, now: Millis, log: LogId, removal: Removal) {
+        // A log that waits for its name, or that found no directory, has no files.
         let Some(entry) = self.entry(log) else { return };
         let name = entry.name.dir_name();
         let start = entry.start.unwrap_or(0);

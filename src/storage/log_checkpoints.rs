@@ -100,6 +100,7 @@ impl<D: Disk> StorageManager<D> {
     }
 
     pub(super) fn store_log_checkpoint(&mut self, now: Millis, log: LogId) {
+        // The log may have been deleted, closed or truncated since it was queued.
         let Some(generation) = self.entry(log).map(|entry| entry.generation) else { return };
         let Ok((dir, open)) = self.open_log(log, generation) else { return };
         let Some(write) = open.defer_store_checkpoint() else { return };

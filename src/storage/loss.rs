@@ -43,6 +43,7 @@ impl<D: Disk> StorageManager<D> {
     }
 
     pub(super) fn keep_loss(&mut self, log: LogId) {
+        // A log that was deleted, or that found no directory, has no checkpoint entries.
         let Some(entry) = self.entry(log) else { return };
         entry.keeps_loss = true;
         let dir = entry.dir;

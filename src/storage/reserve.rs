@@ -149,6 +149,7 @@ impl<D: Disk> StorageManager<D> {
     /// Takes the periodic sample in the directory's health.
     pub(super) fn on_space_sampled(&mut self, now: Millis, dir: usize) {
         let state = &self.dirs[dir];
+        // The probe may have failed, and some disks report no size.
         let Some(space) = state.health.space else { return };
         let reserve_bytes = self.healing.reserve_of(space.total_bytes);
         let is_file_due = due_file_bytes(space, reserve_bytes, state.reserve.file_bytes).is_some();

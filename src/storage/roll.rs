@@ -20,6 +20,7 @@ impl<D: Disk> StorageManager<D> {
             return true;
         }
         let clock = self.record_clock;
+        // A log that was closed meanwhile needs no roll, and its cleaning does nothing.
         let Ok((dir, open)) = self.open_log(log, generation) else { return true };
         // A roll for compaction alone frees nothing.
         let frees_space = open.config().delete || !open.config().compact;

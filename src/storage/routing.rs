@@ -51,6 +51,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// The flusher has written checkpoint `id` of a future log, or has failed to.
     pub(super) fn future_log_checkpointed(&mut self, now: Millis, log: LogId, id: u64, error: Option<DiskError>) {
+        // The move may have been cancelled, or a later checkpoint may have replaced this one.
         let Some((generation, dir, start)) = self.moves.checkpointed(log, id) else { return };
         let offline = || DiskError { kind: DiskErrorKind::Io, what: self.dirs[dir].offline_error().message };
         let error = error.or_else(|| (!self.dirs[dir].online).then(offline));

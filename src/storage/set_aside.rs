@@ -154,6 +154,7 @@ impl<D: Disk> StorageManager<D> {
     fn discard_stray(&mut self, now: Millis, dir: usize, folder: &str, removal: Removal) {
         let state = &mut self.dirs[dir];
         let known = state.strays.known.iter().flatten().find(|stray| stray.folder == folder);
+        // The broker decides from a listing, which may be outdated.
         let Some(stray) = known.filter(|_| state.online).cloned() else { return };
         let deletes = removal.cause().is_none();
         if is_stray_dir(folder) {

@@ -59,6 +59,7 @@ impl<D: Disk> StorageManager<D> {
         seed: Option<LogSeed>,
         removal: Removal,
     ) {
+        // The log may have been deleted while the truncation was held. The node then expects no answer.
         let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         (entry.generation, entry.in_job) = (generation, false);
         let dir = entry.dir;

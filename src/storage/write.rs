@@ -101,6 +101,7 @@ impl<D: Disk> StorageManager<D> {
 
     /// Starts a job for the appends and the log's queued index writes, if there are any.
     fn spawn_write(&mut self, log: LogId, appends: Option<Appends<D::File>>) {
+        // Held operations are also released for a log that is deleted or closed. Its appends have failed by now.
         let Some(generation) = self.entry(log).map(|entry| entry.generation) else { return };
         let Ok((dir, open)) = self.open_log(log, generation) else { return };
         let side = open.take_side_writes();

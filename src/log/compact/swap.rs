@@ -196,6 +196,7 @@ impl<D: Disk> Log<D> {
 
     /// Ends a swap whose steps have all run. Call [`Log::queue_txn_indexes`] first.
     pub(crate) fn finish_swap(&mut self) {
+        // `complete_swap` may have overtaken the flusher.
         let Some(swap) = self.swap.take() else { return };
         self.segments.iter_mut().for_each(|segment| segment.is_staged = false);
         self.forget_files_below(swap.end);

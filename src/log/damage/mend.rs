@@ -100,6 +100,7 @@ impl<D: Disk> Log<D> {
     /// Removes the overwritten part of a mark.
     pub(crate) fn commit_mend(&mut self, mark: &Mark, (position, offset): (u64, Offset), is_moving: bool) {
         let damage = &mut self.damage;
+        // The mark may have changed or gone while the flusher wrote the batches.
         let Some(at) = damage.marks.iter().position(|other| other == mark) else { return };
         if offset == mark.offsets.end {
             damage.marks.remove(at);

@@ -189,6 +189,7 @@ impl<D: Disk> Moves<D> {
         self.abandon_future_log(cx, log);
         let is_busy = cx.busy.contains(&log);
         let is_online = cx.dirs.get(dir).is_some_and(|dir| dir.online);
+        // The log may have been deleted since the move was requested.
         let Some(entry) = cx.entry(log) else { return };
         let name = entry.name.clone();
         if !is_online {

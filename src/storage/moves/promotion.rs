@@ -185,6 +185,7 @@ impl<D: Disk> Moves<D> {
 
     /// Carries out an [`Effect::Settle`](crate::step::Effect::Settle).
     pub fn promote_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
+        // The log may have been deleted while the effect was held.
         let Some(entry) = cx.entry(log) else { return };
         let (previous, name) = (std::mem::replace(&mut entry.generation, generation), entry.name.dir_name());
         match self.future_logs.get_mut(&log).filter(|future| future.generation == previous) {

@@ -80,6 +80,7 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage
     let entries = Entries::find(disk, control)?;
     let (mut logs, mut next) = (BTreeMap::new(), control.first);
     entries.for_each(|number, payload| {
+        // An unreadable entry leaves a gap in the numbers, and so counts as lost.
         let Some(records) = decode_records(payload) else { return Ok(()) };
         if std::mem::replace(&mut next, number + 1) < number {
             is_damaged = true;
