@@ -1,6 +1,6 @@
 //! The permission for retention and compaction.
 
-use super::StartReason;
+use super::{StartReason, Trim};
 use crate::config::TopicSettings;
 use crate::types::Offset;
 
@@ -9,6 +9,12 @@ use crate::types::Offset;
 pub(crate) struct Retention {
     pub ms: i64,
     pub bytes: i64,
+}
+
+/// The state of a hosted replica. `tests/tidy` allows one implementation, so that no caller can name its own offset.
+pub(crate) trait CommittedLog {
+    /// The end of the records that are committed, and that this replica has stored as durably as its topic demands.
+    fn durable_high_watermark(&self) -> Offset;
 }
 
 /// The permission to apply a log's own retention and compaction below an offset.
@@ -59,14 +65,21 @@ impl Cleanup {
         Cleanup { upto, by_size_upto: upto, longest: Retention { ms: 0, bytes: 0 } }
     }
 
-    /// A topic's settings apply to the records below `committed_end`.
-    pub(crate) fn of_topic(committed_end: Offset, longest: Retention) -> Cleanup {
-        Cleanup { upto: committed_end, by_size_upto: committed_end, longest }
+    /// A topic's settings apply to the records that are committed and durable. Storage has those settings with the log.
+    pub(crate) fn of_topic(log: &impl CommittedLog, longest: Retention) -> Cleanup {
+        let upto = log.durable_high_watermark();
+        Cleanup { upto, by_size_upto: upto, longest }
     }
 
-    /// For the segments below a log start offset that is durable.
-    pub(crate) fn of_trimmed_segments(log_start: Offset) -> Cleanup {
-        Cleanup { upto: log_start, by_size_upto: log_start, longest: Retention::UNLIMITED }
+    /// For the segments that `trim` covers, as far as storage has checkpointed the new log start offset.
+    pub(crate) fn of_trimmed_segments(trim: Trim, durable_start: Offset) -> Cleanup {
+        let upto = trim.start().min(durable_start);
+        Cleanup { upto, by_size_upto: upto, longest: Retention::UNLIMITED }
+    }
+
+    /// Exempts the records from `offset` on.
+    pub(crate) fn sparing(self, offset: Offset) -> Cleanup {
+        Cleanup { upto: self.upto.min(offset), ..self.sparing_by_size(offset) }
     }
 
     /// Exempts the records from `offset` on from `retention.bytes`.
@@ -88,3 +101,6 @@ impl Cleanup {
         if applied.is_shorter_than(self.longest) { StartReason::OwnRetention } else { StartReason::Retention }
     }
 }
+
+#[cfg(test)]
+mod tests;

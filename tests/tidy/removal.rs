@@ -3,11 +3,12 @@
 use crate::none;
 use crate::tree::{code, rust};
 
-/// Each call, with the start of the only paths that may have it.
-const RESERVED: [(&str, &str); 4] = [
+/// Each call or implementation, with the start of the only paths that may have it.
+const RESERVED: [(&str, &str); 5] = [
     ("Removal::unchecked", "src/compat/"),
     ("Trim::unchecked", "src/compat/"),
     ("Cleanup::unchecked", "src/compat/"),
+    ("CommittedLog for", "src/broker/replica_manager/cleanup.rs"),
     ("store.delete(", "src/remote/delete.rs"),
 ];
 

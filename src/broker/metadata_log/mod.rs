@@ -26,6 +26,7 @@ use crate::meta::quorum::{
     BadMessage, Entry, Index, Quorum, QuorumStatus, Ready, Restored, SnapshotData, Term, epoch_of,
 };
 use crate::meta::{self, Command, Image, MetaLog, MetadataRecord, Refusal, Reply, SecurityChange, record::BadRecord};
+use crate::removal::Trim;
 use crate::step::Effect;
 use crate::types::ConnId;
 use crate::types::{Millis, NodeId, Offset};
@@ -70,6 +71,8 @@ pub struct MetadataLog {
     snapshot_backoff_ms: Millis,
     /// The mark and offset of the snapshot being written. The log is then trimmed to that offset.
     snapshot: Option<(u64, Offset)>,
+    /// The latest trim to a snapshot, which allows the deletion of the segments before it.
+    last_trim: Option<Trim>,
     /// Committed entries that have not been applied yet.
     backlog: VecDeque<CommittedItem>,
     /// The last entry that was queued or applied.
@@ -126,6 +129,7 @@ impl MetadataLog {
             snapshot_not_before: 0,
             snapshot_backoff_ms: 0,
             snapshot: None,
+            last_trim: None,
             backlog: VecDeque::new(),
             last_queued: 0,
             applied: 0,

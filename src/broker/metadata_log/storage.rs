@@ -221,11 +221,10 @@ impl MetadataLog {
             }
             if let Some((_, start)) = self.snapshot.take_if(|(snapshot, _)| *snapshot <= mark) {
                 self.snapshot_backoff_ms = 0;
-                cx.out.extend(Trim::of_snapshot(start, end).map(|trim| Effect::Trim {
-                    log: META_LOG,
-                    generation,
-                    trim,
-                }));
+                if let Some(trim) = Trim::of_snapshot(start, end) {
+                    self.last_trim = Some(trim);
+                    cx.out.push(Effect::Trim { log: META_LOG, generation, trim });
+                }
             }
         }
         cx.emit(Event::DriveQuorum);
@@ -233,12 +232,12 @@ impl MetadataLog {
 
     /// The log start offset has moved to a flushed snapshot: deletes the segments before it.
     pub fn trimmed_metadata(&mut self, cx: &mut Cx<'_, '_>, generation: u32, result: Result<Offset, StorageError>) {
-        match result {
-            Ok(upto) if generation == self.generation => {
+        match (result, self.last_trim) {
+            (Ok(start), Some(trim)) if generation == self.generation => {
                 cx.out.push(Effect::Retain {
                     log: META_LOG,
                     generation,
-                    cleanup: Cleanup::of_trimmed_segments(upto),
+                    cleanup: Cleanup::of_trimmed_segments(trim, start),
                     tombstones: Tombstones::Stay,
                 });
             }

@@ -9,7 +9,7 @@ use crate::config::guard_rails::is_protected;
 use crate::event::Tombstones;
 use crate::meta::ResourceType;
 use crate::meta::backup::RestoredTopic;
-use crate::removal::Cleanup;
+use crate::removal::{Cleanup, CommittedLog};
 use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset};
 use std::collections::BTreeMap;
@@ -35,6 +35,12 @@ pub(super) struct CompactionChecks {
 impl CompactionChecks {
     pub(super) fn deadline(&self) -> Option<Millis> {
         self.next_at
+    }
+}
+
+impl CommittedLog for HostedPartition {
+    fn durable_high_watermark(&self) -> Offset {
+        self.open_replica().map_or(self.high_watermark, |(replica, _)| replica.durable_high_watermark())
     }
 }
 
@@ -111,7 +117,8 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedRe
     let awaits_backup = hosted.remote.settings.is_backed_up
         && RestoredTopic::copying(cx.image, hosted.name.topic_id, hosted.name.partition).is_some();
     let tombstones = if all_in_sync && !awaits_backup { Tombstones::Expire } else { Tombstones::Stay };
-    let mut cleanup = Cleanup::of_topic(hosted.cleanable_end(cx.state), hosted.longest_retention(cx.state));
+    let mut cleanup = Cleanup::of_topic(hosted, hosted.longest_retention(cx.state));
+    cleanup = cleanup.sparing(hosted.cleanable_end(cx.state));
     if hosted.has_copied_size_limit(cx.image) {
         cleanup = cleanup.sparing_by_size(hosted.source_start);
     }

@@ -3,6 +3,7 @@
 
 use super::{HostedReplica, ReplicaManager};
 use crate::broker::context::NodeState;
+use crate::removal::CommittedLog;
 use crate::types::{LogId, Millis, Offset};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -48,7 +49,7 @@ impl HostedReplica {
 
     /// The offset below which retention and compaction may work.
     pub(super) fn cleanable_end(&self, state: &NodeState) -> Offset {
-        let end = self.open_replica().map_or(self.high_watermark, |(replica, _)| replica.durable_high_watermark());
+        let end = self.durable_high_watermark();
         let holds = &self.remote.holds;
         let Some((at, hold_ms)) = holds.began.filter(|_| !holds.is_released.load(Relaxed) && self.may_roll_back())
         else {
