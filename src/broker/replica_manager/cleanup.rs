@@ -38,7 +38,7 @@ impl CompactionChecks {
     }
 }
 
-impl CommittedLog for HostedPartition {
+impl CommittedLog for HostedReplica {
     fn durable_high_watermark(&self) -> Offset {
         self.open_replica().map_or(self.high_watermark, |(replica, _)| replica.durable_high_watermark())
     }
