@@ -3,7 +3,7 @@
 use crate::args::OutputArgs;
 use crate::failure::Failure;
 use crate::fleet::plan::journal::{Outcome, Run};
-use crate::output::{Column, Ui, section};
+use crate::output::{Column, OutputSchema, Ui, section};
 use crate::time::{format_time, now_ms};
 use clap::Subcommand;
 use serde_json::json;
@@ -66,6 +66,14 @@ const OUTCOMES: &[Column<Outcome>] = &[
     Column::new("detail", "string: details of the result", |o| json!(o.detail)),
 ];
 
+pub fn schema(args: &Args) -> OutputSchema {
+    match (&args.verb, &args.id) {
+        (Some(Verb::Cleanup { .. }), _) => OutputSchema::None,
+        (None, Some(_)) => OutputSchema::Deferred,
+        (None, None) => OutputSchema::rows(RUNS),
+    }
+}
+
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if let Some(Verb::Cleanup { retain_days }) = args.verb {
         let oldest = now_ms() - i64::from(retain_days) * 86_400_000;
@@ -75,8 +83,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         return Ok(());
     }
     let Some(id) = &args.id else {
-        let runs = if ui.wants_schema() { Vec::new() } else { Run::all() };
-        return ui.rows(RUNS, &runs);
+        return ui.rows(RUNS, &Run::all());
     };
     let run = Run::load(id)?;
     let plan: Vec<Planned> =

@@ -11,7 +11,7 @@ use crate::client::procedures::health::fetch_health;
 use crate::client::procedures::restore::{self, select};
 use crate::client::records::offsets::{LATEST, list_offsets};
 use crate::failure::{Failure, Kind};
-use crate::output::{Column, Ui, section};
+use crate::output::{Column, OutputSchema, Ui, section};
 use crate::report::Reporter;
 use crate::time::{format_time, now_ms};
 use kq::api::alter_backup::AlterBackupRequest;
@@ -92,10 +92,18 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::Status(args) => perform("backup.status", args.common.settings(), |ui| status(ui, ctx, &args)),
-            Verb::Now(args) => perform("backup.now", args.common.settings(), |ui| now(ui, ctx, &args)),
-            Verb::Verify(args) => perform("backup.verify", args.common.settings(), |ui| verify(ui, ctx, &args)),
-            Verb::Reset(args) => perform("backup.reset", args.common.settings(), |ui| reset(ui, ctx, &args)),
+            Verb::Status(args) => {
+                perform("backup.status", args.common.settings(), status_schema(), |ui| status(ui, ctx, &args))
+            }
+            Verb::Now(args) => {
+                perform("backup.now", args.common.settings(), OutputSchema::rows(POINT), |ui| now(ui, ctx, &args))
+            }
+            Verb::Verify(args) => {
+                perform("backup.verify", args.common.settings(), OutputSchema::rows(GAPS), |ui| verify(ui, ctx, &args))
+            }
+            Verb::Reset(args) => {
+                perform("backup.reset", args.common.settings(), OutputSchema::rows(POINT), |ui| reset(ui, ctx, &args))
+            }
         }
     }
 }
@@ -111,10 +119,11 @@ fn no_store() -> Failure {
         .hint("set remote.log.storage.url on every node")
 }
 
+fn status_schema() -> OutputSchema {
+    OutputSchema::sections(&[section("summary", POINT, &[]), section("topics", TOPICS, &[])])
+}
+
 fn status(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.sections(&[section("summary", POINT, &[]), section("topics", TOPICS, &[])]);
-    }
     let (mut kafka, status) = connect(ui, ctx, &args.common)?;
     let problems = fetch_health(&mut kafka)?.remote_problems;
     let names: Vec<String> = kafka.cluster.topics.keys().filter(|name| !name.starts_with("__")).cloned().collect();
@@ -138,17 +147,11 @@ fn status(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 }
 
 fn now(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(POINT, &[]);
-    }
     let status = back_up_now(&mut connect(ui, ctx, &args.common)?.0)?.ok_or_else(no_store)?;
     ui.rows(POINT, &[Status { obstacle: None, ..status }])
 }
 
 fn verify(ui: &mut Ui, ctx: &Ctx, args: &VerifyArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(GAPS, &[]);
-    }
     let (mut kafka, _) = connect(ui, ctx, &args.common)?;
     let all = restore::list(&mut kafka)?;
     if let Some(error) = remote_store_error(&mut kafka) {
@@ -194,9 +197,6 @@ fn verify(ui: &mut Ui, ctx: &Ctx, args: &VerifyArgs) -> Result<(), Failure> {
 }
 
 fn reset(ui: &mut Ui, ctx: &Ctx, args: &ResetArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(POINT, &[]);
-    }
     let (mut kafka, status) = connect(ui, ctx, &args.common)?;
     ui.warn("records of tiered topics that only the former store has are given up, and consumers skip them");
     if !args.change.dry_run {

@@ -4,7 +4,7 @@ use super::{Ctx, perform};
 use crate::args::CommonArgs;
 use crate::client::admin::applications::{Application, Clients, Refused, Selection, list_clients};
 use crate::failure::Failure;
-use crate::output::{Column, Ui, section};
+use crate::output::{Column, OutputSchema, Ui, section};
 use crate::time::{format_time, now_ms};
 use clap::builder::NonEmptyStringValueParser;
 use serde_json::json;
@@ -19,7 +19,9 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::List(args) => perform("client.list", args.common.settings(), |ui| list(ui, ctx, &args)),
+            Verb::List(args) => {
+                perform("client.list", args.common.settings(), list_schema(), |ui| list(ui, ctx, &args))
+            }
         }
     }
 }
@@ -74,15 +76,16 @@ const REFUSED: &[Column<Refused>] = &[
     Column::new("reason", "string: why it was refused", |r| json!(r.reason)),
 ];
 
+fn list_schema() -> OutputSchema {
+    OutputSchema::sections(&[section("clients", CLIENTS, &[]), section("refused", REFUSED, &[])])
+}
+
 fn list(ui: &mut Ui, ctx: &Ctx, args: &ListArgs) -> Result<(), Failure> {
-    let mut clients = Clients::default();
-    if !ui.wants_schema() {
-        let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-        kafka.refresh(&args.topics)?;
-        args.topics.iter().try_for_each(|name| kafka.topic(name).map(drop))?;
-        let topics = (!args.topics.is_empty()).then_some(args.topics.as_slice());
-        clients = list_clients(&mut kafka, Selection { topics, user: args.user.as_deref(), broker: args.broker })?;
-    }
+    let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    kafka.refresh(&args.topics)?;
+    args.topics.iter().try_for_each(|name| kafka.topic(name).map(drop))?;
+    let topics = (!args.topics.is_empty()).then_some(args.topics.as_slice());
+    let clients = list_clients(&mut kafka, Selection { topics, user: args.user.as_deref(), broker: args.broker })?;
     let mut sections = vec![section("clients", CLIENTS, &clients.applications)];
     if !clients.refused.is_empty() || !ui.is_for_people() {
         sections.push(section("refused", REFUSED, &clients.refused));

@@ -9,7 +9,7 @@ use crate::fleet::plan::{Intent, Record, RunOptions};
 use crate::fleet::revision::RevisionArgs;
 use crate::fleet::sync::Options;
 use crate::fleet::topology::HostArgs;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::target;
 use crate::units::parse_size;
 use serde_json::json;
@@ -92,10 +92,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let options = Options {
         checksum: args.checksum,
         delete: args.delete,

@@ -7,7 +7,7 @@ use crate::failure::{Failure, Kind};
 use crate::fleet::bundle::{self, Item, Sources};
 use crate::fleet::host::SshArgs;
 use crate::fleet::topology::HostArgs;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::target;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -52,12 +52,13 @@ const BUNDLE_COLUMNS: &[Column<Item>] = &[
     Column::new("error", "string or null: why it is missing", |item| json!(item.error)),
 ];
 
+pub fn schema(args: &Args) -> OutputSchema {
+    if args.bundle.is_some() { OutputSchema::rows(BUNDLE_COLUMNS) } else { OutputSchema::rows(COLUMNS) }
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if let Some(path) = &args.bundle {
         return run_bundle(ui, ctx, args, path);
-    }
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
     }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let rows = diagnose(&mut kafka, args.topic.as_deref());
@@ -73,9 +74,6 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 }
 
 fn run_bundle(ui: &mut Ui, ctx: &Ctx, args: &Args, path: &Path) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(BUNDLE_COLUMNS, &[]);
-    }
     args.ssh.resolve()?;
     let connect = &args.common.connect;
     let has_bootstrap = connect.bootstrap_server.is_some();

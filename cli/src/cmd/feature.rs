@@ -5,7 +5,7 @@ use crate::args::{ChangeArgs, CommonArgs, key_value};
 use crate::client::admin::features::{Row, SAFE_DOWNGRADE, UPGRADE, fetch_features, update_features};
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use clap::Subcommand;
 use serde_json::json;
 
@@ -65,10 +65,18 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::List(args) => perform("feature.list", args.common.settings(), |ui| list(ui, ctx, &args)),
-            Verb::Upgrade(args) => perform("feature.upgrade", args.common.settings(), |ui| upgrade(ui, ctx, &args)),
+            Verb::List(args) => {
+                perform("feature.list", args.common.settings(), OutputSchema::rows(FEATURES), |ui| list(ui, ctx, &args))
+            }
+            Verb::Upgrade(args) => {
+                perform("feature.upgrade", args.common.settings(), OutputSchema::rows(CHANGES), |ui| {
+                    upgrade(ui, ctx, &args)
+                })
+            }
             Verb::Downgrade(args) => {
-                perform("feature.downgrade", args.common.settings(), |ui| downgrade(ui, ctx, &args))
+                perform("feature.downgrade", args.common.settings(), OutputSchema::rows(CHANGES), |ui| {
+                    downgrade(ui, ctx, &args)
+                })
             }
         }
     }
@@ -98,18 +106,12 @@ const CHANGES: &[Column<Changed>] = &[
 ];
 
 fn list(ui: &mut Ui, ctx: &Ctx, args: &ListArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(FEATURES, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let features = fetch_features(&mut kafka)?;
     ui.rows(FEATURES, &features)
 }
 
 fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(CHANGES, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let features = fetch_features(&mut kafka)?;
     let wanted = match &args.updates[..] {
@@ -123,9 +125,6 @@ fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure> {
 }
 
 fn downgrade(ui: &mut Ui, ctx: &Ctx, args: &DowngradeArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(CHANGES, &[]);
-    }
     let wanted = parse(&args.updates)?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let features = fetch_features(&mut kafka)?;

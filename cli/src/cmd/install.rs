@@ -1,12 +1,12 @@
 //! `kq install`: installs a release on this machine. `kq dist` and `kq cluster` copy it to other hosts from here.
 
-use super::releases::list_remote;
+use super::releases::{list_remote, remote_schema};
 use crate::args::OutputArgs;
 use crate::failure::Failure;
 use crate::fleet::release::{
     Home, Keys, Outcome, ReleaseRequirements, Repository, TARGETS, Version, links, target, unpack,
 };
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -70,14 +70,15 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("path", "string: directory of the release", |r| json!(r.path)),
 ];
 
+pub fn schema(args: &Args) -> OutputSchema {
+    if args.list { remote_schema() } else { OutputSchema::rows(COLUMNS) }
+}
+
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let (own, platform) = (Home::find(args.dir.as_deref()), args.target.clone().unwrap_or_else(target));
     let (home, is_native) = (own.for_target(&platform), platform == target());
     if args.list {
         return list_remote(ui, args.mirror.as_deref(), &home, &platform);
-    }
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
     }
     let version = args.version.as_deref().filter(|text| *text != "latest").map(str::parse).transpose()?;
     let wanted = ReleaseRequirements { version, target: platform };

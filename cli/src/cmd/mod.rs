@@ -1,5 +1,5 @@
 //! The command tree, with one file per subcommand and one directory per command group. Each file defines `Args`, whose
-//! doc comments are the help text, and `run(ui, ctx, args)`.
+//! doc comments are the help text, `schema()` for `-o schema`, and `run(ui, ctx, args)`.
 //!
 //! To add a command, create such a file, add a variant to the enum below (or to its group's `Verb`), add an arm to the
 //! match that runs it, and add a line to the list in `help`, which a test checks against the enum.
@@ -58,7 +58,7 @@ pub mod xcall;
 use crate::args::ConnectArgs;
 use crate::client::connection::{Kafka, known_settings};
 use crate::failure::Failure;
-use crate::output::{Format, Settings as UiSettings, Ui};
+use crate::output::{Format, OutputSchema, Settings as UiSettings, Ui};
 use crate::target;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::ffi::OsString;
@@ -257,16 +257,22 @@ impl Cli {
         let ctx = &Ctx { resumes, prints_plan: self.prints_plan };
         match self.command {
             Command::Topic { verb } => verb.run(ctx),
-            Command::ConsoleProducer(args) => perform("console-producer", args.story.settings(Format::Table), |ui| {
-                console_producer::run(ui, ctx, &args).map_err(without_timeout_flag)
-            }),
-            Command::DumpLog(args) => {
-                perform("dump-log", args.story.settings(Format::Table), |ui| dump_log::run(ui, ctx, &args))
+            Command::ConsoleProducer(args) => {
+                perform("console-producer", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                    console_producer::run(ui, ctx, &args).map_err(without_timeout_flag)
+                })
             }
-            Command::ConsoleConsumer(args) => perform("console-consumer", args.story.settings(Format::Table), |ui| {
-                console_consumer::run(ui, ctx, &args).map_err(without_timeout_flag)
-            }),
-            Command::Push(args) => perform("push", args.verbosity.settings(Format::Table), |ui| {
+            Command::DumpLog(args) => {
+                perform("dump-log", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                    dump_log::run(ui, ctx, &args)
+                })
+            }
+            Command::ConsoleConsumer(args) => {
+                perform("console-consumer", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                    console_consumer::run(ui, ctx, &args).map_err(without_timeout_flag)
+                })
+            }
+            Command::Push(args) => perform("push", args.verbosity.settings(Format::Table), OutputSchema::None, |ui| {
                 push::run(ui, ctx, &args).map_err(without_timeout_flag)
             }),
             Command::Schema { verb } => verb.run(ctx),
@@ -286,40 +292,62 @@ impl Cli {
             Command::Quota { verb } => verb.run(ctx),
             Command::Client { verb } => verb.run(ctx),
             Command::Export(args) => {
-                perform("export", args.verbosity.settings(Format::Table), |ui| resources::export::run(ui, ctx, &args))
+                perform("export", args.verbosity.settings(Format::Table), OutputSchema::None, |ui| {
+                    resources::export::run(ui, ctx, &args)
+                })
             }
-            Command::Diff(args) => {
-                perform("diff", args.plan.common.settings(), |ui| resources::diff::run(ui, ctx, &args))
-            }
-            Command::Apply(args) => {
-                perform("apply", args.plan.common.settings(), |ui| resources::apply::run(ui, ctx, &args))
-            }
+            Command::Diff(args) => perform("diff", args.plan.common.settings(), resources::schema(), |ui| {
+                resources::diff::run(ui, ctx, &args)
+            }),
+            Command::Apply(args) => perform("apply", args.plan.common.settings(), resources::schema(), |ui| {
+                resources::apply::run(ui, ctx, &args)
+            }),
             Command::Playground(args) => args.run(),
-            Command::Ui(args) => perform("ui", args.verbosity.settings(Format::Table), |ui| ui::run(ui, ctx, &args)),
-            Command::Install(args) => perform("install", args.output.settings(), |ui| install::run(ui, &args)),
-            Command::Uninstall(args) => {
-                perform("uninstall", args.story.settings(Format::Table), |ui| uninstall::run(ui, &args))
+            Command::Ui(args) => {
+                perform("ui", args.verbosity.settings(Format::Table), OutputSchema::None, |ui| ui::run(ui, ctx, &args))
             }
-            Command::Releases(args) => perform("releases", args.output.settings(), |ui| releases::run(ui, &args)),
+            Command::Install(args) => {
+                perform("install", args.output.settings(), install::schema(&args), |ui| install::run(ui, &args))
+            }
+            Command::Uninstall(args) => {
+                perform("uninstall", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                    uninstall::run(ui, &args)
+                })
+            }
+            Command::Releases(args) => {
+                perform("releases", args.output.settings(), releases::schema(&args), |ui| releases::run(ui, &args))
+            }
             Command::Release { verb } => verb.run(&Cli::command()),
-            Command::Dist(args) => perform("dist", args.output.settings(), |ui| dist::run(ui, ctx, &args)),
-            Command::Ps(args) => perform("ps", args.output.settings(), |ui| ps::run(ui, &args)),
+            Command::Dist(args) => {
+                perform("dist", args.output.settings(), dist::schema(), |ui| dist::run(ui, ctx, &args))
+            }
+            Command::Ps(args) => perform("ps", args.output.settings(), ps::schema(), |ui| ps::run(ui, &args)),
             Command::Resume(args) => resume::run(&args),
-            Command::Audit(args) => perform("audit", args.output.settings(), |ui| audit::run(ui, &args)),
-            Command::Xcall(args) => perform("xcall", args.output.settings(), |ui| xcall::run(ui, &args)),
-            Command::Logs(args) => perform("logs", args.story.settings(Format::Table), |ui| logs::run(ui, &args)),
-            Command::Top(args) => perform("top", args.output.settings(), |ui| top::run(ui, ctx, &args)),
-            Command::Restore(args) => perform("restore", args.common.settings(), |ui| restore::run(ui, ctx, &args)),
-            Command::Doctor(args) => perform("doctor", args.common.settings(), |ui| doctor::run(ui, ctx, &args)),
+            Command::Audit(args) => {
+                perform("audit", args.output.settings(), audit::schema(&args), |ui| audit::run(ui, &args))
+            }
+            Command::Xcall(args) => {
+                perform("xcall", args.output.settings(), xcall::schema(), |ui| xcall::run(ui, &args))
+            }
+            Command::Logs(args) => {
+                perform("logs", args.story.settings(Format::Table), OutputSchema::None, |ui| logs::run(ui, &args))
+            }
+            Command::Top(args) => perform("top", args.output.settings(), top::schema(), |ui| top::run(ui, ctx, &args)),
+            Command::Restore(args) => {
+                perform("restore", args.common.settings(), restore::schema(&args), |ui| restore::run(ui, ctx, &args))
+            }
+            Command::Doctor(args) => {
+                perform("doctor", args.common.settings(), doctor::schema(&args), |ui| doctor::run(ui, ctx, &args))
+            }
             Command::Bench { verb } => verb.run(ctx),
             Command::Profile { verb } => verb.run(ctx),
-            Command::Completion(args) => {
-                perform("completion", UiSettings::default(), |ui| completion::run(ui, Cli::command(), &args))
-            }
-            Command::Generate(args) => {
-                perform("generate", UiSettings::default(), |_| completion::generate(&Cli::command(), &args))
-            }
-            Command::Version(args) => perform("version", args.settings(), version::run),
+            Command::Completion(args) => perform("completion", UiSettings::default(), OutputSchema::None, |ui| {
+                completion::run(ui, Cli::command(), &args)
+            }),
+            Command::Generate(args) => perform("generate", UiSettings::default(), OutputSchema::None, |_| {
+                completion::generate(&Cli::command(), &args)
+            }),
+            Command::Version(args) => perform("version", args.settings(), version::schema(), version::run),
         }
     }
 }
@@ -351,8 +379,14 @@ impl Ctx {
     }
 }
 
-/// Runs one command with a new UI and returns the exit code. `name` is the dotted command name.
-pub fn perform(name: &'static str, settings: UiSettings, run: impl FnOnce(&mut Ui) -> Result<(), Failure>) -> u8 {
+/// Runs one command with a new UI and returns the exit code. `name` is the dotted command name. With `-o schema`,
+/// prints `schema` instead.
+pub fn perform(
+    name: &'static str,
+    settings: UiSettings,
+    schema: OutputSchema,
+    run: impl FnOnce(&mut Ui) -> Result<(), Failure>,
+) -> u8 {
     let mut ui = Ui::new(name, settings);
     crate::output::logging::install(ui.verbosity(), ui.colored(&std::io::stderr()));
     let measures_or_deploys = name.starts_with("bench.")
@@ -360,7 +394,7 @@ pub fn perform(name: &'static str, settings: UiSettings, run: impl FnOnce(&mut U
     if let Some(warning) = kqd::internal::unoptimized_warning().filter(|_| measures_or_deploys) {
         ui.warn(warning);
     }
-    let result = run(&mut ui);
+    let result = schema.print_or_run(&mut ui, run);
     ui.finish(result)
 }
 
@@ -389,13 +423,15 @@ pub fn run_before_parsing(words: &[OsString]) -> Option<ExitCode> {
     let mine: Vec<&OsString> = words.iter().skip(1).take_while(|word| *word != "--").collect();
     if mine.iter().any(|word| *word == "--help-json") {
         let names: Vec<String> = mine.iter().map(|word| word.to_string_lossy().into_owned()).collect();
-        let code = perform("help", UiSettings::default(), |ui| completion::help_json(ui, Cli::command(), &names));
+        let code = perform("help", UiSettings::default(), OutputSchema::None, |ui| {
+            completion::help_json(ui, Cli::command(), &names)
+        });
         return Some(ExitCode::from(code));
     }
     let listed = mine.iter().any(|word| *word == "-Xlist") || mine.windows(2).any(|w| w[0] == "-X" && w[1] == "list");
     listed.then(|| {
         let width = known_settings().map(|known| known.name.len()).max().unwrap_or(0);
-        ExitCode::from(perform("settings", UiSettings::default(), |ui| {
+        ExitCode::from(perform("settings", UiSettings::default(), OutputSchema::None, |ui| {
             known_settings().try_for_each(|k| {
                 ui.text(&format!("{:width$}  {} [{}]\n", k.name, k.doc, k.default.unwrap_or_default()))
             })

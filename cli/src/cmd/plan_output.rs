@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::fleet::plan::journal::{Outcome, StepResult};
 use crate::fleet::plan::{Plan, PlanReporter, RunOptions, RunProgress, run};
 use crate::fleet::topology::Node;
-use crate::output::{Column, Progress, Ui};
+use crate::output::{Column, OutputSchema, Progress, Ui};
 use clap::ArgMatches;
 use serde_json::json;
 use std::collections::VecDeque;
@@ -39,27 +39,23 @@ pub fn prints_plan(matches: &ArgMatches) -> bool {
     }
 }
 
-/// Describes the output of a run, for `-o schema`.
-///
-/// # Errors
-/// The output cannot be written.
-pub fn print_schema(ui: &mut Ui) -> Result<(), Failure> {
-    ui.rows(OUTCOMES, &[])
+/// Describes the output of a run.
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(OUTCOMES)
 }
 
-/// Executes a plan, and prints its outcomes if the output is for programs.
+/// Executes a plan, and prints its outcomes if the output is for programs. With `-o schema`, only describes them.
 ///
 /// # Errors
 /// The run cannot begin, a step fails, or the run is interrupted.
 pub fn run_and_print(ui: &mut Ui, plan: &Plan, options: &RunOptions<'_>) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return print_schema(ui);
-    }
-    let finished = run(ui, plan, options)?;
-    if !ui.is_for_people() {
-        ui.rows(OUTCOMES, &finished.outcomes)?;
-    }
-    finished.result
+    schema().print_or_run(ui, |ui| {
+        let finished = run(ui, plan, options)?;
+        if !ui.is_for_people() {
+            ui.rows(OUTCOMES, &finished.outcomes)?;
+        }
+        finished.result
+    })
 }
 
 impl PlanReporter for Ui {

@@ -5,7 +5,7 @@ use crate::args::{ConnectArgs, OutputArgs, key_value};
 use crate::client::connection::profile::{Profile, Profiles, path, shown_value};
 use crate::client::connection::{Settings, check_name, known_settings, parse_seeds, read_client_config};
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use clap::Subcommand;
 use kq::config::client;
 use serde_json::json;
@@ -78,17 +78,24 @@ impl Verb {
     pub fn run(self, _ctx: &Ctx) -> u8 {
         match self {
             Verb::Create { name, bootstrap_server, settings, command_config, output } => {
-                perform("profile.create", output.settings(), |ui| {
+                perform("profile.create", output.settings(), OutputSchema::None, |ui| {
                     create(ui, &name, bootstrap_server, &settings, command_config.as_deref())
                 })
             }
-            Verb::Use { name, output } => perform("profile.use", output.settings(), |ui| choose(ui, &name)),
-            Verb::List { output } => perform("profile.list", output.settings(), list),
-            Verb::Print { name, resolved, output } => perform("profile.print", output.settings(), |ui| {
-                if resolved { print_resolved(ui, name) } else { print(ui, name) }
-            }),
-            Verb::Edit { output } => perform("profile.edit", output.settings(), edit),
-            Verb::Delete { name, output } => perform("profile.delete", output.settings(), |ui| delete(ui, &name)),
+            Verb::Use { name, output } => {
+                perform("profile.use", output.settings(), OutputSchema::None, |ui| choose(ui, &name))
+            }
+            Verb::List { output } => perform("profile.list", output.settings(), OutputSchema::rows(COLUMNS), list),
+            Verb::Print { name, resolved: false, output } => {
+                perform("profile.print", output.settings(), OutputSchema::rows(COLUMNS), |ui| print(ui, name))
+            }
+            Verb::Print { name, resolved: true, output } => {
+                perform("profile.print", output.settings(), OutputSchema::rows(RESOLVED), |ui| print_resolved(ui, name))
+            }
+            Verb::Edit { output } => perform("profile.edit", output.settings(), OutputSchema::None, edit),
+            Verb::Delete { name, output } => {
+                perform("profile.delete", output.settings(), OutputSchema::None, |ui| delete(ui, &name))
+            }
         }
     }
 }
@@ -168,9 +175,6 @@ fn choose(ui: &mut Ui, name: &str) -> Result<(), Failure> {
 }
 
 fn list(ui: &mut Ui) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let profiles = Profiles::load()?;
     let row =
         |(name, profile): (&String, &Profile)| (name.clone(), profile.clone(), profiles.current.as_ref() == Some(name));
@@ -178,9 +182,6 @@ fn list(ui: &mut Ui) -> Result<(), Failure> {
 }
 
 fn print(ui: &mut Ui, name: Option<String>) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let profiles = Profiles::load()?;
     let Some(name) = name.or_else(|| profiles.current.clone()) else {
         return Err(Failure::new("UNKNOWN_PROFILE", "there is no current profile")
@@ -192,9 +193,6 @@ fn print(ui: &mut Ui, name: Option<String>) -> Result<(), Failure> {
 }
 
 fn print_resolved(ui: &mut Ui, name: Option<String>) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(RESOLVED, &[]);
-    }
     let args = ConnectArgs { cluster: name, ..Default::default() };
     let settings = Settings::resolve(&args.sources(), None, &Profiles::load()?)?;
     let row = |known: &kq::config::Setting| match settings.all.get(known.name) {

@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::fleet::agent::daemons::{Daemon, Daemons};
 use crate::fleet::host::{Agent, connect, each};
 use crate::fleet::topology::{HostArgs, Target};
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::target;
 use serde_json::json;
 
@@ -43,10 +43,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::wide("command", "string: command line", |r| json!(r.daemon.as_ref().map(|d| &d.command))),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let targets = target::hosts(ui, &args.hosts)?;
     let reach = args.hosts.connect_options();
     let answers = each(&targets, args.hosts.concurrency(), |target: &Target| {

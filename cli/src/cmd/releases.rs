@@ -3,7 +3,7 @@
 use crate::args::OutputArgs;
 use crate::failure::Failure;
 use crate::fleet::release::{Home, Offer, Repository, Version, target};
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -52,13 +52,14 @@ const REMOTE: &[Column<Remote>] = &[
     Column::wide("sha256", "string: checksum of the archive", |r| json!(r.offer.sum)),
 ];
 
+pub fn schema(args: &Args) -> OutputSchema {
+    if args.remote { remote_schema() } else { OutputSchema::rows(COLUMNS) }
+}
+
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let home = Home::find(args.dir.as_deref());
     if args.remote {
         return list_remote(ui, args.mirror.as_deref(), &home, &target());
-    }
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
     }
     let current = home.current();
     let row = |home: &Home, version: Version| {
@@ -81,14 +82,15 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     ui.rows(COLUMNS, &rows)
 }
 
+pub fn remote_schema() -> OutputSchema {
+    OutputSchema::rows(REMOTE)
+}
+
 /// Prints the releases that a repository has for a platform.
 ///
 /// # Errors
 /// If the repository cannot be read.
 pub fn list_remote(ui: &mut Ui, repository: Option<&str>, home: &Home, target: &str) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(REMOTE, &[]);
-    }
     let (offers, installed) = (Repository::find(repository)?.offers(target)?, home.installed()?);
     let row = |offer: Offer| Remote { installed: installed.contains(&offer.version), offer };
     ui.rows(REMOTE, &offers.into_iter().map(row).collect::<Vec<_>>())

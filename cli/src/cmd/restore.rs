@@ -7,7 +7,7 @@ use crate::client::connection::Kafka;
 use crate::client::procedures::restore::{self, Backup, GroupOutcome, Options, Outcome, preflight, select};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui, section};
+use crate::output::{Column, OutputSchema, Ui, section};
 use crate::time::{format_time, now_ms, parse_time};
 use serde_json::json;
 
@@ -129,10 +129,15 @@ fn live_topics(backup: &Backup) -> Vec<Topic> {
     backup.topics.iter().filter(|topic| topic.deleted_at.is_none()).cloned().collect()
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return if args.list { print_list(ui, &[], &[]) } else { print_result(ui, &[], &[]) };
+pub fn schema(args: &Args) -> OutputSchema {
+    if args.list {
+        OutputSchema::sections(&[section("backups", BACKUP_COLUMNS, &[]), section("topics", LIST_COLUMNS, &[])])
+    } else {
+        OutputSchema::sections(&[section("topics", TOPIC_COLUMNS, &[]), section("groups", GROUP_COLUMNS, &[])])
     }
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.new_name.is_some() && args.topics.len() != 1 {
         return Err(Failure::usage("--as needs exactly one topic"));
     }

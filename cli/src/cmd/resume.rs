@@ -5,7 +5,7 @@ use super::{Cli, perform};
 use crate::failure::Failure;
 use crate::fleet::host::SshArgs;
 use crate::fleet::plan::journal::Run;
-use crate::output::{Settings, Ui};
+use crate::output::{OutputSchema, Settings, Ui};
 use std::ffi::OsString;
 
 /// Continue a run that was interrupted by Ctrl-C, kq exiting, a lost connection or a host failure
@@ -21,7 +21,7 @@ pub struct Args {
 
 pub fn run(args: &Args) -> u8 {
     let mut found = None;
-    let code = perform("resume", Settings::default(), |ui| {
+    let code = perform("resume", Settings::default(), OutputSchema::None, |ui| {
         found = Some(find(ui, args)?);
         Ok(())
     });

@@ -5,7 +5,7 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::procedures::set_aside::copy::{Summary, copy};
 use crate::client::procedures::set_aside::{self, Entry};
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::time::format_time;
 use kq::collections::CollectSet;
 use serde_json::json;
@@ -97,17 +97,22 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::List(args) => perform("set-aside.list", args.common.settings(), |ui| list(ui, ctx, &args)),
-            Verb::Copy(args) => perform("set-aside.copy", args.common.settings(), |ui| copy_records(ui, ctx, &args)),
-            Verb::Discard(args) => perform("set-aside.discard", args.common.settings(), |ui| discard(ui, ctx, &args)),
+            Verb::List(args) => perform("set-aside.list", args.common.settings(), OutputSchema::rows(ENTRIES), |ui| {
+                list(ui, ctx, &args)
+            }),
+            Verb::Copy(args) => perform("set-aside.copy", args.common.settings(), OutputSchema::rows(COPIED), |ui| {
+                copy_records(ui, ctx, &args)
+            }),
+            Verb::Discard(args) => {
+                perform("set-aside.discard", args.common.settings(), OutputSchema::rows(ENTRIES), |ui| {
+                    discard(ui, ctx, &args)
+                })
+            }
         }
     }
 }
 
 fn list(ui: &mut Ui, ctx: &Ctx, args: &ListArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(ENTRIES, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let (mut entries, failures) = set_aside::list(&mut kafka)?;
     entries.retain(|entry| args.topic.as_ref().is_none_or(|topic| *topic == entry.topic));
@@ -117,9 +122,6 @@ fn list(ui: &mut Ui, ctx: &Ctx, args: &ListArgs) -> Result<(), Failure> {
 }
 
 fn copy_records(ui: &mut Ui, ctx: &Ctx, args: &CopyArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COPIED, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let entry = set_aside::find(&mut kafka, std::slice::from_ref(&args.id))?.remove(0);
     kafka.topic(&args.to)?;
@@ -138,9 +140,6 @@ fn copy_records(ui: &mut Ui, ctx: &Ctx, args: &CopyArgs) -> Result<(), Failure> 
 }
 
 fn discard(ui: &mut Ui, ctx: &Ctx, args: &DiscardArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(ENTRIES, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let ids: std::collections::BTreeSet<String> = args.ids.iter().cloned().collect_set();
     let entries = set_aside::find(&mut kafka, &Vec::from_iter(ids))?;

@@ -9,7 +9,7 @@ use crate::fleet::gauges::Gauges;
 use crate::fleet::host::{ConnectOptions, SshArgs};
 use crate::output::top::sample::{BROKERS, GROUPS, Sort, TOPICS};
 use crate::output::top::screen;
-use crate::output::{Ui, section};
+use crate::output::{OutputSchema, Ui, section};
 use crate::report::Silent;
 use crate::target;
 use crate::time::parse_duration;
@@ -46,10 +46,15 @@ pub struct Args {
     ssh: SshArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::sections(&[
+        section("brokers", BROKERS, &[]),
+        section("topics", TOPICS, &[]),
+        section("groups", GROUPS, &[]),
+    ])
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return show(ui, &Sample::default());
-    }
     let live = stdout().is_terminal() && ui.is_for_people();
     if !args.once && !live {
         return Err(Failure::usage("kq top requires a terminal")

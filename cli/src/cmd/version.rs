@@ -2,7 +2,7 @@
 
 use crate::args::OutputArgs;
 use crate::failure::Failure;
-use crate::output::{Format, Settings, Ui};
+use crate::output::{Format, OutputSchema, Settings, Ui};
 use serde_json::json;
 
 /// Print the version
@@ -26,6 +26,12 @@ impl Args {
     }
 }
 
+pub fn schema() -> OutputSchema {
+    let fields = "version  string: kq's version\nos       string\narch     string\napis     \
+                  integer: number of supported Kafka APIs\n";
+    OutputSchema::Text(fields.to_owned())
+}
+
 pub fn run(ui: &mut Ui) -> Result<(), Failure> {
     let version = env!("CARGO_PKG_VERSION");
     let (os, arch) = (std::env::consts::OS, std::env::consts::ARCH);
@@ -35,10 +41,6 @@ pub fn run(ui: &mut Ui) -> Result<(), Failure> {
             ui.document(json!({ "version": version, "os": os, "arch": arch, "apis": speaks }))
         }
         Format::Tsv => ui.text(&format!("{version}\t{os}\t{arch}\n")),
-        Format::Schema => ui.text(
-            "version  string: kq's version\nos       string\narch     string\napis     \
-             integer: number of supported Kafka APIs\n",
-        ),
-        Format::Table | Format::Wide => ui.text(&format!("kq {version} ({arch} {os})\n")),
+        Format::Table | Format::Wide | Format::Schema => ui.text(&format!("kq {version} ({arch} {os})\n")),
     }
 }

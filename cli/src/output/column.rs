@@ -26,6 +26,11 @@ impl<T> Column<T> {
     }
 }
 
+/// Drops the last column, which is the result of a change, for a command that only lists.
+pub fn without_result<T>(columns: &[Column<T>]) -> &[Column<T>] {
+    &columns[..columns.len() - 1]
+}
+
 /// A named, type-erased set of rows.
 #[derive(Clone, Debug)]
 pub struct Section {

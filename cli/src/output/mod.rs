@@ -12,14 +12,16 @@ pub mod logging;
 mod paint;
 mod progress;
 pub mod reassignment;
+mod schema;
 pub mod stdout;
 mod text;
 pub mod top;
 
 pub use crate::report::printable;
-pub use column::{Column, Section, section};
+pub use column::{Column, Section, section, without_result};
 pub use paint::Paint;
 pub use progress::{LoggedProgress, Progress};
+pub use schema::OutputSchema;
 #[cfg(test)]
 pub use text::table as text_table;
 pub use text::{fitted_table, printable_field, printable_lines};
@@ -146,7 +148,7 @@ impl Ui {
         matches!(self.settings.format, Format::Table | Format::Wide)
     }
 
-    /// True for `-o schema`: the command is described, not run.
+    /// True for `-o schema`. Only a command whose schema is [`OutputSchema::Deferred`] needs to ask.
     pub fn wants_schema(&self) -> bool {
         self.settings.format == Format::Schema
     }
@@ -167,16 +169,23 @@ impl Ui {
     /// # Errors
     /// Writing to stdout fails.
     pub fn rows<T>(&mut self, columns: &[Column<T>], rows: &[T]) -> Result<(), Failure> {
-        let section = section("", columns, rows);
+        self.unnamed(&section("", columns, rows))
+    }
+
+    /// Prints the rows of a section without its name.
+    ///
+    /// # Errors
+    /// Writing to stdout fails.
+    pub fn unnamed(&mut self, section: &Section) -> Result<(), Failure> {
         match self.settings.format {
             Format::Json | Format::Yaml => self.document(section.to_json()),
             Format::Table | Format::Wide => {
                 let wide = self.settings.format == Format::Wide;
-                let text = fitted_table(&section, wide, self.colored(&io::stdout()), io::stdout());
+                let text = fitted_table(section, wide, self.colored(&io::stdout()), io::stdout());
                 self.text(&text)
             }
-            Format::Tsv => self.text(&text::tsv(&section)),
-            Format::Schema => self.text(&text::schema(&section)),
+            Format::Tsv => self.text(&text::tsv(section)),
+            Format::Schema => self.text(&text::schema(section)),
         }
     }
 
@@ -209,12 +218,7 @@ impl Ui {
                 }
                 Ok(())
             }
-            Format::Schema => {
-                for section in sections {
-                    self.text(&format!("{}:\n{}", section.name, text::schema(section)))?;
-                }
-                Ok(())
-            }
+            Format::Schema => self.text(&text::section_schemas(sections)),
         }
     }
 

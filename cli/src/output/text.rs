@@ -119,6 +119,15 @@ pub fn schema(section: &Section) -> String {
     text
 }
 
+/// Lists the columns of each section below its name.
+pub fn section_schemas(sections: &[Section]) -> String {
+    let mut text = String::new();
+    for section in sections {
+        let _ = write!(text, "{}:\n{}", section.name, schema(section));
+    }
+    text
+}
+
 /// A JSON value as YAML.
 pub fn yaml(value: &Value) -> String {
     let mut text = String::new();

@@ -4,6 +4,7 @@ use super::hosts::{self, Purpose};
 use super::installation::Installation;
 use super::options;
 use crate::cmd::{perform, xcall};
+use crate::output::OutputSchema;
 use std::ffi::OsString;
 
 #[derive(clap::Parser, Debug)]
@@ -22,8 +23,8 @@ pub fn main(words: &[OsString]) -> u8 {
         Err(code) => return code,
     };
     args.hosts.nodes.extend(host_names);
-    perform("xcall", args.output.settings(), |ui| {
+    perform("xcall", args.output.settings(), OutputSchema::Deferred, |ui| {
         hosts::complete(ui, &mut args.hosts, &Installation::own()?, Purpose::Run)?;
-        xcall::run(ui, &args)
+        xcall::schema().print_or_run(ui, |ui| xcall::run(ui, &args))
     })
 }

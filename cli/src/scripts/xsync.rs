@@ -6,6 +6,7 @@ use super::options;
 use super::server_start::OUTPUT_FILE;
 use crate::cmd::{Ctx, dist, perform};
 use crate::failure::Failure;
+use crate::output::OutputSchema;
 use std::ffi::OsString;
 
 #[derive(clap::Parser, Debug)]
@@ -28,7 +29,7 @@ pub fn main(words: &[OsString]) -> u8 {
         Err(code) => return code,
     };
     args.hosts.nodes.extend(host_names);
-    perform("dist", args.output.settings(), |ui| {
+    perform("dist", args.output.settings(), OutputSchema::Deferred, |ui| {
         // Without paths, `kq dist` would distribute a release.
         if args.paths.is_empty() {
             return Err(Failure::usage("no path to copy").hint("run `xsync PATH...`"));
@@ -38,7 +39,7 @@ pub fn main(words: &[OsString]) -> u8 {
         // Each host's broker writes its own log to the same path.
         let logs = globset::escape(&installation.logs().to_string_lossy());
         args.exclude_path.extend([format!("{logs}/server.log*"), format!("{logs}/{OUTPUT_FILE}")]);
-        dist::run(ui, &Ctx::default(), &args)
+        dist::schema().print_or_run(ui, |ui| dist::run(ui, &Ctx::default(), &args))
     })
 }
 

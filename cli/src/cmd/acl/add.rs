@@ -7,7 +7,7 @@ use crate::client::admin::configs::Bootstrap;
 use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 use kq::security::acl::{Acl, AclFilter, ResourceKind};
 
 /// Allow or deny operations on resources
@@ -27,10 +27,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let grant = args.grant.get();
     let wanted = grant.acls()?;
     if grant.operations.consumer && wanted.iter().all(|acl| acl.kind != ResourceKind::Group) {

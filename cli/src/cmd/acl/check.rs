@@ -7,7 +7,7 @@ use crate::client::admin::acls::explain::{Explanation, Policy, Request};
 use crate::client::admin::acls::grant::{Operations, parse_host, parse_principal, require_resource};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::collections::CollectSet;
 use kq::security::acl::{Operation, ResourceKind};
 use serde_json::json;
@@ -52,10 +52,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::wide("caveats", "array of strings: what could reverse the decision", |r| json!(r.explanation.caveats)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let (resources, operations) = (args.resources.get(), args.operations.get());
     require_resource(&resources)?;
     let mut requests = Vec::new();

@@ -7,7 +7,7 @@ use crate::client::admin::acls::list_acls;
 use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui, without_result};
 use kq::security::acl::{AclFilter, WILDCARD_PRINCIPAL};
 
 /// List ACLs
@@ -24,12 +24,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(without_result(COLUMNS))
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    // The last column is the result of a change.
-    let columns = &COLUMNS[..COLUMNS.len() - 1];
-    if ui.wants_schema() {
-        return ui.rows(columns, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut acls = list_acls(&mut kafka, To::Any, &AclFilter::default())?;
     if !args.principals.is_empty() {
@@ -40,7 +39,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         acls.retain(|acl| resources.iter().any(|(kind, name)| *kind == acl.kind && acl.covers(name)));
     }
     let rows: Vec<Row> = acls.into_iter().map(|acl| Row { acl, result: "exists" }).collect();
-    ui.rows(columns, &rows)?;
+    ui.rows(without_result(COLUMNS), &rows)?;
     if kafka.link(To::Any)?.is_kqd() {
         ui.flush()?;
         for Row { acl, .. } in &rows {

@@ -27,10 +27,16 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::List(args) => perform("acl.list", args.common.settings(), |ui| list::run(ui, ctx, &args)),
-            Verb::Add(args) => perform("acl.add", args.common.settings(), |ui| add::run(ui, ctx, &args)),
-            Verb::Remove(args) => perform("acl.remove", args.common.settings(), |ui| remove::run(ui, ctx, &args)),
-            Verb::Check(args) => perform("acl.check", args.common.settings(), |ui| check::run(ui, ctx, &args)),
+            Verb::List(args) => {
+                perform("acl.list", args.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))
+            }
+            Verb::Add(args) => perform("acl.add", args.common.settings(), add::schema(), |ui| add::run(ui, ctx, &args)),
+            Verb::Remove(args) => {
+                perform("acl.remove", args.common.settings(), remove::schema(), |ui| remove::run(ui, ctx, &args))
+            }
+            Verb::Check(args) => {
+                perform("acl.check", args.common.settings(), check::schema(), |ui| check::run(ui, ctx, &args))
+            }
         }
     }
 }

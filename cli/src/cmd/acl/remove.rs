@@ -7,7 +7,7 @@ use crate::client::admin::configs::Bootstrap;
 use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 use kq::security::acl::AclFilter;
 
 /// Remove ACLs
@@ -28,10 +28,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let grant = args.grant.get();
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut acls = list_acls(&mut kafka, To::Any, &AclFilter::default())?;

@@ -7,7 +7,7 @@ use crate::client::connection::{FETCH_VERSION_MAX, Kafka, Stream, TopicPartition
 use crate::client::records::offsets::{EARLIEST, LATEST, list_offsets};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Format, Ui};
+use crate::output::{Format, OutputSchema, Ui};
 use crate::perf::engine::Engine;
 use crate::perf::reader::{AtEnd, ConsumeLoad, ConsumerConnection, PartitionCursor, Plan, Verify};
 use crate::perf::stats;
@@ -58,10 +58,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::Text(stats::SCHEMA.to_owned())
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.text(stats::SCHEMA);
-    }
     if args.repeat && args.num_records.is_none() && args.duration.is_none() {
         return Err(Failure::usage("--repeat requires --num-records or --duration"));
     }

@@ -3,7 +3,7 @@
 
 use crate::args::OutputArgs;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::perf::compare::bench::{Bench, RunArgs};
 use crate::perf::compare::target::median;
 use crate::perf::curves::{Curve, point};
@@ -66,10 +66,11 @@ const COLUMNS: &[Column<Point>] = &[
     Column::wide("runs", "array of numbers: CPU microseconds per request in each run", |point| json!(point.cpu_us)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let bench = Bench::new(&args.site, None)?;
     // The broker inherits the limit, and gets up to ten thousand connections.
     crate::fleet::host::open_files::raise_limit();

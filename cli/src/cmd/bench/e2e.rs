@@ -7,7 +7,7 @@ use crate::client::connection::{FETCH_VERSION_MAX, Link, PRODUCE_VERSION_MAX, To
 use crate::client::records::offsets::{LATEST, list_offsets};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Format, Ui};
+use crate::output::{Format, OutputSchema, Ui};
 use crate::perf::engine::disable_timer_slack;
 use crate::perf::histogram::Histogram;
 use crate::perf::payload;
@@ -53,10 +53,11 @@ min_ms, max_ms  number
 p50_ms, p90_ms, p95_ms, p99_ms, p999_ms, p9999_ms  number: latency percentiles
 ";
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::Text(SCHEMA.to_owned())
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.text(SCHEMA);
-    }
     let stop = stop_flag()?;
     let connect = args.kafka.connect(ui, &args.common.connect)?;
     let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;

@@ -31,14 +31,22 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::Produce(args) => perform("bench.produce", args.common.settings(), |ui| produce::run(ui, ctx, &args)),
-            Verb::Consume(args) => perform("bench.consume", args.common.settings(), |ui| consume::run(ui, ctx, &args)),
-            Verb::E2e(args) => perform("bench.e2e", args.common.settings(), |ui| e2e::run(ui, ctx, &args)),
+            Verb::Produce(args) => {
+                perform("bench.produce", args.common.settings(), produce::schema(), |ui| produce::run(ui, ctx, &args))
+            }
+            Verb::Consume(args) => {
+                perform("bench.consume", args.common.settings(), consume::schema(), |ui| consume::run(ui, ctx, &args))
+            }
+            Verb::E2e(args) => {
+                perform("bench.e2e", args.common.settings(), e2e::schema(), |ui| e2e::run(ui, ctx, &args))
+            }
             Verb::Compare(args) => {
-                perform("bench.compare", untraced(args.output.settings()), |ui| compare::run(ui, &args))
+                perform("bench.compare", untraced(args.output.settings()), compare::schema(), |ui| {
+                    compare::run(ui, &args)
+                })
             }
             Verb::Curves(args) => {
-                perform("bench.curves", untraced(args.output.settings()), |ui| curves::run(ui, &args))
+                perform("bench.curves", untraced(args.output.settings()), curves::schema(), |ui| curves::run(ui, &args))
             }
         }
     }

@@ -7,7 +7,7 @@ use crate::args::CommonArgs;
 use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Format, Ui};
+use crate::output::{Format, OutputSchema, Ui};
 use crate::perf::engine::{Engine, disable_timer_slack};
 use crate::perf::payload::Values;
 use crate::perf::stats;
@@ -101,10 +101,11 @@ records_per_batch  integer
 request_bytes      integer: size of a full request
 ";
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::Text(format!("{}{SCHEMA}", stats::SCHEMA))
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.text(&format!("{}{SCHEMA}", stats::SCHEMA));
-    }
     let stop = stop_flag()?;
     let connect = args.kafka.connect(ui, &args.common.connect)?;
     let mut kafka = ctx.kafka(ui, &connect, args.common.timeout.get())?;

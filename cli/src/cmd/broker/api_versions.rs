@@ -4,7 +4,7 @@ use crate::args::CommonArgs;
 use crate::client::connection::{To, api_keys};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::client::Version;
 use serde_json::json;
 
@@ -43,10 +43,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::wide("kq_max", "integer or null: highest version kq supports", |r| json!(r.ours().map(|ours| ours.1))),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let to = match args.id {
         Some(id) => {

@@ -13,8 +13,8 @@ use crate::client::procedures::reassignment::{Row, format_partitions};
 use crate::client::procedures::throttle;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
 use crate::output::reassignment::COLUMNS;
+use crate::output::{OutputSchema, Ui};
 use kq::collections::CollectMap;
 
 /// Move all replicas off a broker and unregister it. Shows the plan; -y runs it
@@ -45,10 +45,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let state = match args.cancel || args.status {
         true => fetch_state(&mut kafka, args.id)?,

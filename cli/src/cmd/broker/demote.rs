@@ -8,7 +8,7 @@ use crate::client::procedures::handover::warn_of_pending;
 use crate::client::procedures::reassignment::format_partitions;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 
 /// Move leadership off a broker, and keep it off until the broker is promoted
 #[derive(clap::Args, Debug)]
@@ -33,6 +33,10 @@ pub struct PromoteArgs {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn demote(ui: &mut Ui, ctx: &Ctx, args: &DemoteArgs) -> Result<(), Failure> {
     run(ui, ctx, &args.common, args.id, true)
 }
@@ -42,9 +46,6 @@ pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure
 }
 
 fn run(ui: &mut Ui, ctx: &Ctx, common: &CommonArgs, id: i32, is_demoted: bool) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &common.connect, common.timeout.get())?;
     let leadership = set_demoted(&mut kafka, id, is_demoted)?;
     let mut rows = rows_with_marks(&mut kafka)?;

@@ -7,7 +7,7 @@ use crate::client::admin::configs::{Documented, Entity, Setting, Source, describ
 use crate::client::connection::unknown_broker;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui, section};
+use crate::output::{Column, OutputSchema, Ui, section};
 use serde_json::json;
 
 /// Show a broker's address, load, log directories and settings
@@ -27,22 +27,29 @@ const SETTINGS: &[Column<Setting>] = &[
     Column::new("source", "string: source of the value", |s| json!(s.source.name())),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::sections(&[
+        section("summary", list::COLUMNS, &[]),
+        section("logdirs", logdirs::DIRS, &[]),
+        section("configs", SETTINGS, &[]),
+    ])
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let (mut brokers, mut dirs, mut settings) = (Vec::new(), Vec::new(), Vec::new());
-    if !ui.wants_schema() {
-        let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-        brokers = brokers::rows_with_marks(&mut kafka)?;
-        brokers.retain(|row| row.broker.id == args.id);
-        let Some(broker) = brokers.first() else {
-            return Err(unknown_broker(args.id));
-        };
-        if broker.fenced {
-            ui.note(format!("broker {} is down: its log directories and settings are unavailable", args.id));
-        } else {
-            dirs = brokers::log_dirs(&mut kafka, args.id)?;
-            settings = describe_configs(&mut kafka, &[Entity::Broker(args.id)], Documented::No)?.remove(0)?;
-            settings.retain(|setting| setting.source != Source::DEFAULT);
-        }
+    let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    let mut brokers = brokers::rows_with_marks(&mut kafka)?;
+    brokers.retain(|row| row.broker.id == args.id);
+    let Some(broker) = brokers.first() else {
+        return Err(unknown_broker(args.id));
+    };
+    let mut dirs = Vec::new();
+    let mut settings = Vec::new();
+    if broker.fenced {
+        ui.note(format!("broker {} is down: its log directories and settings are unavailable", args.id));
+    } else {
+        dirs = brokers::log_dirs(&mut kafka, args.id)?;
+        settings = describe_configs(&mut kafka, &[Entity::Broker(args.id)], Documented::No)?.remove(0)?;
+        settings.retain(|setting| setting.source != Source::DEFAULT);
     }
     ui.sections(&[
         section("summary", list::COLUMNS, &brokers),

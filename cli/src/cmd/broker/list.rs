@@ -5,7 +5,7 @@ use crate::client::admin::brokers::{Row, rows_with_marks};
 use crate::client::admin::demotion::Mark;
 use crate::cmd::{Ctx, quorum};
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
 /// List the cluster's brokers
@@ -36,10 +36,11 @@ pub const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let rows = rows_with_marks(&mut kafka)?;
     quorum::check_leader(ui, &mut kafka);

@@ -4,7 +4,7 @@ use crate::args::CommonArgs;
 use crate::client::admin::brokers::{LogDir, ReplicaLog, log_dirs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use clap::ValueEnum;
 use kq::collections::SharedSort;
 use serde_json::json;
@@ -89,15 +89,21 @@ const TOPICS: &[Column<Topic>] = &[
     Column::new("bytes", "integer: total log size of all replicas", |t| json!(t.bytes)),
 ];
 
+pub fn schema(args: &Args) -> OutputSchema {
+    match args.by {
+        By::Dir => OutputSchema::rows(DIRS),
+        By::Partition => OutputSchema::rows(REPLICAS),
+        By::Topic => OutputSchema::rows(TOPICS),
+    }
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    kafka.refresh::<&str>(&[])?;
+    let ids = if args.ids.is_empty() { kafka.cluster.brokers.keys().copied().collect() } else { args.ids.clone() };
     let mut all = Vec::new();
-    if !ui.wants_schema() {
-        let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-        kafka.refresh::<&str>(&[])?;
-        let ids = if args.ids.is_empty() { kafka.cluster.brokers.keys().copied().collect() } else { args.ids.clone() };
-        for id in ids {
-            all.extend(log_dirs(&mut kafka, id)?);
-        }
+    for id in ids {
+        all.extend(log_dirs(&mut kafka, id)?);
     }
     match args.by {
         By::Dir => {

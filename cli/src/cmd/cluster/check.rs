@@ -11,7 +11,7 @@ use crate::fleet::host::each;
 use crate::fleet::plan::{Intent, Record};
 use crate::fleet::revision::RevisionArgs;
 use crate::fleet::topology::{HostArgs, Topology, by_hosts};
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::target;
 use serde_json::json;
 use std::io::{IsTerminal, stdout};
@@ -56,10 +56,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let topology = target::topology(ui, &args.hosts)?;
     let hosts: Vec<String> = args.hosts.choose(Some(&topology))?.into_iter().map(|target| target.host).collect();
     args.revision.check(ui, &topology, &args.hosts)?;

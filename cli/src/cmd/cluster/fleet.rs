@@ -45,6 +45,11 @@ impl FleetArgs {
         self.output.settings()
     }
 
+    /// Whether the plan is only shown or described, so that it needs no confirmation and no backup.
+    pub fn changes_nothing(&self, ui: &Ui) -> bool {
+        self.dry_run || ui.wants_schema()
+    }
+
     /// Loads the topology, and compares it with the hosts' revision.
     ///
     /// # Errors
@@ -91,7 +96,7 @@ impl FleetArgs {
     pub fn back_up(&self, ui: &Ui, topology: &Topology, nodes: &[&Node], within: Duration) {
         const UPLOAD_TIME_MAX: Duration = Duration::from_secs(60);
         let has_store = nodes.iter().any(|node| topology.remote_store(node).is_some());
-        if !has_store || self.dry_run || ui.wants_schema() || nodes.len() < topology.nodes.len() {
+        if !has_store || self.changes_nothing(ui) || nodes.len() < topology.nodes.len() {
             return;
         }
         ui.note("uploading the backup");

@@ -5,7 +5,7 @@ use crate::args::CommonArgs;
 use crate::client::admin::heal::{Move, Status, Wait, heal};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui, section};
+use crate::output::{Column, OutputSchema, Ui, section};
 use kq::api::heal_cluster::{DESCRIBE, HealClusterRequest, PAUSE, RESUME};
 use serde_json::json;
 use std::path::PathBuf;
@@ -64,14 +64,15 @@ const WAITING: &[Column<Wait>] = &[
     Column::new("hint", "string: the next command", |w| json!(w.hint)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::sections(&[
+        section("summary", SUMMARY, &[]),
+        section("moves", MOVES, &[]),
+        section("waiting", WAITING, &[]),
+    ])
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.sections(&[
-            section("summary", SUMMARY, &[]),
-            section("moves", MOVES, &[]),
-            section("waiting", WAITING, &[]),
-        ]);
-    }
     let (mut kafka, _) = connect_to_topology(ui, ctx, &args.common, args.topology.as_deref())?;
     let action = match args.action {
         Action::Status => DESCRIBE,

@@ -6,7 +6,7 @@ use crate::client::admin::quorum::ZOOKEEPER_HINT;
 use crate::client::procedures::health::{Health, fetch_health};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
-use crate::output::{Column, Format, Ui, section};
+use crate::output::{Column, Format, OutputSchema, Ui, section};
 use crate::shell::quoted;
 use crate::signal::stop_flag_on;
 use crate::stall;
@@ -84,10 +84,11 @@ struct Reason(String);
 
 const REASONS: &[Column<Reason>] = &[Column::new("reason", "string: why the cluster is unhealthy", |r| json!(r.0))];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::sections(&[section("summary", SUMMARY, &[]), section("reasons", REASONS, &[])])
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return show(ui, &[]);
-    }
     if args.watch && matches!(ui.format(), Format::Json | Format::Yaml) {
         return Err(Failure::usage("--watch does not support JSON or YAML output")
             .hint("use -o tsv, or run the command repeatedly"));

@@ -3,7 +3,7 @@
 use crate::args::OutputArgs;
 use crate::failure::Failure;
 use crate::fleet::topology::Topology;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::target;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -35,10 +35,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let nearby = target::find(None, None).ok().map(|path| resolve(&path));
     let default = target::default_cluster().map(|(name, _)| name);

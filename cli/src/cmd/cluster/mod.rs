@@ -24,7 +24,8 @@ mod status;
 mod stop;
 mod upgrade;
 
-use super::{Ctx, perform};
+use super::{Ctx, perform, plan_output};
+use crate::output::OutputSchema;
 use clap::Subcommand;
 
 /// Subcommands of `kq cluster`.
@@ -65,51 +66,95 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::Init(args) => perform("cluster.init", args.story.settings(), |ui| init::run(ui, &args)),
-            Verb::List(args) => perform("cluster.list", args.output.settings(), list::run),
-            Verb::Pull(args) => perform("cluster.pull", args.output.settings(), |ui| pull::run(ui, &args)),
-            Verb::Check(args) => perform("cluster.check", args.output.settings(), |ui| check::run(ui, ctx, &args)),
-            Verb::Validate(args) => perform("cluster.validate", args.output.settings(), |ui| show::validate(ui, &args)),
-            Verb::Show(args) => perform("cluster.show", args.output.settings(), |ui| show::run(ui, &args)),
-            Verb::Deploy(args) => perform("cluster.deploy", args.fleet.settings(), |ui| deploy::run(ui, ctx, &args)),
-            Verb::Start(args) => perform("cluster.start", args.fleet.settings(), |ui| start::run(ui, ctx, &args)),
-            Verb::Stop(args) => perform("cluster.stop", args.fleet.settings(), |ui| stop::run(ui, ctx, &args)),
-            Verb::Restart(args) => perform("cluster.restart", args.fleet.settings(), |ui| restart::run(ui, ctx, &args)),
-            Verb::Apply(args) => perform("cluster.apply", args.fleet.settings(), |ui| apply::run(ui, ctx, &args)),
+            Verb::Init(args) => {
+                perform("cluster.init", args.story.settings(), OutputSchema::None, |ui| init::run(ui, &args))
+            }
+            Verb::List(args) => perform("cluster.list", args.output.settings(), list::schema(), list::run),
+            Verb::Pull(args) => {
+                perform("cluster.pull", args.output.settings(), pull::schema(), |ui| pull::run(ui, &args))
+            }
+            Verb::Check(args) => {
+                perform("cluster.check", args.output.settings(), check::schema(), |ui| check::run(ui, ctx, &args))
+            }
+            Verb::Validate(args) => {
+                perform("cluster.validate", args.output.settings(), show::schema(), |ui| show::validate(ui, &args))
+            }
+            Verb::Show(args) => {
+                perform("cluster.show", args.output.settings(), show::schema(), |ui| show::run(ui, &args))
+            }
+            Verb::Deploy(args) => perform("cluster.deploy", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+                deploy::run(ui, ctx, &args)
+            }),
+            Verb::Start(args) => {
+                perform("cluster.start", args.fleet.settings(), OutputSchema::Deferred, |ui| start::run(ui, ctx, &args))
+            }
+            Verb::Stop(args) => {
+                perform("cluster.stop", args.fleet.settings(), OutputSchema::Deferred, |ui| stop::run(ui, ctx, &args))
+            }
+            Verb::Restart(args) => perform("cluster.restart", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+                restart::run(ui, ctx, &args)
+            }),
+            Verb::Apply(args) => {
+                perform("cluster.apply", args.fleet.settings(), OutputSchema::Deferred, |ui| apply::run(ui, ctx, &args))
+            }
             Verb::Upgrade(args) => {
-                perform("cluster.upgrade", args.roll.fleet.settings(), |ui| upgrade::upgrade(ui, ctx, &args))
+                perform("cluster.upgrade", args.roll.fleet.settings(), OutputSchema::Deferred, |ui| {
+                    upgrade::upgrade(ui, ctx, &args)
+                })
             }
             Verb::Rollback(args) => {
-                perform("cluster.rollback", args.roll.fleet.settings(), |ui| upgrade::rollback(ui, ctx, &args))
+                perform("cluster.rollback", args.roll.fleet.settings(), OutputSchema::Deferred, |ui| {
+                    upgrade::rollback(ui, ctx, &args)
+                })
             }
             Verb::ScaleOut(args) => {
-                perform("cluster.scale-out", args.scale.fleet.settings(), |ui| scale::scale_out(ui, ctx, &args))
+                perform("cluster.scale-out", args.scale.fleet.settings(), OutputSchema::Deferred, |ui| {
+                    scale::scale_out(ui, ctx, &args)
+                })
             }
             Verb::ScaleIn(args) => {
-                perform("cluster.scale-in", args.scale.fleet.settings(), |ui| scale::scale_in(ui, ctx, &args))
+                perform("cluster.scale-in", args.scale.fleet.settings(), OutputSchema::Deferred, |ui| {
+                    scale::scale_in(ui, ctx, &args)
+                })
             }
-            Verb::Replace(args) => {
-                perform("cluster.replace", args.fleet.settings(), |ui| scale::replace(ui, ctx, &args))
+            Verb::Replace(args) => perform("cluster.replace", args.fleet.settings(), plan_output::schema(), |ui| {
+                scale::replace(ui, ctx, &args)
+            }),
+            Verb::Recover(args) => perform("cluster.recover", args.fleet.settings(), plan_output::schema(), |ui| {
+                recover::run(ui, ctx, &args)
+            }),
+            Verb::Rebalance(args) => perform("cluster.rebalance", args.common.settings(), rebalance::schema(), |ui| {
+                rebalance::run(ui, ctx, &args)
+            }),
+            Verb::Heal(args) => {
+                perform("cluster.heal", args.common.settings(), heal::schema(), |ui| heal::run(ui, ctx, &args))
             }
-            Verb::Recover(args) => perform("cluster.recover", args.fleet.settings(), |ui| recover::run(ui, ctx, &args)),
-            Verb::Rebalance(args) => {
-                perform("cluster.rebalance", args.common.settings(), |ui| rebalance::run(ui, ctx, &args))
-            }
-            Verb::Heal(args) => perform("cluster.heal", args.common.settings(), |ui| heal::run(ui, ctx, &args)),
             Verb::RotateCerts(args) => {
-                perform("cluster.rotate-certs", args.fleet.settings(), |ui| rotate_certs::run(ui, ctx, &args))
+                perform("cluster.rotate-certs", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+                    rotate_certs::run(ui, ctx, &args)
+                })
             }
-            Verb::RotateCa(args) => {
-                perform("cluster.rotate-ca", args.fleet.settings(), |ui| rotate_ca::run(ui, ctx, &args))
+            Verb::RotateCa(args) => perform("cluster.rotate-ca", args.fleet.settings(), plan_output::schema(), |ui| {
+                rotate_ca::run(ui, ctx, &args)
+            }),
+            Verb::Status(args) => {
+                perform("cluster.status", args.output.settings(), status::schema(), |ui| status::run(ui, &args))
             }
-            Verb::Status(args) => perform("cluster.status", args.output.settings(), |ui| status::run(ui, &args)),
-            Verb::Health(args) => perform("cluster.health", args.common.settings(), |ui| health::run(ui, ctx, &args)),
-            Verb::Scrub(args) => perform("cluster.scrub", args.common.settings(), |ui| scrub::run(ui, ctx, &args)),
-            Verb::Enable(args) => perform("cluster.enable", args.fleet.settings(), |ui| boot::enable(ui, ctx, &args)),
-            Verb::Disable(args) => {
-                perform("cluster.disable", args.fleet.settings(), |ui| boot::disable(ui, ctx, &args))
+            Verb::Health(args) => {
+                perform("cluster.health", args.common.settings(), health::schema(), |ui| health::run(ui, ctx, &args))
             }
-            Verb::Destroy(args) => perform("cluster.destroy", args.fleet.settings(), |ui| destroy::run(ui, ctx, &args)),
+            Verb::Scrub(args) => {
+                perform("cluster.scrub", args.common.settings(), scrub::schema(), |ui| scrub::run(ui, ctx, &args))
+            }
+            Verb::Enable(args) => perform("cluster.enable", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+                boot::enable(ui, ctx, &args)
+            }),
+            Verb::Disable(args) => perform("cluster.disable", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+                boot::disable(ui, ctx, &args)
+            }),
+            Verb::Destroy(args) => perform("cluster.destroy", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+                destroy::run(ui, ctx, &args)
+            }),
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::fleet::host::SshArgs;
 use crate::fleet::revision::Revision;
 use crate::fleet::revision::pull::{Pull, Pulled};
 use crate::fleet::topology::{FILE, HostArgs, Topology};
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::time::parse_duration;
 use serde_json::json;
 use std::path::PathBuf;
@@ -52,10 +52,11 @@ const COLUMNS: &[Column<(Topology, Revision)>] = &[
     Column::new("file", "string: path of the topology file", |r| json!(r.0.path.display().to_string())),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     args.ssh.resolve()?;
     let path = &crate::target::find(args.topology.as_deref(), None).unwrap_or_else(|_| FILE.into());
     let hosts = &HostArgs { connect_timeout: args.connect_timeout, ssh: args.ssh, ..HostArgs::default() };

@@ -9,7 +9,7 @@ use crate::client::procedures::{reassignment_file, throttle};
 use crate::cmd::Ctx;
 use crate::cmd::reassigning::follow;
 use crate::failure::Failure;
-use crate::output::{Column, Format, Ui, section};
+use crate::output::{Column, Format, OutputSchema, Ui, section};
 use crate::units::format_size;
 use serde_json::json;
 use std::path::PathBuf;
@@ -90,11 +90,15 @@ const SUMMARY: &[Column<Summary>] = &[
     Column::new("leader_changes", "integer: partitions that get another leader", |s| json!(s.leader_changes)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::sections(&[
+        section("summary", SUMMARY, &[]),
+        section("brokers", BROKERS, &[]),
+        section("moves", MOVES, &[]),
+    ])
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        let (summary, brokers) = (section("summary", SUMMARY, &[]), section("brokers", BROKERS, &[]));
-        return ui.sections(&[summary, brokers, section("moves", MOVES, &[])]);
-    }
     let (mut kafka, expected) = connect_to_topology(ui, ctx, &args.common, args.topology.as_deref())?;
     let goal = Goal { drain: Vec::new(), throttle: Some(args.throttle).filter(|rate| *rate > 0) };
     let plan = rebalance::plan(&mut kafka, &goal)?;

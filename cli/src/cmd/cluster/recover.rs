@@ -37,9 +37,6 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return crate::cmd::plan_output::print_schema(ui);
-    }
     let hosts = &args.fleet.hosts;
     if !hosts.nodes.is_empty() || hosts.role.is_some() {
         return Err(Failure::usage("-N and -R do not apply to this command, which needs every surviving node")

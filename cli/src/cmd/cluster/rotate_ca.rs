@@ -3,7 +3,6 @@
 use super::fleet::{FleetArgs, WaitArgs};
 use super::rotate_certs::require_security;
 use crate::cmd::Ctx;
-use crate::cmd::plan_output::print_schema;
 use crate::failure::Failure;
 use crate::fleet::rotate_ca::{RotationStep, plan};
 use crate::fleet::secrets::AUTHORITY_FILE;
@@ -34,9 +33,6 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return print_schema(ui);
-    }
     let topology = args.fleet.topology(ui)?;
     let (nodes, security) = (args.fleet.hosts.nodes(&topology)?, require_security(&topology)?);
     let (dir, file) = (security.secrets.0.display(), security.secrets.0.join(AUTHORITY_FILE));

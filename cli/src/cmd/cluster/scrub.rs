@@ -5,7 +5,7 @@ use crate::client::connection::Kafka;
 use crate::client::procedures::scrub::{Finding, Scrub};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
-use crate::output::{Column, Ui, section};
+use crate::output::{Column, OutputSchema, Ui, section};
 use kq::api::scrub_logs::RangeState;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -62,10 +62,11 @@ const RANGES: &[Column<Finding>] = &[
     Column::new("detail", "string: what the state means", |f| json!(f.state.describe().1)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::sections(&[section("summary", SUMMARY, &[]), section("ranges", RANGES, &[])])
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return show(ui, &[]);
-    }
     let timeout = args.common.timeout.get();
     let mut kafka = ctx.kafka(ui, &args.common.connect, timeout)?;
     let mut scrub = Scrub::plan(&mut kafka, args.topic.as_deref(), args.broker)?;

@@ -4,7 +4,7 @@ use crate::args::OutputArgs;
 use crate::failure::Failure;
 use crate::fleet::topology::shared::is_secret;
 use crate::fleet::topology::{HostArgs, Node, Topology};
-use crate::output::{Column, Ui, printable};
+use crate::output::{Column, OutputSchema, Ui, printable};
 use crate::target;
 use serde_json::json;
 use std::io::{self, IsTerminal};
@@ -65,10 +65,11 @@ const COLUMNS: &[Column<Node>] = &[
     Column::new("data_dirs", "list of strings: log.dirs", |n| json!(n.data_dirs)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let topology = args.source.load(ui)?;
     let Some(wanted) = &args.rendered else { return ui.rows(COLUMNS, &topology.nodes) };
     let hosts = HostArgs { nodes: vec![wanted.clone()], ..HostArgs::default() };
@@ -92,9 +93,6 @@ fn hide_secrets(properties: &str) -> String {
 }
 
 pub fn validate(ui: &mut Ui, args: &ValidateArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let topology = args.source.load(ui)?;
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     if !ui.is_for_people() {

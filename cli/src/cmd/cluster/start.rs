@@ -112,7 +112,7 @@ fn accept_lost_logs(ui: &mut Ui, ctx: &Ctx, args: &Args, plan: Plan, nodes: &[&N
         );
     }
     let is_named = has_named_nodes(&args.fleet.hosts);
-    if !(is_named || args.yes || args.fleet.dry_run || ctx.resumes.is_some() || ui.wants_schema()) {
+    if !(is_named || args.yes || args.fleet.changes_nothing(ui) || ctx.resumes.is_some()) {
         let hosts: Vec<&str> = brokers.iter().map(|node| node.host.as_str()).collect();
         let question = format!("give up the data in lost log directories and incomplete logs on {}?", hosts.join(", "));
         ui.confirm(&question).map_err(|failure| failure.hint("name the brokers with -N, or add -y"))?;

@@ -11,7 +11,7 @@ use crate::fleet::plan::start_agent_read_only;
 use crate::fleet::revision::{Deployed, Edits, RevisionArgs};
 use crate::fleet::survey::{HostData, RECOVER_HINT, Responses, Survey, cluster_id};
 use crate::fleet::topology::{HostArgs, Node, Topology};
-use crate::output::{Column, Ui, section};
+use crate::output::{Column, OutputSchema, Ui, section};
 use serde_json::json;
 use std::time::Duration;
 
@@ -119,10 +119,11 @@ const NODES: &[Column<Row>] = &[
     }),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::sections(&[section("cluster", CLUSTER, &[]), section("nodes", NODES, &[])])
+}
+
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.sections(&[section("cluster", CLUSTER, &[]), section("nodes", NODES, &[])]);
-    }
     let topology = crate::target::topology(ui, &args.hosts)?;
     let nodes = args.hosts.nodes(&topology)?;
     let answers = each(&nodes, args.hosts.concurrency(), |node| query_node(args, &topology, node));

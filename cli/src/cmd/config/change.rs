@@ -9,7 +9,7 @@ use crate::client::admin::configs::{
 use crate::client::admin::share::wait_settings::check_wait_settings;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
 /// Change settings without a restart
@@ -54,10 +54,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: set, unset, or valid (--dry-run)", |r| json!(r.result)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn set(ui: &mut Ui, ctx: &Ctx, args: &SetArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let (entity, words) = args.entity.entity()?;
     let pair = |text: &String| {
         let (name, value) = args::setting("setting", text)?;
@@ -68,9 +69,6 @@ pub fn set(ui: &mut Ui, ctx: &Ctx, args: &SetArgs) -> Result<(), Failure> {
 }
 
 pub fn unset(ui: &mut Ui, ctx: &Ctx, args: &UnsetArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let (entity, words) = args.entity.entity()?;
     let changes: Vec<_> = words.iter().map(|name| (Change::Unset, name.clone(), None)).collect();
     change(ui, ctx, &args.common, &entity, &changes, args.dry_run.into())

@@ -5,7 +5,7 @@ use crate::args::CommonArgs;
 use crate::client::admin::configs::{Documented, Source, describe_configs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::collections::{CollectMap, CollectSet};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -35,10 +35,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("right", "string or null: value of the second entity, or the default", |r| json!(r.right)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let (kind, names) = args.entity.kind()?;
     if names.is_empty() != (kind == Kind::Cluster) || names.len() > 2 {
         return Err(Failure::usage("expected one name (compared with the defaults) or two"));

@@ -5,7 +5,7 @@ use crate::args::CommonArgs;
 use crate::client::admin::configs::{Documented, Setting, Source, describe_configs};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Format, Ui};
+use crate::output::{Column, Format, OutputSchema, Ui};
 use serde_json::json;
 
 /// Show current settings: the named ones, or those that override a default
@@ -36,10 +36,11 @@ const COLUMNS: &[Column<Setting>] = &[
     Column::wide("about", "string or null: description of the setting", |s| json!(s.about)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let (entity, keys) = args.entity.entity()?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let documented = if ui.format() == Format::Table { Documented::No } else { Documented::Yes };

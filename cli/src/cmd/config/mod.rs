@@ -22,10 +22,18 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::Get(args) => perform("config.get", args.common.settings(), |ui| get::run(ui, ctx, &args)),
-            Verb::Set(args) => perform("config.set", args.common.settings(), |ui| change::set(ui, ctx, &args)),
-            Verb::Unset(args) => perform("config.unset", args.common.settings(), |ui| change::unset(ui, ctx, &args)),
-            Verb::Diff(args) => perform("config.diff", args.common.settings(), |ui| diff::run(ui, ctx, &args)),
+            Verb::Get(args) => {
+                perform("config.get", args.common.settings(), get::schema(), |ui| get::run(ui, ctx, &args))
+            }
+            Verb::Set(args) => {
+                perform("config.set", args.common.settings(), change::schema(), |ui| change::set(ui, ctx, &args))
+            }
+            Verb::Unset(args) => {
+                perform("config.unset", args.common.settings(), change::schema(), |ui| change::unset(ui, ctx, &args))
+            }
+            Verb::Diff(args) => {
+                perform("config.diff", args.common.settings(), diff::schema(), |ui| diff::run(ui, ctx, &args))
+            }
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::client::procedures::groups::overwrite::{commit_all, offsets_of_inacti
 use crate::client::records::commits::Committed;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -49,10 +49,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: copied, planned (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     if args.from == args.to {
         return Err(Failure::usage(format!("{} cannot be copied to itself", args.from)));
     }

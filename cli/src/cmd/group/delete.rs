@@ -6,7 +6,7 @@ use crate::client::admin::groups::describe::describe_any_groups;
 use crate::client::connection::coordinator::explain;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;
 
@@ -44,10 +44,11 @@ const COLUMNS: &[Column<Row>] = &[
     ),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let groups: Vec<String> = args.groups.iter().chain(&args.more).cloned().collect();
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let results: Vec<(String, Result<String, Failure>)> = if args.change.dry_run {

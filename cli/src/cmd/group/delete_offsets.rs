@@ -10,7 +10,7 @@ use crate::client::connection::coordinator::explain;
 use crate::client::procedures::groups::offset_deletion::{partitions_to_delete, predict_error};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::collections::CollectSet;
 use kq::error::ErrorCode;
 use serde_json::json;
@@ -52,10 +52,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: deleted, planned (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("no group given"))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let not_found = || explain(ErrorCode::GroupIdNotFound, format!("group {group}"), None);

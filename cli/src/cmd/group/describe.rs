@@ -9,7 +9,7 @@ use crate::client::admin::groups::{GroupDescription, Member};
 use crate::client::admin::share::waits::{PartitionWaits, Waits};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Section, Ui, section};
+use crate::output::{Column, OutputSchema, Section, Ui, section};
 use crate::time::format_time;
 use serde_json::json;
 
@@ -148,11 +148,18 @@ const STATE: &[Column<GroupDescription>] = &[
     Column::wide("assignment_epoch", "integer or null: epoch of the target assignment", |g| json!(g.assignment_epoch)),
 ];
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let offsets = args.offsets || args.only_lag || !(args.members || args.tasks || args.state);
-    if ui.wants_schema() {
-        return if args.waiting { ui.rows(WAITING, &[]) } else { show(ui, args, offsets, &[], &[], &[]) };
+pub fn schema(args: &Args) -> OutputSchema {
+    if args.waiting {
+        return OutputSchema::rows(WAITING);
     }
+    match sections(args, &[], &[], &[]).as_slice() {
+        [only] => OutputSchema::unnamed(only),
+        several => OutputSchema::sections(several),
+    }
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    let offsets = shows_offsets(args);
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let named: Vec<String> = args.groups.iter().chain(&args.more).cloned().collect();
     let groups = named_or_all(&mut kafka, &named)?;
@@ -203,7 +210,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.waiting {
         ui.rows(WAITING, &waiting)?;
     } else if !described.is_empty() || named.is_empty() || !ui.is_for_people() {
-        show(ui, args, offsets, &described, &lines, &tasks)?;
+        match sections(args, &described, &lines, &tasks).as_slice() {
+            [only] => ui.unnamed(only)?,
+            several => ui.sections(several)?,
+        }
         if !waiting.is_empty() {
             ui.text("\n")?;
             ui.sections(&[section("waiting", WAITING, &waiting)])?;
@@ -212,38 +222,28 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     Failure::of_many(failures, groups.len())
 }
 
-fn show(
-    ui: &mut Ui,
-    args: &Args,
-    offsets: bool,
-    described: &[GroupDescription],
-    lines: &[PartitionLag],
-    tasks: &[TaskRow],
-) -> Result<(), Failure> {
-    let members: Vec<InGroup> = described
-        .iter()
-        .flat_map(|group| group.members.iter().map(|member| (group.group.clone(), member.clone())))
-        .collect();
-    match (offsets, args.members, args.state, args.tasks) {
-        (true, false, false, false) => ui.rows(OFFSETS, lines),
-        (false, true, false, false) => ui.rows(MEMBERS, &members),
-        (false, false, true, false) => ui.rows(STATE, described),
-        (false, false, false, true) => ui.rows(TASKS, tasks),
-        _ => {
-            let mut sections: Vec<Section> = Vec::new();
-            if args.state {
-                sections.push(section("state", STATE, described));
-            }
-            if args.members {
-                sections.push(section("members", MEMBERS, &members));
-            }
-            if args.tasks {
-                sections.push(section("tasks", TASKS, tasks));
-            }
-            if offsets {
-                sections.push(section("offsets", OFFSETS, lines));
-            }
-            ui.sections(&sections)
-        }
+fn shows_offsets(args: &Args) -> bool {
+    args.offsets || args.only_lag || !(args.members || args.tasks || args.state)
+}
+
+/// The sections that the flags select.
+fn sections(args: &Args, described: &[GroupDescription], lines: &[PartitionLag], tasks: &[TaskRow]) -> Vec<Section> {
+    let mut sections = Vec::new();
+    if args.state {
+        sections.push(section("state", STATE, described));
     }
+    if args.members {
+        let members: Vec<InGroup> = described
+            .iter()
+            .flat_map(|group| group.members.iter().map(|member| (group.group.clone(), member.clone())))
+            .collect();
+        sections.push(section("members", MEMBERS, &members));
+    }
+    if args.tasks {
+        sections.push(section("tasks", TASKS, tasks));
+    }
+    if shows_offsets(args) {
+        sections.push(section("offsets", OFFSETS, lines));
+    }
+    sections
 }

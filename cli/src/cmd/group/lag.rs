@@ -7,7 +7,7 @@ use crate::client::admin::groups::positions::{GroupOffsets, PartitionLag, fetch_
 use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
-use crate::output::{Column, Format, Ui};
+use crate::output::{Column, Format, OutputSchema, Ui};
 use crate::signal::stop_flag_on;
 use crate::time::{format_age, parse_duration};
 use clap::ValueEnum;
@@ -118,10 +118,15 @@ fn seconds(time: Option<LagTime>) -> serde_json::Value {
     json!(time.and_then(|time| time.age_ms).map(|ms| ms / 1000))
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return show(ui, args, Vec::new()).map(drop);
+pub fn schema(args: &Args) -> OutputSchema {
+    match args.by {
+        By::Group => OutputSchema::rows(GROUPS),
+        By::Topic => OutputSchema::rows(TOPICS),
+        By::Partition => OutputSchema::rows(PARTITIONS),
     }
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if !args.watch {
         let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
         return once(ui, &mut kafka, args);

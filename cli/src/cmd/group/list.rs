@@ -4,7 +4,7 @@ use crate::args::{CommonArgs, canonicalize};
 use crate::client::admin::groups::{GroupListing, list_groups};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
 /// Kafka's group states. User input is matched case-insensitively.
@@ -41,10 +41,11 @@ const COLUMNS: &[Column<GroupListing>] = &[
     Column::wide("coordinator", "integer: broker id of the coordinator", |g| json!(g.coordinator)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let (states, kinds) = (canonicalize("--state", &args.state, &STATES)?, canonicalize("--type", &args.kind, &KINDS)?);
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let groups = list_groups(&mut kafka, &states, &kinds)?;

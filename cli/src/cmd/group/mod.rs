@@ -32,18 +32,32 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::List(args) => perform("group.list", args.common.settings(), |ui| list::run(ui, ctx, &args)),
-            Verb::Describe(args) => {
-                perform("group.describe", args.common.settings(), |ui| describe::run(ui, ctx, &args))
+            Verb::List(args) => {
+                perform("group.list", args.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))
             }
-            Verb::Lag(args) => perform("group.lag", args.common.settings(), |ui| lag::run(ui, ctx, &args)),
-            Verb::Seek(args) => perform("group.seek", args.common.settings(), |ui| seek::run(ui, ctx, &args)),
-            Verb::Delete(args) => perform("group.delete", args.common.settings(), |ui| delete::run(ui, ctx, &args)),
+            Verb::Describe(args) => perform("group.describe", args.common.settings(), describe::schema(&args), |ui| {
+                describe::run(ui, ctx, &args)
+            }),
+            Verb::Lag(args) => {
+                perform("group.lag", args.common.settings(), lag::schema(&args), |ui| lag::run(ui, ctx, &args))
+            }
+            Verb::Seek(args) => {
+                perform("group.seek", args.common.settings(), seek::schema(), |ui| seek::run(ui, ctx, &args))
+            }
+            Verb::Delete(args) => {
+                perform("group.delete", args.common.settings(), delete::schema(), |ui| delete::run(ui, ctx, &args))
+            }
             Verb::DeleteOffsets(args) => {
-                perform("group.delete-offsets", args.common.settings(), |ui| delete_offsets::run(ui, ctx, &args))
+                perform("group.delete-offsets", args.common.settings(), delete_offsets::schema(), |ui| {
+                    delete_offsets::run(ui, ctx, &args)
+                })
             }
-            Verb::Copy(args) => perform("group.copy", args.common.settings(), |ui| copy::run(ui, ctx, &args)),
-            Verb::Redrive(args) => perform("group.redrive", args.common.settings(), |ui| redrive::run(ui, ctx, &args)),
+            Verb::Copy(args) => {
+                perform("group.copy", args.common.settings(), copy::schema(), |ui| copy::run(ui, ctx, &args))
+            }
+            Verb::Redrive(args) => {
+                perform("group.redrive", args.common.settings(), redrive::schema(), |ui| redrive::run(ui, ctx, &args))
+            }
         }
     }
 }

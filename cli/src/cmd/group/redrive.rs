@@ -4,7 +4,7 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::procedures::redrive::{Redrive, TopicSummary, Trust};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
 /// Send a share group's dead letters back to their topic
@@ -49,10 +49,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: sent, or planned (--dry-run)", |r| json!(r.result)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut redrive = Redrive::new(&mut kafka, &args.group)?;
     redrive.trust = Trust { topics: args.topics.clone(), skips_others: args.skip_unconfirmed };

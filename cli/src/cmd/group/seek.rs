@@ -10,7 +10,7 @@ use crate::client::procedures::groups::reset_target::Target;
 use crate::client::records::commits::{Committed, Offsets};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::time::now_ms;
 use kq::collections::CollectMap;
 use serde_json::json;
@@ -79,10 +79,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: moved, same, planned (without -y), or the Kafka error name", |r| json!(r.result)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let target = Target::parse(&args.to, now_ms()).map_err(|why| Failure::usage(format!("--to: {why}")))?;
     let group = args.group.as_ref().or(args.named.as_ref()).ok_or_else(|| Failure::usage("no group given"))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;

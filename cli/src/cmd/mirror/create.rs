@@ -11,7 +11,7 @@ use crate::client::procedures::mirror::plan::{Plan, PlannedTopic, plan};
 use crate::client::procedures::mirror::source::{at_source, inline_security, zookeeper_warning};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
-use crate::output::{Column, Ui, section};
+use crate::output::{Column, OutputSchema, Ui, section};
 use kq::api::alter_mirror::MirrorAction;
 use kq::collections::CollectMap;
 use serde_json::json;
@@ -75,16 +75,19 @@ const PROBLEMS: &[Column<String>] =
 const DIFFERENCES: &[Column<String>] =
     &[Column::new("difference", "string: what would differ after a cutover, or was not compared", |d| json!(d))];
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        let dry_run = [
-            section("totals", TOTALS, &[]),
-            section("topics", TOPICS, &[]),
-            section("problems", PROBLEMS, &[]),
-            section("differences", DIFFERENCES, &[]),
-        ];
-        return if args.dry_run { ui.sections(&dry_run) } else { ui.rows(MIRRORS, &[]) };
+pub fn schema(args: &Args) -> OutputSchema {
+    if !args.dry_run {
+        return OutputSchema::rows(MIRRORS);
     }
+    OutputSchema::sections(&[
+        section("totals", TOTALS, &[]),
+        section("topics", TOPICS, &[]),
+        section("problems", PROBLEMS, &[]),
+        section("differences", DIFFERENCES, &[]),
+    ])
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let name = args.name.as_str();
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut source = source_client(ui, &args.from, args.from_config.as_deref(), args.common.timeout.get())?;

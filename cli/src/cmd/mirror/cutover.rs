@@ -15,7 +15,7 @@ use crate::client::procedures::mirror::size_limits;
 use crate::client::procedures::mirror::source::connect_in_time;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::api::alter_mirror::MirrorAction;
 use kq::security::acl::Acl;
 use serde_json::json;
@@ -106,10 +106,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let before = find_mirror(&mut kafka, &args.target.name)?;
     stop(
@@ -124,9 +125,6 @@ pub fn promote(ui: &mut Ui, ctx: &Ctx, args: &PromoteArgs) -> Result<(), Failure
 }
 
 pub fn failover(ui: &mut Ui, ctx: &Ctx, args: &FailoverArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let before = find_mirror(&mut kafka, &args.target.name)?;
     let topics = before.select(&args.target.topics)?;

@@ -5,7 +5,7 @@ use crate::client::admin::configs::ValidateOnly;
 use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::api::alter_mirror::MirrorAction;
 use serde_json::json;
 
@@ -28,10 +28,11 @@ const COLUMNS: &[Column<(String, &str)>] = &[
     Column::new("result", "string: deleted, or planned (--dry-run)", |r| json!(r.1)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     find_mirror(&mut kafka, &args.name)?;
     alter_mirror(&mut kafka, &args.name, MirrorAction::Delete, &Change::default(), ValidateOnly::Yes)?;

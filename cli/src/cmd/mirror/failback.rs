@@ -14,7 +14,7 @@ use crate::client::procedures::mirror::readers;
 use crate::client::procedures::mirror::source::{at_source, connect, inline_security};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::shell::quoted;
 use kq::collections::CollectSet;
 use kq::mirror::failback::{Divergence, Failback, Options, Plan, Side, Step, saved_topic};
@@ -101,10 +101,11 @@ const COLUMNS: &[Column<Divergence>] = &[
     }),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up: bool) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let (timeout, name, to, from) = (args.common.timeout.get(), &args.name, goal.name(), goal.other().name());
     let mut standby = ctx.kafka(ui, &args.common.connect, timeout)?;
     let mirror = find_mirror(&mut standby, name)?;

@@ -5,7 +5,7 @@ use crate::client::admin::mirror::list_mirrors;
 use crate::client::admin::mirror::state::Mirror;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::{Value, json};
 
 /// List the mirrors of this cluster
@@ -48,10 +48,11 @@ pub const MIRRORS: &[Column<Mirror>] = &[
     Column::wide("settings", "object: the settings that were set", |m| json!(m.settings)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(MIRRORS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(MIRRORS, &[]);
-    }
     let mirrors = list_mirrors(&mut ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?)?;
     ui.rows(MIRRORS, &mirrors)
 }

@@ -39,26 +39,42 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::Create(args) => perform("mirror.create", args.common.settings(), |ui| create::run(ui, ctx, &args)),
-            Verb::Update(args) => perform("mirror.update", args.common.settings(), |ui| update::run(ui, ctx, &args)),
-            Verb::List(args) => perform("mirror.list", args.common.settings(), |ui| list::run(ui, ctx, &args)),
-            Verb::Status(args) => perform("mirror.status", args.common.settings(), |ui| status::run(ui, ctx, &args)),
-            Verb::Verify(args) => perform("mirror.verify", args.common.settings(), |ui| verify::run(ui, ctx, &args)),
-            Verb::Pause(args) => perform("mirror.pause", args.common.settings(), |ui| pause::pause(ui, ctx, &args)),
-            Verb::Resume(args) => perform("mirror.resume", args.common.settings(), |ui| pause::resume(ui, ctx, &args)),
-            Verb::Promote(args) => {
-                perform("mirror.promote", args.common.settings(), |ui| cutover::promote(ui, ctx, &args))
+            Verb::Create(args) => perform("mirror.create", args.common.settings(), create::schema(&args), |ui| {
+                create::run(ui, ctx, &args)
+            }),
+            Verb::Update(args) => {
+                perform("mirror.update", args.common.settings(), update::schema(), |ui| update::run(ui, ctx, &args))
             }
-            Verb::Failover(args) => {
-                perform("mirror.failover", args.common.settings(), |ui| cutover::failover(ui, ctx, &args))
+            Verb::List(args) => {
+                perform("mirror.list", args.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))
             }
-            Verb::Failback(args) => perform("mirror.failback", args.pair.common.settings(), |ui| {
+            Verb::Status(args) => {
+                perform("mirror.status", args.common.settings(), status::schema(), |ui| status::run(ui, ctx, &args))
+            }
+            Verb::Verify(args) => {
+                perform("mirror.verify", args.common.settings(), verify::schema(), |ui| verify::run(ui, ctx, &args))
+            }
+            Verb::Pause(args) => {
+                perform("mirror.pause", args.common.settings(), pause::schema(), |ui| pause::pause(ui, ctx, &args))
+            }
+            Verb::Resume(args) => {
+                perform("mirror.resume", args.common.settings(), pause::schema(), |ui| pause::resume(ui, ctx, &args))
+            }
+            Verb::Promote(args) => perform("mirror.promote", args.common.settings(), cutover::schema(), |ui| {
+                cutover::promote(ui, ctx, &args)
+            }),
+            Verb::Failover(args) => perform("mirror.failover", args.common.settings(), cutover::schema(), |ui| {
+                cutover::failover(ui, ctx, &args)
+            }),
+            Verb::Failback(args) => perform("mirror.failback", args.pair.common.settings(), failback::schema(), |ui| {
                 failback::run(ui, ctx, &args.pair, Side::Primary, args.catch_up)
             }),
-            Verb::Switch(args) => perform("mirror.switch", args.pair.common.settings(), |ui| {
+            Verb::Switch(args) => perform("mirror.switch", args.pair.common.settings(), failback::schema(), |ui| {
                 failback::run(ui, ctx, &args.pair, Side::Standby, false)
             }),
-            Verb::Delete(args) => perform("mirror.delete", args.common.settings(), |ui| delete::run(ui, ctx, &args)),
+            Verb::Delete(args) => {
+                perform("mirror.delete", args.common.settings(), delete::schema(), |ui| delete::run(ui, ctx, &args))
+            }
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::client::admin::mirror::{Change, Skip, alter_mirror, find_mirror};
 use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::api::alter_mirror::MirrorAction;
 use serde_json::json;
 
@@ -55,18 +55,16 @@ const COLUMNS: &[Column<(String, String)>] = &[
     Column::new("state", "string: the topic's state after the change", |r| json!(r.1)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn pause(ui: &mut Ui, ctx: &Ctx, args: &PauseArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     apply(ui, &mut kafka, &args.name, MirrorAction::Pause, &Change { topics: args.topics.clone(), ..Change::default() })
 }
 
 pub fn resume(ui: &mut Ui, ctx: &Ctx, args: &ResumeArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut topics: Vec<String> =
         args.topics.iter().chain(args.skips.iter().map(|skip| &skip.topic)).cloned().collect();
     topics.sort();

@@ -8,7 +8,7 @@ use crate::client::connection::{Kafka, UNREACHABLE, is_no_response};
 use crate::client::procedures::mirror::time_left::LagHistory;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
-use crate::output::{Column, Format, Section, Ui, printable, section};
+use crate::output::{Column, Format, OutputSchema, Section, Ui, printable, section};
 use crate::signal::stop_flag;
 use crate::time::parse_duration;
 use kq::collections::SharedSort;
@@ -123,11 +123,16 @@ const PROBLEMS: &[Column<Finding>] = &[
     Column::new("reason", "string: the reason", |f| json!(f.reason)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::sections(&[
+        section("mirror", MIRRORS, &[]),
+        topic_section(&[], false),
+        partition_section(&[]),
+        section("problems", PROBLEMS, &[]),
+    ])
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        let (mirror, problems) = (section("mirror", MIRRORS, &[]), section("problems", PROBLEMS, &[]));
-        return ui.sections(&[mirror, topic_section(&[], false), partition_section(&[]), problems]);
-    }
     if args.watch && matches!(ui.format(), Format::Json | Format::Yaml) {
         return Err(Failure::usage("--watch does not support JSON or YAML output")
             .hint("use -o tsv, or run the command repeatedly"));

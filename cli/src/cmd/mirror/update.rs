@@ -9,7 +9,7 @@ use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
 use crate::client::procedures::mirror::source::inline_security;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 use kq::api::alter_mirror::MirrorAction;
 use std::path::PathBuf;
 
@@ -42,10 +42,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(MIRRORS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(MIRRORS, &[]);
-    }
     let mut change = Change::default();
     change.settings.extend(args.unset.iter().map(|name| (name.clone(), None)));
     let values = args.settings.values(args.from.as_deref())?;

@@ -8,7 +8,7 @@ use crate::client::procedures::mirror::source::connect;
 use crate::client::procedures::mirror::verify::{Verified, verify};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
 /// Compare the copied records with the source's; exit with 3 if they differ, and with 10 if a copy has failed or is missing
@@ -52,10 +52,11 @@ const COLUMNS: &[Column<Verified>] = &[
     Column::wide("difference", "string or null: the first difference", |v| json!(v.difference)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mirror = find_mirror(&mut kafka, &args.name)?;
     if mirror.state == "reversed" {

@@ -8,7 +8,7 @@ use crate::client::connection::profile::{Profile, Profiles};
 use crate::client::connection::{Kafka, Settings, URL_SETTING};
 use crate::cmd::perform;
 use crate::failure::Failure;
-use crate::output::{Format, Ui};
+use crate::output::{Format, OutputSchema, Ui};
 use crate::playground::cluster::{ClusterOptions, LocalCluster};
 use crate::playground::dir::PlaygroundDir;
 use crate::playground::state::PROFILE;
@@ -77,12 +77,16 @@ impl Args {
     pub fn run(self) -> u8 {
         match &self.verb {
             Some(Verb::Kill(args)) => {
-                perform("playground.kill", args.story.settings(Format::Table), |ui| faults::kill(ui, args))
+                perform("playground.kill", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                    faults::kill(ui, args)
+                })
             }
             Some(Verb::Restart(args)) => {
-                perform("playground.restart", args.story.settings(Format::Table), |ui| faults::restart(ui, args))
+                perform("playground.restart", args.story.settings(Format::Table), OutputSchema::None, |ui| {
+                    faults::restart(ui, args)
+                })
             }
-            None => perform("playground", self.story.settings(Format::Table), |ui| run(ui, &self)),
+            None => perform("playground", self.story.settings(Format::Table), OutputSchema::None, |ui| run(ui, &self)),
         }
     }
 }

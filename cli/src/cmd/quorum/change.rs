@@ -5,7 +5,7 @@ use crate::client::admin::quorum::{OBSERVER, describe, leader};
 use crate::client::admin::voters;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;
 
@@ -59,10 +59,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn add(ui: &mut Ui, ctx: &Ctx, args: &AddArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let Some(candidate) = voters::candidate(&mut kafka, args.id)? else {
         return ui.rows(COLUMNS, &[Row { id: args.id, result: "same" }]);
@@ -75,9 +76,6 @@ pub fn add(ui: &mut Ui, ctx: &Ctx, args: &AddArgs) -> Result<(), Failure> {
 }
 
 pub fn remove(ui: &mut Ui, ctx: &Ctx, args: &RemoveArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let (_, members) = describe(&mut kafka)?;
     let Some(voter) = members.iter().find(|member| member.id == args.id && member.role != OBSERVER) else {
@@ -95,9 +93,6 @@ pub fn remove(ui: &mut Ui, ctx: &Ctx, args: &RemoveArgs) -> Result<(), Failure> 
 }
 
 pub fn transfer(ui: &mut Ui, ctx: &Ctx, args: &TransferArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     if leader(&mut kafka)?.0 == Some(args.id) {
         return ui.rows(COLUMNS, &[Row { id: args.id, result: "same" }]);

@@ -7,7 +7,7 @@ use crate::args::CommonArgs;
 use crate::client::admin::quorum::{self, Member, Summary};
 use crate::client::connection::{Kafka, host_port};
 use crate::failure::Failure;
-use crate::output::{Column, Ui, section};
+use crate::output::{Column, OutputSchema, Ui, section};
 use clap::Subcommand;
 use serde_json::json;
 
@@ -32,12 +32,18 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::Status(args) => perform("quorum.status", args.common.settings(), |ui| status(ui, ctx, &args)),
-            Verb::Add(args) => perform("quorum.add", args.common.settings(), |ui| change::add(ui, ctx, &args)),
-            Verb::Remove(args) => perform("quorum.remove", args.common.settings(), |ui| change::remove(ui, ctx, &args)),
-            Verb::Transfer(args) => {
-                perform("quorum.transfer", args.common.settings(), |ui| change::transfer(ui, ctx, &args))
+            Verb::Status(args) => {
+                perform("quorum.status", args.common.settings(), status_schema(), |ui| status(ui, ctx, &args))
             }
+            Verb::Add(args) => {
+                perform("quorum.add", args.common.settings(), change::schema(), |ui| change::add(ui, ctx, &args))
+            }
+            Verb::Remove(args) => {
+                perform("quorum.remove", args.common.settings(), change::schema(), |ui| change::remove(ui, ctx, &args))
+            }
+            Verb::Transfer(args) => perform("quorum.transfer", args.common.settings(), change::schema(), |ui| {
+                change::transfer(ui, ctx, &args)
+            }),
         }
     }
 }
@@ -73,17 +79,18 @@ const MEMBERS: &[Column<Member>] = &[
     }),
 ];
 
+fn status_schema() -> OutputSchema {
+    OutputSchema::sections(&[section("summary", SUMMARY, &[]), section("members", MEMBERS, &[])])
+}
+
 fn status(ui: &mut Ui, ctx: &Ctx, args: &StatusArgs) -> Result<(), Failure> {
-    let (mut summary, mut members) = (Vec::new(), Vec::new());
-    if !ui.wants_schema() {
-        let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-        (summary, members) = quorum::describe_with_short_timeout(&mut kafka)?;
-        for words in summary.iter().filter_map(|summary| summary.zookeeper_message.as_deref()) {
-            ui.note(words);
-        }
-        for member in members.iter().filter(|member| member.is_down_voter()) {
-            ui.warn(format!("voter {} is down, but counts toward the quorum size", member.id));
-        }
+    let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    let (summary, members) = quorum::describe_with_short_timeout(&mut kafka)?;
+    for words in summary.iter().filter_map(|summary| summary.zookeeper_message.as_deref()) {
+        ui.note(words);
+    }
+    for member in members.iter().filter(|member| member.is_down_voter()) {
+        ui.warn(format!("voter {} is down, but counts toward the quorum size", member.id));
     }
     ui.sections(&[section("summary", SUMMARY, &summary), section("members", MEMBERS, &members)])
 }

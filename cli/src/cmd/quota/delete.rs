@@ -7,7 +7,7 @@ use crate::client::admin::quotas::{alter_quotas, limit_of, quotas_of};
 use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 use kq::collections::SharedSort;
 
 /// Delete quotas of a user, a client.id or an IP address
@@ -30,10 +30,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let entity = args.entity.require()?;
     args.quotas.iter().try_for_each(|name| entity.quota_kind(name).map(drop))?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;

@@ -6,7 +6,7 @@ use crate::client::admin::quotas::{Matching, list_quotas};
 use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui, without_result};
 use kq::security::quota_config::{CLIENT_ID, IP, USER};
 
 /// List quotas
@@ -20,12 +20,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(without_result(COLUMNS))
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    // The last column is the result of a change.
-    let columns = &COLUMNS[..COLUMNS.len() - 1];
-    if ui.wants_schema() {
-        return ui.rows(columns, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let (selected, mut rows) = (args.entity.get(), Vec::new());
     for (entity, limits) in list_quotas(&mut kafka, To::Any, &selected.filter(), Matching::Contains)? {
@@ -36,7 +35,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     rows.sort_by_cached_key(|row: &Row| {
         ([IP, USER, CLIENT_ID].map(|entity_type| row.entity.name(entity_type).map(str::to_owned)), row.quota.clone())
     });
-    ui.rows(columns, &rows)?;
+    ui.rows(without_result(COLUMNS), &rows)?;
     if rows.is_empty() && ui.is_for_people() {
         ui.note("no quotas found");
     }

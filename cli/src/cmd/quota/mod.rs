@@ -27,9 +27,15 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::List(args) => perform("quota.list", args.common.settings(), |ui| list::run(ui, ctx, &args)),
-            Verb::Set(args) => perform("quota.set", args.common.settings(), |ui| set::run(ui, ctx, &args)),
-            Verb::Delete(args) => perform("quota.delete", args.common.settings(), |ui| delete::run(ui, ctx, &args)),
+            Verb::List(args) => {
+                perform("quota.list", args.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))
+            }
+            Verb::Set(args) => {
+                perform("quota.set", args.common.settings(), set::schema(), |ui| set::run(ui, ctx, &args))
+            }
+            Verb::Delete(args) => {
+                perform("quota.delete", args.common.settings(), delete::schema(), |ui| delete::run(ui, ctx, &args))
+            }
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::client::admin::configs::Bootstrap;
 use crate::client::admin::quotas::alter_quotas;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 
 /// Set quotas of a user, a client.id or an IP address
 #[derive(clap::Args, Debug)]
@@ -31,10 +31,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let entity = args.entity.require()?;
     check_user(args.entity.user.as_deref().unwrap_or_default())?;
     let result = if args.dry_run { "valid" } else { "set" };

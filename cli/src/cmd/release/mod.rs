@@ -5,7 +5,7 @@ mod pack;
 mod trust;
 
 use super::perform;
-use crate::output::Format;
+use crate::output::{Format, OutputSchema};
 use clap::{Command, Subcommand};
 
 /// Subcommands of `kq release`.
@@ -20,9 +20,13 @@ impl Verb {
     /// Runs the subcommand and returns the exit code. Completions and man pages are generated from `tree`.
     pub fn run(self, tree: &Command) -> u8 {
         match self {
-            Verb::Pack(args) => perform("release.pack", args.output.settings(), |ui| pack::run(ui, tree, &args)),
-            Verb::Key(args) => perform("release.key", args.story.settings(Format::Table), key::run),
-            Verb::Trust(args) => perform("release.trust", args.output.settings(), |ui| trust::run(ui, &args)),
+            Verb::Pack(args) => {
+                perform("release.pack", args.output.settings(), pack::schema(), |ui| pack::run(ui, tree, &args))
+            }
+            Verb::Key(args) => perform("release.key", args.story.settings(Format::Table), OutputSchema::None, key::run),
+            Verb::Trust(args) => {
+                perform("release.trust", args.output.settings(), trust::schema(), |ui| trust::run(ui, &args))
+            }
         }
     }
 }

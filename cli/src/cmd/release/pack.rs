@@ -4,7 +4,7 @@ use crate::args::OutputArgs;
 use crate::cmd::completion;
 use crate::failure::Failure;
 use crate::fleet::release::{Keys, Packed, pack};
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use clap::Command;
 use kq::collections::CollectMap;
 use serde_json::json;
@@ -40,10 +40,11 @@ const COLUMNS: &[Column<Packed>] = &[
     Column::wide("sha256", "string: checksum of the archive", |p| json!(p.sum)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, tree: &Command, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let generated = completion::files(tree)
         .map_err(|error| Failure::new("GENERATE", "cannot generate the man pages").because(error))?;
     let place = |(path, content): (PathBuf, Vec<u8>)| {

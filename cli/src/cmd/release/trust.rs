@@ -3,7 +3,7 @@
 use crate::args::OutputArgs;
 use crate::failure::Failure;
 use crate::fleet::release::{Key, Keys};
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
 /// Trust releases signed by a key; without a key, list the trusted keys
@@ -29,11 +29,14 @@ const COLUMNS: &[Column<(Key, String)>] = &[
     Column::new("remark", "string: origin of the key", |(_, remark)| json!(remark)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     let keys = Keys::own();
-    let Some(given) = args.key.as_deref().filter(|_| !ui.wants_schema()) else {
-        let trusted = if ui.wants_schema() { Vec::new() } else { keys.trusted()? };
-        return ui.rows(COLUMNS, &trusted);
+    let Some(given) = args.key.as_deref() else {
+        return ui.rows(COLUMNS, &keys.trusted()?);
     };
     let (key, remark) = match given.parse::<Key>() {
         Ok(key) => (key, "by hand".to_owned()),

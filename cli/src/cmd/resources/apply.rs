@@ -37,9 +37,6 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return print_rows(ui, &[], &[]);
-    }
     let (mut planned, mut outcomes) = (args.plan.plan(ui, ctx, &args.reset_password)?, Outcomes::new());
     let result = apply(ui, args, &mut planned, &mut outcomes);
     result.and(print_rows(ui, &planned.plan.changes, &outcomes))

@@ -21,9 +21,6 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return print_rows(ui, &[], &[]);
-    }
     let plan = args.plan.plan(ui, ctx, &[])?.plan;
     let printed = print_rows(ui, &plan.changes, &[]);
     if plan.changes.iter().all(is_bookkeeping) {

@@ -5,6 +5,8 @@ pub mod diff;
 pub mod export;
 mod plan_text;
 
+pub use plan_text::schema;
+
 use super::Ctx;
 use crate::args::{CommonArgs, RegistryArgs};
 use crate::client::admin::acls::grant::parse_principal;

@@ -1,7 +1,7 @@
 //! A plan as text for people, and as rows for programs.
 
 use crate::failure::Failure;
-use crate::output::{Column, Ui, printable};
+use crate::output::{Column, OutputSchema, Ui, printable};
 use crate::resources::change::{Action, Change, Field};
 use serde_json::json;
 
@@ -45,9 +45,13 @@ pub fn summary(changes: &[Change]) -> String {
     parts.collect::<Vec<_>>().join(", ")
 }
 
-/// Prints the changes unless the output is for people. The changes beyond `outcomes` were not attempted.
-pub fn print_rows(ui: &mut Ui, changes: &[Change], outcomes: &[Result<(), Failure>]) -> Result<(), Failure> {
-    let columns: &[Column<(&Change, &str)>] = &[
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(&columns())
+}
+
+/// The columns of a change and its result.
+fn columns<'a>() -> Vec<Column<(&'a Change, &'a str)>> {
+    let columns: [Column<(&'a Change, &'a str)>; 8] = [
         Column::new("action", "string: create, update, delete, or conflict (cannot be applied)", |r| {
             json!(style(r.0.action).0)
         }),
@@ -59,9 +63,14 @@ pub fn print_rows(ui: &mut Ui, changes: &[Change], outcomes: &[Result<(), Failur
         Column::new("source", "string or null: FILE:LINE", |r| json!(r.0.at.as_ref().map(ToString::to_string))),
         Column::new("result", "string: planned, applied, or an error code", |r| json!(r.1)),
     ];
+    columns.into()
+}
+
+/// Prints the changes unless the output is for people. The changes beyond `outcomes` were not attempted.
+pub fn print_rows(ui: &mut Ui, changes: &[Change], outcomes: &[Result<(), Failure>]) -> Result<(), Failure> {
     let results = outcomes.iter().map(|outcome| outcome.as_ref().map_or_else(|failure| &*failure.code, |()| "applied"));
     let rows: Vec<_> = changes.iter().zip(results.chain(std::iter::repeat("planned"))).collect();
-    if ui.is_for_people() { Ok(()) } else { ui.rows(columns, &rows) }
+    if ui.is_for_people() { Ok(()) } else { ui.rows(&columns(), &rows) }
 }
 
 /// Prints the first failures. Those of one request often have the same message.

@@ -3,7 +3,7 @@
 use super::{FileArgs, TargetArgs, parse_version};
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
 /// Check that a subject would accept a schema; exits with code 3 if it is incompatible
@@ -27,10 +27,11 @@ const COLUMNS: &[Column<Vec<String>>] = &[
     Column::new("reasons", "list of strings: the registry's explanations", |reasons| json!(reasons)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let registry = args.target.open(ui, ctx)?;
     let schema = args.schema.read(&registry)?;
     let reasons = registry.check(&args.subject, &schema, args.schema.normalize, args.version)?;

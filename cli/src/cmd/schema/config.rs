@@ -4,7 +4,7 @@ use super::TargetArgs;
 use crate::client::records::registry::{Config, parse_level};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq_registry::api::Level;
 use serde_json::json;
 
@@ -50,10 +50,11 @@ fn parse_mode(text: &str) -> Result<String, String> {
     is_known.then_some(mode).ok_or_else(|| "expected readwrite, readonly, readonly_override or import".to_owned())
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let (registry, subject) = (args.target.open(ui, ctx)?, args.subject.as_deref());
     let set_mode = |mode: Option<&str>| mode.map_or(Ok(()), |mode| registry.set_mode(subject, mode, args.force));
     // A read-only subject takes no config, so that mode is set last and left first.

@@ -3,7 +3,7 @@
 use super::{TargetArgs, parse_version};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
 /// Delete a subject or one version. Its records can still be read, unless --permanent is given
@@ -36,10 +36,11 @@ const COLUMNS: &[Column<(String, i32, &str)>] = &[
     Column::new("result", "string: soft-deleted or erased, after `would be` in a dry run", |r| json!(r.2)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let (registry, subject) = (args.target.open(ui, ctx)?, &args.subject);
     let mut versions = match args.version {
         Some(version) => vec![registry.version(subject, Some(version), args.permanent)?.version],

@@ -4,7 +4,7 @@ use super::{TargetArgs, parse_version, read_schema};
 use crate::client::records::registry::{Registry, difference};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui, printable_lines};
+use crate::output::{Column, OutputSchema, Ui, printable_lines};
 use kq_registry::Schema;
 use serde_json::json;
 use std::path::PathBuf;
@@ -35,10 +35,11 @@ const COLUMNS: &[Column<[String; 3]>] = &[
     Column::new("diff", "string: a unified diff, which is empty if they are equal", |r| json!(r[2])),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let registry = args.target.open(ui, ctx)?;
     let version = |number: Option<i32>| -> Result<(String, Schema), Failure> {
         let found = registry.version(&args.subject, number, number.is_some())?;

@@ -4,7 +4,7 @@ use super::{TargetArgs, parse_version};
 use crate::client::records::registry::readable;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui, printable_lines};
+use crate::output::{Column, OutputSchema, Ui, printable_lines};
 use kq_registry::Schema;
 use kq_registry::frame::SchemaId;
 use serde_json::json;
@@ -47,10 +47,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("schema", "string: the schema's text, as the registry has it", |r| json!(r.schema.text)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let registry = args.target.open(ui, ctx)?;
     let row = match args.id {
         Some(id) => Row { version: None, id, schema: registry.schema(SchemaId::Id(id), args.subject.as_deref())? },

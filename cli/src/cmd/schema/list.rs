@@ -4,7 +4,7 @@ use super::TargetArgs;
 use crate::client::records::registry::SubjectVersion;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
 /// List the subjects with their latest versions, or all versions of one subject
@@ -33,10 +33,11 @@ const COLUMNS: &[Column<SubjectVersion>] = &[
     }),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let registry = args.target.open(ui, ctx)?;
     let rows = match &args.subject {
         None => registry.latest_versions(args.prefix.as_deref().unwrap_or_default(), args.deleted)?,

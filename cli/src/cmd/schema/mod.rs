@@ -36,21 +36,29 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::List(args) => perform("schema.list", args.target.common.settings(), |ui| list::run(ui, ctx, &args)),
-            Verb::Get(args) => perform("schema.get", args.target.common.settings(), |ui| get::run(ui, ctx, &args)),
+            Verb::List(args) => {
+                perform("schema.list", args.target.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))
+            }
+            Verb::Get(args) => {
+                perform("schema.get", args.target.common.settings(), get::schema(), |ui| get::run(ui, ctx, &args))
+            }
             Verb::Register(args) => {
-                perform("schema.register", args.target.common.settings(), |ui| register::run(ui, ctx, &args))
+                perform("schema.register", args.target.common.settings(), register::schema(), |ui| {
+                    register::run(ui, ctx, &args)
+                })
             }
             Verb::Check(args) => {
-                perform("schema.check", args.target.common.settings(), |ui| check::run(ui, ctx, &args))
+                perform("schema.check", args.target.common.settings(), check::schema(), |ui| check::run(ui, ctx, &args))
             }
-            Verb::Diff(args) => perform("schema.diff", args.target.common.settings(), |ui| diff::run(ui, ctx, &args)),
-            Verb::Delete(args) => {
-                perform("schema.delete", args.target.common.settings(), |ui| delete::run(ui, ctx, &args))
+            Verb::Diff(args) => {
+                perform("schema.diff", args.target.common.settings(), diff::schema(), |ui| diff::run(ui, ctx, &args))
             }
-            Verb::Config(args) => {
-                perform("schema.config", args.target.common.settings(), |ui| config::run(ui, ctx, &args))
-            }
+            Verb::Delete(args) => perform("schema.delete", args.target.common.settings(), delete::schema(), |ui| {
+                delete::run(ui, ctx, &args)
+            }),
+            Verb::Config(args) => perform("schema.config", args.target.common.settings(), config::schema(), |ui| {
+                config::run(ui, ctx, &args)
+            }),
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::{FileArgs, TargetArgs, parse_version};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
 /// Add a schema to a subject, unless the subject already has it
@@ -32,10 +32,11 @@ const COLUMNS: &[Column<(String, Option<i32>, i32)>] = &[
     Column::new("id", "integer: schema ID", |r| json!(r.2)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let registry = args.target.open(ui, ctx)?;
     let schema = args.schema.read(&registry)?;
     let (id, version) = registry.register(&args.subject, &schema, args.schema.normalize, (args.id, args.version))?;

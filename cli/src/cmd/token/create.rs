@@ -6,7 +6,7 @@ use crate::client::admin::acls::grant::parse_principal;
 use crate::client::admin::tokens::create_token;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 use kq::types::Millis;
 
 /// Create a delegation token, and print it with its HMAC
@@ -28,10 +28,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS_WITH_HMAC)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS_WITH_HMAC, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let token = create_token(&mut kafka, args.owner.as_deref(), &args.renewer, args.max_lifetime.unwrap_or(-1))?;
     ui.rows(COLUMNS_WITH_HMAC, &[token])

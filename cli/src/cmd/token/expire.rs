@@ -5,7 +5,7 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::admin::tokens::{expire_token, find_token};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 use kq::config::excerpt;
 use kq::types::Millis;
 
@@ -26,10 +26,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut token = find_token(&mut kafka, &args.id)?;
     if args.change.dry_run {

@@ -7,7 +7,7 @@ use crate::client::admin::tokens::list_tokens;
 use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 
 /// List the delegation tokens that you may see
 #[derive(clap::Args, Debug)]
@@ -24,11 +24,12 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema(args: &Args) -> OutputSchema {
+    OutputSchema::rows(if args.show_hmac { COLUMNS_WITH_HMAC } else { COLUMNS })
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let columns = if args.show_hmac { COLUMNS_WITH_HMAC } else { COLUMNS };
-    if ui.wants_schema() {
-        return ui.rows(columns, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let tokens = list_tokens(&mut kafka, To::Any, &args.users)?;
     ui.rows(columns, &tokens)?;

@@ -27,10 +27,18 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::List(args) => perform("token.list", args.common.settings(), |ui| list::run(ui, ctx, &args)),
-            Verb::Create(args) => perform("token.create", args.common.settings(), |ui| create::run(ui, ctx, &args)),
-            Verb::Renew(args) => perform("token.renew", args.common.settings(), |ui| renew::run(ui, ctx, &args)),
-            Verb::Expire(args) => perform("token.expire", args.common.settings(), |ui| expire::run(ui, ctx, &args)),
+            Verb::List(args) => {
+                perform("token.list", args.common.settings(), list::schema(&args), |ui| list::run(ui, ctx, &args))
+            }
+            Verb::Create(args) => {
+                perform("token.create", args.common.settings(), create::schema(), |ui| create::run(ui, ctx, &args))
+            }
+            Verb::Renew(args) => {
+                perform("token.renew", args.common.settings(), renew::schema(), |ui| renew::run(ui, ctx, &args))
+            }
+            Verb::Expire(args) => {
+                perform("token.expire", args.common.settings(), expire::schema(), |ui| expire::run(ui, ctx, &args))
+            }
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::args::CommonArgs;
 use crate::client::admin::tokens::{find_token, renew_token};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 use kq::types::Millis;
 
 /// Renew a delegation token before it expires
@@ -22,10 +22,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut token = find_token(&mut kafka, &args.id)?;
     token.expires_at = renew_token(&mut kafka, &token.hmac, args.period.unwrap_or(-1))?;

@@ -12,7 +12,7 @@ use crate::client::procedures::topics::replication::{BrokerDefaults, min_isr};
 use crate::cmd::Ctx;
 use crate::cmd::reassigning::follow;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::units::format_size;
 use kq::collections::CollectMap;
 use serde_json::json;
@@ -102,10 +102,11 @@ pub fn changes(
     Ok(all)
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let changes = changes(&args.set, &args.unset, &args.append, &args.subtract)?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     // Do not wait for leaders: a leaderless partition must not block a config change.

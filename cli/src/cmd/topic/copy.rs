@@ -8,7 +8,7 @@ use crate::client::records::consumer::range::Range;
 use crate::client::records::offsets::select_partitions;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::shell::quoted;
 use crate::signal::graceful_stop_flag_on;
 use crate::time::now_ms;
@@ -91,10 +91,11 @@ fn parse_ranges(text: &str) -> Result<Ranges, String> {
     ranges.ok_or_else(|| "expected one PARTITION:FROM-TO for each partition, as in 0:120-300,1:0-80".to_owned())
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let range = Range::parse(&args.range, now_ms()).map_err(|why| Failure::usage(format!("--range: {why}")))?;
     let kafka = ctx.kafka(ui, &args.registry.add_to(args.common.connect.clone()), args.common.timeout.get())?;
     let mut target = Side { kafka: target_client(ui, args, &kafka)?, topic: args.target.clone() };

@@ -6,7 +6,7 @@ use crate::client::admin::propagation::await_logs;
 use crate::client::admin::topics::create::{NewTopics, Row, create};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::api::create_topics::CreatableReplicaAssignment;
 use serde_json::json;
 
@@ -64,10 +64,11 @@ fn assignment(text: &str) -> Result<Vec<CreatableReplicaAssignment>, Failure> {
     text.split(',').enumerate().map(partition).collect()
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let assignments = args.replica_assignment.as_deref().map(assignment).transpose()?.unwrap_or_default();
     let configs = args.configs.iter().map(|text| setting("-c", text)).collect::<Result<Vec<_>, _>>()?;
     let configs: Vec<(&str, &str)> = configs.iter().map(|(name, value)| (*name, value.as_str())).collect();

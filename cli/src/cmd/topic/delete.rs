@@ -10,7 +10,7 @@ use crate::client::connection::Kafka;
 use crate::client::procedures::usage::usage_before_deletion;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::error::ErrorCode;
 use serde_json::json;
 
@@ -45,10 +45,11 @@ const COLUMNS: &[Column<Row>] = &[
 /// How long a deletion waits for the backup.
 const UPLOAD_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let names = match &args.regex {
         Some(pattern) => matching(&mut kafka, pattern)?,

@@ -15,7 +15,7 @@ use crate::client::procedures::health::down_reason;
 use crate::cmd::client::warn_if_incomplete;
 use crate::cmd::{Ctx, quorum};
 use crate::failure::{Failure, unless_denied};
-use crate::output::{Column, Format, Ui, printable_field, section};
+use crate::output::{Column, Format, OutputSchema, Ui, printable_field, section};
 use clap::ValueEnum;
 use kq::collections::CollectSet;
 use serde_json::json;
@@ -79,6 +79,17 @@ pub struct Args {
 impl Args {
     fn filters(&self) -> bool {
         self.under_replicated || self.unavailable || self.under_min_isr || self.at_min_isr
+    }
+
+    /// The sections to show.
+    fn parts(&self) -> Vec<Part> {
+        if !self.sections.is_empty() {
+            self.sections.clone()
+        } else if self.filters() {
+            vec![Part::Partitions]
+        } else {
+            vec![Part::Summary, Part::Partitions, Part::Configs, Part::Remote, Part::Clients]
+        }
     }
 }
 
@@ -184,35 +195,35 @@ const CLIENTS: &[Column<(String, &'static str, Identity)>] = &[
     Column::new("library", "string: name and version of the library, if it sends them", |r| json!(r.2.software)),
 ];
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let parts = if !args.sections.is_empty() {
-        args.sections.clone()
-    } else if args.filters() {
-        vec![Part::Partitions]
-    } else {
-        vec![Part::Summary, Part::Partitions, Part::Configs, Part::Remote, Part::Clients]
+pub fn schema(args: &Args) -> OutputSchema {
+    let empty = |part| match part {
+        Part::Summary => section("summary", SUMMARY, &[]),
+        Part::Partitions => section("partitions", PARTITIONS, &[]),
+        Part::Configs => section("configs", SETTINGS, &[]),
+        Part::Offsets => section("offsets", OFFSETS, &[]),
+        Part::Size => section("size", SIZES, &[]),
+        Part::Remote => section("remote", REMOTE, &[]),
+        Part::Clients => section("clients", CLIENTS, &[]),
     };
+    let sections: Vec<_> = args.parts().into_iter().map(empty).collect();
+    OutputSchema::sections(&sections)
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     // Health counts the partitions of internal topics too, so a search for problems must not pass over them in silence.
     let counts_internal = args.filters() && args.names.is_empty() && args.regex.is_none();
     let regex = if counts_internal { Some(".*") } else { args.regex.as_deref() };
-    let mut described = Vec::new();
-    let mut kafka = None;
-    let mut eligible = BTreeMap::new();
+    let kafka = &mut ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
+    let mut described = describe(kafka, &args.names, regex, args.with_overrides)?;
+    let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
+    let eligible = fetch_eligible(kafka, &names)?;
     let mut moves = Reassignments::new();
-    if !ui.wants_schema() {
-        let kafka = kafka.insert(ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?);
-        described = describe(kafka, &args.names, regex, args.with_overrides)?;
-        let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
-        eligible = fetch_eligible(kafka, &names)?;
-        if quorum::check_leader(ui, kafka) {
-            moves = unless_denied(moves_if_supported(kafka))?;
-        }
+    if quorum::check_leader(ui, kafka) {
+        moves = unless_denied(moves_if_supported(kafka))?;
     }
     let mut lines = partition_rows(&described, &eligible, &moves);
     lines.retain(|line| matches_filters(args, line));
-    if let Some(kafka) = &kafka {
-        warn_of_down_brokers(ui, kafka, &lines);
-    }
+    warn_of_down_brokers(ui, kafka, &lines);
     if counts_internal {
         omit_internal(ui, &mut described, &mut lines);
     }
@@ -226,7 +237,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         .collect();
     let mut failures = Vec::new();
     let mut sections = Vec::new();
-    for part in parts {
+    for part in args.parts() {
         sections.push(match part {
             Part::Summary => section("summary", SUMMARY, &described),
             Part::Partitions => section("partitions", PARTITIONS, &lines),
@@ -237,45 +248,30 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                     .collect();
                 section("configs", SETTINGS, &rows)
             }
-            Part::Offsets => {
-                let rows = match &mut kafka {
-                    Some(kafka) => offsets(kafka, &keys, &led, &mut failures)?,
-                    None => Vec::new(),
-                };
-                section("offsets", OFFSETS, &rows)
-            }
-            Part::Size => {
-                let rows = match &mut kafka {
-                    Some(kafka) => sizes(kafka, &keys)?,
-                    None => Vec::new(),
-                };
-                section("size", SIZES, &rows)
-            }
+            Part::Offsets => section("offsets", OFFSETS, &offsets(kafka, &keys, &led, &mut failures)?),
+            Part::Size => section("size", SIZES, &sizes(kafka, &keys)?),
             Part::Remote => {
                 let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
-                let (mut logs, unanswered) = match &mut kafka {
-                    Some(kafka) => describe_remote_logs(kafka, &names)?,
-                    None => Default::default(),
-                };
+                let (mut logs, unanswered) = describe_remote_logs(kafka, &names)?;
                 for failure in unanswered {
                     ui.warn(format!("the remote sizes are incomplete: {}", failure.message));
                 }
                 let rows: Vec<RemoteLog> = keys.iter().filter_map(|key| logs.remove(key)).collect();
-                if rows.is_empty() && args.sections.is_empty() && !ui.wants_schema() {
+                if rows.is_empty() && args.sections.is_empty() {
                     continue;
                 }
                 section("remote", REMOTE, &rows)
             }
             Part::Clients => {
                 let names: Vec<String> = described.iter().map(|d| d.topic.name.clone()).collect();
-                let clients = match &mut kafka {
-                    Some(kafka) if args.sections.is_empty() => clients_of(kafka, &names).unwrap_or_default(),
-                    Some(kafka) => list_clients(kafka, Selection { topics: Some(&names), ..Selection::default() })?,
-                    None => Clients::default(),
+                let clients = if args.sections.is_empty() {
+                    clients_of(kafka, &names).unwrap_or_default()
+                } else {
+                    list_clients(kafka, Selection { topics: Some(&names), ..Selection::default() })?
                 };
                 warn_if_incomplete(ui, &clients);
                 let rows = client_rows(&names, &clients);
-                if rows.is_empty() && args.sections.is_empty() && !ui.wants_schema() {
+                if rows.is_empty() && args.sections.is_empty() {
                     continue;
                 }
                 section("clients", CLIENTS, &rows)

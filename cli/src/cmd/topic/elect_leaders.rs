@@ -7,7 +7,7 @@ use crate::client::procedures::handover::{Pending, warn_of_pending};
 use crate::client::procedures::topics::elect::{Kind, elect, leader_of, predict_failures, scope};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use clap::builder::PossibleValue;
 use kq::error::ErrorCode;
 use serde_json::json;
@@ -66,10 +66,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     if !args.partitions.is_empty() && args.names.len() != 1 {
         return Err(Failure::usage("-p requires exactly one topic"));
     }

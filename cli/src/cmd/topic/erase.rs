@@ -6,7 +6,7 @@ use crate::client::procedures::set_aside::erase::Erasure;
 use crate::client::procedures::set_aside::erased::Item;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Format, Section, Ui, fitted_table, section};
+use crate::output::{Column, Format, OutputSchema, Section, Ui, fitted_table, section};
 use kq::types::TopicId;
 use serde_json::json;
 use std::time::Duration;
@@ -78,10 +78,11 @@ const ITEMS: &[Column<Item>] = &[
 
 const WAIT: Duration = Duration::from_secs(600);
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(&plan_columns())
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(&plan_columns(), &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let (topic, erasure) = (args.name.as_str(), Erasure::plan(&mut kafka, &args.name, args.delete_topic)?);
     let id = kafka.topic(topic).ok().map(|known| known.id);

@@ -7,7 +7,7 @@ use crate::client::connection::Kafka;
 use crate::client::procedures::usage::{Query, Usage, topic_usage};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Format, Ui};
+use crate::output::{Column, Format, OutputSchema, Ui};
 use crate::time::{format_time, now_ms, parse_duration};
 use kq::client::Topic;
 use serde_json::json;
@@ -75,12 +75,13 @@ pub fn replication_factor(topic: &Topic) -> usize {
     topic.partitions.first().map_or(0, |partition| partition.replicas.len())
 }
 
+pub fn schema(args: &Args) -> OutputSchema {
+    if args.unused.is_some() { OutputSchema::rows(UNUSED) } else { OutputSchema::rows(COLUMNS) }
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.detailed {
         ui.widen();
-    }
-    if ui.wants_schema() {
-        return if args.unused.is_some() { ui.rows(UNUSED, &[]) } else { ui.rows(COLUMNS, &[]) };
     }
     let regex = args.regex.as_deref().map(full_match_regex).transpose()?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;

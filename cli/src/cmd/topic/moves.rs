@@ -8,7 +8,7 @@ use crate::client::procedures::topics::reassign::{
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::reassignment::COLUMNS;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -83,10 +83,11 @@ const ONGOING: &[Column<Ongoing>] = &[
     Column::new("behind", "list of integers: target replicas that are not in sync yet", |r| json!(r.behind)),
 ];
 
+pub fn schema(args: &Args) -> OutputSchema {
+    if args.status { OutputSchema::rows(ONGOING) } else { OutputSchema::rows(COLUMNS) }
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return if args.status { ui.rows(ONGOING, &[]) } else { ui.rows(COLUMNS, &[]) };
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     if args.status {
         return status(ui, &mut kafka, args);

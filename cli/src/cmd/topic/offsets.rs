@@ -8,7 +8,7 @@ use crate::client::records::offsets::{
 };
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::time::{format_time, now_ms, parse_position_time};
 use serde_json::json;
 
@@ -64,22 +64,16 @@ fn found_offset(row: &OffsetAtTimeRow) -> Option<OffsetAndTimestamp> {
     row.found.filter(|found| found.0 >= 0)
 }
 
-pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let timestamp = match args.time.as_deref() {
-        None => None,
-        Some("earliest" | "start" | "beginning") => Some(EARLIEST),
-        Some("latest" | "end") => Some(LATEST),
-        Some("max" | "max-timestamp") => Some(MAX_TIMESTAMP),
-        Some(text) => {
-            let ms = parse_position_time(text, now_ms());
-            Some(
-                ms.map_err(|why| Failure::usage(format!("--time: {why}; earliest, latest and max are also accepted")))?,
-            )
-        }
-    };
-    if ui.wants_schema() {
-        return if timestamp.is_some() { ui.rows(AT, &[]) } else { ui.rows(ENDS, &[]) };
+pub fn schema(args: &Args) -> OutputSchema {
+    match wanted_timestamp(args) {
+        Ok(Some(_)) => OutputSchema::rows(AT),
+        Ok(None) => OutputSchema::rows(ENDS),
+        Err(failure) => OutputSchema::Invalid(failure),
     }
+}
+
+pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
+    let timestamp = wanted_timestamp(args)?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     kafka.refresh(&[&args.name])?;
     kafka.topic(&args.name)?;
@@ -100,4 +94,20 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.rows(ENDS, &wanted.iter().map(row).collect::<Vec<_>>())?;
     }
     Failure::of_many(failures, wanted.len())
+}
+
+/// The timestamp that `--time` asks for, as ListOffsets takes it.
+fn wanted_timestamp(args: &Args) -> Result<Option<i64>, Failure> {
+    Ok(match args.time.as_deref() {
+        None => None,
+        Some("earliest" | "start" | "beginning") => Some(EARLIEST),
+        Some("latest" | "end") => Some(LATEST),
+        Some("max" | "max-timestamp") => Some(MAX_TIMESTAMP),
+        Some(text) => {
+            let ms = parse_position_time(text, now_ms());
+            Some(
+                ms.map_err(|why| Failure::usage(format!("--time: {why}; earliest, latest and max are also accepted")))?,
+            )
+        }
+    })
 }

@@ -6,7 +6,7 @@ use crate::client::records::consumer::range::{POSITIONS, Point};
 use crate::client::records::offsets::select_partitions;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::time::now_ms;
 use serde_json::json;
 
@@ -38,10 +38,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: trimmed, valid (--dry-run), or the Kafka error name", |r| json!(r.result)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let point = Point::parse(&args.to, now_ms()).map_err(|why| Failure::usage(format!("--to: {why}")))?;
     let (time, number) =
         bound(point).ok_or_else(|| Failure::usage(format!("--to {}: expected {POSITIONS}", args.to)))?;

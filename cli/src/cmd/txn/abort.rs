@@ -5,7 +5,7 @@ use crate::client::admin::transactions::abort::{Method, Target};
 use crate::client::connection::Kafka;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use serde_json::json;
 
 /// Abort the transaction of a transactional id, or a hanging transaction in one partition
@@ -59,10 +59,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: aborted, or planned (--dry-run)", |r| json!(r.result)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let target = find(&mut kafka, args)?;
     if args.change.dry_run {

@@ -5,7 +5,7 @@ use crate::client::admin::transactions::{Description, describe_transaction};
 use crate::client::records::producers::{Producer, Scope, describe_producers};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::time::format_time;
 use kq::error::ErrorCode;
 use serde_json::json;
@@ -57,10 +57,11 @@ pub(super) const PRODUCERS: &[Column<Producer>] = &[
     }),
 ];
 
+pub fn schema(args: &Args) -> OutputSchema {
+    if args.topic.is_some() { OutputSchema::rows(PRODUCERS) } else { OutputSchema::rows(TRANSACTIONS) }
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return if args.topic.is_some() { ui.rows(PRODUCERS, &[]) } else { ui.rows(TRANSACTIONS, &[]) };
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     if args.topic.is_some() {
         let scope = Scope { topic: args.topic.as_deref(), partition: args.partition, leader: None };

@@ -6,7 +6,7 @@ use crate::client::admin::transactions::hanging::find_hanging;
 use crate::client::records::producers::Scope;
 use crate::cmd::Ctx;
 use crate::failure::{Failure, Kind};
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 use crate::time::parse_duration;
 use std::time::Duration;
 
@@ -34,10 +34,11 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(PRODUCERS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(PRODUCERS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let scope = Scope { topic: args.topic.as_deref(), partition: args.partition, leader: args.broker };
     let hanging = find_hanging(&mut kafka, &scope, args.older_than)?;

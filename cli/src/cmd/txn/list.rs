@@ -4,7 +4,7 @@ use crate::args::{CommonArgs, canonicalize};
 use crate::client::admin::transactions::{Filter, Listing, list_transactions};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::time::parse_duration;
 use kq::txn::State;
 use serde_json::json;
@@ -38,10 +38,11 @@ const COLUMNS: &[Column<Listing>] = &[
     Column::new("state", "string: Empty, Ongoing, CompleteCommit, …", |t| json!(t.state)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let filter = Filter {
         states: canonicalize("--state", &args.state, &State::ALL.map(State::name))?,
         producer_ids: args.producer_id.clone(),

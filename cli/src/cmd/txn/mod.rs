@@ -22,11 +22,19 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::List(args) => perform("txn.list", args.common.settings(), |ui| list::run(ui, ctx, &args)),
-            Verb::Describe(args) => perform("txn.describe", args.common.settings(), |ui| describe::run(ui, ctx, &args)),
-            Verb::Abort(args) => perform("txn.abort", args.common.settings(), |ui| abort::run(ui, ctx, &args)),
+            Verb::List(args) => {
+                perform("txn.list", args.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))
+            }
+            Verb::Describe(args) => perform("txn.describe", args.common.settings(), describe::schema(&args), |ui| {
+                describe::run(ui, ctx, &args)
+            }),
+            Verb::Abort(args) => {
+                perform("txn.abort", args.common.settings(), abort::schema(), |ui| abort::run(ui, ctx, &args))
+            }
             Verb::FindHanging(args) => {
-                perform("txn.find-hanging", args.common.settings(), |ui| find_hanging::run(ui, ctx, &args))
+                perform("txn.find-hanging", args.common.settings(), find_hanging::schema(), |ui| {
+                    find_hanging::run(ui, ctx, &args)
+                })
             }
         }
     }

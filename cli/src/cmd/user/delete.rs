@@ -7,7 +7,7 @@ use crate::client::admin::users::{delete_credentials, list_credentials, unknown_
 use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::collections::{CollectSet, SharedSort};
 use kq::config::security::Mechanism;
 use serde_json::json;
@@ -47,10 +47,11 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("result", "string: deleted, absent, failed, or planned (--dry-run)", |r| json!(r.result)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut credentials = list_credentials(&mut kafka, To::Any, None)?;
     credentials.retain(|credential| args.mechanism.is_none_or(|only| only == credential.mechanism));

@@ -5,7 +5,7 @@ use crate::client::admin::users::{Credential, list_credentials};
 use crate::client::connection::To;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use kq::collections::SharedSort;
 use serde_json::json;
 
@@ -24,10 +24,11 @@ const COLUMNS: &[Column<Credential>] = &[
     Column::new("iterations", "integer: iteration count of the password hash", |c| json!(c.iterations)),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mut credentials = list_credentials(&mut kafka, To::Any, None)?;
     credentials.shared_sort_by(|a, b| (&a.user, a.mechanism).cmp(&(&b.user, b.mechanism)));

@@ -23,14 +23,18 @@ impl Verb {
     /// Runs the subcommand and returns the exit code.
     pub fn run(self, ctx: &Ctx) -> u8 {
         match self {
-            Verb::List(args) => perform("user.list", args.common.settings(), |ui| list::run(ui, ctx, &args)),
-            Verb::Create(args) => {
-                perform("user.create", args.common.settings(), |ui| set_password::create(ui, ctx, &args))
+            Verb::List(args) => {
+                perform("user.list", args.common.settings(), list::schema(), |ui| list::run(ui, ctx, &args))
             }
-            Verb::Passwd(args) => {
-                perform("user.passwd", args.common.settings(), |ui| set_password::passwd(ui, ctx, &args))
+            Verb::Create(args) => perform("user.create", args.common.settings(), set_password::schema(), |ui| {
+                set_password::create(ui, ctx, &args)
+            }),
+            Verb::Passwd(args) => perform("user.passwd", args.common.settings(), set_password::schema(), |ui| {
+                set_password::passwd(ui, ctx, &args)
+            }),
+            Verb::Delete(args) => {
+                perform("user.delete", args.common.settings(), delete::schema(), |ui| delete::run(ui, ctx, &args))
             }
-            Verb::Delete(args) => perform("user.delete", args.common.settings(), |ui| delete::run(ui, ctx, &args)),
         }
     }
 }

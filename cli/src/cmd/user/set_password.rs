@@ -7,7 +7,7 @@ use crate::client::admin::users::{Credential, list_credentials, parse_iterations
 use crate::client::connection::{Kafka, To};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
-use crate::output::{Column, Ui};
+use crate::output::{Column, OutputSchema, Ui};
 use crate::{input, password, target};
 use kq::config::security::{Mechanism, Secret};
 use kq::meta::SCRAM_MECHANISMS;
@@ -83,10 +83,11 @@ const COLUMNS: &[Column<Row>] = &[
     }),
 ];
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(COLUMNS)
+}
+
 pub fn create(ui: &mut Ui, ctx: &Ctx, args: &CreateArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let name = &args.credential.name;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let existing = list_credentials(&mut kafka, To::Any, Some(name))?;
@@ -104,9 +105,6 @@ pub fn create(ui: &mut Ui, ctx: &Ctx, args: &CreateArgs) -> Result<(), Failure> 
 }
 
 pub fn passwd(ui: &mut Ui, ctx: &Ctx, args: &PasswdArgs) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(COLUMNS, &[]);
-    }
     let name = &args.credential.name;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let existing = list_credentials(&mut kafka, To::Any, Some(name))?;

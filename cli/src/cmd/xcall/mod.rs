@@ -9,7 +9,7 @@ use crate::fleet::host::open_files;
 use crate::fleet::topology::HostArgs;
 use crate::fleet::xcall::call::{Event, Plan, Stream, shell_text, start_all};
 use crate::fleet::xcall::state::{Call, End};
-use crate::output::Ui;
+use crate::output::{OutputSchema, Ui};
 use crate::shell::quoted;
 use crate::signal::stop_flag_on;
 use crate::target;
@@ -71,10 +71,11 @@ const TICK: Duration = Duration::from_millis(50);
 /// Capacity of the event channel.
 const EVENTS_MAX: usize = 64;
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::rows(tally::COLUMNS)
+}
+
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.rows(tally::COLUMNS, &[]);
-    }
     let hosts: Vec<String> = target::hosts(ui, &args.hosts)?.into_iter().map(|target| target.host).collect();
     // If a second Ctrl-C exits kq immediately, the control pipes close and the commands still end.
     let stop = stop_flag_on(&[SIGINT, SIGTERM, SIGHUP])?;

@@ -16,7 +16,7 @@ pub use args::Args;
 use kq::collections::SharedSort;
 
 use crate::failure::{Failure, Kind as FailureKind};
-use crate::output::{Format, Ui};
+use crate::output::{Format, OutputSchema, Ui};
 use crate::perf::compare::bench::Bench;
 use crate::perf::compare::broker::Kind;
 use crate::perf::compare::child::check_interrupt;
@@ -27,10 +27,11 @@ use crate::perf::compare::rows::{ROWS, Row, execution_order};
 use crate::perf::compare::target::{Sample, findings};
 use crate::perf::compare::work::{ReusedSetups, RunningBrokers};
 
+pub fn schema() -> OutputSchema {
+    OutputSchema::Text(report::SCHEMA.to_owned())
+}
+
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    if ui.wants_schema() {
-        return ui.text(report::SCHEMA);
-    }
     let day_rows = day::selected_rows(args)?;
     let is_day = !day_rows.is_empty();
     let rows = if is_day { day_rows } else { selected_rows(args)? };
