@@ -10,6 +10,9 @@ use std::fmt;
 /// Code of failures that have already been printed to stderr.
 pub const ALREADY_REPORTED: &str = "HOSTS";
 
+/// Code of a request that the schema registry has denied.
+pub const REGISTRY_AUTHORIZATION_FAILED: &str = "REGISTRY_AUTHORIZATION_FAILED";
+
 /// The category of a failure, which determines the exit code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Kind {
@@ -55,7 +58,8 @@ impl Kind {
 pub struct Failure {
     /// Determines the exit code.
     pub kind: Kind,
-    /// A machine-readable code: Kafka's error name, or an upper-case code of kq's own.
+    /// A machine-readable code: Kafka's error name, or an upper-case code of kq's own. Test for Kafka's errors with
+    /// [`Failure::is`].
     pub code: String,
     /// What failed, and where.
     pub message: String,
@@ -124,6 +128,28 @@ impl Failure {
         }
         failure.hint = security_hint(code).map(str::to_owned);
         failure
+    }
+
+    /// Whether the failure has this Kafka error code.
+    pub fn is(&self, code: ErrorCode) -> bool {
+        self.code == code.name()
+    }
+
+    /// Whether the failure has one of these Kafka error codes.
+    pub fn is_any(&self, codes: &[ErrorCode]) -> bool {
+        codes.iter().any(|code| self.is(*code))
+    }
+
+    /// Whether a broker or the schema registry has denied access.
+    pub fn is_authorization(&self) -> bool {
+        let codes = [
+            ErrorCode::TopicAuthorizationFailed,
+            ErrorCode::GroupAuthorizationFailed,
+            ErrorCode::ClusterAuthorizationFailed,
+            ErrorCode::TransactionalIdAuthorizationFailed,
+            ErrorCode::DelegationTokenAuthorizationFailed,
+        ];
+        self.is_any(&codes) || self.code == REGISTRY_AUTHORIZATION_FAILED
     }
 
     /// Whether a TLS handshake or a login failed. Such a failure is not retried.
@@ -196,7 +222,7 @@ impl Failure {
 /// For context that a user with rights to only some topics can do without. Nothing may be removed on this basis.
 pub fn unless_denied<T: Default>(result: Result<T, Failure>) -> Result<T, Failure> {
     match result {
-        Err(failure) if failure.code == ErrorCode::ClusterAuthorizationFailed.name() => Ok(T::default()),
+        Err(failure) if failure.is(ErrorCode::ClusterAuthorizationFailed) => Ok(T::default()),
         result => result,
     }
 }

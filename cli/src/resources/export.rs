@@ -71,7 +71,7 @@ fn topics(reporter: &dyn Reporter, kafka: &mut Kafka, is_selected: &dyn Fn(&str)
     // Brokers hide topics without an error. A caller that may not describe an arbitrary name may miss some.
     const PROBE: &str = "kq-export-probe";
     kafka.refresh(&[PROBE])?;
-    if kafka.topic(PROBE).is_err_and(|failure| failure.code == ErrorCode::TopicAuthorizationFailed.name()) {
+    if kafka.topic(PROBE).is_err_and(|failure| failure.is(ErrorCode::TopicAuthorizationFailed)) {
         reporter.warn("the export has only the topics that this user may describe");
     }
     let registry_topic =

@@ -164,7 +164,7 @@ fn settings_unless(
         let described = describe_configs_at(kafka, To::Any, &entities, Documented::No)?;
         for ((name, entity), described) in batch.iter().zip(&entities).zip(described) {
             match described {
-                Err(failure) if failure.code == skipped.name() => {}
+                Err(failure) if failure.is(skipped) => {}
                 described => drop(all.insert(name.clone(), Settings::new(entity, described?))),
             }
         }

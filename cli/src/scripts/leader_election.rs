@@ -85,7 +85,7 @@ fn run(ui: &mut Ui, options: &Options) -> Result<(), Failure> {
         match &results[&partition] {
             Ok(()) if pending.contains(&partition) => {}
             Ok(()) => elected.push(partition),
-            Err(failure) if failure.code == ErrorCode::ElectionNotNeeded.name() => unneeded.push(partition),
+            Err(failure) if failure.is(ErrorCode::ElectionNotNeeded) => unneeded.push(partition),
             Err(failure) => errors.push((partition, failure)),
         }
     }

@@ -17,6 +17,7 @@ use axum::extract::{self, ConnectInfo, DefaultBodyLimit, Form, FromRequest, Quer
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use kq::collections::CollectMap;
+use kq::error::ErrorCode;
 use minijinja::value::merge_maps;
 use minijinja::{Environment, Value, context};
 use std::collections::BTreeMap;
@@ -273,9 +274,9 @@ fn classify(failure: &Failure) -> (StatusCode, &'static str) {
         (StatusCode::BAD_GATEWAY, "Cannot log in to the cluster")
     } else if failure.kind == Kind::Usage {
         (StatusCode::BAD_REQUEST, "The input is not valid")
-    } else if code == "UNKNOWN_TOPIC_OR_PARTITION" || code.ends_with("NOT_FOUND") {
+    } else if failure.is(ErrorCode::UnknownTopicOrPartition) || code.ends_with("NOT_FOUND") {
         (StatusCode::NOT_FOUND, "Not found")
-    } else if code == "READ_ONLY" || code.ends_with("AUTHORIZATION_FAILED") {
+    } else if code == "READ_ONLY" || failure.is_authorization() {
         (StatusCode::FORBIDDEN, "Not allowed")
     } else if code == "INTERNAL" {
         (StatusCode::INTERNAL_SERVER_ERROR, "Internal error")

@@ -202,7 +202,7 @@ pub fn clients_of(kafka: &mut Kafka, topics: &[String]) -> Option<Clients> {
         return None;
     }
     match kafka.with_timeout(MENTION_TIMEOUT, |kafka| list_clients(kafka, selection)) {
-        Err(failure) if [NOT_SUPPORTED, ErrorCode::ClusterAuthorizationFailed.name()].contains(&&*failure.code) => None,
+        Err(failure) if failure.code == NOT_SUPPORTED || failure.is(ErrorCode::ClusterAuthorizationFailed) => None,
         Err(failure) => Some(Clients { failures: vec![failure], ..Clients::default() }),
         Ok(clients) => Some(clients),
     }

@@ -122,7 +122,7 @@ pub fn alter_backup(kafka: &mut Kafka, request: &AlterBackupRequest<'_>) -> Resu
     loop {
         let answer = kafka.call::<AlterBackup>(To::Any, request)?;
         let response = answer.read()?;
-        if response.error_code != ErrorCode::NotController.code()
+        if ErrorCode::from_code(response.error_code) != ErrorCode::NotController
             || !retry.after_error(ErrorCode::NotController, "backup")
         {
             return check(response.error_code, "backup", response.error_message.as_deref()).map(|()| response.point);
@@ -164,7 +164,7 @@ pub fn verify_backup(kafka: &mut Kafka, to: To, request: &VerifyBackupRequest) -
     loop {
         let answer = kafka.call::<VerifyBackup>(to, request)?;
         let response = answer.read()?;
-        if response.error_code == ErrorCode::InvalidUpdateVersion.code()
+        if ErrorCode::from_code(response.error_code) == ErrorCode::InvalidUpdateVersion
             && retry.pause("the backup changes while it is being checked")
         {
             continue;

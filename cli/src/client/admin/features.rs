@@ -68,9 +68,10 @@ pub fn update_features(kafka: &mut Kafka, wanted: &[(String, i16)], way: i8, dry
     let one_by_one = response.results.iter().map(|r| (r.error_code, r.error_message.as_deref()));
     let refused = std::iter::once((response.error_code, response.error_message.as_deref()))
         .chain(one_by_one)
-        .find(|(code, _)| *code != 0);
+        .map(|(code, words)| (ErrorCode::from_code(code), words))
+        .find(|(code, _)| !code.is_none());
     if let Some((code, words)) = refused {
-        return Err(Failure::from_error_code(ErrorCode::from_code(code), "no features were changed", words));
+        return Err(Failure::from_error_code(code, "no features were changed", words));
     }
     Ok(())
 }

@@ -45,7 +45,7 @@ pub fn heal(kafka: &mut Kafka, request: &HealClusterRequest) -> Result<Status, F
     loop {
         let answer = kafka.call::<HealCluster>(To::Any, request)?;
         let response = answer.read()?;
-        if response.error_code != ErrorCode::NotController.code()
+        if ErrorCode::from_code(response.error_code) != ErrorCode::NotController
             || !retry.after_error(ErrorCode::NotController, "self-healing")
         {
             check(response.error_code, "self-healing", response.error_message.as_deref())?;

@@ -64,7 +64,7 @@ pub fn alter_claims(
         loop {
             let answer = kafka.call::<AlterOwners>(To::Any, &request)?;
             let response = answer.read()?;
-            if response.error_code != ErrorCode::NotController.code()
+            if ErrorCode::from_code(response.error_code) != ErrorCode::NotController
                 || !retry.after_error(ErrorCode::NotController, "owners")
             {
                 check(response.error_code, "cannot record the owner", response.error_message.as_deref())?;

@@ -47,11 +47,11 @@ pub fn list_problems(kafka: &mut Kafka, controller: Option<NodeId>) -> Result<Ve
     let dedicated = controller.filter(|id| !kafka.cluster.brokers.contains_key(id));
     answers.extend(dedicated.map(|id| (id, kafka.with_timeout(timeout, |kafka| problems_at(kafka, To::Any)))));
     let mut problems = BTreeSet::new();
-    let denied = ErrorCode::ClusterAuthorizationFailed.name();
+    let denied = ErrorCode::ClusterAuthorizationFailed;
     for (node, answer) in answers {
         match answer {
             Ok(found) => problems.extend(found),
-            Err(failure) if failure.kind == Kind::Interrupted || failure.code == denied => return Err(failure),
+            Err(failure) if failure.kind == Kind::Interrupted || failure.is(denied) => return Err(failure),
             Err(failure) => {
                 tracing::debug!("cannot read the health of node {node}: {failure}");
                 problems.insert(Problem {

@@ -118,7 +118,7 @@ pub fn remote_problems(kafka: &mut Kafka) -> Result<Vec<String>, Failure> {
         problems.extend(without);
         match kafka.with_timeout(BROKER_TIMEOUT, backup_status) {
             Ok(status) => problems.extend(status.iter().flat_map(|status| status.problems())),
-            Err(failure) if failure.code == ErrorCode::ClusterAuthorizationFailed.name() => {}
+            Err(failure) if failure.is(ErrorCode::ClusterAuthorizationFailed) => {}
             Err(failure) => problems.push(failure.message),
         }
     }

@@ -17,7 +17,7 @@ pub(super) fn with_controller<T>(
     loop {
         refresh_nodes(kafka, bootstrap)?;
         match send(kafka) {
-            Err(failure) if failure.code == ErrorCode::NotController.name() && retry.after(&failure) => {}
+            Err(failure) if failure.is(ErrorCode::NotController) && retry.after(&failure) => {}
             result => return result,
         }
     }
@@ -32,7 +32,7 @@ pub(super) fn batch_with_controller(
     with_controller(kafka, bootstrap, |kafka| {
         let outcomes = send(kafka)?;
         let mut failures = outcomes.iter().filter_map(|outcome| outcome.as_ref().err());
-        failures.find(|failure| failure.code == ErrorCode::NotController.name()).cloned().map_or(Ok(outcomes), Err)
+        failures.find(|failure| failure.is(ErrorCode::NotController)).cloned().map_or(Ok(outcomes), Err)
     })
 }
 

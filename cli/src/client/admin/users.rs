@@ -37,7 +37,9 @@ pub fn list_credentials(kafka: &mut Kafka, to: To, user: Option<&str>) -> Result
     let response = answer.read()?;
     check(response.error_code, "cannot list users", response.error_message.as_deref())?;
     let mut credentials = Vec::new();
-    for result in response.results.iter().filter(|result| result.error_code != ErrorCode::ResourceNotFound.code()) {
+    for result in
+        response.results.iter().filter(|result| ErrorCode::from_code(result.error_code) != ErrorCode::ResourceNotFound)
+    {
         let subject = format!("user {}", result.user);
         check(result.error_code, &subject, result.error_message.as_deref())?;
         for info in &result.credential_infos {

@@ -409,7 +409,7 @@ impl Kafka {
         let mut retry = self.retry();
         loop {
             match self.require_topics(topics) {
-                Err(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() && retry.after(&failure) => {}
+                Err(failure) if failure.is(ErrorCode::UnknownTopicOrPartition) && retry.after(&failure) => {}
                 result => return result,
             }
         }

@@ -46,5 +46,5 @@ fn mechanisms(link: &mut Link, deadline: Instant) -> Option<String> {
     let answer = link.call::<SaslHandshake>(&SaslHandshakeRequest { mechanism: "KQ-PROBE".into() }, deadline).ok()?;
     let response = answer.read().ok()?;
     let names: Vec<String> = response.mechanisms.iter().map(|name| excerpt(name)).collect();
-    (response.error_code == ErrorCode::UnsupportedSaslMechanism.code()).then(|| names.join(" or "))
+    (ErrorCode::from_code(response.error_code) == ErrorCode::UnsupportedSaslMechanism).then(|| names.join(" or "))
 }

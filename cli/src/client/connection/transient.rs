@@ -18,5 +18,5 @@ const CODES: [ErrorCode; 8] = [
 
 /// Whether a later attempt may succeed.
 pub fn is_transient(failure: &Failure) -> bool {
-    failure.code == UNREACHABLE || is_no_response(failure) || CODES.iter().any(|code| failure.code == code.name())
+    failure.code == UNREACHABLE || is_no_response(failure) || failure.is_any(&CODES)
 }

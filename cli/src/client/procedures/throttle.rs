@@ -374,7 +374,7 @@ fn describe_lists(kafka: &mut Kafka, topics: &[String]) -> Result<BTreeMap<Strin
     let mut lists = BTreeMap::new();
     for (topic, settings) in topics.iter().zip(describe_configs(kafka, &entities, Documented::No)?) {
         let settings = match settings {
-            Err(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() => continue,
+            Err(failure) if failure.is(ErrorCode::UnknownTopicOrPartition) => continue,
             settings => settings?,
         };
         let value = |name: &str| {
@@ -391,7 +391,7 @@ fn alter_topics(kafka: &mut Kafka, topics: &[(Entity, Vec<Alteration>)]) -> Resu
     let batch: Vec<_> = topics.iter().map(|(entity, changes)| (entity, changes.as_slice())).collect();
     let mut failures =
         alter_many_configs(kafka, Bootstrap::Brokers, &batch, ValidateOnly::No)?.into_iter().filter_map(Result::err);
-    match failures.find(|failure| failure.code != ErrorCode::UnknownTopicOrPartition.name()) {
+    match failures.find(|failure| !failure.is(ErrorCode::UnknownTopicOrPartition)) {
         Some(failure) => {
             Err(Failure { message: format!("cannot change the throttled replicas of {failure}"), ..failure })
         }

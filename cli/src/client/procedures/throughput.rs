@@ -6,6 +6,7 @@ use crate::client::records::offsets::LATEST;
 use crate::failure::Failure;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use kq::collections::CollectMap;
+use kq::error::ErrorCode;
 use kq::types::NodeId;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -115,7 +116,8 @@ impl Counters {
         let response = answer.read()?;
         let mut topics = BTreeMap::new();
         for topic in &response.topics {
-            let known = topic.partitions.iter().filter(|partition| partition.error_code == 0);
+            let known =
+                topic.partitions.iter().filter(|partition| ErrorCode::from_code(partition.error_code).is_none());
             let end_offsets = known.map(|partition| (partition.partition_index, partition.offset)).collect_map();
             topics.insert(topic.name.to_string(), TopicCounters { end_offsets, sizes: BTreeMap::new() });
         }

@@ -54,7 +54,7 @@ pub fn check(code: i16, what: impl Display) -> Result<(), Failure> {
 /// Whether a later attempt may succeed.
 pub fn is_retriable(failure: &Failure) -> bool {
     let codes = [ErrorCode::ConcurrentTransactions, ErrorCode::KafkaStorageError, ErrorCode::NetworkException];
-    is_transient(failure) || codes.iter().any(|code| failure.code == code.name())
+    is_transient(failure) || failure.is_any(&codes)
 }
 
 /// Calls `attempt` with the coordinator of a transactional id. After a retriable failure, looks the coordinator up

@@ -148,9 +148,9 @@ impl TopicArgs {
             ));
             kafka.await_topics(&[topic])?;
         }
-        kafka.require_topics(&[topic]).map_err(|failure| match failure.code.as_str() {
-            "UNKNOWN_TOPIC_OR_PARTITION" => failure.hint("create it with --create-topic and --partitions N"),
-            _ => failure,
+        kafka.require_topics(&[topic]).map_err(|failure| match failure.is(ErrorCode::UnknownTopicOrPartition) {
+            true => failure.hint("create it with --create-topic and --partitions N"),
+            false => failure,
         })?;
         targets::await_leaders(kafka, topic)
     }

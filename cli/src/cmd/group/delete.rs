@@ -74,7 +74,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
                 );
                 word
             }
-            Err(failure) if failure.code == "GROUP_ID_NOT_FOUND" && args.if_exists => "absent".into(),
+            Err(failure) if failure.is(ErrorCode::GroupIdNotFound) && args.if_exists => "absent".into(),
             Err(failure) => {
                 let code = failure.code.clone();
                 failures.push(failure);

@@ -17,6 +17,7 @@ use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
 use crate::shell::quoted;
 use kq::collections::CollectSet;
+use kq::error::ErrorCode;
 use kq::mirror::failback::{Divergence, Failback, Options, Plan, Side, Step, saved_topic};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -112,7 +113,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
     let servers = args.source.from.as_deref().unwrap_or(mirror.source());
     let mut primary = source_client(ui, servers, args.source.from_config.as_deref(), timeout)?;
     if !args.rebuilt {
-        connect(&mut primary, &mirror).map_err(|failure| match failure.code == "INCONSISTENT_CLUSTER_ID" {
+        connect(&mut primary, &mirror).map_err(|failure| match failure.is(ErrorCode::InconsistentClusterId) {
             true => failure
                 .hint("pass the primary's address with --from; if it was restored from its bucket, add --rebuilt"),
             false => failure,

@@ -33,7 +33,7 @@ pub struct Args {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut target = Target::new(ctx.kafka(ui, &args.registry.add_to(args.connect.clone()), args.timeout.get())?);
     let text = export(ui, &mut target, args.only.as_deref(), args.scope.as_ref()).map_err(|failure| {
-        let is_of_one_kind = failure.code.ends_with("AUTHORIZATION_FAILED") || failure.code == "PROTOCOL";
+        let is_of_one_kind = failure.is_authorization() || failure.code == "PROTOCOL";
         if is_of_one_kind && args.only.is_none() {
             failure.and_hint("--only and --scope export a part")
         } else {

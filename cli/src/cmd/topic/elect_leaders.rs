@@ -109,7 +109,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let result = match results.remove(topic_partition) {
             Some(Ok(())) if pending.contains(topic_partition) => "pending".to_string(),
             Some(Ok(())) => "elected".to_string(),
-            Some(Err(failure)) if failure.code == ErrorCode::ElectionNotNeeded.name() => "unneeded".into(),
+            Some(Err(failure)) if failure.is(ErrorCode::ElectionNotNeeded) => "unneeded".into(),
             Some(Err(failure)) => {
                 let code = failure.code.clone();
                 failures.push(failure);

@@ -70,7 +70,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (mut described, mut failures) = (Vec::new(), Vec::new());
     for id in &args.ids {
         match describe_transaction(&mut kafka, id) {
-            Err(failure) if failure.code == ErrorCode::TransactionalIdNotFound.name() => failures.push(failure),
+            Err(failure) if failure.is(ErrorCode::TransactionalIdNotFound) => failures.push(failure),
             result => described.push(result?),
         }
     }

@@ -135,7 +135,7 @@ fn attempt(
                     started.insert(partition);
                     is_current = false;
                 }
-                Err(failure) if failure.code == ErrorCode::PreferredLeaderNotAvailable.name() => {
+                Err(failure) if failure.is(ErrorCode::PreferredLeaderNotAvailable) => {
                     let counts = match candidate.is_online {
                         true if demoted.contains_key(&candidate.broker) => &mut tally.demoted,
                         true => &mut tally.out_of_sync,
@@ -143,9 +143,9 @@ fn attempt(
                     };
                     *counts.entry(candidate.broker).or_default() += 1;
                 }
-                Err(failure) if failure.code == ErrorCode::ElectionNotNeeded.name() => is_current = false,
+                Err(failure) if failure.is(ErrorCode::ElectionNotNeeded) => is_current = false,
                 // The topic was deleted meanwhile.
-                Err(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() => {}
+                Err(failure) if failure.is(ErrorCode::UnknownTopicOrPartition) => {}
                 Err(failure) => return Err(failure),
             }
         }

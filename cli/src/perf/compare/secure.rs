@@ -195,7 +195,8 @@ fn create_acls(kafka: &mut Kafka, count: u32) -> Result<(), Failure> {
     for chunk in acls.chunks(ACLS_PER_REQUEST) {
         let answer = kafka.call::<CreateAcls>(To::Any, &CreateAclsRequest { creations: chunk.to_vec() })?;
         let response = answer.read()?;
-        if let Some(result) = response.results.iter().find(|result| result.error_code != 0) {
+        if let Some(result) = response.results.iter().find(|result| !ErrorCode::from_code(result.error_code).is_none())
+        {
             let code = ErrorCode::from_code(result.error_code);
             return Err(Failure::from_error_code(code, "cannot create the ACLs", result.error_message.as_deref()));
         }

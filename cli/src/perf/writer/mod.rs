@@ -254,7 +254,7 @@ impl ProduceLoad {
         let body = frame.get(reader.position()..).unwrap_or_default();
         let response = ProduceResponse::read(body, version)?;
         let mut parts = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-        let part = parts.find(|part| part.error_code != 0);
+        let part = parts.find(|part| !ErrorCode::from_code(part.error_code).is_none());
         let part = part.ok_or_else(|| {
             Failure::new("BAD_ANSWER", "the Produce response does not match the requested partitions")
         })?;

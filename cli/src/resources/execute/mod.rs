@@ -151,9 +151,7 @@ fn within_quota(
         for (&index, outcome) in pending.iter().zip(send(&changes)?) {
             outcomes[index] = outcome.map_err(|failure| batch[index].locate(failure));
         }
-        pending.retain(|index| {
-            outcomes[*index].as_ref().is_err_and(|it| it.code == ErrorCode::ThrottlingQuotaExceeded.name())
-        });
+        pending.retain(|index| outcomes[*index].as_ref().is_err_and(|it| it.is(ErrorCode::ThrottlingQuotaExceeded)));
         fruitless_rounds = if pending.len() == changes.len() { fruitless_rounds + 1 } else { 0 };
         std::thread::sleep(Duration::from_millis(20) * fruitless_rounds);
     }

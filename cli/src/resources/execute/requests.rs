@@ -101,7 +101,7 @@ fn send_validatable(kafka: &mut Kafka, batch: &[&Change], validate_only: bool) -
     };
     // A lost response or another client causes this. The final comparison shows whether the topic is as declared.
     for outcome in &mut outcomes {
-        if outcome.as_ref().is_err_and(|failure| failure.code == ErrorCode::TopicAlreadyExists.name()) {
+        if outcome.as_ref().is_err_and(|failure| failure.is(ErrorCode::TopicAlreadyExists)) {
             *outcome = Ok(());
         }
     }

@@ -52,7 +52,7 @@ pub fn plan(
         let first_change = plan.changes.len();
         let Some(mut actual) = existing.remove(name) else {
             match kafka.topic(name) {
-                Err(failure) if failure.code != ErrorCode::UnknownTopicOrPartition.name() => {
+                Err(failure) if !failure.is(ErrorCode::UnknownTopicOrPartition) => {
                     return Err(at.locate(failure));
                 }
                 _ => create(is_kqd, name, wanted, at, plan)?,

@@ -55,7 +55,7 @@ pub fn descriptions(kafka: &mut Kafka, ids: &[String]) -> Result<Descriptions, E
             class: "java.lang.IllegalArgumentException".into(),
             message: format!("GroupId {id} is not a consumer group ({}).", group.protocol_type),
         }),
-        Err(failure) if failure.code == ErrorCode::GroupIdNotFound.name() => {
+        Err(failure) if failure.is(ErrorCode::GroupIdNotFound) => {
             Err(Exception::from(ErrorCode::GroupIdNotFound).with_message(format!("Group {id} not found.")))
         }
         Err(failure) => Err(Exception::of(&failure, CALL)),

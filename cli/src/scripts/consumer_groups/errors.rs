@@ -32,7 +32,7 @@ impl Exception {
             let message = format!("Timed out waiting for a node assignment. Call: {call}");
             return Exception::from(ErrorCode::RequestTimedOut).with_message(message);
         }
-        match ErrorCode::ALL.iter().find(|code| code.name() == failure.code) {
+        match ErrorCode::ALL.iter().find(|code| failure.is(**code)) {
             Some(code) => Exception::from(*code),
             None => Exception::from(ErrorCode::UnknownServerError).with_message(failure.message.clone()),
         }

@@ -53,7 +53,7 @@ fn row(acl: &Acl) -> Value {
 
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut acls = match list_acls(kafka, To::Any, &AclFilter::default()) {
-        Err(failure) if failure.code == ErrorCode::SecurityDisabled.name() => {
+        Err(failure) if failure.is(ErrorCode::SecurityDisabled) => {
             return Ok(Reply::page("acls.html", context! { is_disabled => true }));
         }
         listed => listed?,

@@ -65,9 +65,8 @@ fn summary_row((topic, summary): (&String, &TopicSummary)) -> Value {
 pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let group = heading(&describe(kafka, name)?);
-    let unknown_topic = ErrorCode::UnknownTopicOrPartition.name();
     let redrive = match Redrive::new(kafka, name) {
-        Err(failure) if failure.code == NO_DEAD_LETTER_TOPIC || failure.code == unknown_topic => {
+        Err(failure) if failure.code == NO_DEAD_LETTER_TOPIC || failure.is(ErrorCode::UnknownTopicOrPartition) => {
             return Ok(Reply::page("dead_letters.html", context! { group, missing => failure }));
         }
         redrive => redrive?,

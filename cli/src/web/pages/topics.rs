@@ -14,6 +14,7 @@ use crate::web::request::Request;
 use crate::web::route::Reply;
 use kq::client::Topic;
 use kq::config::excerpt;
+use kq::error::ErrorCode;
 use minijinja::{Value, context};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -238,7 +239,11 @@ pub fn create(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let (rows, mut failures) = create::create(kafka, &new)?;
     if let Some(failure) = failures.pop() {
         // The hint names a flag of `kq topic create`.
-        return Err(if failure.code == "TOPIC_ALREADY_EXISTS" { failure.hint("choose another name") } else { failure });
+        return Err(if failure.is(ErrorCode::TopicAlreadyExists) {
+            failure.hint("choose another name")
+        } else {
+            failure
+        });
     }
     let notice = match rows.first().and_then(|row| row.warning.as_deref()) {
         Some(warning) => format!("Created topic {name}. Warning: {warning}."),

@@ -61,7 +61,7 @@ impl Policy {
     pub fn read(kafka: &mut Kafka) -> Result<Policy, Failure> {
         match list_acls(kafka, To::Any, &AclFilter::default()) {
             Ok(acls) => Ok(Policy::new(acls.into_iter().collect(), broker_settings(kafka))),
-            Err(failure) if failure.code == ErrorCode::SecurityDisabled.name() => Ok(Policy::default()),
+            Err(failure) if failure.is(ErrorCode::SecurityDisabled) => Ok(Policy::default()),
             Err(failure) => Err(failure),
         }
     }

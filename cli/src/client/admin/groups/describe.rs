@@ -148,7 +148,7 @@ pub fn describe_groups(
 }
 
 fn is_not_found(failure: &Failure) -> bool {
-    failure.code == ErrorCode::GroupIdNotFound.name()
+    failure.is(ErrorCode::GroupIdNotFound)
 }
 
 fn describe_consumer_groups(

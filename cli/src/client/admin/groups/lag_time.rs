@@ -149,7 +149,7 @@ fn ask_leader(kafka: &mut Kafka, leader: NodeId, lines: &mut [Behind<'_>]) -> Re
     for ((line, _), it) in lines.iter_mut().zip(response.times) {
         let age_ms = (it.age_ms >= 0).then_some(it.age_ms);
         let time = LagTime { age_ms, retention_ratio: it.retention_ratio, is_estimate: it.is_estimate };
-        line.time = (it.error_code == 0).then_some(time);
+        line.time = ErrorCode::from_code(it.error_code).is_none().then_some(time);
         result = result.and(check(it.error_code, format!("topic {}", key_of(line).0), None));
     }
     result

@@ -164,7 +164,7 @@ pub(super) fn describe_share_groups(
     };
     let answer = kafka.call::<ShareGroupDescribe>(To::Broker(id), &request)?;
     let response = answer.read()?;
-    if response.groups.iter().any(|group| group.error_code == ErrorCode::UnsupportedVersion.code()) {
+    if response.groups.iter().any(|group| ErrorCode::from_code(group.error_code) == ErrorCode::UnsupportedVersion) {
         return Ok(none_found(groups));
     }
     Ok(response.groups.iter().map(|group| (group.group_id.to_string(), read_group(group, id))).collect())

@@ -144,7 +144,7 @@ pub(super) fn describe_streams_groups(
     let request = StreamsGroupDescribeRequest { group_ids, ..Default::default() };
     let answer = kafka.call::<StreamsGroupDescribe>(To::Broker(id), &request)?;
     let response = answer.read()?;
-    if response.groups.iter().any(|group| group.error_code == ErrorCode::UnsupportedVersion.code()) {
+    if response.groups.iter().any(|group| ErrorCode::from_code(group.error_code) == ErrorCode::UnsupportedVersion) {
         return Ok(none_found(groups));
     }
     // The response lacks the partition counts of source topics, which determine the tasks.

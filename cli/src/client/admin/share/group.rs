@@ -230,7 +230,7 @@ impl ShareGroup {
                 format!("run `kq config set topic {} cleanup.policy=delete`", quoted(topic))
             }
             Ok(_) => return Ok(None),
-            Err(failure) if failure.code != ErrorCode::UnknownTopicOrPartition.name() => return Err(failure),
+            Err(failure) if !failure.is(ErrorCode::UnknownTopicOrPartition) => return Err(failure),
             Err(_) if creates_dead_letter_topics(kafka)? => return Ok(None),
             Err(_) => format!("run `kq topic create {} -c {DEAD_LETTERS_ENABLE}=true`", quoted(topic)),
         };

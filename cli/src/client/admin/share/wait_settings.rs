@@ -81,7 +81,7 @@ impl WaitOptions {
 
     /// Adds the flags, the right and an administrator's command to a denial. `ALTER_CONFIGS` implies the right to read.
     fn explain_denial(&self, mut failure: Failure, group: &str) -> Failure {
-        if failure.code != ErrorCode::GroupAuthorizationFailed.name() {
+        if !failure.is(ErrorCode::GroupAuthorizationFailed) {
             return failure;
         }
         let (flags, pairs): (Vec<&str>, Vec<String>) =

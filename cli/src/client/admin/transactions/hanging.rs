@@ -45,7 +45,7 @@ pub(super) fn tracked_partitions(
     let filter = Filter { producer_ids: producer_ids.into_iter().collect(), ..Filter::default() };
     for listing in list_transactions(kafka, &filter)? {
         let description = match describe_transaction(kafka, &listing.id) {
-            Err(failure) if failure.code == ErrorCode::TransactionalIdNotFound.name() => continue,
+            Err(failure) if failure.is(ErrorCode::TransactionalIdNotFound) => continue,
             result => result?,
         };
         for partition in description.partitions {

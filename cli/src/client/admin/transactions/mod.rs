@@ -110,7 +110,7 @@ pub fn describe_transaction(kafka: &mut Kafka, id: &str) -> Result<Description, 
     let what = format!("transactional id {id}");
     // Looking up a coordinator would create the state log, and on kqd also enable `transaction.version`.
     kafka.refresh(&[STATE_TOPIC])?;
-    if kafka.topic(STATE_TOPIC).is_err_and(|failure| failure.code == ErrorCode::UnknownTopicOrPartition.name()) {
+    if kafka.topic(STATE_TOPIC).is_err_and(|failure| failure.is(ErrorCode::UnknownTopicOrPartition)) {
         return Err(explain(ErrorCode::TransactionalIdNotFound, what, None));
     }
     let request = DescribeTransactionsRequest { transactional_ids: vec![id.into()] };

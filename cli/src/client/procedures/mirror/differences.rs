@@ -12,6 +12,7 @@ use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use kq::collections::CollectSet;
 use kq::config::excerpt;
+use kq::error::ErrorCode;
 use kq::mirror::is_internal_topic;
 use kq::security::acl::AclFilter;
 use std::collections::{BTreeMap, BTreeSet};
@@ -126,7 +127,7 @@ fn users(kafka: &mut Kafka) -> Result<Items, Failure> {
 /// `None` if the cluster has no authorizer.
 fn acls(kafka: &mut Kafka) -> Result<Option<Items>, Failure> {
     match list_acls(kafka, To::Any, &AclFilter::default()) {
-        Err(failure) if failure.code == "SECURITY_DISABLED" => Ok(None),
+        Err(failure) if failure.is(ErrorCode::SecurityDisabled) => Ok(None),
         listed => Ok(Some(listed?.iter().map(ToString::to_string).collect_set())),
     }
 }
@@ -142,7 +143,7 @@ fn quotas(kafka: &mut Kafka) -> Result<Items, Failure> {
 
 fn token_owners(kafka: &mut Kafka) -> Result<Items, Failure> {
     match list_tokens(kafka, To::Any, &[]) {
-        Err(failure) if failure.code == "DELEGATION_TOKEN_AUTH_DISABLED" => Ok(Items::new()),
+        Err(failure) if failure.is(ErrorCode::DelegationTokenAuthDisabled) => Ok(Items::new()),
         listed => Ok(listed?.into_iter().map(|token| token.owner).collect_set()),
     }
 }

@@ -228,7 +228,7 @@ fn lacking_right(way_back: &mut Kafka, standby: &mut Kafka, mirror: &Mirror) -> 
         .read()?
         .coordinators
         .into_iter()
-        .find(|found| found.error_code == ErrorCode::GroupAuthorizationFailed.code());
+        .find(|found| ErrorCode::from_code(found.error_code) == ErrorCode::GroupAuthorizationFailed);
     Ok(hidden.map(|found| format!("DESCRIBE on group {}", &*found.key)))
 }
 

@@ -144,7 +144,7 @@ pub fn plan(
     let groups: Vec<String> = listed.filter(|group| group_selection.contains(group)).collect();
     for failure in fetch_committed(source, &groups).map_err(at_source)?.into_values().filter_map(Result::err) {
         // A share group has no committed offsets.
-        if failure.code != ErrorCode::GroupIdNotFound.name() {
+        if !failure.is(ErrorCode::GroupIdNotFound) {
             problems.push(problem(&failure, "Describe on the group"));
         }
     }
@@ -172,8 +172,7 @@ pub fn plan(
 
 /// Describes a failure at the source. `right` is the one that the request needs.
 fn problem(failure: &Failure, right: &str) -> String {
-    let remedy =
-        if failure.code.ends_with("AUTHORIZATION_FAILED") { format!("; grant {right}") } else { String::new() };
+    let remedy = if failure.is_authorization() { format!("; grant {right}") } else { String::new() };
     format!("source: {failure}{remedy}")
 }
 

@@ -68,7 +68,7 @@ impl Groups {
                     offsets.retain(|(topic, _), committed| topics.contains(&topic) && committed.offset >= 0);
                     groups.offsets.insert(group, offsets);
                 }
-                Err(failure) if failure.code == ErrorCode::GroupIdNotFound.name() => {}
+                Err(failure) if failure.is(ErrorCode::GroupIdNotFound) => {}
                 Err(_) => {
                     groups.unreadable.insert(group);
                 }

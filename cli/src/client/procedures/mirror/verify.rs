@@ -147,10 +147,12 @@ pub(super) fn fetch(kafka: &mut Kafka, key: &TopicPartition, offset: i64, max_by
         let answer = kafka.call_up_to::<Fetch>(To::Broker(leader), &request, FETCH_VERSION_MAX)?;
         let response = answer.read()?;
         let result: Result<Vec<u8>, ErrorCode> = match response.responses.iter().flat_map(|t| &t.partitions).next() {
-            Some(data) if data.error_code != 0 => Err(ErrorCode::from_code(data.error_code)),
+            Some(data) if !ErrorCode::from_code(data.error_code).is_none() => {
+                Err(ErrorCode::from_code(data.error_code))
+            }
             Some(data) => Ok(data.records.as_ref().map(|records| records.bytes().to_vec()).unwrap_or_default()),
             // A broker that throttles a client answers without partitions.
-            None if response.error_code == 0 => Err(ErrorCode::RequestTimedOut),
+            None if ErrorCode::from_code(response.error_code).is_none() => Err(ErrorCode::RequestTimedOut),
             None => Err(ErrorCode::from_code(response.error_code)),
         };
         Ok(vec![(key.clone(), result)])
@@ -198,7 +200,7 @@ impl<'a> Log<'a> {
         }
         if self.fetched.is_empty() {
             let bytes = match fetch(self.kafka, self.key, offset, self.fetch_bytes) {
-                Err(failure) if failure.code == ErrorCode::OffsetOutOfRange.name() => {
+                Err(failure) if failure.is(ErrorCode::OffsetOutOfRange) => {
                     let mut ranges = log_ranges(self.kafka, std::slice::from_ref(self.key))?;
                     let start = take_range(&mut ranges, self.key)?.start;
                     return if start > offset { Ok(Found::StartsAt(start)) } else { Err(failure) };

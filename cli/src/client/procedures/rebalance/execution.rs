@@ -327,7 +327,7 @@ impl<'a> Execution<'a> {
                 Scope::Topics { reporter, .. } => self.start_resizing(reporter, kafka, &reassignments, moves)?,
             };
             let mut failures = results.into_values().filter_map(Result::err);
-            self.rejection = failures.find(|failure| failure.code != ErrorCode::UnknownTopicOrPartition.name());
+            self.rejection = failures.find(|failure| !failure.is(ErrorCode::UnknownTopicOrPartition));
         }
         Ok(())
     }
@@ -462,6 +462,6 @@ fn check_brokers(kafka: &Kafka, moves: &Reassignments) -> Result<(), Failure> {
 
 /// Whether a failure may end when a broker has restarted or a controller has been elected.
 fn is_transient(failure: &Failure) -> bool {
-    let codes = [UNREACHABLE, ErrorCode::BrokerNotAvailable.name(), ErrorCode::NotController.name()];
-    is_no_response(failure) || codes.contains(&failure.code.as_str())
+    let codes = [ErrorCode::BrokerNotAvailable, ErrorCode::NotController];
+    is_no_response(failure) || failure.code == UNREACHABLE || failure.is_any(&codes)
 }

@@ -338,7 +338,7 @@ fn write(kafka: &mut Kafka, target: &TopicPartition, messages: &[Message<'_>], c
     if fits {
         kafka.reset_deadline();
         match produce_batch(kafka, &target.0, target.1, &builder.finish()) {
-            Err(failure) if failure.code == ErrorCode::MessageTooLarge.name() && codec == Codec::None => {}
+            Err(failure) if failure.is(ErrorCode::MessageTooLarge) && codec == Codec::None => {}
             result => return result.map(drop),
         }
     }

@@ -245,7 +245,7 @@ pub fn restore_topics(
         for (topic, result) in chunk.iter().zip(submit(kafka, request)?) {
             let what = format!("topic {}", topic.name);
             let failure = check(result.error_code, &what, result.error_message.as_deref()).err().map(|failure| {
-                match failure.code == ErrorCode::TopicAlreadyExists.name() {
+                match failure.is(ErrorCode::TopicAlreadyExists) {
                     true => failure.hint("restore it under another name with --as, or delete the existing topic first"),
                     false => failure,
                 }
@@ -345,7 +345,7 @@ fn submit(
                 match check(response.error_code, "cannot restore", response.error_message.as_deref()) {
                     Ok(()) if response.is_done => return Ok(response.topics.into_iter().map(owned).collect()),
                     Ok(()) => None,
-                    Err(failure) if failure.code == ErrorCode::NotController.name() => Some(failure),
+                    Err(failure) if failure.is(ErrorCode::NotController) => Some(failure),
                     Err(failure) => return Err(failure),
                 }
             }

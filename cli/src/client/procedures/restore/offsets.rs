@@ -132,7 +132,7 @@ fn set_missing(
 ) -> Result<usize, Failure> {
     let kind = if is_share_group { OffsetKind::ShareStart } else { OffsetKind::Committed };
     let existing = match group_offsets(kafka, group, kind) {
-        Err(failure) if failure.code == ErrorCode::GroupIdNotFound.name() => Offsets::new(),
+        Err(failure) if failure.is(ErrorCode::GroupIdNotFound) => Offsets::new(),
         existing => existing?,
     };
     // A consumer may have started after the check for members.
@@ -157,7 +157,7 @@ fn set_missing(
         match results.into_values().find_map(Result::err) {
             None => break,
             // The coordinator may not know the new topic yet.
-            Some(failure) if failure.code == ErrorCode::UnknownTopicOrPartition.name() && retry.after(&failure) => {}
+            Some(failure) if failure.is(ErrorCode::UnknownTopicOrPartition) && retry.after(&failure) => {}
             Some(failure) => return Err(failure),
         }
     }

@@ -105,7 +105,7 @@ fn running_groups(kafka: &mut Kafka) -> Result<Vec<GroupDescription>, Failure> {
     let mut running = Vec::new();
     for described in describe_any_groups(kafka, &names)?.into_values() {
         match described {
-            Err(failure) if ignored.iter().any(|code| failure.code == code.name()) => {}
+            Err(failure) if failure.is_any(&ignored) => {}
             described => running.push(described?),
         }
     }

@@ -42,7 +42,7 @@ pub(super) fn find(kafka: &mut Kafka, query: &Query<'_>, report: &mut UsageRepor
         query.look_up(kafka, |kafka| groups(kafka, query, report)),
     ];
     report.failures.extend(outcomes.into_iter().filter_map(Result::err));
-    report.failures.retain(|failure| failure.code != ErrorCode::GroupIdNotFound.name());
+    report.failures.retain(|failure| !failure.is(ErrorCode::GroupIdNotFound));
 }
 
 fn dead_letter_topics(kafka: &mut Kafka, report: &mut UsageReport) -> Result<(), Failure> {

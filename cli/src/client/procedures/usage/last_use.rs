@@ -42,7 +42,7 @@ fn recorded(kafka: &mut Kafka, topics: &[Topic], period_ms: i64) -> Result<BTree
                 all.into_iter().for_each(|it| _ = answers.entry(it.topic_id).or_default().insert(broker, it))
             }
             Ok(None) => _ = unsupported.insert(broker),
-            Err(failure) if failure.code == ErrorCode::ClusterAuthorizationFailed.name() => return Err(failure),
+            Err(failure) if failure.is(ErrorCode::ClusterAuthorizationFailed) => return Err(failure),
             // It may have served a replica that has moved since.
             Err(_) => silent = Some(broker),
         }

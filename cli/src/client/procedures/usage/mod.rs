@@ -120,6 +120,6 @@ pub fn topic_usage(kafka: &mut Kafka, names: &[String], query: &Query<'_>) -> Re
 pub fn usage_before_deletion(kafka: &mut Kafka, names: &[String]) -> UsageReport {
     let query = Query { period: RECENT, timeout: WARNING_TIMEOUT, will_resume: &|_| false };
     let mut report = topic_usage(kafka, names, &query).unwrap_or_default();
-    report.failures.retain(|failure| !failure.code.ends_with("_AUTHORIZATION_FAILED"));
+    report.failures.retain(|failure| !failure.is_authorization());
     report
 }

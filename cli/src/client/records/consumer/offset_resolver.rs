@@ -44,7 +44,7 @@ impl<'k> OffsetResolver<'k> {
             Point::Start => return self.offsets(partitions, point),
             Point::End | Point::BeforeEnd(_) | Point::Time(_) => {
                 return self.offsets(partitions, point).map_err(|failure| {
-                    let is_refused = failure.code == ErrorCode::NotLeaderOrFollower.name();
+                    let is_refused = failure.is(ErrorCode::NotLeaderOrFollower);
                     if is_refused { failure.and_hint(SURVIVOR_HINT) } else { failure }
                 });
             }

@@ -91,7 +91,9 @@ impl Transaction {
             let topics = answer.read()?.results_by_topic_v3_and_below;
             let mut results: Vec<_> = topics.iter().flat_map(|result| &result.results_by_partition).collect();
             // OPERATION_NOT_ATTEMPTED only means that another partition has failed, so report that one.
-            results.sort_by_key(|result| result.partition_error_code == ErrorCode::OperationNotAttempted.code());
+            results.sort_by_key(|result| {
+                ErrorCode::from_code(result.partition_error_code) == ErrorCode::OperationNotAttempted
+            });
             for result in results {
                 let what = format!("cannot add {topic}-{} to transaction {}", result.partition_index, self.id);
                 check(result.partition_error_code, what)?;
@@ -115,8 +117,7 @@ impl Transaction {
             kafka.drop_link(To::Broker(coordinator));
             kafka.link(To::Broker(coordinator))?;
             let result = self.end(kafka, coordinator, true);
-            is_outcome_unknown |=
-                result.as_ref().is_err_and(|failure| NOT_COMMITTABLE.iter().all(|code| failure.code != code.name()));
+            is_outcome_unknown |= result.as_ref().is_err_and(|failure| !failure.is_any(&NOT_COMMITTABLE));
             result
         });
         match committed {

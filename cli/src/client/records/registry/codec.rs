@@ -1,7 +1,7 @@
 //! Decodes the keys and values of records to JSON, and encodes JSON, with the schemas of a registry or of files.
 
 use super::{Registry, is_not_found, optional};
-use crate::failure::Failure;
+use crate::failure::{Failure, REGISTRY_AUTHORIZATION_FAILED};
 use crate::report::Reporter;
 use kq::record::Record;
 use kq_registry::frame::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
@@ -193,7 +193,7 @@ fn load(registry: &Registry, subject: &str, id: SchemaId) -> Result<Result<Parse
     match schema.and_then(|schema| registry.parse(&schema)) {
         Ok(parsed) => Ok(Ok(parsed)),
         Err(failure) if is_not_found(&failure) && failure.code != "ROUTE_NOT_FOUND" => Ok(Err(failure.message)),
-        Err(failure) if matches!(failure.code.as_str(), "INVALID_SCHEMA" | "REGISTRY_AUTHORIZATION_FAILED") => {
+        Err(failure) if matches!(failure.code.as_str(), "INVALID_SCHEMA" | REGISTRY_AUTHORIZATION_FAILED) => {
             Ok(Err(failure.message))
         }
         Err(failure) => Err(failure),

@@ -1,7 +1,7 @@
 //! Requests to a schema registry: its URLs, TLS and credentials, retries, and its errors as failures.
 
 use crate::client::connection::{Settings, URL_SETTING};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, REGISTRY_AUTHORIZATION_FAILED};
 use kq::config::excerpt;
 use kq::config::security::{Credentials, Secret, TlsSettings, TrustStore};
 use kq_registry::Error;
@@ -240,7 +240,7 @@ fn refusal(origin: &str, status: u16, answer: Option<Value>) -> Failure {
             "REGISTRY_AUTHENTICATION_FAILED",
             "set basic.auth.user.info=USER:PASSWORD, or basic.auth.credentials.source=SASL_INHERIT",
         ),
-        (_, 403) => ("REGISTRY_AUTHORIZATION_FAILED", "on kq's registry, a subject has the ACLs of its topic"),
+        (_, 403) => (REGISTRY_AUTHORIZATION_FAILED, "on kq's registry, a subject has the ACLs of its topic"),
         (_, 404 | 405) => ("ROUTE_NOT_FOUND", ""),
         (_, 409) => ("INCOMPATIBLE_SCHEMA", "change the schema, or the level with `kq schema config`"),
         _ => ("REGISTRY", ""),

@@ -35,7 +35,7 @@ const FATAL: [ErrorCode; 6] = [
 ];
 
 pub fn is_fatal(failure: &Failure) -> bool {
-    failure.is_authentication() || failure.kind == Kind::Usage || FATAL.iter().any(|code| failure.code == code.name())
+    failure.is_authentication() || failure.kind == Kind::Usage || failure.is_any(&FATAL)
 }
 
 pub struct Shared {

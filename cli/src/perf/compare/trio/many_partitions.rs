@@ -12,6 +12,7 @@ use crate::perf::compare::measure::Measure::*;
 use crate::perf::compare::readiness::{client, create};
 use crate::perf::compare::target::Sample;
 use kq::api::list_offsets::{ListOffsets, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -111,7 +112,12 @@ fn leaders_answer(kafka: &mut Kafka) -> Result<bool, Failure> {
         let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
         let answer = kafka.call::<ListOffsets>(To::Broker(leader), &request)?;
         let response = answer.read()?;
-        if response.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.error_code != 0) {
+        if response
+            .topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .any(|partition| !ErrorCode::from_code(partition.error_code).is_none())
+        {
             return Ok(false);
         }
     }

@@ -79,8 +79,7 @@ impl Target {
     /// Another product or release may not know a setting.
     fn drop_refused_settings(&mut self, target: &mut Side, reporter: &dyn Reporter) -> Result<(), Failure> {
         while let Err(failure) = self.request_creation(target, true) {
-            let is_named =
-                |name: &&String| failure.code == ErrorCode::InvalidConfig.name() && failure.message.contains(*name);
+            let is_named = |name: &&String| failure.is(ErrorCode::InvalidConfig) && failure.message.contains(*name);
             let Some(name) = self.settings.0.keys().filter(is_named).max_by_key(|name| name.len()).cloned() else {
                 return Err(failure);
             };

@@ -387,9 +387,7 @@ enum Attempt {
 
 /// Whether a request failed because of the login, an ACL or an overlong name, which another attempt would not change.
 fn is_final(failure: &Failure) -> bool {
-    failure.is_authentication()
-        || failure.kind == Kind::Usage
-        || failure.code == ErrorCode::GroupAuthorizationFailed.name()
+    failure.is_authentication() || failure.kind == Kind::Usage || failure.is(ErrorCode::GroupAuthorizationFailed)
 }
 
 fn millis(time: Duration) -> i32 {
