@@ -5,7 +5,7 @@ use super::node_config;
 use super::options::{self, ClusterOptions, ControllerOptions};
 use super::partition_lists::join;
 use crate::client::admin::configs::Bootstrap;
-use crate::client::admin::quorum::{self, Member, OBSERVER, Summary};
+use crate::client::admin::quorum::{self, Member, MemberRole, Summary};
 use crate::client::admin::voters::{self, Candidate};
 use crate::client::connection::profile::Profiles;
 use crate::client::connection::{Kafka, Settings, read_client_config};
@@ -124,10 +124,11 @@ fn run(ui: &mut Ui, options: &Options) -> Result<(), Failure> {
 fn remove(kafka: &mut Kafka, id: i32, directory: Uuid) -> Result<(), Failure> {
     let (_, members) = quorum::describe(kafka)?;
     let is_named = |member: &&Member| member.id == id && member.directory == directory;
-    let voter = members.iter().filter(is_named).find(|member| member.role != OBSERVER).ok_or_else(|| {
-        Failure::new("VOTER_NOT_FOUND", format!("no voter has id {id} and directory id {directory}"))
-            .hint("`describe --status` lists the voters")
-    })?;
+    let voter =
+        members.iter().filter(is_named).find(|member| member.role != MemberRole::Observer).ok_or_else(|| {
+            Failure::new("VOTER_NOT_FOUND", format!("no voter has id {id} and directory id {directory}"))
+                .hint("`describe --status` lists the voters")
+        })?;
     voters::remove(kafka, voter)
 }
 
@@ -157,7 +158,8 @@ fn print_status(
     leader: &Member,
     members: &[Member],
 ) -> Result<(), Failure> {
-    let (observers, voters): (Vec<&Member>, Vec<&Member>) = members.iter().partition(|member| member.role == OBSERVER);
+    let (observers, voters): (Vec<&Member>, Vec<&Member>) =
+        members.iter().partition(|member| member.role == MemberRole::Observer);
     let slowest = voters.iter().copied().min_by_key(|voter| end_offset(voter)).unwrap_or(leader);
     let lag_ms = match leader.last_caught_up_ms.zip(slowest.last_caught_up_ms) {
         _ if slowest.id == leader.id => 0,
@@ -191,8 +193,10 @@ fn print_replication(ui: &mut Ui, leader: &Member, members: &[Member], is_relati
         _ => timestamp.unwrap_or(UNKNOWN).to_string(),
     };
     let mut rows = vec![HEADER.map(String::from)];
-    for status in ["Leader", "Follower", "Observer"] {
-        rows.extend(members.iter().filter(|member| member.role.eq_ignore_ascii_case(status)).map(|member| {
+    for (role, status) in
+        [(MemberRole::Leader, "Leader"), (MemberRole::Follower, "Follower"), (MemberRole::Observer, "Observer")]
+    {
+        rows.extend(members.iter().filter(|member| member.role == role).map(|member| {
             [
                 member.id.to_string(),
                 member.directory.to_text(),

@@ -23,6 +23,7 @@ pub mod quotas;
 pub mod remote_logs;
 mod security_changes;
 pub mod share;
+pub mod state_enum;
 pub mod tokens;
 pub mod topics;
 pub mod transactions;

@@ -36,8 +36,15 @@ pub const NO_ZOOKEEPER_CONTROLLER: &str = "no controller is elected in ZooKeeper
 pub const ZOOKEEPER_HINT: &str =
     "a majority of the ZooKeeper servers must be running, and the brokers must reach them; see `kq cluster check`";
 
-/// The role of a non-voting member.
-pub const OBSERVER: &str = "observer";
+/// The role of a member of the quorum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MemberRole {
+    Leader,
+    Follower,
+    /// Does not vote.
+    Observer,
+}
 
 /// Quorum-wide state.
 pub struct Summary {
@@ -56,8 +63,7 @@ pub struct Summary {
 /// A voter or observer.
 pub struct Member {
     pub id: i32,
-    /// `leader`, `follower`, or [`OBSERVER`].
-    pub role: &'static str,
+    pub role: MemberRole,
     /// The log end offset, if the leader knows it.
     pub end: Option<i64>,
     /// Number of records behind the leader. Unknown for a member that is down.
@@ -78,7 +84,7 @@ pub struct Member {
 
 impl Member {
     pub fn is_down_voter(&self) -> bool {
-        self.role != OBSERVER && self.is_up == Some(false)
+        self.role != MemberRole::Observer && self.is_up == Some(false)
     }
 }
 
@@ -206,19 +212,18 @@ pub fn is_voter(kafka: &mut Kafka, id: i32) -> bool {
     describe(kafka).is_ok_and(|(summary, members)| {
         // With ZooKeeper, the response lists the controller as the only voter.
         let is_quorum = summary.iter().all(|summary| summary.zookeeper_message.is_none());
-        is_quorum && members.iter().any(|member| member.id == id && member.role != OBSERVER)
+        is_quorum && members.iter().any(|member| member.id == id && member.role != MemberRole::Observer)
     })
 }
 
 fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>, silence_ms_max: i64) -> Vec<Member> {
-    let voters = quorum
-        .current_voters
-        .iter()
-        .map(|voter| (voter, if voter.replica_id == quorum.leader_id { "leader" } else { "follower" }));
-    let observers = quorum.observers.iter().map(|observer| (observer, OBSERVER));
+    let voters = quorum.current_voters.iter().map(|voter| {
+        (voter, if voter.replica_id == quorum.leader_id { MemberRole::Leader } else { MemberRole::Follower })
+    });
+    let observers = quorum.observers.iter().map(|observer| (observer, MemberRole::Observer));
     let all: Vec<_> = voters.chain(observers).collect();
     let known = |end: i64| (end >= 0).then_some(end);
-    let leader = all.iter().find(|(_, role)| *role == "leader").map(|(state, _)| *state);
+    let leader = all.iter().find(|(_, role)| *role == MemberRole::Leader).map(|(state, _)| *state);
     let leader_end = leader.and_then(|state| known(state.log_end_offset));
     // The leader reports the current time for itself, so this machine's clock plays no part.
     let now = leader.and_then(|state| known(state.last_fetch_timestamp.max(state.last_caught_up_timestamp)));
@@ -226,7 +231,7 @@ fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>, 
         .iter()
         .map(|(state, role)| {
             let end = known(state.log_end_offset);
-            let contact = if *role == "leader" { now } else { known(state.last_fetch_timestamp) };
+            let contact = if *role == MemberRole::Leader { now } else { known(state.last_fetch_timestamp) };
             let silent_ms = now.zip(contact).map(|(now, contact)| (now - contact).max(0));
             let is_up = now.map(|_| silent_ms.is_some_and(|ms| ms <= silence_ms_max));
             let listener = response.nodes.iter().find(|node| node.node_id == state.replica_id);
@@ -234,7 +239,7 @@ fn members(response: &DescribeQuorumResponse<'_>, quorum: &PartitionResult<'_>, 
             let listener = listener.map(|one| (one.name.to_string(), one.host.to_string(), one.port));
             Member {
                 id: state.replica_id,
-                role,
+                role: *role,
                 end,
                 lag: leader_end.zip(end).filter(|_| is_up != Some(false)).map(|(leader, end)| (leader - end).max(0)),
                 listener,

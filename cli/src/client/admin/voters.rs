@@ -1,6 +1,6 @@
 //! Changes the voters of the metadata quorum.
 
-use super::quorum::{Member, OBSERVER, describe};
+use super::quorum::{Member, MemberRole, describe};
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
 use kq::api::add_raft_voter::{AddRaftVoter, AddRaftVoterRequest, Listener};
@@ -40,7 +40,7 @@ pub fn candidate(kafka: &mut Kafka, id: i32) -> Result<Option<Candidate>, Failur
             .hint("every running broker can be elected controller, so there is nothing to add"));
         }
         let mut copies = members.into_iter().filter(|member| member.id == id).peekable();
-        if copies.peek().is_some_and(|member| member.role != OBSERVER) {
+        if copies.peek().is_some_and(|member| member.role != MemberRole::Observer) {
             return Ok(None);
         }
         if let Some((directory, listener)) = copies.find_map(|member| Some((member.directory, member.listener?))) {

@@ -129,7 +129,7 @@ impl Sampler {
         let group_rows = groups.iter().map(sum).map(|summary| Group {
             records_s: before.map(|before| commits.rate_since(before, &summary.group)),
             name: summary.group,
-            state: summary.state,
+            state: summary.state.to_string(),
             members: summary.members,
             lag: summary.lag,
         });

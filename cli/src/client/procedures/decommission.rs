@@ -1,7 +1,7 @@
 //! Moves all replicas off a broker, or cancels those reassignments.
 
 use super::placement::{Assignments, Storage};
-use super::reassignment::{self, Row, format_partitions};
+use super::reassignment::{self, MoveState, Row, format_partitions};
 use crate::client::admin::brokers;
 use crate::client::admin::moves::{Reassignments, ReplicationFactorPolicy, Results, alter_reassignments, list_moves};
 use crate::client::connection::{Kafka, TopicPartition, unknown_broker};
@@ -142,17 +142,17 @@ pub fn move_replicas(
         for (partition, after) in &wanted {
             let before = state.hosted.get(partition).cloned().unwrap_or_default();
             let result = match results.get(partition) {
-                Some(Err(failure)) => failure.code.clone(),
-                _ => "moving".into(),
+                Some(Err(failure)) => MoveState::Other(failure.code.clone()),
+                _ => MoveState::Moving,
             };
             rows.insert(partition.clone(), Row { partition: partition.clone(), before, after: after.clone(), result });
         }
         failures.extend(results.into_values().filter_map(Result::err));
-        wanted.retain(|partition, _| rows.get(partition).is_some_and(|row| row.result == "moving"));
+        wanted.retain(|partition, _| rows.get(partition).is_some_and(|row| row.result == MoveState::Moving));
         match reassignment::wait(reporter, kafka, &wanted, deadline) {
-            Ok(words) => {
-                for (partition, word) in words {
-                    rows.entry(partition).and_modify(|row| row.result = word.into());
+            Ok(states) => {
+                for (partition, result) in states {
+                    rows.entry(partition).and_modify(|row| row.result = result);
                 }
             }
             Err(failure) => failures.push(failure),
@@ -160,7 +160,7 @@ pub fn move_replicas(
         if failures.is_empty() {
             *state = fetch_state(kafka, id)?;
             // Do not resubmit a reassignment that another client cancelled.
-            let is_off = |row: &&Row| row.result == "called-off" && state.hosted.contains_key(&row.partition);
+            let is_off = |row: &&Row| row.result == MoveState::CalledOff && state.hosted.contains_key(&row.partition);
             let off = rows.values().filter(is_off).filter(|row| !state.moves.contains_key(&row.partition));
             let text = |row: &Row| format!("topic {}, partition {} did not move", row.partition.0, row.partition.1);
             failures.extend(off.map(|row| Failure::new("CALLED_OFF", text(row))));

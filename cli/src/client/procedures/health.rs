@@ -157,7 +157,11 @@ pub fn fetch_health_and_brokers(kafka: &mut Kafka) -> Result<(Health, Vec<Row>),
     let mut health = Health {
         controller,
         awaits_zookeeper: controller.is_none() && quorum::uses_zookeeper(kafka),
-        observers: members.iter().filter(|member| member.role == quorum::OBSERVER).map(|member| member.id).collect(),
+        observers: members
+            .iter()
+            .filter(|member| member.role == quorum::MemberRole::Observer)
+            .map(|member| member.id)
+            .collect(),
         down_voters: members.iter().filter(|member| member.is_down_voter()).map(|member| member.id).collect(),
         brokers: brokers.len(),
         fenced: brokers.iter().filter(|row| row.fenced).map(|row| row.broker.id).collect(),

@@ -2,6 +2,7 @@
 
 use super::placement::{Assignments, CandidateBroker};
 use crate::client::admin::moves::list_moves;
+use crate::client::admin::state_enum::state_enum;
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::failure::Failure;
 use crate::report::Reporter;
@@ -17,12 +18,24 @@ const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of partitions listed in a message.
 const LISTED_PARTITIONS_MAX: usize = 5;
 
+state_enum! {
+    /// The state of a reassignment. One that was refused is `Other`, with the name of the error.
+    pub enum MoveState {
+        Planned = "planned",
+        /// The partition already has its target replicas.
+        Same = "same",
+        Moving = "moving",
+        Moved = "moved",
+        CalledOff = "called-off",
+    }
+}
+
 /// A partition with its current and target replicas.
 pub struct Row {
     pub partition: TopicPartition,
     pub before: Vec<i32>,
     pub after: Vec<i32>,
-    pub result: String,
+    pub result: MoveState,
 }
 
 /// Names the first few partitions, for a message.
@@ -57,7 +70,7 @@ pub fn wait(
     kafka: &mut Kafka,
     wanted: &Assignments,
     deadline: Option<Instant>,
-) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
+) -> Result<BTreeMap<TopicPartition, MoveState>, Failure> {
     let progress = reporter.progress("moving partitions", wanted.len() as u64);
     loop {
         let poll_timeout = kafka.settings().timeout;
@@ -82,7 +95,7 @@ pub fn wait(
 }
 
 /// Returns the outcome of each finished reassignment, which another client may have cancelled.
-fn outcomes(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPartition, &'static str>, Failure> {
+fn outcomes(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPartition, MoveState>, Failure> {
     let until = now_ms().saturating_add(i64::try_from(METADATA_TIMEOUT.as_millis()).unwrap_or(0));
     let mut names: Vec<String> = wanted.keys().map(|partition| partition.0.clone()).collect();
     names.dedup();
@@ -91,10 +104,11 @@ fn outcomes(kafka: &mut Kafka, wanted: &Assignments) -> Result<BTreeMap<TopicPar
         let now = assignments(kafka, &names);
         let there = |partition: &TopicPartition, target: &Vec<i32>| now.get(partition) == Some(target);
         if now_ms() >= until || wanted.iter().all(|(partition, target)| there(partition, target)) {
-            let word = |partition, target| if there(partition, target) { "moved" } else { "called-off" };
+            let state =
+                |partition, target| if there(partition, target) { MoveState::Moved } else { MoveState::CalledOff };
             return Ok(wanted
                 .iter()
-                .map(|(partition, target)| (partition.clone(), word(partition, target)))
+                .map(|(partition, target)| (partition.clone(), state(partition, target)))
                 .collect_map());
         }
         std::thread::sleep(POLL_INTERVAL);

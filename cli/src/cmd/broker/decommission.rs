@@ -9,7 +9,7 @@ use crate::client::procedures::decommission::{
 };
 use crate::client::procedures::handover::{await_cancellations, warn_of_pending};
 use crate::client::procedures::placement::Assignments;
-use crate::client::procedures::reassignment::{Row, format_partitions};
+use crate::client::procedures::reassignment::{MoveState, Row, format_partitions};
 use crate::client::procedures::throttle;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -60,7 +60,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     }
     let leaves = leaving(&state, args.id);
     if args.status {
-        return show(ui, &state, &leaves, &Results::new(), "moving");
+        return show(ui, &state, &leaves, &Results::new(), MoveState::Moving);
     }
     if !state.leaderless.is_empty() {
         let what = format!(
@@ -77,7 +77,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let plan = plan_remaining(ui, &mut kafka, &state, args.id)?;
         let mut all = leaves;
         all.extend(plan);
-        show(ui, &state, &all, &Results::new(), "planned")?;
+        show(ui, &state, &all, &Results::new(), MoveState::Planned)?;
         let last = if state.up { "then you can stop the broker" } else { "the broker is then unregistered" };
         ui.note(format!("dry run: nothing was changed; add -y to run the plan, and {last}"));
         return Ok(());
@@ -90,21 +90,21 @@ fn show(
     state: &DecommissionState,
     to: &Assignments,
     results: &Results,
-    word: &str,
+    result: MoveState,
 ) -> Result<(), Failure> {
-    ui.rows(COLUMNS, &rows_of(state, to, results, word))
+    ui.rows(COLUMNS, &rows_of(state, to, results, result))
 }
 
-fn rows_of(state: &DecommissionState, to: &Assignments, results: &Results, word: &str) -> Vec<Row> {
+fn rows_of(state: &DecommissionState, to: &Assignments, results: &Results, result: MoveState) -> Vec<Row> {
     let row = |(partition, after): (&TopicPartition, &Vec<i32>)| Row {
         partition: partition.clone(),
         before: state.hosted.get(partition).cloned().unwrap_or_default(),
         after: after.clone(),
         result: match results.get(partition) {
-            Some(Err(failure)) => failure.code.clone(),
-            Some(Ok(())) => word.into(),
-            None if state.moves.contains_key(partition) && word == "planned" => "moving".into(),
-            None => word.into(),
+            Some(Err(failure)) => MoveState::Other(failure.code.clone()),
+            Some(Ok(())) => result.clone(),
+            None if state.moves.contains_key(partition) && result == MoveState::Planned => MoveState::Moving,
+            None => result.clone(),
         },
     };
     to.iter().map(row).collect()
@@ -117,7 +117,7 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, state: &DecommissionState
         .map(|topic_partition| (topic_partition.clone(), state.moves[topic_partition].origin()))
         .collect_map();
     if !args.yes {
-        show(ui, state, &origins, &Results::new(), "planned")?;
+        show(ui, state, &origins, &Results::new(), MoveState::Planned)?;
         ui.note("dry run: nothing was changed; add -y to apply");
         return Ok(());
     }
@@ -129,9 +129,9 @@ fn cancel(ui: &mut Ui, kafka: &mut Kafka, args: &Args, state: &DecommissionState
         // A move or a rebalance may have started these reassignments with a throttle.
         throttle::remove_leftover(ui, kafka, &topics);
     }
-    let mut rows = rows_of(state, &origins, &results, "called-off");
+    let mut rows = rows_of(state, &origins, &results, MoveState::CalledOff);
     for row in rows.iter_mut().filter(|row| pending.contains(&row.partition)) {
-        row.result = "moving".into();
+        row.result = MoveState::Moving;
     }
     ui.rows(COLUMNS, &rows)?;
     warn_of_pending(&*ui, &pending);

@@ -51,15 +51,40 @@ struct ClusterSummary {
     is_table: bool,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NodeState {
+    Up,
+    /// Up, but needs a restart.
+    Outdated,
+    Down,
+    Crashing,
+    /// Not deployed.
+    Absent,
+    Unreachable,
+}
+
+impl NodeState {
+    fn name(self) -> &'static str {
+        match self {
+            NodeState::Up => "up",
+            NodeState::Outdated => "outdated",
+            NodeState::Down => "down",
+            NodeState::Crashing => "crashing",
+            NodeState::Absent => "absent",
+            NodeState::Unreachable => "unreachable",
+        }
+    }
+}
+
 impl Row {
-    fn state(&self) -> &'static str {
+    fn state(&self) -> NodeState {
         match &self.service {
-            None => "unreachable",
-            Some(ServiceStatus { running: Some(running), .. }) if running.outdated.is_some() => "outdated",
-            Some(ServiceStatus { running: Some(_), .. }) => "up",
-            Some(ServiceStatus { kept: true, .. }) => "crashing",
-            Some(ServiceStatus { whole: true, .. }) => "down",
-            Some(_) => "absent",
+            None => NodeState::Unreachable,
+            Some(ServiceStatus { running: Some(running), .. }) if running.outdated.is_some() => NodeState::Outdated,
+            Some(ServiceStatus { running: Some(_), .. }) => NodeState::Up,
+            Some(ServiceStatus { kept: true, .. }) => NodeState::Crashing,
+            Some(ServiceStatus { whole: true, .. }) => NodeState::Down,
+            Some(_) => NodeState::Absent,
         }
     }
 }
@@ -100,7 +125,7 @@ const NODES: &[Column<Row>] = &[
     Column::new(
         "state",
         "string: up, outdated (up, but needs a restart), down, crashing, absent (not deployed), unreachable",
-        |r| json!(r.state()),
+        |r| json!(r.state().name()),
     ),
     Column::new("uptime_s", "integer or null: seconds since kqd started", |r| {
         json!(r.service.as_ref().and_then(|s| Some(s.running.as_ref()?.uptime_ms / 1000)))
@@ -213,8 +238,8 @@ fn verdict(
     is_partial: bool,
 ) -> Result<(), Failure> {
     // The causes come before their effects.
-    let failed = rows.iter().filter(|row| !matches!(row.state(), "up" | "outdated"));
-    let mut reasons: Vec<String> = failed.map(|row| format!("{} is {}", row.node.host, row.state())).collect();
+    let failed = rows.iter().filter(|row| !matches!(row.state(), NodeState::Up | NodeState::Outdated));
+    let mut reasons: Vec<String> = failed.map(|row| format!("{} is {}", row.node.host, row.state().name())).collect();
     reasons.extend_from_slice(whole.state.as_ref().map_or(metadata_problems, |health| health.reasons.as_slice()));
     let asked = rows.iter().any(|row| row.service.as_ref().is_some_and(|service| service.running.is_some()));
     if whole.state.is_none() && asked {
@@ -234,14 +259,14 @@ fn verdict(
 
 /// The next step for an unhealthy cluster, from the states of its nodes. `is_partial` means that some have no row.
 fn node_hint(rows: &[Row], is_partial: bool) -> &'static str {
-    let any = |state: &str| rows.iter().any(|row| row.state() == state);
-    if any("crashing") {
+    let any = |state: NodeState| rows.iter().any(|row| row.state() == state);
+    if any(NodeState::Crashing) {
         "kqd exits after each start; `kq logs` shows why"
-    } else if any("absent") {
+    } else if any(NodeState::Absent) {
         "run `kq cluster deploy --start` to install and start the absent nodes"
-    } else if any("down") {
+    } else if any(NodeState::Down) {
         "run `kq cluster start` to start stopped nodes, and `kq logs` to see why they stopped"
-    } else if any("unreachable") {
+    } else if any(NodeState::Unreachable) {
         "check that the unreachable hosts are up and accept SSH, then run `kq cluster start`"
     } else if is_partial {
         "the selected nodes are running; leave out -N, -R and -x to see the others"

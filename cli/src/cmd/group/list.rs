@@ -1,7 +1,7 @@
 //! `kq group list`.
 
 use crate::args::{CommonArgs, canonicalize};
-use crate::client::admin::groups::{GroupListing, list_groups};
+use crate::client::admin::groups::{GroupListing, GroupState, list_groups};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
@@ -49,7 +49,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let (states, kinds) = (canonicalize("--state", &args.state, &STATES)?, canonicalize("--type", &args.kind, &KINDS)?);
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let groups = list_groups(&mut kafka, &states, &kinds)?;
-    if !states.is_empty() && groups.iter().any(|group| group.state.is_empty()) {
+    if !states.is_empty() && groups.iter().any(|group| group.state == GroupState::Unreported) {
         ui.warn("--state has no effect on brokers before Kafka 2.6 (hint: `kq group describe` shows a group's state)");
     }
     ui.rows(COLUMNS, &groups)?;

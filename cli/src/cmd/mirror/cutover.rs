@@ -4,7 +4,7 @@ use super::list::seconds;
 use super::settings::{SourceArgs, source_client};
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::admin::configs::ValidateOnly;
-use crate::client::admin::mirror::state::{Mirror, MirrorPartition, MirrorTopic};
+use crate::client::admin::mirror::state::{Mirror, MirrorPartition, MirrorState, MirrorTopic, TopicState};
 use crate::client::admin::mirror::{Change, alter_mirror, find_mirror};
 use crate::client::connection::Kafka;
 use crate::client::procedures::mirror::cutover::{PROMOTION_REFUSED, await_stopped, left_at_source, write_denials};
@@ -84,7 +84,7 @@ enum Cutover {
 
 struct Row {
     topic: String,
-    state: String,
+    state: TopicState,
     partition: i32,
     end_offset: Option<i64>,
     source_end_offset: Option<i64>,
@@ -155,7 +155,9 @@ pub(super) fn show_differences(ui: &Ui, differences: &[String]) {
 
 /// The topics that follow the source, and so move at a cutover.
 pub(super) fn copied_names<'a>(topics: impl Iterator<Item = &'a MirrorTopic>) -> Vec<String> {
-    let copied = topics.filter(|topic| matches!(topic.state.as_str(), "mirroring" | "paused" | "failed" | "promoting"));
+    let copied = topics.filter(|topic| {
+        matches!(topic.state, TopicState::Mirroring | TopicState::Paused | TopicState::Failed | TopicState::Promoting)
+    });
     copied.map(|topic| topic.name.clone()).collect()
 }
 
@@ -234,7 +236,7 @@ fn stop(
         ui.warn("this lifts the fence; if the other cluster accepts writes too, the two diverge");
     }
     let mut reached = None;
-    let question = if before.state == "fenced" || (fenced > 0 && fenced == count) {
+    let question = if before.state == MirrorState::Fenced || (fenced > 0 && fenced == count) {
         format!("lift the fence of {count} topic(s) of mirror {name}, and allow writes?")
     } else {
         reached = reach_source(ui, before, source, timeout)?;

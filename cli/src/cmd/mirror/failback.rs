@@ -3,8 +3,8 @@
 use super::cutover::{check_groups, copied_names, show_differences};
 use super::settings::{SourceArgs, source_client};
 use crate::args::{ChangeArgs, CommonArgs};
-use crate::client::admin::groups::list_groups;
-use crate::client::admin::mirror::state::Mirror;
+use crate::client::admin::groups::{GroupState, list_groups};
+use crate::client::admin::mirror::state::{Mirror, MirrorState};
 use crate::client::admin::mirror::{NO_MIRRORS, find_mirror, list_mirrors};
 use crate::client::connection::{Kafka, host_port};
 use crate::client::procedures::mirror::differences::after_cutover;
@@ -143,7 +143,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up:
     warn_of_missing_records(ui, &plan, name);
 
     // Once the writes have stopped, a refusal would leave both clusters read-only.
-    let is_fenced = mirrors.iter().chain([&mirror]).any(|mirror| mirror.name == *name && mirror.state == "fenced");
+    let is_fenced =
+        mirrors.iter().chain([&mirror]).any(|mirror| mirror.name == *name && mirror.state == MirrorState::Fenced);
     let mut preview = Preview { name, goal, shown: BTreeSet::new() };
     let is_forced = args.force || only_catches_up;
     preview.check(ui, &mut standby, &mut primary, is_forced || is_fenced)?;
@@ -182,9 +183,9 @@ struct Preview<'a> {
 impl Preview<'_> {
     fn check(&mut self, ui: &Ui, standby: &mut Kafka, primary: &mut Kafka, is_forced: bool) -> Result<(), Failure> {
         let (target, source) = if self.goal == Side::Primary { (primary, standby) } else { (standby, primary) };
-        let Some(mirror) = self.mirror_in(target, "mirroring")? else {
+        let Some(mirror) = self.mirror_in(target, MirrorState::Mirroring)? else {
             // After a failover, the groups can be compared only once the goal is truncated.
-            if let Some(stopped) = self.mirror_in(source, "stopped")? {
+            if let Some(stopped) = self.mirror_in(source, MirrorState::Stopped)? {
                 let topics: Vec<String> = stopped.topics.into_iter().map(|topic| topic.name).collect();
                 self.show(ui, weakened(target, source, &topics));
             }
@@ -201,7 +202,7 @@ impl Preview<'_> {
         check_groups(ui, findings, "FAILBACK_REFUSED", is_forced)
     }
 
-    fn mirror_in(&self, kafka: &mut Kafka, state: &str) -> Result<Option<Mirror>, Failure> {
+    fn mirror_in(&self, kafka: &mut Kafka, state: MirrorState) -> Result<Option<Mirror>, Failure> {
         kafka.reset_deadline();
         Ok(list_mirrors(kafka)?.into_iter().find(|mirror| mirror.name == self.name && mirror.state == state))
     }
@@ -358,7 +359,7 @@ fn warn_of_missing_records(ui: &Ui, plan: &Plan, name: &str) {
 /// A running consumer keeps a position beyond the truncation, and would skip the records that take those offsets.
 fn warn_of_consumers(ui: &Ui, kafka: &mut Kafka, side: Side) {
     kafka.reset_deadline();
-    for listing in list_groups(kafka, &["Stable".to_owned()], &[]).unwrap_or_default() {
+    for listing in list_groups(kafka, &[GroupState::Stable.to_string()], &[]).unwrap_or_default() {
         ui.warn(format!(
             "group {} has members on the {}; stop them first, or they may skip records",
             listing.group,

@@ -82,7 +82,7 @@ pub fn resume(ui: &mut Ui, ctx: &Ctx, args: &ResumeArgs) -> Result<(), Failure> 
 fn apply(ui: &mut Ui, kafka: &mut Kafka, name: &str, action: MirrorAction, change: &Change) -> Result<(), Failure> {
     alter_mirror(kafka, name, action, change, ValidateOnly::No)?;
     let mirror = find_mirror(kafka, name)?;
-    let row = |topic: &MirrorTopic| (topic.name.clone(), topic.state.clone());
+    let row = |topic: &MirrorTopic| (topic.name.clone(), topic.state.to_string());
     let rows: Vec<(String, String)> = mirror.select(&change.topics)?.into_iter().map(row).collect();
     ui.rows(COLUMNS, &rows)
 }

@@ -3,7 +3,7 @@
 use super::settings::{SourceArgs, source_client};
 use crate::args::CommonArgs;
 use crate::client::admin::mirror::find_mirror;
-use crate::client::admin::mirror::state::Severity;
+use crate::client::admin::mirror::state::{MirrorState, Severity};
 use crate::client::procedures::mirror::source::connect;
 use crate::client::procedures::mirror::verify::{Verified, verify};
 use crate::cmd::Ctx;
@@ -59,7 +59,7 @@ pub fn schema() -> OutputSchema {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let mirror = find_mirror(&mut kafka, &args.name)?;
-    if mirror.state == "reversed" {
+    if mirror.state == MirrorState::Reversed {
         return Err(Failure::new(
             "MIRROR_REVERSED",
             format!("mirror {} was reversed, so its source has the copy", mirror.name),

@@ -1,7 +1,7 @@
 //! `kq quorum add`, `remove` and `transfer`.
 
 use crate::args::CommonArgs;
-use crate::client::admin::quorum::{OBSERVER, describe, leader};
+use crate::client::admin::quorum::{MemberRole, describe, leader};
 use crate::client::admin::voters;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -78,11 +78,11 @@ pub fn add(ui: &mut Ui, ctx: &Ctx, args: &AddArgs) -> Result<(), Failure> {
 pub fn remove(ui: &mut Ui, ctx: &Ctx, args: &RemoveArgs) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let (_, members) = describe(&mut kafka)?;
-    let Some(voter) = members.iter().find(|member| member.id == args.id && member.role != OBSERVER) else {
+    let Some(voter) = members.iter().find(|member| member.id == args.id && member.role != MemberRole::Observer) else {
         return ui.rows(COLUMNS, &[Row { id: args.id, result: "same" }]);
     };
     if args.dry_run {
-        if members.iter().all(|member| member.id == args.id || member.role == OBSERVER) {
+        if members.iter().all(|member| member.id == args.id || member.role == MemberRole::Observer) {
             let why = format!("Cannot remove node {}: it is the only voter.", args.id);
             return Err(Failure::from_error_code(ErrorCode::VoterNotFound, format!("node {}", args.id), Some(&why)));
         }

@@ -3,7 +3,7 @@
 use crate::args::{CommonArgs, setting};
 use crate::client::admin::configs::{Entity, ineffective_settings};
 use crate::client::admin::propagation::await_logs;
-use crate::client::admin::topics::create::{NewTopics, Row, create};
+use crate::client::admin::topics::create::{Creation, NewTopics, Row, create};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
@@ -50,7 +50,9 @@ const COLUMNS: &[Column<Row>] = &[
     Column::new("replication_factor", "integer or null: number of replicas per partition", |r| {
         json!(r.replication_factor)
     }),
-    Column::new("result", "string: created, exists, valid (--dry-run), or the Kafka error name", |r| json!(r.result)),
+    Column::new("result", "string: created, exists, valid (--dry-run), or the Kafka error name", |r| {
+        json!(r.result.name())
+    }),
     Column::wide("id", "string or null: topic id", |r| json!(r.id)),
 ];
 
@@ -92,7 +94,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.warn(warning);
     }
     if args.wait {
-        let there = rows.iter().filter(|row| matches!(row.result.as_str(), "created" | "exists"));
+        let there = rows.iter().filter(|row| matches!(row.result, Creation::Created | Creation::Exists));
         let names: Vec<String> = there.map(|row| row.topic.clone()).collect();
         kafka.await_topics(&names)?;
         await_logs(&mut kafka, &names);

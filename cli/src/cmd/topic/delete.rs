@@ -4,7 +4,7 @@ use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::admin::backup::back_up_topics;
 use crate::client::admin::guard_rails::{protected_topics, protection_failure};
 use crate::client::admin::propagation::await_partition_counts;
-use crate::client::admin::topics::delete::{Row, delete, delete_failure, is_deletion_disabled};
+use crate::client::admin::topics::delete::{Deletion, Row, delete, delete_failure, is_deletion_disabled};
 use crate::client::admin::topics::select::matching;
 use crate::client::connection::Kafka;
 use crate::client::procedures::usage::usage_before_deletion;
@@ -38,7 +38,7 @@ pub struct Args {
 const COLUMNS: &[Column<Row>] = &[
     Column::new("topic", "string: topic name", |r| json!(r.topic)),
     Column::new("result", "string: deleted, absent (--if-exists), exists (--dry-run), or the Kafka error name", |r| {
-        json!(r.result)
+        json!(r.result.name())
     }),
 ];
 
@@ -64,7 +64,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.change.dry_run {
         let row = |name: &String| Row {
             topic: name.clone(),
-            result: if kafka.topic(name).is_ok() { "exists" } else { "absent" },
+            result: if kafka.topic(name).is_ok() { Deletion::Exists } else { Deletion::Absent },
         };
         ui.rows(COLUMNS, &names.iter().map(row).collect::<Vec<_>>())?;
         let is_disabled = is_deletion_disabled(&mut kafka);
@@ -84,7 +84,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     kafka.reset_deadline();
     let (rows, failures) = delete(&mut kafka, &names, args.if_exists)?;
     // The deletion reaches the brokers asynchronously, and the next command should not list the topics.
-    let deleted: Vec<String> = rows.iter().filter(|row| row.result == "deleted").map(|row| row.topic.clone()).collect();
+    let deleted: Vec<String> =
+        rows.iter().filter(|row| row.result == Deletion::Deleted).map(|row| row.topic.clone()).collect();
     if !deleted.is_empty() {
         await_partition_counts(&mut kafka, &deleted, |count| count == 0);
     }

@@ -2,6 +2,7 @@
 
 use crate::args::CommonArgs;
 use crate::client::connection::Kafka;
+use crate::client::procedures::reassignment::MoveState;
 use crate::client::procedures::topics::reassign::{
     MoveOutcome, MoveRequest, Ongoing, PartitionAssignment, execute, ongoing,
 };
@@ -111,7 +112,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     ui.rows(COLUMNS, &rows)?;
     if !args.yes {
         ui.note("dry run: nothing was changed; add -y (or --execute) to run the plan");
-    } else if rows.iter().any(|row| row.result == "moving") && !wait_failed {
+    } else if rows.iter().any(|row| row.result == MoveState::Moving) && !wait_failed {
         ui.note("follow the progress with `kq topic move --status`");
     }
     Failure::of_many(failures, rows.len())

@@ -3,7 +3,7 @@
 
 use super::{AgentRequest, Link};
 use crate::client::admin::moves::unregister_broker;
-use crate::client::admin::quorum::{self, OBSERVER};
+use crate::client::admin::quorum::{self, MemberRole};
 use crate::client::admin::{brokers, voters};
 use crate::client::connection::Kafka;
 use crate::failure::{Failure, Kind};
@@ -45,7 +45,7 @@ impl AgentRequest for ChangeMembership {
             return self.unregister(kafka);
         }
         let (_, members) = quorum::describe(kafka)?;
-        let voter = members.iter().find(|member| member.id == self.node_id && member.role != OBSERVER);
+        let voter = members.iter().find(|member| member.id == self.node_id && member.role != MemberRole::Observer);
         match (self.change, voter) {
             (MembershipChange::AddVoter, None) if self.dry_run => {}
             (MembershipChange::AddVoter, None) => {

@@ -2,7 +2,7 @@
 //! partitions that have lost every replica.
 
 use super::{AgentRequest, Link};
-use crate::client::admin::quorum::{self, OBSERVER};
+use crate::client::admin::quorum::{self, MemberRole};
 use crate::client::connection::Kafka;
 use crate::failure::{Failure, Kind};
 use crate::fleet::topology::BrokerAccess;
@@ -79,7 +79,7 @@ impl AwaitRejoin {
         let members = if self.controllers.is_empty() { Vec::new() } else { quorum::describe(kafka)?.1 };
         // The voter of a lost disk stays listed, and lags, until the node's new identity has replaced it.
         let votes = |id: i32| {
-            let voters = members.iter().filter(|member| member.id == id && member.role != OBSERVER);
+            let voters = members.iter().filter(|member| member.id == id && member.role != MemberRole::Observer);
             voters.map(|voter| voter.lag).eq([Some(0)])
         };
         let non_voters = self.controllers.iter().copied().filter(|id| !votes(*id)).collect();

@@ -1,7 +1,7 @@
 //! Checks that a cluster can spare several nodes at once. A broker's own probe judges only that broker.
 
 use super::{AgentRequest, Link};
-use crate::client::admin::quorum::{self, Member, OBSERVER};
+use crate::client::admin::quorum::{self, Member, MemberRole};
 use crate::client::connection::Kafka;
 use crate::client::procedures::health::min_isr;
 use crate::failure::{Failure, Kind};
@@ -129,7 +129,7 @@ impl AwaitSpare {
     }
 
     fn check_quorum(&self, members: &[Member], found: &mut Findings) {
-        let voters: Vec<&Member> = members.iter().filter(|member| member.role != OBSERVER).collect();
+        let voters: Vec<&Member> = members.iter().filter(|member| member.role != MemberRole::Observer).collect();
         let others: Vec<&Member> = voters.iter().copied().filter(|voter| !self.node_ids.contains(&voter.id)).collect();
         let is_in_sync = |voter: &&&Member| !voter.is_down_voter() && voter.lag.is_some();
         let available = others.iter().filter(is_in_sync).count();

@@ -2,7 +2,7 @@
 
 use super::{Options, Plan};
 use crate::client::admin::mirror::Selection;
-use crate::client::admin::mirror::state::Mirror;
+use crate::client::admin::mirror::state::{Mirror, TopicState};
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::Action;
@@ -13,7 +13,9 @@ use std::collections::BTreeMap;
 /// The topics that mirrors copy into this cluster, each with its mirror.
 pub fn topics(mirrors: &[Mirror]) -> BTreeMap<&str, &str> {
     let all = mirrors.iter().flat_map(|mirror| mirror.topics.iter().map(move |topic| (topic, mirror)));
-    all.filter(|(topic, _)| topic.state != "stopped").map(|(topic, mirror)| (&*topic.name, &*mirror.name)).collect_map()
+    all.filter(|(topic, _)| topic.state != TopicState::Stopped)
+        .map(|(topic, mirror)| (&*topic.name, &*mirror.name))
+        .collect_map()
 }
 
 /// The mirror that may have copied any resource of this kind.

@@ -2,7 +2,7 @@
 
 use super::{Options, Plan};
 use crate::client::admin::configs::{self, Entity, ResourceKind};
-use crate::client::admin::groups::list_groups;
+use crate::client::admin::groups::{GroupState, list_groups};
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::resources::Kind;
@@ -127,7 +127,7 @@ pub fn plan_groups(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
     if options.prunes_kind(Kind::Group) {
         let groups = snapshot::groups(kafka, |name| options.prunes(Kind::Group, name))?
             .ok_or_else(|| Failure::usage("--prune groups needs Kafka 4.1 or later"))?;
-        let active = list_groups(kafka, &[], &[])?.into_iter().filter(|listed| listed.state != "Empty");
+        let active = list_groups(kafka, &[], &[])?.into_iter().filter(|listed| listed.state != GroupState::Empty);
         let active: BTreeSet<String> = active.map(|listed| listed.group).collect_set();
         for (name, actual) in groups {
             if declared.groups.contains_key(&name) || plan.keeps_foreign(Kind::Group, &name) {

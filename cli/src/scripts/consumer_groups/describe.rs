@@ -8,7 +8,7 @@ use super::stdout::Width::{AtLeast, Fixed};
 use super::stdout::{MISSING, cell, print_error, print_paragraph, table};
 use crate::client::admin::groups::describe::describe_groups;
 use crate::client::admin::groups::positions::{PartitionLag, assigned_or_committed};
-use crate::client::admin::groups::{GroupDescription, Member};
+use crate::client::admin::groups::{GroupDescription, GroupState, Member};
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::output::printable;
@@ -68,13 +68,13 @@ pub fn descriptions(kafka: &mut Kafka, ids: &[String]) -> Result<Descriptions, E
 /// Reports a state other than `Stable`. Returns whether the group still exists.
 fn report_state(group: &GroupDescription) -> bool {
     let id = printable(&group.group);
-    match group.state.as_str() {
-        "Stable" => {}
-        "Dead" => print_error(&format!("Consumer group '{}' does not exist.", group.group)),
-        "Empty" => eprintln!("\nConsumer group '{id}' has no active members."),
+    match group.state {
+        GroupState::Stable => {}
+        GroupState::Dead => print_error(&format!("Consumer group '{}' does not exist.", group.group)),
+        GroupState::Empty => eprintln!("\nConsumer group '{id}' has no active members."),
         _ => eprintln!("\nWarning: Consumer group '{id}' is rebalancing."),
     }
-    group.state != "Dead"
+    group.state != GroupState::Dead
 }
 
 fn print_offsets(group: &GroupDescription, mut partitions: Vec<PartitionLag>, verbose: bool) {
@@ -193,7 +193,7 @@ fn print_state(kafka: &Kafka, group: &GroupDescription, verbose: bool) {
         group.group.clone(),
         format!("{}  ({})", cell(address), group.coordinator),
         if group.assignor.is_empty() { MISSING.into() } else { group.assignor.clone() },
-        group.state.clone(),
+        group.state.to_string(),
         cell(group.epoch),
         cell(group.assignment_epoch),
         group.members.len().to_string(),

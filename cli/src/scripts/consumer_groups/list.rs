@@ -27,8 +27,10 @@ pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
     let groups = consumer_groups(kafka, &states, &types).map_err(Exception::abort)?;
     let width = groups.iter().map(|group| length(&group.group)).fold(15, usize::max) + 10;
     let or_unknown = |text: String| if text.is_empty() { "Unknown".to_string() } else { text };
-    let rows: Vec<_> =
-        groups.into_iter().map(|group| [group.group, or_unknown(group.kind), or_unknown(group.state)]).collect();
+    let rows: Vec<_> = groups
+        .into_iter()
+        .map(|group| [group.group, or_unknown(group.kind), or_unknown(group.state.to_string())])
+        .collect();
     let columns = [("GROUP", Fixed(width), true), ("TYPE", Fixed(20), shows_type), ("STATE", Fixed(20), shows_state)];
     print(&table(columns, &rows));
     Ok(())

@@ -1,8 +1,8 @@
 //! Describes the members and assignments of groups, and reads those of classic and consumer-protocol (KIP-848) groups.
 
-use super::OffsetKind;
 use super::share::describe_share_groups;
 use super::streams::{Topology, describe_streams_groups};
+use super::{GroupState, OffsetKind};
 use crate::client::connection::coordinator::{GroupError, GroupResults};
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
@@ -18,8 +18,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// First DescribeGroups version that returns an error for an unknown group (KIP-1043).
 const NOT_FOUND_FROM: i16 = 6;
-/// The state that older coordinators report for an unknown group.
-const DEAD: &str = "Dead";
 /// The `member_type` of a member that uses the consumer protocol. 0 is a classic member, and -1 is unknown.
 const MEMBER_TYPE_CONSUMER: i8 = 1;
 /// The type of a share group.
@@ -34,8 +32,7 @@ pub struct GroupDescription {
     pub kind: &'static str,
     /// `consumer`, `connect`; empty for groups that only commit offsets.
     pub protocol_type: String,
-    /// `Stable`, `Empty`, …
-    pub state: String,
+    pub state: GroupState,
     /// The assignor or protocol in use. Empty if there is none.
     pub assignor: String,
     /// The group epoch (not in classic groups).
@@ -51,7 +48,7 @@ pub struct GroupDescription {
 impl GroupDescription {
     /// Whether the group has no members, so that an admin client may change its offsets.
     pub fn is_inactive(&self) -> bool {
-        matches!(self.state.as_str(), "Empty" | DEAD)
+        matches!(self.state, GroupState::Empty | GroupState::Dead)
     }
 
     pub fn is_share(&self) -> bool {
@@ -167,7 +164,7 @@ fn describe_consumer_groups(
             group: group.group_id.to_string(),
             kind: "Consumer",
             protocol_type: PROTOCOL_TYPE.into(),
-            state: group.group_state.to_string(),
+            state: GroupState::from(&*group.group_state),
             assignor: group.assignor_name.to_string(),
             epoch: Some(group.group_epoch),
             assignment_epoch: Some(group.assignment_epoch),
@@ -212,14 +209,16 @@ fn describe_classic_groups(
     };
     let answer = kafka.call::<DescribeGroups>(To::Broker(id), &request)?;
     let response = answer.read()?;
-    let missing = |group: &classic::DescribedGroup<'_>| answer.version() < NOT_FOUND_FROM && group.group_state == DEAD;
+    let missing = |group: &classic::DescribedGroup<'_>| {
+        answer.version() < NOT_FOUND_FROM && GroupState::from(&*group.group_state) == GroupState::Dead
+    };
     let one = |group: &classic::DescribedGroup<'_>| match ErrorCode::from_code(group.error_code) {
         ErrorCode::None if missing(group) => Err(ErrorCode::GroupIdNotFound.into()),
         ErrorCode::None => Ok(GroupDescription {
             group: group.group_id.to_string(),
             kind: "Classic",
             protocol_type: group.protocol_type.to_string(),
-            state: group.group_state.to_string(),
+            state: GroupState::from(&*group.group_state),
             assignor: group.protocol_data.to_string(),
             epoch: None,
             assignment_epoch: None,

@@ -1,8 +1,8 @@
 //! Sums a group's lag, and finds partitions whose lag is unknown.
 
-use super::GroupDescription;
 use super::lag_time::LagTime;
 use super::positions::{GroupOffsets, PartitionLag};
+use super::{GroupDescription, GroupState};
 use crate::client::connection::{Kafka, TopicPartition};
 use kq::error::ErrorCode;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 pub struct LagSummary {
     pub group: String,
     pub topic: Option<String>,
-    pub state: String,
+    pub state: GroupState,
     pub members: usize,
     pub partitions: usize,
     pub uncommitted: usize,

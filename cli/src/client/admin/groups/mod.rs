@@ -12,6 +12,7 @@ pub mod streams;
 pub use describe::{GroupDescription, Member};
 pub use offsets::OffsetKind;
 
+use crate::client::admin::state_enum::state_enum;
 use crate::client::connection::coordinator::{GroupError, GroupResults, explain};
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
@@ -23,6 +24,27 @@ use kq::error::ErrorCode;
 use kq::types::NodeId;
 use std::collections::BTreeMap;
 
+state_enum! {
+    /// The state of a group, in the words of its coordinator.
+    pub enum GroupState {
+        /// ListGroups has no state before version 4.
+        Unreported = "",
+        Empty = "Empty",
+        PreparingRebalance = "PreparingRebalance",
+        CompletingRebalance = "CompletingRebalance",
+        Stable = "Stable",
+        /// Older coordinators also report this for an unknown group.
+        Dead = "Dead",
+    }
+}
+
+impl GroupState {
+    /// Whether the members of a classic group are joining it or waiting for their assignments.
+    pub fn is_rebalancing(&self) -> bool {
+        matches!(self, GroupState::PreparingRebalance | GroupState::CompletingRebalance)
+    }
+}
+
 /// A group as its coordinator lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupListing {
@@ -32,8 +54,7 @@ pub struct GroupListing {
     pub kind: String,
     /// `consumer`, `connect`; empty for groups that only commit offsets.
     pub protocol: String,
-    /// `Stable`, `Empty`, … Empty if the broker does not report it.
-    pub state: String,
+    pub state: GroupState,
     pub coordinator: NodeId,
 }
 
@@ -95,7 +116,7 @@ pub fn list_groups_unsorted(
                     group: group.group_id.to_string(),
                     kind: capitalize(&group.group_type),
                     protocol: group.protocol_type.to_string(),
-                    state: group.group_state.to_string(),
+                    state: GroupState::from(&*group.group_state),
                     coordinator: id,
                 }));
                 break;
@@ -110,7 +131,7 @@ pub fn list_groups_unsorted(
     let fits = |wanted: &[String], is: &str| {
         wanted.is_empty() || is.is_empty() || wanted.iter().any(|wanted| wanted.eq_ignore_ascii_case(is))
     };
-    listed.retain(|group| fits(states, &group.state) && fits(kinds, &group.kind));
+    listed.retain(|group| fits(states, group.state.name()) && fits(kinds, &group.kind));
     Ok(listed)
 }
 

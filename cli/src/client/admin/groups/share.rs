@@ -1,7 +1,7 @@
 //! Describes share groups (KIP-932), and fetches, sets and deletes their start offsets.
 
 use super::describe::{SHARE, sorted, sorted_by_id};
-use super::{GroupDescription, Member, check, none_found};
+use super::{GroupDescription, GroupState, Member, check, none_found};
 use crate::client::connection::coordinator::{GroupError, GroupResults, explain};
 use crate::client::connection::{Kafka, To, TopicPartition};
 use crate::client::records::commits::{Committed, Offsets, call_coordinator};
@@ -176,7 +176,7 @@ fn read_group(group: &DescribedGroup<'_>, coordinator: NodeId) -> Result<GroupDe
         group: group.group_id.to_string(),
         kind: SHARE,
         protocol_type: "share".into(),
-        state: group.group_state.to_string(),
+        state: GroupState::from(&*group.group_state),
         assignor: group.assignor_name.to_string(),
         epoch: Some(group.group_epoch),
         assignment_epoch: Some(group.assignment_epoch),

@@ -2,7 +2,7 @@
 
 use super::describe::{sorted, sorted_by_id};
 use super::positions::GroupOffsets;
-use super::{GroupDescription, Member, check, none_found};
+use super::{GroupDescription, GroupState, Member, check, none_found};
 use crate::client::connection::coordinator::{GroupError, GroupResults};
 use crate::client::connection::{Kafka, To};
 use crate::failure::Failure;
@@ -179,7 +179,7 @@ fn read_group(
         group: group.group_id.to_string(),
         kind: "Streams",
         protocol_type: "streams".into(),
-        state: group.group_state.to_string(),
+        state: GroupState::from(&*group.group_state),
         assignor: group.assignor_name.as_deref().unwrap_or_default().to_owned(),
         epoch: Some(group.group_epoch),
         assignment_epoch: Some(group.assignment_epoch),

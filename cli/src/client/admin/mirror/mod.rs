@@ -13,7 +13,7 @@ use kq::collections::SharedSort;
 use kq::config::security::Secret;
 use kq::config::{excerpt, java_regex};
 use kq::error::ErrorCode;
-use state::Mirror;
+use state::{Mirror, MirrorState};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
@@ -177,7 +177,7 @@ pub fn await_source_contact(kafka: &mut Kafka, name: &str, most: Duration) -> Re
         kafka.reset_deadline();
         let mirror = find_mirror(kafka, name)?;
         let is_read = mirror.source_cluster_id.is_some() && mirror.topic_sync_age_ms.is_some();
-        if is_read || !mirror.problems.is_empty() || mirror.state != "mirroring" || Instant::now() >= until {
+        if is_read || !mirror.problems.is_empty() || mirror.state != MirrorState::Mirroring || Instant::now() >= until {
             return Ok(mirror);
         }
         std::thread::sleep(POLL_INTERVAL);

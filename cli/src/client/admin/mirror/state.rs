@@ -1,5 +1,6 @@
 //! The state of a mirror, as the controller describes it. `None` stands for an offset or an age that is not known yet.
 
+use crate::client::admin::state_enum::state_enum;
 use crate::failure::Failure;
 use kq::api::describe_mirrors::{DescribedMirror, DescribedMirrorPartition, DescribedMirrorTopic};
 use kq::collections::{CollectMap, CollectSet, SharedSort};
@@ -10,10 +11,36 @@ use std::collections::{BTreeMap, BTreeSet};
 /// After this long without a response, the source may have any number of new records.
 const SILENCE_MS_MAX: i64 = 10_000;
 
+state_enum! {
+    /// The state of a whole mirror.
+    pub enum MirrorState {
+        Mirroring = "mirroring",
+        Paused = "paused",
+        Stopped = "stopped",
+        Fenced = "fenced",
+        /// Stopped, and the source copies this cluster.
+        Reversed = "reversed",
+    }
+}
+
+state_enum! {
+    /// The state of one topic of a mirror.
+    pub enum TopicState {
+        Mirroring = "mirroring",
+        Paused = "paused",
+        Failed = "failed",
+        Promoting = "promoting",
+        Stopping = "stopping",
+        Stopped = "stopped",
+        Fencing = "fencing",
+        Fenced = "fenced",
+        Truncating = "truncating",
+    }
+}
+
 pub struct Mirror {
     pub name: String,
-    /// `mirroring`, `paused`, `stopped`, `fenced`, or `reversed`: stopped, and the source copies this cluster.
-    pub state: String,
+    pub state: MirrorState,
     /// The settings that were set, without the defaults.
     pub settings: BTreeMap<String, String>,
     pub source_cluster_id: Option<String>,
@@ -31,11 +58,9 @@ pub struct Mirror {
     pub topics: Vec<MirrorTopic>,
 }
 
-#[derive(Default)]
 pub struct MirrorTopic {
     pub name: String,
-    /// `mirroring`, `paused`, `failed`, `promoting`, `stopping`, `stopped`, `fencing`, `fenced` or `truncating`.
-    pub state: String,
+    pub state: TopicState,
     pub failure: Option<String>,
     pub skipped_settings: Vec<String>,
     pub partitions: Vec<MirrorPartition>,
@@ -115,7 +140,7 @@ impl Mirror {
         topics.shared_sort_by(|a, b| a.name.cmp(&b.name));
         let mut mirror = Mirror {
             name: described.name.to_string(),
-            state: described.state.to_string(),
+            state: MirrorState::from(&*described.state),
             settings: settings.filter_map(|s| Some((s.name.to_string(), s.value.as_deref()?.to_owned()))).collect_map(),
             source_cluster_id: described.source_cluster_id.as_deref().map(str::to_owned),
             topic_sync_age_ms: known(described.topic_sync_age_ms),
@@ -139,17 +164,17 @@ impl Mirror {
 
     /// Whether the mirror has ended, so that it takes no new topics.
     pub fn is_stopped(&self) -> bool {
-        matches!(self.state.as_str(), "stopped" | "reversed")
+        matches!(self.state, MirrorState::Stopped | MirrorState::Reversed)
     }
 
     /// Explains a state that belongs to a reversal.
     pub fn reversal_note(&self) -> Option<&'static str> {
-        match self.state.as_str() {
-            "fenced" => Some(
+        match self.state {
+            MirrorState::Fenced => Some(
                 "the topics are read-only until `kq mirror failback` or `kq mirror switch` finishes; \
                  `kq mirror failover` lifts the fence",
             ),
-            "reversed" => {
+            MirrorState::Reversed => {
                 Some("the mirror has stopped, and was reversed; `kq mirror status` at its source shows that copy")
             }
             _ => None,
@@ -178,7 +203,8 @@ impl Mirror {
 
     /// The offsets that remain to be copied.
     pub fn lag(&self) -> Option<i64> {
-        let is_read = self.state == "mirroring" && self.topic_sync_age_ms.is_some() && self.problems.is_empty();
+        let is_read =
+            self.state == MirrorState::Mirroring && self.topic_sync_age_ms.is_some() && self.problems.is_empty();
         if self.topics.is_empty() && !is_read && !self.is_stopped() {
             return None;
         }
@@ -204,7 +230,9 @@ impl Mirror {
         let refusal = refusal.map(|why| format!("the last promotion was refused: {why}"));
         findings.extend(refusal.chain(self.warnings.iter().cloned()).map(|text| general(Severity::Warning, text)));
         findings.extend(topics.iter().flat_map(|topic| topic.findings()));
-        for topic in topics.iter().filter(|topic| topic.state == "paused" && self.state != "paused") {
+        for topic in
+            topics.iter().filter(|topic| topic.state == TopicState::Paused && self.state != MirrorState::Paused)
+        {
             let reason = format!("the topic is paused (hint: `kq mirror resume {} -t {}`)", self.name, topic.name);
             findings.push(Finding { topic: Some(topic.name.clone()), ..general(Severity::Delayed, reason) });
         }
@@ -214,9 +242,9 @@ impl Mirror {
 
     /// Why a mirror may copy nothing, although no request to its source has failed.
     fn idle_reason(&self) -> Option<String> {
-        match self.state.as_str() {
-            "paused" => Some(format!("the mirror is paused (hint: `kq mirror resume {}`)", self.name)),
-            "mirroring" if self.topic_sync_age_ms.is_none() && self.problems.is_empty() => {
+        match self.state {
+            MirrorState::Paused => Some(format!("the mirror is paused (hint: `kq mirror resume {}`)", self.name)),
+            MirrorState::Mirroring if self.topic_sync_age_ms.is_none() && self.problems.is_empty() => {
                 Some("the controller has not read the source's topics yet".to_owned())
             }
             _ => None,
@@ -255,7 +283,7 @@ impl MirrorTopic {
     fn new(described: &DescribedMirrorTopic<'_>) -> MirrorTopic {
         let mut topic = MirrorTopic {
             name: described.name.to_string(),
-            state: described.state.to_string(),
+            state: TopicState::from(&*described.state),
             failure: described.failure.as_deref().map(str::to_owned),
             skipped_settings: described.skipped_settings.iter().map(|name| name.to_string()).collect(),
             partitions: described.partitions.iter().map(MirrorPartition::new).collect(),
@@ -270,11 +298,12 @@ impl MirrorTopic {
     fn mark_stale(&mut self, is_throttled: bool) {
         let is_stopped = self.is_stopped();
         // The other partitions of a topic continue when one has failed.
-        let is_copied = matches!(self.state.as_str(), "mirroring" | "promoting" | "failed");
+        let is_copied = matches!(self.state, TopicState::Mirroring | TopicState::Promoting | TopicState::Failed);
         for partition in &mut self.partitions {
             let has_failed = self.failure.is_some() || partition.failure.is_some();
             let is_silent = partition.contact_age_ms.is_some_and(|age| age > SILENCE_MS_MAX);
-            if is_silent && is_copied && self.state != "failed" && !is_throttled && partition.delay.is_none() {
+            if is_silent && is_copied && self.state != TopicState::Failed && !is_throttled && partition.delay.is_none()
+            {
                 partition.delay = Some(format!("no contact with the source for over {} s", SILENCE_MS_MAX / 1000));
             }
             let is_current = is_copied && partition.contact_age_ms.is_some() && !is_silent && partition.delay.is_none();
@@ -287,12 +316,12 @@ impl MirrorTopic {
 
     /// Whether the topic is read-only for a reversal, and still has all of its own records.
     pub fn is_fenced(&self) -> bool {
-        matches!(self.state.as_str(), "fencing" | "fenced")
+        matches!(self.state, TopicState::Fencing | TopicState::Fenced)
     }
 
     /// Whether the topic accepts writes.
     pub fn is_stopped(&self) -> bool {
-        self.state == "stopped"
+        self.state == TopicState::Stopped
     }
 
     /// The partitions that still follow the source.
@@ -379,7 +408,13 @@ mod tests {
             source_end_offset: known(end),
             ..MirrorPartition::default()
         };
-        MirrorTopic { name: "t".into(), partitions: offsets.iter().map(partition).collect(), ..MirrorTopic::default() }
+        MirrorTopic {
+            name: "t".into(),
+            state: TopicState::Mirroring,
+            failure: None,
+            skipped_settings: Vec::new(),
+            partitions: offsets.iter().map(partition).collect(),
+        }
     }
 
     #[test]

@@ -27,13 +27,34 @@ pub struct NewTopics<'a> {
     pub dry_run: bool,
 }
 
+/// The outcome of a request to create a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Creation {
+    Created,
+    Exists,
+    /// The broker has accepted a dry run.
+    Valid,
+    Failed(ErrorCode),
+}
+
+impl Creation {
+    pub fn name(self) -> &'static str {
+        match self {
+            Creation::Created => "created",
+            Creation::Exists => "exists",
+            Creation::Valid => "valid",
+            Creation::Failed(code) => code.name(),
+        }
+    }
+}
+
 /// The result for one topic.
 pub struct Row {
     pub topic: String,
     pub id: Option<String>,
     pub partitions: Option<i32>,
     pub replication_factor: Option<i16>,
-    pub result: String,
+    pub result: Creation,
     /// Set if the new topic cannot spare one replica.
     pub warning: Option<String>,
 }
@@ -57,16 +78,16 @@ pub fn create(kafka: &mut Kafka, new: &NewTopics<'_>) -> Result<(Vec<Row>, Vec<F
         let TopicResult { name, code, message, details: Created { id, partitions, replication_factor, warning } } =
             topic;
         let result = match code {
-            ErrorCode::None if new.dry_run => "valid",
-            ErrorCode::None => "created",
-            ErrorCode::TopicAlreadyExists if new.if_not_exists => "exists",
+            ErrorCode::None if new.dry_run => Creation::Valid,
+            ErrorCode::None => Creation::Created,
+            ErrorCode::TopicAlreadyExists if new.if_not_exists => Creation::Exists,
             code => {
                 let mut failure = Failure::from_error_code(code, format!("topic {name}"), Some(message.as_str()));
                 if code == ErrorCode::TopicAlreadyExists {
                     failure = failure.hint("add --if-not-exists to ignore existing topics");
                 }
                 failures.push(failure);
-                code.name()
+                Creation::Failed(code)
             }
         };
         rows.push(Row {
@@ -74,7 +95,7 @@ pub fn create(kafka: &mut Kafka, new: &NewTopics<'_>) -> Result<(Vec<Row>, Vec<F
             id: Some(id.to_text()).filter(|_| !id.is_zero()),
             partitions: Some(partitions).filter(|&n| n >= 0),
             replication_factor: Some(replication_factor).filter(|&n| n >= 0),
-            result: result.to_string(),
+            result,
             warning,
         });
     }

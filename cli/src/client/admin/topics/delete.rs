@@ -15,10 +15,31 @@ use kq::meta::Refusal;
 use kq::types::TopicId;
 use std::collections::BTreeMap;
 
+/// The outcome of a request to delete a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deletion {
+    Deleted,
+    Absent,
+    /// A dry run has found the topic.
+    Exists,
+    Failed(ErrorCode),
+}
+
+impl Deletion {
+    pub fn name(self) -> &'static str {
+        match self {
+            Deletion::Deleted => "deleted",
+            Deletion::Absent => "absent",
+            Deletion::Exists => "exists",
+            Deletion::Failed(code) => code.name(),
+        }
+    }
+}
+
 /// The result for one topic.
 pub struct Row {
     pub topic: String,
-    pub result: &'static str,
+    pub result: Deletion,
 }
 
 /// Deletes the topics, whose metadata must be cached. Returns the rows in the order of their names, and the failures.
@@ -26,8 +47,8 @@ pub fn delete(kafka: &mut Kafka, names: &[String], if_exists: bool) -> Result<(V
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
     for TopicResult { name, code, message, .. } in delete_all(kafka, names)? {
         let result = match code {
-            ErrorCode::None => "deleted",
-            ErrorCode::UnknownTopicOrPartition if if_exists => "absent",
+            ErrorCode::None => Deletion::Deleted,
+            ErrorCode::UnknownTopicOrPartition if if_exists => Deletion::Absent,
             code => {
                 failures.push(match code {
                     ErrorCode::PolicyViolation => {
@@ -35,7 +56,7 @@ pub fn delete(kafka: &mut Kafka, names: &[String], if_exists: bool) -> Result<(V
                     }
                     _ => delete_failure(code, &name),
                 });
-                code.name()
+                Deletion::Failed(code)
             }
         };
         rows.push(Row { topic: name, result });

@@ -4,7 +4,7 @@
 use super::differences::line;
 use super::verify::log_ranges;
 use crate::client::admin::acls::list_acls;
-use crate::client::admin::mirror::state::{Mirror, MirrorTopic};
+use crate::client::admin::mirror::state::{Mirror, MirrorState, MirrorTopic, TopicState};
 use crate::client::admin::mirror::{POLL_INTERVAL, Selection, find_mirror, flag};
 use crate::client::connection::{Kafka, To, TopicPartition, UNREACHABLE, is_no_response};
 use crate::failure::Failure;
@@ -40,7 +40,8 @@ pub fn await_stopped(
                 if is_mirror_done && selected.iter().all(|topic| topic.is_stopped()) {
                     return Ok(mirror);
                 }
-                let is_active = selected.iter().any(|topic| matches!(topic.state.as_str(), "promoting" | "stopping"));
+                let is_active =
+                    selected.iter().any(|topic| matches!(topic.state, TopicState::Promoting | TopicState::Stopping));
                 if !is_active && mirror.promotion_step.is_none() {
                     return Err(refusal(&mirror));
                 }
@@ -97,7 +98,7 @@ pub fn left_at_source(
     topics: &[&MirrorTopic],
 ) -> Option<String> {
     // The source of a reversed mirror grows because it copies this cluster.
-    let selection = Selection::of_topics(&mirror.settings).ok().filter(|_| mirror.state != "reversed")?;
+    let selection = Selection::of_topics(&mirror.settings).ok().filter(|_| mirror.state != MirrorState::Reversed)?;
     let mut names = Vec::new();
     let mut copied: BTreeMap<TopicPartition, i64> = BTreeMap::new();
     let mut ends: BTreeMap<TopicPartition, i64> = BTreeMap::new();

@@ -3,7 +3,7 @@
 use super::source::zookeeper_warning;
 use crate::client::admin::acls::list_acls;
 use crate::client::admin::groups::list_groups;
-use crate::client::admin::mirror::state::{Mirror, MirrorTopic, Severity};
+use crate::client::admin::mirror::state::{Mirror, MirrorTopic, Severity, TopicState};
 use crate::client::admin::mirror::{Selection, flag};
 use crate::client::admin::quotas::{Matching, list_quotas};
 use crate::client::admin::tokens::list_tokens;
@@ -53,7 +53,7 @@ pub fn after_cutover_of(
         is_planned: false,
     };
     let mut lines = list(target, source, &scope);
-    let paused = topics.iter().filter(|topic| topic.state == "paused").map(|topic| &topic.name);
+    let paused = topics.iter().filter(|topic| topic.state == TopicState::Paused).map(|topic| &topic.name);
     lines.extend(line("paused topics, which may lack records", paused));
     let findings = mirror.findings(topics);
     let failed = findings.iter().filter(|finding| finding.severity == Severity::Failed);

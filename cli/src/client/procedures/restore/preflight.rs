@@ -3,7 +3,7 @@
 use super::offsets::{self, StoredGroups};
 use super::{Options, Outcome, space};
 use crate::client::admin::groups::describe::describe_any_groups;
-use crate::client::admin::groups::{GroupDescription, list_groups};
+use crate::client::admin::groups::{GroupDescription, GroupState, list_groups};
 use crate::client::connection::Kafka;
 use crate::failure::Failure;
 use crate::time::format_time;
@@ -98,7 +98,8 @@ fn check_groups(
 
 fn running_groups(kafka: &mut Kafka) -> Result<Vec<GroupDescription>, Failure> {
     let listed = list_groups(kafka, &[], &[])?;
-    let names: Vec<String> = listed.into_iter().filter(|one| one.state != "Empty").map(|one| one.group).collect();
+    let names: Vec<String> =
+        listed.into_iter().filter(|one| one.state != GroupState::Empty).map(|one| one.group).collect();
 
     // A group may have been deleted since, or belong to another team.
     let ignored = [ErrorCode::GroupIdNotFound, ErrorCode::GroupAuthorizationFailed];

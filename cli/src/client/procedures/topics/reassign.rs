@@ -6,7 +6,7 @@ use crate::client::admin::moves::{
 use crate::client::connection::{Kafka, TopicPartition};
 use crate::client::procedures::handover::{Pending, await_cancellations, warn_of_pending};
 use crate::client::procedures::placement::{Assignments, Storage};
-use crate::client::procedures::reassignment::{self, Row};
+use crate::client::procedures::reassignment::{self, MoveState, Row};
 use crate::client::procedures::{reassignment_file, throttle};
 use crate::failure::Failure;
 use crate::report::Reporter;
@@ -172,7 +172,7 @@ pub fn execute(
     if request.yes && request.wait && !awaited.is_empty() {
         let deadline = request.timeout.map(|timeout| Instant::now() + timeout);
         match reassignment::wait(reporter, kafka, &awaited, deadline) {
-            Ok(words) => arrived = words,
+            Ok(states) => arrived = states,
             Err(failure) => late = Some(failure),
         }
     }
@@ -191,15 +191,15 @@ pub fn execute(
         }
         (None, _) => {}
     }
-    let word = |partition: &TopicPartition, target: &Vec<i32>| match results.get(partition) {
-        Some(Err(failure)) => failure.code.clone(),
-        _ if pending.contains(partition) => "moving".to_string(),
-        _ if request.cancel && request.yes => "called-off".to_string(),
-        _ if same(partition, target) => "same".to_string(),
-        _ if arrived.contains_key(partition) => arrived[partition].to_string(),
-        Some(Ok(())) => "moving".to_string(),
-        None if moves_already(partition, target) => "moving".to_string(),
-        None => "planned".to_string(),
+    let state = |partition: &TopicPartition, target: &Vec<i32>| match results.get(partition) {
+        Some(Err(failure)) => MoveState::Other(failure.code.clone()),
+        _ if pending.contains(partition) => MoveState::Moving,
+        _ if request.cancel && request.yes => MoveState::CalledOff,
+        _ if same(partition, target) => MoveState::Same,
+        _ if arrived.contains_key(partition) => arrived[partition].clone(),
+        Some(Ok(())) => MoveState::Moving,
+        None if moves_already(partition, target) => MoveState::Moving,
+        None => MoveState::Planned,
     };
     let rows: Vec<Row> = wanted
         .iter()
@@ -207,12 +207,12 @@ pub fn execute(
             partition: partition.clone(),
             before: before.get(partition).cloned().unwrap_or_default(),
             after: target.clone(),
-            result: word(partition, target),
+            result: state(partition, target),
         })
         .collect();
     let wait_failed = late.is_some();
     // Another client cancelled the reassignment or deleted the topic. `--wait` must not report success.
-    let off = arrived.iter().filter(|(_, word)| !request.cancel && **word == "called-off");
+    let off = arrived.iter().filter(|(_, state)| !request.cancel && **state == MoveState::CalledOff);
     let off = off.map(|(p, _)| Failure::new("CALLED_OFF", format!("topic {}, partition {} did not move", p.0, p.1)));
     let failures: Vec<Failure> = results.into_values().filter_map(Result::err).chain(late).chain(off).collect();
     Ok(Some(MoveOutcome { rows, failures, wait_failed }))

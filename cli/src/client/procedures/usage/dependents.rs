@@ -5,8 +5,8 @@ use crate::client::admin::acls::explain::broker_settings;
 use crate::client::admin::caller::is_allowed_on_cluster;
 use crate::client::admin::configs::{Documented, Entity, ResourceKind, describe_configs_at, list_resources};
 use crate::client::admin::groups::describe::describe_any_groups;
-use crate::client::admin::groups::list_groups;
 use crate::client::admin::groups::positions::fetch_group_offsets;
+use crate::client::admin::groups::{GroupState, list_groups};
 use crate::client::admin::guard_rails::values;
 use crate::client::admin::mirror::{NO_MIRRORS, list_mirrors};
 use crate::client::admin::share::group::DEAD_LETTER_TOPIC;
@@ -135,7 +135,7 @@ fn groups(kafka: &mut Kafka, query: &Query<'_>, report: &mut UsageReport) -> Res
     let mut running = Vec::new();
     let mut stopped = Vec::new();
     for listed in list_groups(kafka, &[], &[])? {
-        if listed.state != "Empty" {
+        if listed.state != GroupState::Empty {
             running.push(listed.group);
         } else if listed.kind.eq_ignore_ascii_case("share") || (query.will_resume)(&listed.group) {
             stopped.push(listed.group);
@@ -173,7 +173,7 @@ fn subscriptions(kafka: &mut Kafka, running: &[String], report: &mut UsageReport
 
         if group.protocol_type == "connect" {
             report.connect_group = Some(name);
-        } else if topics.is_empty() && group.protocol_type == "consumer" && group.state.ends_with("Rebalance") {
+        } else if topics.is_empty() && group.protocol_type == "consumer" && group.state.is_rebalancing() {
             report.rebalancing_group = Some(name);
         }
     }
