@@ -3,7 +3,7 @@
 mod close;
 mod zookeeper;
 
-pub use crate::compat::event::{Effect, Input};
+pub use crate::compat::event::{Effect, Input, PeerChannel};
 pub use crate::compat::renamed::event::*;
 pub use close::CloseKind;
 pub use zookeeper::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
@@ -82,27 +82,6 @@ pub enum Tombstones {
     Expire,
     /// Keep them: a lagging replica would retain the deleted values and bring them back if it became the leader.
     Stay,
-}
-
-/// The purpose of a connection to another node. Each channel has its own connection, to avoid head-of-line blocking.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PeerChannel {
-    /// One-way Raft messages of the metadata quorum.
-    Quorum,
-    /// An observer's long polls of the quorum.
-    Observe,
-    /// Requests to the active controller: registration, heartbeats, ISR changes and forwarded client requests.
-    Control,
-    /// Replica fetches.
-    Fetch,
-    /// A partition leader's requests to a transaction coordinator.
-    Verify,
-    /// A transaction coordinator's markers for a partition leader.
-    Markers,
-    /// Requests to a share coordinator, from partition leaders and group coordinators.
-    Share,
-    /// Records that a share-partition's leader produces to a dead-letter topic.
-    DeadLetters,
 }
 
 /// Why a peer channel was lost, and what that implies about the node.

@@ -3,9 +3,8 @@
 
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo, cx};
-use crate::event::PeerChannel;
 use crate::message;
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::types::NodeId;
 use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Bytes, Message, Reader, WireError};
@@ -65,14 +64,14 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((node, observer, messages)) = broker.metadata.next_observer_request(&broker.cluster.peers) {
         let messages = messages.into_iter().map(|message| Said { message: message.into() }).collect();
         let request = ObserveQuorumRequest { observer: observer as i64, messages };
-        out.push(Effect::Send { node, channel: PeerChannel::Observe, frame: frame(0, 0, &request) });
+        out.push(Effect::Send { node, channel: Channel::Observe, frame: frame(0, 0, &request) });
     }
 }
 
 /// Handles a voter's response.
 pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
     if !broker.metadata.count_observer_response(node) {
-        return broker.on_invalid_response(node, PeerChannel::Observe, "no request is in flight", out);
+        return broker.on_invalid_response(node, Channel::Observe, "no request is in flight", out);
     }
     let mut reader = Reader::new(bytes);
     let read = decode_response(&mut reader, ObserveQuorumResponse::KEY, true)
@@ -84,6 +83,6 @@ pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut V
             .map_err(|e| e.to_string())
     });
     if let Err(reason) = received {
-        broker.on_invalid_response(node, PeerChannel::Observe, &reason, out);
+        broker.on_invalid_response(node, Channel::Observe, &reason, out);
     }
 }

@@ -6,9 +6,8 @@ pub use crate::compat::api::pump_quorum as pump;
 use super::describe_health::{HealthProblem, own_problems};
 use super::peer::frame;
 use crate::broker::{Broker, ReplyTo, cx};
-use crate::event::PeerChannel;
 use crate::message;
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::wire::header::RequestHeader;
 use crate::wire::{Bytes, Message, Reader, WireError};
 
@@ -70,7 +69,7 @@ pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
         let is_for_controller = !broker.state.settings.cluster.roles.broker && broker.status().controller == Some(node);
         let problems = if is_for_controller { own_problems(broker) } else { Vec::new() };
         let request = reporting::QuorumMessageRequest { message: message.into(), problems, supports_commit_sets: true };
-        out.push(Effect::Send { node, channel: PeerChannel::Quorum, frame: frame(0, 0, &request) });
+        out.push(Effect::Send { node, channel: Channel::Quorum, frame: frame(0, 0, &request) });
     }
 }
 

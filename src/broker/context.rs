@@ -14,13 +14,13 @@ use crate::config::internal::{InternalGroupSettings, InternalSettings, InternalT
 use crate::config::streams::StreamsSettings;
 use crate::config::{BrokerSettings, ShareGroupSettings, TopicSettings};
 use crate::error::ErrorCode;
-use crate::event::{Level, PeerChannel, QueryResult, Read, StorageQuery};
+use crate::event::{Level, QueryResult, Read, StorageQuery};
 use crate::group::GroupReply;
 use crate::log_message::LogMessage;
 use crate::meta::{Command, Image, Reply, ResourceType};
 use crate::record::job::{RecordJob, RecordJobResult};
 use crate::share::{ShareError, SharePartitionKey, StateRequest, StateResult};
-use crate::step::{Effect, RemoteJob};
+use crate::step::{Channel, Effect, RemoteJob};
 use crate::txn::Markers;
 use crate::types::{LogId, Millis, NodeId, Offset, Uuid};
 use std::cell::RefCell;
@@ -296,7 +296,7 @@ pub(crate) enum Event {
     /// The controller should get a heartbeat at once.
     HeartbeatDue,
     /// This node has closed a channel. Its requests in flight get no response.
-    ChannelClosed(NodeId, PeerChannel),
+    ChannelClosed(NodeId, Channel),
     /// The broker is unfenced for the first time.
     Ready,
     /// A shutdown or a slow disk needs another node to lead the quorum.

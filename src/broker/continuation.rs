@@ -13,12 +13,12 @@ use super::share::{Attempt, CallResult, SharePartitionCall};
 use super::txn::MarkerDelivery;
 use super::{Broker, Cx, MirrorInput, cx};
 use crate::error::ErrorCode;
-use crate::event::{CloseKind, Level, PeerChannel, QueryResult};
+use crate::event::{CloseKind, Level, QueryResult};
 use crate::meta::Reply;
 use crate::record::job::RecordJobResult;
 use crate::replica::IsrChange;
 use crate::share::{ShareError, StateResult};
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::types::{ConnId, LogId, NodeId, Uuid};
 
 /// Why a command was sent to the controller.
@@ -267,9 +267,10 @@ impl Delayed<WakeReason> for LagTimesDue {
     fn complete(self: Box<Self>, broker: &mut Broker, _: WakeReason, out: &mut Vec<Effect<'_>>) {
         let (now, own_id) = (broker.state.now, broker.state.node);
         for node in broker.lag_times.on_due(now, own_id) {
-            broker.reset_channel(node, PeerChannel::DeadLetters, out);
+            broker.reset_channel(node, Channel::LagTimes, out);
         }
-        if let Some((_, positions)) = broker.lag_times.next_request(now, |node| node == own_id) {
+        let ids = &mut broker.correlation_ids;
+        if let Some((_, _, positions)) = broker.lag_times.next_request(now, ids, |node| node == own_id) {
             let sources = (&broker.replicas, &broker.share_partitions);
             broker.lag_searches.submit(cx!(broker, out), sources, positions, self);
         }

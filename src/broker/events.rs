@@ -5,9 +5,9 @@ use super::context::Event;
 use super::continuation::ControllerCall;
 use super::purgatory::{Callback, Waiting};
 use super::{Broker, ShareCoordinator, cx, write_markers};
-use crate::event::{DisconnectReason, Level, PeerChannel, QueryResult, StorageQuery};
+use crate::event::{DisconnectReason, Level, QueryResult, StorageQuery};
 use crate::meta::{Command, Reply};
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::types::{ConnId, Millis, NodeId, Offset};
 
 impl Broker {
@@ -147,7 +147,7 @@ impl Broker {
     fn on_dir_health(&mut self, dir: usize, out: &mut Vec<Effect<'_>>) {
         for leader in self.replicas.update_stalled_replicas(cx!(self, out)) {
             // A new fetch session omits the stalled replicas, whose positions would bring them back into the ISR.
-            self.reset_channel(leader, PeerChannel::Fetch, out);
+            self.reset_channel(leader, Channel::Fetch, out);
         }
         self.step_aside.on_dir_health(cx!(self, out), &mut self.metadata);
         self.replicas.on_dir_space(cx!(self, out), dir);
@@ -219,7 +219,7 @@ impl Broker {
     pub(crate) fn on_invalid_response(
         &mut self,
         node: NodeId,
-        channel: PeerChannel,
+        channel: Channel,
         reason: &str,
         out: &mut Vec<Effect<'_>>,
     ) {
@@ -228,7 +228,7 @@ impl Broker {
         self.reset_channel(node, channel, out);
     }
 
-    pub(super) fn reset_channel(&mut self, node: NodeId, channel: PeerChannel, out: &mut Vec<Effect<'_>>) {
+    pub(crate) fn reset_channel(&mut self, node: NodeId, channel: Channel, out: &mut Vec<Effect<'_>>) {
         self.cluster.peers.reset_channel(cx!(self, out), node, channel);
         self.on_channel_closed(node, channel, DisconnectReason::Unreached, out);
     }
@@ -237,34 +237,40 @@ impl Broker {
     pub(super) fn on_channel_closed(
         &mut self,
         node: NodeId,
-        channel: PeerChannel,
+        channel: Channel,
         reason: DisconnectReason,
         out: &mut Vec<Effect<'_>>,
     ) {
         match channel {
-            PeerChannel::Quorum => {}
-            PeerChannel::Observe => self.metadata.on_observer_disconnect(node, reason),
-            PeerChannel::Control => self.cluster.channel.on_control_disconnect(cx!(self, out), node),
-            PeerChannel::Fetch => self.fetch.fetcher.on_fetch_disconnect(self.state.now, node),
-            PeerChannel::Verify => {
+            Channel::Quorum => {}
+            Channel::Observe => self.metadata.on_observer_disconnect(node, reason),
+            Channel::Control => self.cluster.channel.on_control_disconnect(cx!(self, out), node),
+            Channel::Fetch => self.fetch.fetcher.on_fetch_disconnect(self.state.now, node),
+            Channel::Verify => {
                 let cx = cx!(self, out);
                 self.txn_peers.verifications().on_disconnect(cx, node);
             }
-            PeerChannel::DeadLetters => {
-                let cx = cx!(self, out);
-                self.dead_letters.peers().on_disconnect(cx, node);
-                self.repairs.peers_mut().on_disconnect(cx, node);
-                self.epoch_queries.on_disconnect(cx, node);
-                self.lag_times.on_disconnect(node);
-            }
-            PeerChannel::Markers => {
-                self.end_offsets.on_disconnect(node);
+            Channel::Markers => {
                 let cx = cx!(self, out);
                 self.txn_peers.markers().on_disconnect(cx, node);
             }
-            PeerChannel::Share => {
+            Channel::Share => {
                 let cx = cx!(self, out);
                 self.persister.peers().on_disconnect(cx, node);
+            }
+            Channel::DeadLetters => {
+                let cx = cx!(self, out);
+                self.dead_letters.peers().on_disconnect(cx, node);
+            }
+            Channel::EndOffsets => self.end_offsets.on_disconnect(node),
+            Channel::Repair => {
+                let cx = cx!(self, out);
+                self.repairs.peers_mut().on_disconnect(cx, node);
+            }
+            Channel::LagTimes => self.lag_times.on_disconnect(node),
+            Channel::EpochQueries => {
+                let cx = cx!(self, out);
+                self.epoch_queries.on_disconnect(cx, node);
             }
         }
     }

@@ -4,10 +4,10 @@ use super::cluster::NodeView;
 use super::purgatory::{Token, Waiting, WakeReason};
 use super::{Broker, META_LOG, cx};
 use crate::error::ErrorCode;
-use crate::event::{DisconnectReason, PeerChannel};
+use crate::event::DisconnectReason;
 use crate::planted::Flaw;
 use crate::security::principal::Principal;
-use crate::step::{ConnectionFact, Effect, FailedLogin, Input};
+use crate::step::{Channel, ConnectionFact, Effect, FailedLogin, Input};
 use crate::types::{ConnId, Millis, NodeId};
 
 /// Defines `Broker::deadline` and `Broker::tick` from one table, as straight-line code.
@@ -85,7 +85,7 @@ timers! {
         broker.step_aside.deadline() => broker.check_contact(out);
         broker.cluster.channel.deadline(broker.state.settings.cluster.controller_socket_timeout_ms.max(1)) => {
             let stalled = broker.cluster.channel.poll_controller_requests(cx!(broker, out));
-            broker.reset_channels(stalled, PeerChannel::Control, out);
+            broker.reset_channels(stalled, Channel::Control, out);
             broker.run_local_commands(out);
         };
     }
@@ -100,26 +100,26 @@ timers! {
         broker.fetch.fetcher.deadline(broker.fetch_timeout_ms()) => {
             broker.fetch.fetcher.schedule_changed_followers(cx!(broker, out), &broker.replicas);
             let stalled = broker.fetch.fetcher.timed_out(broker.state.now, broker.fetch_timeout_ms());
-            broker.reset_channels(stalled, PeerChannel::Fetch, out);
+            broker.reset_channels(stalled, Channel::Fetch, out);
         };
         broker.dead_letters.deadline() => {
-            let has_address = |node| broker.cluster.peers.has_address(node, PeerChannel::DeadLetters);
+            let has_address = |node| broker.cluster.peers.has_address(node, Channel::DeadLetters);
             let stalled = broker.dead_letters.stalled(cx!(broker, out), has_address);
-            broker.reset_channels(stalled, PeerChannel::DeadLetters, out);
+            broker.reset_channels(stalled, Channel::DeadLetters, out);
         };
         broker.repairs.peers().deadline() => {
-            let has_address = |node| broker.cluster.peers.has_address(node, PeerChannel::DeadLetters);
+            let has_address = |node| broker.cluster.peers.has_address(node, Channel::Repair);
             let stalled = broker.repairs.peers().stalled(cx!(broker, out), has_address);
-            broker.reset_channels(stalled, PeerChannel::DeadLetters, out);
+            broker.reset_channels(stalled, Channel::Repair, out);
         };
         broker.epoch_queries.deadline() => {
-            let has_address = |node| broker.cluster.peers.has_address(node, PeerChannel::DeadLetters);
+            let has_address = |node| broker.cluster.peers.has_address(node, Channel::EpochQueries);
             let stalled = broker.epoch_queries.stalled(cx!(broker, out), has_address);
-            broker.reset_channels(stalled, PeerChannel::DeadLetters, out);
+            broker.reset_channels(stalled, Channel::EpochQueries, out);
         };
         broker.end_offsets.next_destination().map(|_| broker.state.now) => {
             let stalled = broker.end_offsets.timed_out(broker.state.now);
-            broker.reset_channels(stalled, PeerChannel::Markers, out);
+            broker.reset_channels(stalled, Channel::EndOffsets, out);
         };
         broker.txn_peers.deadline() => {
             let has_address = |node, channel| broker.cluster.peers.has_address(node, channel);
@@ -130,9 +130,9 @@ timers! {
         };
         None => {
             let cx = cx!(broker, out);
-            let has_address = |node| broker.cluster.peers.has_address(node, PeerChannel::Share);
+            let has_address = |node| broker.cluster.peers.has_address(node, Channel::Share);
             let stalled = broker.persister.peers().stalled(cx, has_address);
-            broker.reset_channels(stalled, PeerChannel::Share, out);
+            broker.reset_channels(stalled, Channel::Share, out);
         };
     }
 }
@@ -263,19 +263,19 @@ impl Broker {
     pub(crate) fn on_peer_lost(
         &mut self,
         node: NodeId,
-        channel: PeerChannel,
+        channel: Channel,
         reason: DisconnectReason,
         out: &mut Vec<Effect<'_>>,
     ) {
         self.metadata.switch_voter_address(cx!(self, out), node, channel);
-        if channel == PeerChannel::Quorum {
+        if channel == Channel::Quorum {
             self.metadata.on_quorum_disconnect(cx!(self, out), node, reason);
             self.route(out);
             let view = NodeView { replicas: &self.replicas, metadata: &self.metadata };
             self.cluster.lifecycle.voter_lost(cx!(self, out), view, node);
             self.report_broker_disconnect(node, reason, out);
         }
-        if channel == PeerChannel::Control && reason == DisconnectReason::Broken {
+        if channel == Channel::Control && reason == DisconnectReason::Broken {
             self.cluster.channel.count_forwarding_failure(cx!(self, out), node);
         }
         if self.has_calls_to(node, channel) && !Flaw::FailedCallsIgnored.is_planted() {
@@ -285,15 +285,29 @@ impl Broker {
     }
 
     /// Whether a transaction or a share group waits for a response on a channel.
-    fn has_calls_to(&mut self, node: NodeId, channel: PeerChannel) -> bool {
+    fn has_calls_to(&mut self, node: NodeId, channel: Channel) -> bool {
         match channel {
-            PeerChannel::Verify => self.txn_peers.verifications().expected(node).is_some(),
-            PeerChannel::Markers => {
-                self.txn_peers.markers().expected(node).is_some() || self.end_offsets.is_waiting_for(node)
+            Channel::Verify | Channel::Markers | Channel::Share | Channel::DeadLetters => {
+                self.expected_response(node, channel).is_some()
             }
-            PeerChannel::Share => self.persister.peers().expected(node).is_some(),
-            PeerChannel::DeadLetters => self.dead_letters.peers().expected(node).is_some(),
-            PeerChannel::Quorum | PeerChannel::Observe | PeerChannel::Control | PeerChannel::Fetch => false,
+            Channel::EndOffsets => self.end_offsets.is_waiting_for(node),
+            Channel::Repair | Channel::LagTimes | Channel::EpochQueries => false,
+            Channel::Quorum | Channel::Observe | Channel::Control | Channel::Fetch => false,
+        }
+    }
+
+    /// The correlation id of the response that is expected next on one of [`Channel::CALLS`].
+    pub(crate) fn expected_response(&mut self, node: NodeId, channel: Channel) -> Option<i32> {
+        match channel {
+            Channel::Verify => self.txn_peers.verifications().expected(node),
+            Channel::Markers => self.txn_peers.markers().expected(node),
+            Channel::Share => self.persister.peers().expected(node),
+            Channel::DeadLetters => self.dead_letters.peers().expected(node),
+            Channel::EndOffsets => self.end_offsets.expected(node),
+            Channel::Repair => self.repairs.peers().expected(node),
+            Channel::LagTimes => self.lag_times.expected(node),
+            Channel::EpochQueries => self.epoch_queries.expected(node),
+            Channel::Quorum | Channel::Observe | Channel::Control | Channel::Fetch => None,
         }
     }
 
@@ -321,7 +335,7 @@ impl Broker {
         let resumed = self.fetch.followers.check_contact();
         self.replicas.schedule_rejoins(&self.state.image, &resumed);
         let silent = self.fetch.fetcher.check_contact(&self.state.image, &self.replicas);
-        self.reset_channels(silent, PeerChannel::Fetch, out);
+        self.reset_channels(silent, Channel::Fetch, out);
         let cx = cx!(self, out);
         self.step_aside.check_contact(cx, &mut self.replicas, &self.cluster.lifecycle, &self.metadata, &self.fetch);
     }
@@ -330,12 +344,7 @@ impl Broker {
         self.state.settings.cluster.replica.socket_timeout_ms.max(1)
     }
 
-    fn reset_channels(
-        &mut self,
-        nodes: impl IntoIterator<Item = NodeId>,
-        channel: PeerChannel,
-        out: &mut Vec<Effect<'_>>,
-    ) {
+    fn reset_channels(&mut self, nodes: impl IntoIterator<Item = NodeId>, channel: Channel, out: &mut Vec<Effect<'_>>) {
         for node in nodes {
             self.reset_channel(node, channel, out);
         }

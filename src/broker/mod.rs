@@ -17,6 +17,7 @@ mod fetch;
 pub(crate) mod health;
 mod health_ahead;
 mod health_of_shares;
+pub(crate) mod in_flight;
 mod inputs;
 pub(crate) mod lag;
 mod metadata_changes;
@@ -66,7 +67,7 @@ pub(crate) use fetch::{
 pub(crate) use metadata_log::MetadataLog;
 pub(crate) use metrics::request_failure_note;
 pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};
-pub(crate) use peer_queue::{CORRELATION_ID_MAX, PeerQueue};
+pub(crate) use peer_queue::PeerQueue;
 pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, then, wait_ms};
 pub(crate) use remote::{ReadFailure, ReadResult, RemoteLogManager};
 pub(crate) use replica_manager::{
@@ -156,6 +157,7 @@ pub struct Broker {
     pub(crate) purgatory: Purgatory,
     pub(crate) events: VecDeque<Event>,
     pub(crate) connections: Connections,
+    pub(crate) correlation_ids: in_flight::CorrelationIds,
     pub(crate) clients: clients::Clients,
     pub(crate) usage: clients::UsageReporter,
     pub(crate) lag_searches: lag::LagSearches,
@@ -197,6 +199,7 @@ impl Broker {
             purgatory: Purgatory::default(),
             events: VecDeque::new(),
             connections: Connections::default(),
+            correlation_ids: in_flight::CorrelationIds::default(),
             clients: clients::Clients::default(),
             usage: clients::UsageReporter::default(),
             lag_searches: lag::LagSearches::default(),

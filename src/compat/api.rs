@@ -1,5 +1,6 @@
 //! The released functions that drive a [`Broker`] without a node.
 
+use super::channel::{of_response, reset_shared_connections};
 use super::convert::with_effects;
 use super::event::Effect;
 use crate::api::{self, Frame};
@@ -32,7 +33,11 @@ pub fn reply<'a>(
     bytes: &'a [u8],
     out: &mut Vec<Effect<'a>>,
 ) {
-    with_effects(out, |out| api::peer::on_response(broker, now, node, channel, bytes, None, out));
+    let channel = of_response(broker, node, channel, bytes);
+    with_effects(out, |out| {
+        api::peer::on_response(broker, now, node, channel, bytes, None, out);
+        reset_shared_connections(broker, out);
+    });
 }
 
 impl ReplyTo {

@@ -1,5 +1,6 @@
 //! Converts between the released inputs and effects and the engine's.
 
+use super::channel::{internal, is_released, released};
 use super::event::{Effect, Input};
 use crate::broker::request_failure_note;
 use crate::event::CloseKind;
@@ -55,8 +56,10 @@ conversions! {
     }
     into_internal {
         Input::Frame { conn, slot, peer, bytes } => step::Input::Frame { conn, slot, peer, bytes, summary: None },
-        Input::PeerReply { node, lane, bytes } => step::Input::PeerReply { node, channel: lane, bytes, verified: None },
-        Input::PeerLost { node, lane, loss } => step::Input::PeerLost { node, channel: lane, loss },
+        Input::PeerReply { node, lane, bytes } => {
+            step::Input::PeerReply { node, channel: internal(lane), bytes, verified: None }
+        }
+        Input::PeerLost { node, lane, loss } => step::Input::PeerLost { node, channel: internal(lane), loss },
     }
     from_internal {
         // Only the results of storage take this direction.
@@ -99,8 +102,8 @@ conversions! {
         }
         Effect::Truncate { log, generation, to } => step::Effect::Truncate { log, generation, to, removal: Removal::unchecked() },
         Effect::Restart { log, generation, start } => step::Effect::Restart { log, generation, start, seed: None, removal: Removal::unchecked() },
-        Effect::Peer { node, lane, address } => step::Effect::Peer { node, channel: lane, address },
-        Effect::Send { node, lane, frame } => step::Effect::Send { node, channel: lane, frame },
+        Effect::Peer { node, lane, address } => step::Effect::Peer { node, channel: internal(lane), address },
+        Effect::Send { node, lane, frame } => step::Effect::Send { node, channel: internal(lane), frame },
     }
     from_internal {
         step::Effect::Close { conn, reason, .. } => Effect::Close { conn, reason },
@@ -111,8 +114,10 @@ conversions! {
         }
         step::Effect::Truncate { log, generation, to, .. } => Effect::Truncate { log, generation, to },
         step::Effect::Restart { log, generation, start, seed: None, .. } => Effect::Restart { log, generation, start },
-        step::Effect::Peer { node, channel, address } => Effect::Peer { node, lane: channel, address },
-        step::Effect::Send { node, channel, frame } => Effect::Send { node, lane: channel, frame },
+        // The channel whose connection it shares has the same address, and `reset_shared_connections` closes that.
+        step::Effect::Peer { channel, .. } if !is_released(channel) => return None,
+        step::Effect::Peer { node, channel, address } => Effect::Peer { node, lane: released(channel), address },
+        step::Effect::Send { node, channel, frame } => Effect::Send { node, lane: released(channel), frame },
         step::Effect::RequestFailed { api, code, count, .. } => {
             return Effect::from_internal(request_failure_note(api, code, count));
         }

@@ -1,11 +1,32 @@
-//! The released [`Input`] and [`Effect`].
+//! The released [`Input`], [`Effect`] and [`PeerChannel`].
 
 use crate::event::{Appended, StorageError, StorageQuery, Tombstones, ZkEvent, ZkRequest};
-use crate::event::{CloseKind, DisconnectReason, Level, LogName, Opened, Peer, PeerChannel, QueryResult};
+use crate::event::{CloseKind, DisconnectReason, Level, LogName, Opened, Peer, QueryResult};
 use crate::types::{ConnId, Epoch, LogId, NodeId, Offset};
 use crate::wire::Chunk;
 use std::borrow::Cow;
 use std::sync::Arc;
+
+/// The purpose of a connection to another node. Each channel has its own connection, to avoid head-of-line blocking.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PeerChannel {
+    /// One-way Raft messages of the metadata quorum.
+    Quorum,
+    /// An observer's long polls of the quorum.
+    Observe,
+    /// Requests to the active controller: registration, heartbeats, ISR changes and forwarded client requests.
+    Control,
+    /// Replica fetches.
+    Fetch,
+    /// A partition leader's requests to a transaction coordinator.
+    Verify,
+    /// A transaction coordinator's markers for a partition leader.
+    Markers,
+    /// Requests to a share coordinator, from partition leaders and group coordinators.
+    Share,
+    /// Records that a share-partition's leader produces to a dead-letter topic.
+    DeadLetters,
+}
 
 /// An external event.
 #[derive(Debug)]

@@ -2,6 +2,7 @@
 //! path, and nothing else in the product refers to this module.
 
 pub(crate) mod api;
+mod channel;
 mod convert;
 pub(crate) mod event;
 pub mod flaw;

@@ -3,6 +3,7 @@
 pub use crate::broker::MetricsCursor;
 pub use crate::step::{RemoteJob, RemoteResult, TelemetryPush};
 
+use super::channel::{lose_added_channels, of_response, reset_shared_connections};
 use super::convert::with_effects;
 use super::event::{Effect, Input};
 use super::storage::LogManager;
@@ -11,7 +12,7 @@ use crate::broker::{AfterRestart, BeforeRestart, Endpoint, create_missing_topics
 use crate::config::security::Mechanism;
 use crate::config::{BrokerSettings, Reload};
 use crate::engine::{Engine, EngineConfig};
-use crate::event::{Level, PeerChannel};
+use crate::event::Level;
 use crate::group::CoordinatorStats;
 use crate::log::Disk;
 use crate::meta::{InitialCredential, NewTopic};
@@ -21,7 +22,7 @@ use crate::security::acl::{Operation, ResourceKind};
 use crate::security::principal::Principal;
 use crate::security::sasl::scram::ScramCredential;
 use crate::security::sasl::{GssAcceptor, TokenValidator};
-use crate::step::{self, ConnectionFact, SourceEvent, SourceId, SourceRequest};
+use crate::step::{self, Channel, ConnectionFact, SourceEvent, SourceId, SourceRequest};
 use crate::storage::Pass;
 use crate::types::{ConnId, Epoch, Millis, NodeId, Offset, Partition, TopicId, Uuid};
 use std::net::IpAddr;
@@ -291,7 +292,19 @@ impl Node {
 
     /// Processes one input and appends the resulting effects to `out`, in order.
     pub fn step<'a>(&mut self, now: Millis, input: Input<'a>, out: &mut Vec<Effect<'a>>) {
-        self.run(now, input.into_internal(), out);
+        let broker = &mut self.engine.broker;
+        let input = match input {
+            Input::PeerReply { node, lane, bytes } => {
+                let channel = of_response(broker, node, lane, bytes);
+                step::Input::PeerReply { node, channel, bytes, verified: None }
+            }
+            Input::PeerLost { node, lane, loss } => {
+                with_effects(out, |out| lose_added_channels(broker, node, lane, loss, out));
+                input.into_internal()
+            }
+            _ => input.into_internal(),
+        };
+        self.run(now, input, out);
     }
 
     /// Like [`Node::step`] for a frame, with the result of [`api::produce::summarize`] for the same bytes. The effects
@@ -317,11 +330,7 @@ impl Node {
         verified: api::VerifiedFetch,
         out: &mut Vec<Effect<'a>>,
     ) {
-        self.run(
-            now,
-            step::Input::PeerReply { node, channel: PeerChannel::Fetch, bytes, verified: Some(verified) },
-            out,
-        );
+        self.run(now, step::Input::PeerReply { node, channel: Channel::Fetch, bytes, verified: Some(verified) }, out);
     }
 
     /// Takes the metrics that clients have pushed. Call it after every step if `telemetry.otlp.endpoint` is set.
@@ -430,6 +439,7 @@ impl Node {
     fn run<'a>(&mut self, now: Millis, input: step::Input<'a>, out: &mut Vec<Effect<'a>>) {
         let mut effects = Vec::new();
         self.engine.step(now, input, &mut effects);
+        let has_reset = reset_shared_connections(&mut self.engine.broker, &mut effects);
         let mut results = Vec::new();
         for effect in effects {
             match effect {
@@ -450,6 +460,10 @@ impl Node {
         }
         for (token, result) in results {
             self.run(now, step::Input::Processed { token, result }, out);
+        }
+        if has_reset {
+            // The calls that the reset has failed are completed in a step.
+            self.run(now, step::Input::Tick, out);
         }
     }
 }

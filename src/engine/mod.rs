@@ -9,7 +9,9 @@ mod status;
 
 pub use crate::broker::MetricsCursor;
 pub use crate::planted::*;
-pub use crate::step::{ConnectionFact, Effect, FailedLogin, Input, RemoteJob, RemoteResult, TelemetryPush};
+pub use crate::step::{
+    Channel, ConnectionFact, Effect, FailedLogin, Input, RemoteJob, RemoteResult, ScrubEvent, TelemetryPush,
+};
 pub use assembly::{Machine, assemble, has_peers};
 pub use config::{EngineConfig, LogDirFacts};
 pub use status::{AutomaticAction, Commits, Status};

@@ -1,8 +1,8 @@
 //! The actions that the core asks of its driver.
 
-use super::{RemoteJob, SourceRequest};
+use super::{Channel, RemoteJob, SourceRequest};
 use crate::error::ErrorCode;
-use crate::event::{CloseKind, Level, LogName, Peer, PeerChannel, StorageQuery, Tombstones, ZkRequest};
+use crate::event::{CloseKind, Level, LogName, Peer, StorageQuery, Tombstones, ZkRequest};
 use crate::log::{DirEpoch, LogSeed};
 use crate::record::Codec;
 use crate::record::job::RecordJob;
@@ -188,15 +188,15 @@ pub enum Effect<'a> {
     /// Set a node's address for a peer channel. `None` removes the address and closes the connection.
     Peer {
         node: NodeId,
-        channel: PeerChannel,
+        channel: Channel,
         /// Host and port.
         address: Option<(String, u16)>,
     },
     /// Send a request to another node, in order on its channel, connecting first if necessary. Completed by
-    /// `Input::PeerReply` (requests on [`PeerChannel::Quorum`] have no reply) or `Input::PeerLost`.
+    /// `Input::PeerReply` (requests on [`Channel::Quorum`] have no reply) or `Input::PeerLost`.
     Send {
         node: NodeId,
-        channel: PeerChannel,
+        channel: Channel,
         /// The request frame, without the length prefix.
         frame: Vec<u8>,
     },

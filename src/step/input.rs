@@ -1,8 +1,8 @@
 //! The events that a driver passes to the core.
 
-use super::{RemoteResult, SourceEvent, SourceId};
+use super::{Channel, RemoteResult, SourceEvent, SourceId};
 use crate::config::BrokerSettings;
-use crate::event::{Appended, DisconnectReason, Opened, Peer, PeerChannel, QueryResult, StorageError, ZkEvent};
+use crate::event::{Appended, DisconnectReason, Opened, Peer, QueryResult, StorageError, ZkEvent};
 use crate::health::CertificateExpiry;
 use crate::record::ValidationSummary;
 use crate::record::job::RecordJobResult;
@@ -119,7 +119,7 @@ pub enum Input<'a> {
     /// The next response on a peer channel. Responses arrive in the order of their requests (`Effect::Send`).
     PeerReply {
         node: NodeId,
-        channel: PeerChannel,
+        channel: Channel,
         /// Header and body, without the length prefix.
         bytes: &'a [u8],
         /// With this, the checksums of a fetch response are not computed again.
@@ -137,7 +137,7 @@ pub enum Input<'a> {
     /// `Effect::Send` reconnects.
     PeerLost {
         node: NodeId,
-        channel: PeerChannel,
+        channel: Channel,
         /// The disconnect reason.
         loss: DisconnectReason,
     },

@@ -3,6 +3,7 @@
 //! They are addressed by connection or by log. Record bytes are borrowed from their request frame, so an effect lives
 //! only for the event loop pass that processed its input.
 
+mod channel;
 mod effect;
 mod input;
 mod remote_job;
@@ -10,6 +11,7 @@ mod scrub;
 mod set_aside;
 mod source;
 
+pub use channel::Channel;
 pub use effect::{Effect, TelemetryPush};
 pub use input::{ConnectionFact, FailedLogin, Findings, Input, VerifiedFetch};
 pub(crate) use remote_job::{Pool, Snapshot};

@@ -11,8 +11,8 @@ use crate::net::peers::is_peer;
 use crate::net::processor::{Action, Check, CloseReason, Event, Frames};
 use kq::api::Api;
 use kq::api::produce::Produce;
-use kq::engine::{ConnectionFact, Input};
-use kq::event::{Level, Peer, PeerChannel};
+use kq::engine::{Channel, ConnectionFact, Input};
+use kq::event::{Level, Peer};
 use kq::storage::Pass;
 use kq::types::ConnId;
 use std::collections::BTreeSet;
@@ -73,7 +73,7 @@ impl EventLoop {
             Event::Frames(frames) => self.stage(frames),
             Event::LargeLogin(id) => self.admit_large_login(id),
             Event::Progress(id) => {
-                if let Some((node, PeerChannel::Fetch)) = executor.peers.on_progress(executor.now, id) {
+                if let Some((node, Channel::Fetch)) = executor.peers.on_progress(executor.now, id) {
                     self.step(Input::FetchProgress { node });
                 }
             }

@@ -14,13 +14,13 @@ use crate::api::report_mirrors::ReportMirrorsRequest;
 use crate::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
 use crate::broker::{Broker, ControllerRequest, MirrorInput, NodeState, RequestBody, ResponseMatch, cx};
 use crate::error::ErrorCode;
-use crate::event::{Level, PeerChannel};
+use crate::event::Level;
 use crate::meta::healing::HealthReport;
 use crate::meta::{
     Command, Created, DryRun, FeatureUpdate, Heartbeat, IsrChange, LevelChange, NewTopic, PRODUCER_ID_BLOCK,
     PartitionState, Refusal, Registration, Reply,
 };
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::types::{Millis, NodeId, Partition, TopicId};
 use crate::wire::{Bytes, Chunk};
 use std::collections::BTreeMap;
@@ -72,7 +72,7 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
                 request::<Envelope>(pending.correlation_id, &envelope::request(&frame, pending.client.as_ref()));
             frame = wrapped;
         }
-        out.push(Effect::Send { node, channel: PeerChannel::Control, frame });
+        out.push(Effect::Send { node, channel: Channel::Control, frame });
     }
 }
 
@@ -81,7 +81,7 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
         ResponseMatch::Request(pending) => pending,
         ResponseMatch::Late => return,
         ResponseMatch::Unsolicited => {
-            return broker.on_invalid_response(node, PeerChannel::Control, "no request is in flight", out);
+            return broker.on_invalid_response(node, Channel::Control, "no request is in flight", out);
         }
     };
     let bytes = match ControlResponse::parse(bytes) {
@@ -161,7 +161,7 @@ fn complete(
 ) {
     match decoded {
         Ok(DecodedReply::Denied) => {
-            broker.security.report_peer_denial(now, node, PeerChannel::Control, out);
+            broker.security.report_peer_denial(now, node, Channel::Control, out);
             broker.cluster.channel.retry_denied_request(now, pending);
         }
         Ok(DecodedReply::Reply(reply)) => {
@@ -169,7 +169,7 @@ fn complete(
         }
         Ok(DecodedReply::NotController) => broker.cluster.channel.retry_controller_request(now, pending),
         Err(reason) => {
-            broker.on_invalid_response(node, PeerChannel::Control, &reason, out);
+            broker.on_invalid_response(node, Channel::Control, &reason, out);
             broker.cluster.channel.retry_controller_request(now, pending);
         }
     }

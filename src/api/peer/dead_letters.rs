@@ -1,22 +1,22 @@
 //! The wire format of the dead-letter channel: one Produce request with acks=all for each batch.
 
-use super::{request, response};
+use super::{call_response, request};
 use crate::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
 use crate::broker::{Broker, DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch, cx};
 use crate::error::ErrorCode;
-use crate::event::PeerChannel;
 use crate::share::ShareError;
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::types::NodeId;
 use crate::wire::{Bytes, Records};
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let now = broker.state.now;
-    while let Some((node, correlation_id, batches)) = broker.dead_letters.peers().next_request(now) {
+    let ids = &mut broker.correlation_ids;
+    while let Some((node, correlation_id, batches)) = broker.dead_letters.peers().next_request(now, ids) {
         let topic_data = batches.map(topic_data).collect();
         let body = ProduceRequest { transactional_id: None, acks: -1, timeout_ms: DEAD_LETTER_TIMEOUT_MS, topic_data };
         let frame = request::<Produce>(correlation_id, &body);
-        out.push(Effect::Send { node, channel: PeerChannel::DeadLetters, frame });
+        out.push(Effect::Send { node, channel: Channel::DeadLetters, frame });
     }
 }
 
@@ -27,7 +27,7 @@ fn topic_data(batch: &DeadLetterBatch) -> TopicProduceData<'_> {
 }
 
 pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
-    let channel = PeerChannel::DeadLetters;
+    let channel = Channel::DeadLetters;
     let (code, message) = match decode(broker.dead_letters.peers().expected(node), bytes) {
         Ok(outcome) => outcome,
         Err(reason) => return broker.on_invalid_response(node, channel, &reason, out),
@@ -42,7 +42,7 @@ pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut V
 
 /// The error code and message for the request's only partition.
 fn decode(expected: Option<i32>, bytes: &[u8]) -> Result<(ErrorCode, Option<String>), String> {
-    let decoded = response::<Produce>(expected.ok_or("no request is in flight")?, bytes)?;
+    let decoded = call_response::<Produce>(expected, bytes)?;
     let partition = decoded.responses.first().and_then(|topic| topic.partition_responses.first());
     let partition = partition.ok_or("Produce: the partition is missing")?;
     Ok((ErrorCode::from_code(partition.error_code), partition.error_message.as_deref().map(str::to_owned)))

@@ -1,28 +1,28 @@
 //! Asks other brokers for their log end offsets, for group lag. The request is OffsetForLeaderEpoch with the current
-//! epoch: unlike ListOffsets, it needs no right other than CLUSTER_ACTION. It uses the markers' channel.
+//! epoch: unlike ListOffsets, it needs no right other than CLUSTER_ACTION.
 
-use super::{request, response};
+use super::{call_response, request};
 use crate::api::offset_for_leader_epoch::{
     OffsetForLeaderEpoch, OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use crate::broker::Broker;
-use crate::event::PeerChannel;
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::types::NodeId;
 
-/// The markers' correlation ids are not negative, so this one identifies the response.
-const CORRELATION_ID: i32 = -1;
+const CHANNEL: Channel = Channel::EndOffsets;
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some(node) = broker.end_offsets.next_destination() {
         let image = &broker.state.image;
         let is_live = image.broker(node).is_some_and(|known| !known.fenced);
-        if !is_live || !broker.cluster.peers.has_address(node, PeerChannel::Markers) {
+        if !is_live || !broker.cluster.peers.has_address(node, CHANNEL) {
             broker.end_offsets.on_disconnect(node);
             continue;
         }
+        let ids = &mut broker.correlation_ids;
+        let (correlation_id, partitions) = broker.end_offsets.take_request(broker.state.now, ids, node);
         let mut topics: Vec<OffsetForLeaderTopic<'_>> = Vec::new();
-        for (id, partition) in broker.end_offsets.take_request(broker.state.now, node) {
+        for (id, partition) in partitions {
             let (Some(topic), Some(known)) = (image.topic_by_id(id), image.partition(id, partition)) else { continue };
             let epoch = known.leader_epoch;
             let wanted = OffsetForLeaderPartition { partition, current_leader_epoch: epoch, leader_epoch: epoch };
@@ -32,19 +32,15 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
             }
         }
         let body = OffsetForLeaderEpochRequest { replica_id: broker.state.node, topics };
-        let frame = request::<OffsetForLeaderEpoch>(CORRELATION_ID, &body);
-        out.push(Effect::Send { node, channel: PeerChannel::Markers, frame });
+        let frame = request::<OffsetForLeaderEpoch>(correlation_id, &body);
+        out.push(Effect::Send { node, channel: CHANNEL, frame });
     }
 }
 
-pub(super) fn is_response(bytes: &[u8]) -> bool {
-    bytes.starts_with(&CORRELATION_ID.to_be_bytes())
-}
-
 pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
-    let decoded = match response::<OffsetForLeaderEpoch>(CORRELATION_ID, bytes) {
+    let decoded = match call_response::<OffsetForLeaderEpoch>(broker.end_offsets.expected(node), bytes) {
         Ok(decoded) => decoded,
-        Err(reason) => return broker.on_invalid_response(node, PeerChannel::Markers, &reason, out),
+        Err(reason) => return broker.on_invalid_response(node, CHANNEL, &reason, out),
     };
     let mut ends = Vec::new();
     for result in &decoded.topics {

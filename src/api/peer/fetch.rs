@@ -6,16 +6,15 @@ use crate::api::fetch::replication::{FetchRequest, ReplicaFetch, SyncedOffset, l
 use crate::api::fetch::{Fetch, FetchPartition, FetchTopic, PartitionData, ReplicaState, completes_fetch};
 use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, SyncedPart, cx};
 use crate::error::ErrorCode;
-use crate::event::PeerChannel;
 use crate::record::batch;
 use crate::removal::LogStart;
 use crate::replica::FetchPartitionResponse;
-use crate::step::{Effect, VerifiedFetch};
+use crate::step::{Channel, Effect, VerifiedFetch};
 use crate::types::{Millis, NodeId};
 use crate::wire::{Reader, Records};
 use std::borrow::Cow;
 
-/// Checks the batches of a response on [`PeerChannel::Fetch`], for `Input::PeerReply`. It needs no state, so
+/// Checks the batches of a response on [`Channel::Fetch`], for `Input::PeerReply`. It needs no state, so
 /// any thread can run it. `frame` has no length prefix. Returns `None` if the frame is not a Fetch response, or if a
 /// batch is damaged.
 pub fn verify_fetch_response(frame: &[u8]) -> Option<VerifiedFetch> {
@@ -32,7 +31,7 @@ pub fn verify_fetch_response(frame: &[u8]) -> Option<VerifiedFetch> {
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((node, frame)) = next(broker, out) {
-        out.push(Effect::Send { node, channel: PeerChannel::Fetch, frame });
+        out.push(Effect::Send { node, channel: Channel::Fetch, frame });
     }
 }
 
@@ -101,12 +100,12 @@ pub(crate) fn reply<'a>(
     out: &mut Vec<Effect<'a>>,
 ) {
     let Some(sent) = broker.fetch.fetcher.take_sent_fetch(now, node) else {
-        return broker.on_invalid_response(node, PeerChannel::Fetch, "no request is in flight", out);
+        return broker.on_invalid_response(node, Channel::Fetch, "no request is in flight", out);
     };
     broker.fetch.fetcher.note_response_size(now, node, bytes.len());
     let is_verified = verified == Some(VerifiedFetch { correlation_id: sent.correlation_id, frame_bytes: bytes.len() });
     if let Err(reason) = handle_response(broker, now, node, &sent, bytes, is_verified, out) {
-        broker.on_invalid_response(node, PeerChannel::Fetch, &reason, out);
+        broker.on_invalid_response(node, Channel::Fetch, &reason, out);
     }
 }
 
@@ -123,7 +122,7 @@ fn handle_response<'a>(
     if fetched.error_code != 0 {
         let code = ErrorCode::from_code(fetched.error_code);
         if matches!(code, ErrorCode::TopicAuthorizationFailed | ErrorCode::ClusterAuthorizationFailed) {
-            broker.security.report_peer_denial(now, node, PeerChannel::Fetch, out);
+            broker.security.report_peer_denial(now, node, Channel::Fetch, out);
         }
         broker.fetch.fetcher.on_fetch_error(cx!(broker, out), node, code);
         return Ok(());
@@ -164,7 +163,7 @@ fn handle_partition<'a>(
     };
     let error = ErrorCode::from_code(data.error_code);
     if error == ErrorCode::TopicAuthorizationFailed {
-        broker.security.report_peer_denial(now, node, PeerChannel::Fetch, out);
+        broker.security.report_peer_denial(now, node, Channel::Fetch, out);
     } else if matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicId) {
         broker.fetch.fetcher.on_refusal(node);
     }

@@ -1,20 +1,19 @@
-//! Asks partition leaders for groups' lag in seconds. The request may wait for a disk, so it shares the dead-letter
-//! channel, which no client's request waits for.
+//! Asks partition leaders for groups' lag in seconds.
 
-use super::{request, response};
+use super::{call_response, request};
 use crate::api::describe_lag_times::{DescribeLagTimes, DescribeLagTimesRequest, LagPosition, PositionTime};
 use crate::broker::Broker;
-use crate::event::PeerChannel;
 use crate::meta::feature::LAG_TIMES_FEATURE;
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::types::NodeId;
 
-const CHANNEL: PeerChannel = PeerChannel::DeadLetters;
-/// No other request on the channel has this one.
-const CORRELATION_ID: i32 = i32::MIN;
+const CHANNEL: Channel = Channel::LagTimes;
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
-    while let Some((node, positions)) = broker.lag_times.next_request(broker.state.now, |id| id != broker.state.node) {
+    let now = broker.state.now;
+    let own_id = broker.state.node;
+    let ids = &mut broker.correlation_ids;
+    while let Some((node, correlation_id, positions)) = broker.lag_times.next_request(now, ids, |id| id != own_id) {
         let live = broker.state.image.broker(node).filter(|known| !known.fenced);
         let is_served = live.is_some_and(|known| known.features.iter().any(|(name, ..)| name == LAG_TIMES_FEATURE));
         if !is_served || !broker.cluster.peers.has_address(node, CHANNEL) {
@@ -28,16 +27,12 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
             share_group: at.is_share_group.then(|| (*at.group).into()),
         });
         let body = DescribeLagTimesRequest { positions: positions.collect() };
-        out.push(Effect::Send { node, channel: CHANNEL, frame: request::<DescribeLagTimes>(CORRELATION_ID, &body) });
+        out.push(Effect::Send { node, channel: CHANNEL, frame: request::<DescribeLagTimes>(correlation_id, &body) });
     }
 }
 
-pub(super) fn is_response(bytes: &[u8]) -> bool {
-    bytes.starts_with(&CORRELATION_ID.to_be_bytes())
-}
-
 pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
-    match response::<DescribeLagTimes>(CORRELATION_ID, bytes) {
+    match call_response::<DescribeLagTimes>(broker.lag_times.expected(node), bytes) {
         Ok(decoded) => {
             let results = decoded.times.into_iter().map(PositionTime::into_result).collect();
             broker.lag_times.on_response(broker.state.now, node, results);

@@ -18,8 +18,7 @@ pub use crate::compat::api::{pump, reply};
 
 use super::{Api, observe_quorum, quorum_message};
 use crate::broker::Broker;
-use crate::event::PeerChannel;
-use crate::step::{Effect, VerifiedFetch};
+use crate::step::{Channel, Effect, VerifiedFetch};
 use crate::types::{Millis, NodeId};
 use crate::wire::header::{RequestHeader, decode_response};
 use crate::wire::{Message, Reader, Writer};
@@ -50,26 +49,26 @@ pub(crate) fn on_response<'a>(
     broker: &mut Broker,
     now: Millis,
     node: NodeId,
-    channel: PeerChannel,
+    channel: Channel,
     bytes: &'a [u8],
     verified: Option<VerifiedFetch>,
     out: &mut Vec<Effect<'a>>,
 ) {
-    if channel != PeerChannel::Fetch {
+    if channel != Channel::Fetch {
         broker.fetch.fetcher.on_call_response(node, channel);
     }
     match channel {
-        PeerChannel::Quorum => broker.on_invalid_response(node, channel, "no request is in flight", out),
-        PeerChannel::Observe => observe_quorum::reply(broker, node, bytes, out),
-        PeerChannel::Control => control::reply(broker, now, node, bytes, out),
-        PeerChannel::Fetch => fetch::reply(broker, now, node, bytes, verified, out),
-        PeerChannel::Share => share::reply(broker, node, bytes, out),
-        PeerChannel::DeadLetters if lag_times::is_response(bytes) => lag_times::reply(broker, node, bytes, out),
-        PeerChannel::DeadLetters if repair::is_response(bytes) => repair::reply(broker, node, bytes, out),
-        PeerChannel::DeadLetters if epoch_queries::is_response(bytes) => epoch_queries::reply(broker, node, bytes, out),
-        PeerChannel::DeadLetters => dead_letters::reply(broker, node, bytes, out),
-        PeerChannel::Markers if end_offsets::is_response(bytes) => end_offsets::reply(broker, node, bytes, out),
-        PeerChannel::Verify | PeerChannel::Markers => txn::reply(broker, node, channel, bytes, out),
+        Channel::Quorum => broker.on_invalid_response(node, channel, "no request is in flight", out),
+        Channel::Observe => observe_quorum::reply(broker, node, bytes, out),
+        Channel::Control => control::reply(broker, now, node, bytes, out),
+        Channel::Fetch => fetch::reply(broker, now, node, bytes, verified, out),
+        Channel::Share => share::reply(broker, node, bytes, out),
+        Channel::Verify | Channel::Markers => txn::reply(broker, node, channel, bytes, out),
+        Channel::DeadLetters => dead_letters::reply(broker, node, bytes, out),
+        Channel::EndOffsets => end_offsets::reply(broker, node, bytes, out),
+        Channel::Repair => repair::reply(broker, node, bytes, out),
+        Channel::LagTimes => lag_times::reply(broker, node, bytes, out),
+        Channel::EpochQueries => epoch_queries::reply(broker, node, bytes, out),
     }
 }
 
@@ -92,6 +91,14 @@ fn header<'m, M: Message<'m>>(correlation_id: i32, version: i16) -> Writer {
     let mut w = Writer::with_capacity(256);
     header.encode(&mut w, version >= M::FLEXIBLE_FROM);
     w
+}
+
+/// Decodes the response to a call. `expected` is the correlation id of the oldest request in flight on its channel.
+///
+/// # Errors
+/// No request is in flight, or the response is not valid for that request.
+fn call_response<A: Api>(expected: Option<i32>, bytes: &[u8]) -> Result<A::Response<'_>, String> {
+    response::<A>(expected.ok_or("no request is in flight")?, bytes)
 }
 
 /// Decodes the response to the request with this correlation id.

@@ -1,18 +1,18 @@
-//! The wire format of repair calls. They share the dead-letter channel, on which their correlation ids are negative.
+//! The wire format of repair calls: one RepairReplica request for each call.
 
-use super::{request, response};
+use super::{call_response, request};
 use crate::api::repair_replica::{RepairReplica, RepairReplicaRequest};
 use crate::broker::{Broker, cx};
 use crate::error::ErrorCode;
-use crate::event::PeerChannel;
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::types::NodeId;
-use crate::wire::Reader;
 
-const CHANNEL: PeerChannel = PeerChannel::DeadLetters;
+const CHANNEL: Channel = Channel::Repair;
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
-    while let Some((node, correlation_id, mut calls)) = broker.repairs.peers_mut().next_request(broker.state.now) {
+    let now = broker.state.now;
+    let ids = &mut broker.correlation_ids;
+    while let Some((node, correlation_id, mut calls)) = broker.repairs.peers_mut().next_request(now, ids) {
         let call = calls.next().expect("a request has one call");
         let body = RepairReplicaRequest {
             broker_id: call.caller,
@@ -22,17 +22,12 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
             start_offset: call.offsets.start,
             end_offset: call.offsets.end,
         };
-        out.push(Effect::Send { node, channel: CHANNEL, frame: request::<RepairReplica>(!correlation_id, &body) });
+        out.push(Effect::Send { node, channel: CHANNEL, frame: request::<RepairReplica>(correlation_id, &body) });
     }
 }
 
-pub(super) fn is_response(bytes: &[u8]) -> bool {
-    Reader::new(bytes).i32().is_ok_and(|correlation_id| correlation_id < 0)
-}
-
 pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
-    let expected = broker.repairs.peers().expected(node).ok_or_else(|| "no request is in flight".to_owned());
-    let decoded = match expected.and_then(|correlation_id| response::<RepairReplica>(!correlation_id, bytes)) {
+    let decoded = match call_response::<RepairReplica>(broker.repairs.peers().expected(node), bytes) {
         Ok(decoded) => decoded,
         Err(reason) => return broker.on_invalid_response(node, CHANNEL, &reason, out),
     };

@@ -10,26 +10,26 @@ use crate::api::reconcile_share_state::{self as reconcile, ReconcileShareState};
 use crate::api::write_share_group_state::{self as write, WriteShareGroupState};
 use crate::broker::{Broker, PeerQueue, StateCall, cx};
 use crate::error::ErrorCode;
-use crate::event::PeerChannel;
 use crate::share::{
     RecordState, ShareError, SharePartitionKey, ShareState, StateBatch, StateCommand, StateRequest, StateResult,
 };
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::types::{NodeId, Partition, TopicId};
 use crate::wire::Str;
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let now = broker.state.now;
-    while let Some((node, correlation_id, calls)) = broker.persister.peers().next_request(now) {
+    let ids = &mut broker.correlation_ids;
+    while let Some((node, correlation_id, calls)) = broker.persister.peers().next_request(now, ids) {
         let calls: Vec<&StateCall> = calls.collect();
-        out.push(Effect::Send { node, channel: PeerChannel::Share, frame: encode(correlation_id, &calls) });
+        out.push(Effect::Send { node, channel: Channel::Share, frame: encode(correlation_id, &calls) });
     }
 }
 
 pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
     let mut results = match match_results(broker.persister.peers(), node, bytes) {
         Ok(results) => results.into_iter(),
-        Err(reason) => return broker.on_invalid_response(node, PeerChannel::Share, &reason, out),
+        Err(reason) => return broker.on_invalid_response(node, Channel::Share, &reason, out),
     };
     let mut is_denied = false;
     let cx = cx!(broker, out);
@@ -43,7 +43,7 @@ pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut V
         None => Err(ErrorCode::NetworkException.into()),
     });
     if is_denied {
-        broker.security.report_peer_denial(broker.state.now, node, PeerChannel::Share, out);
+        broker.security.report_peer_denial(broker.state.now, node, Channel::Share, out);
     }
 }
 
@@ -205,6 +205,7 @@ fn summary_state(entry: &summary::PartitionResult<'_>) -> ShareState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::broker::in_flight::CorrelationIds;
     use crate::broker::{Callback, respond};
     use crate::types::Uuid;
     use crate::wire::{Message, Writer, header};
@@ -234,7 +235,8 @@ mod tests {
         push(&mut queue, "a", 2, StateCommand::Summary);
         push(&mut queue, "a", 0, StateCommand::Delete);
         let mut requests: Vec<Vec<Partition>> = Vec::new();
-        while let Some((_, _, calls)) = queue.next_request(0) {
+        let mut ids = CorrelationIds::default();
+        while let Some((_, _, calls)) = queue.next_request(0, &mut ids) {
             requests.push(calls.map(|call| call.key.partition).collect());
         }
         assert_eq!(requests, [vec![0, 0], vec![1], vec![2]]);

@@ -1,8 +1,7 @@
 //! The wire format of the two transaction channels: AddPartitionsToTxn from partition leaders to coordinators, and
 //! WriteTxnMarkers from coordinators to partition leaders. Each request carries a batch of calls.
 
-use super::{request, response};
-use crate::api::Api;
+use super::{call_response, request};
 use crate::api::add_partitions_to_txn::{
     AddPartitionsToTxn, AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
@@ -12,23 +11,23 @@ use crate::api::write_txn_markers::{
 };
 use crate::broker::{Broker, Cx, MarkerWrite, PeerQueue, Verification, cx};
 use crate::error::ErrorCode;
-use crate::event::PeerChannel;
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::txn::TopicPartition;
 use crate::types::{NodeId, Partition};
 use std::collections::BTreeMap;
 
 pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     let now = broker.state.now;
-    while let Some((node, correlation_id, calls)) = broker.txn_peers.verifications().next_request(now) {
+    let ids = &mut broker.correlation_ids;
+    while let Some((node, correlation_id, calls)) = broker.txn_peers.verifications().next_request(now, ids) {
         let body = AddPartitionsToTxnRequest { transactions: calls.map(transaction).collect(), ..Default::default() };
         let frame = request::<AddPartitionsToTxn>(correlation_id, &body);
-        out.push(Effect::Send { node, channel: PeerChannel::Verify, frame });
+        out.push(Effect::Send { node, channel: Channel::Verify, frame });
     }
-    while let Some((node, correlation_id, calls)) = broker.txn_peers.markers().next_request(now) {
+    while let Some((node, correlation_id, calls)) = broker.txn_peers.markers().next_request(now, ids) {
         let body = WriteTxnMarkersRequest { markers: calls.map(marker).collect() };
         let frame = request::<WriteTxnMarkers>(correlation_id, &body);
-        out.push(Effect::Send { node, channel: PeerChannel::Markers, frame });
+        out.push(Effect::Send { node, channel: Channel::Markers, frame });
     }
 }
 
@@ -57,10 +56,10 @@ fn marker(call: &MarkerWrite) -> WritableTxnMarker<'_> {
     }
 }
 
-pub(super) fn reply(broker: &mut Broker, node: NodeId, channel: PeerChannel, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
+pub(super) fn reply(broker: &mut Broker, node: NodeId, channel: Channel, bytes: &[u8], out: &mut Vec<Effect<'_>>) {
     let cx = cx!(broker, out);
     let handled = match channel {
-        PeerChannel::Verify => on_verified(cx, broker.txn_peers.verifications(), node, bytes),
+        Channel::Verify => on_verified(cx, broker.txn_peers.verifications(), node, bytes),
         _ => on_markers_written(cx, broker.txn_peers.markers(), node, bytes),
     };
     match handled {
@@ -82,7 +81,7 @@ fn on_verified(
     node: NodeId,
     bytes: &[u8],
 ) -> Result<Outcome, String> {
-    let decoded = decode::<AddPartitionsToTxn>(queue.expected(node), bytes)?;
+    let decoded = call_response::<AddPartitionsToTxn>(queue.expected(node), bytes)?;
     if decoded.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
         // The producer is not at fault, so it gets a retriable error.
         queue.on_response(cx, node, |call| vec![ErrorCode::CoordinatorNotAvailable; call.request.partitions.len()]);
@@ -110,7 +109,7 @@ fn on_markers_written(
     node: NodeId,
     bytes: &[u8],
 ) -> Result<Outcome, String> {
-    let decoded = decode::<WriteTxnMarkers>(queue.expected(node), bytes)?;
+    let decoded = call_response::<WriteTxnMarkers>(queue.expected(node), bytes)?;
     let mut results = Results::new();
     for marker in &decoded.markers {
         for topic in &marker.topics {
@@ -122,10 +121,6 @@ fn on_markers_written(
     queue.on_response(cx, node, |call| codes(&results, call.marker.producer_id, &call.partitions));
     let is_denied = results.values().any(|code| *code == ErrorCode::ClusterAuthorizationFailed.code());
     Ok(if is_denied { Outcome::Denied } else { Outcome::Served })
-}
-
-fn decode<A: Api>(expected: Option<i32>, bytes: &[u8]) -> Result<A::Response<'_>, String> {
-    response::<A>(expected.ok_or("no request is in flight")?, bytes)
 }
 
 /// The error codes in a response, by call, topic and partition.

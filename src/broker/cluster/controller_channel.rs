@@ -10,9 +10,9 @@ use crate::broker::purgatory::{Callback, Token, Waiting};
 use crate::broker::{Caller, DeferredRequest};
 use crate::collections::SmallMap;
 use crate::error::ErrorCode;
-use crate::event::PeerChannel;
 use crate::meta::{Command, Created, Refusal, Reply};
 use crate::pacing::Backoff;
+use crate::step::Channel;
 use crate::types::{ConnId, Millis, NodeId};
 use std::collections::VecDeque;
 
@@ -226,7 +226,7 @@ impl ControllerChannel {
             return None;
         }
         let node = cx.status.controller.filter(|node| *node != cx.node)?;
-        if !peers.has_address(node, PeerChannel::Control) {
+        if !peers.has_address(node, Channel::Control) {
             return None;
         }
         if self.in_flight.get(&node).is_some_and(|queue| queue.sent.len() >= IN_FLIGHT_MAX) {

@@ -4,15 +4,14 @@ use crate::broker::context::{Cx, Event};
 use crate::collections::{CollectMap, SmallMap};
 
 use crate::broker::metadata_log::bootstrap_servers;
-use crate::event::PeerChannel;
-use crate::step::Effect;
+use crate::step::{Channel, Effect};
 use crate::types::NodeId;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct PeerAddresses {
     /// The addresses last passed to the daemon.
-    published: SmallMap<(NodeId, PeerChannel), (String, u16)>,
+    published: SmallMap<(NodeId, Channel), (String, u16)>,
     /// Broker registrations have changed, so the addresses must be refreshed.
     brokers_changed: bool,
 }
@@ -24,7 +23,7 @@ impl PeerAddresses {
     }
 
     /// Whether the daemon has an address for a node.
-    pub fn has_address(&self, node: NodeId, channel: PeerChannel) -> bool {
+    pub fn has_address(&self, node: NodeId, channel: Channel) -> bool {
         self.published.contains_key(&(node, channel))
     }
 }
@@ -32,28 +31,27 @@ impl PeerAddresses {
 impl PeerAddresses {
     /// Passes the controllers' addresses to the daemon. They are known before any metadata is loaded.
     pub fn publish_controller_addresses(&mut self, cx: &mut Cx<'_, '_>, controllers: &BTreeMap<NodeId, (String, u16)>) {
-        let is_old = |(node, channel): &&(NodeId, PeerChannel)| {
-            *channel == PeerChannel::Quorum && !controllers.contains_key(node)
-        };
-        let old: Vec<(NodeId, PeerChannel)> = self.published.keys().filter(is_old).copied().collect();
+        let is_old =
+            |(node, channel): &&(NodeId, Channel)| *channel == Channel::Quorum && !controllers.contains_key(node);
+        let old: Vec<(NodeId, Channel)> = self.published.keys().filter(is_old).copied().collect();
         for (node, _) in old {
-            for channel in [PeerChannel::Quorum, PeerChannel::Control, PeerChannel::Observe] {
+            for channel in [Channel::Quorum, Channel::Control, Channel::Observe] {
                 self.publish_address(cx, node, channel, None);
             }
         }
         let local_node = cx.node;
         for (node, address) in controllers.iter().filter(|(node, _)| **node != local_node) {
-            for channel in [PeerChannel::Quorum, PeerChannel::Control, PeerChannel::Observe] {
+            for channel in [Channel::Quorum, Channel::Control, Channel::Observe] {
                 self.publish_address(cx, *node, channel, Some(address.clone()));
             }
         }
         for (server, address) in bootstrap_servers(cx.settings) {
-            self.publish_address(cx, server, PeerChannel::Observe, Some(address));
+            self.publish_address(cx, server, Channel::Observe, Some(address));
         }
     }
 
     /// Closes a channel, which may reconnect immediately. The daemon reports no disconnect for it.
-    pub fn reset_channel(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, channel: PeerChannel) {
+    pub fn reset_channel(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, channel: Channel) {
         let Some(address) = self.published.get(&(node, channel)).cloned() else { return };
         cx.out.push(Effect::Peer { node, channel, address: None });
         cx.out.push(Effect::Peer { node, channel, address: Some(address) });
@@ -76,31 +74,25 @@ impl PeerAddresses {
                 Some((broker.id, (host.to_owned(), port)))
             })
             .collect_map();
-        use PeerChannel::{Control, DeadLetters, Fetch, Markers, Share, Verify};
+        let mut channels = vec![Channel::Fetch];
+        channels.extend(Channel::CALLS);
         // In ZooKeeper mode the controller is reached on its inter-broker listener.
-        let channels: &[PeerChannel] = match cx.settings.cluster.zookeeper {
-            Some(_) => &[Fetch, Verify, Markers, Share, DeadLetters, Control],
-            None => &[Fetch, Verify, Markers, Share, DeadLetters],
-        };
+        if cx.settings.cluster.zookeeper.is_some() {
+            channels.push(Channel::Control);
+        }
         let removed =
             self.published.keys().filter(|(node, channel)| channels.contains(channel) && !current.contains_key(node));
         for (node, channel) in removed.copied().collect::<Vec<_>>() {
             self.publish_address(cx, node, channel, None);
         }
         for (node, address) in current {
-            for channel in channels {
+            for channel in &channels {
                 self.publish_address(cx, node, *channel, Some(address.clone()));
             }
         }
     }
 
-    fn publish_address(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        node: NodeId,
-        channel: PeerChannel,
-        address: Option<(String, u16)>,
-    ) {
+    fn publish_address(&mut self, cx: &mut Cx<'_, '_>, node: NodeId, channel: Channel, address: Option<(String, u16)>) {
         let known = self.published.get(&(node, channel));
         if known == address.as_ref() {
             return;

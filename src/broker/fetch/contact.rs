@@ -3,7 +3,7 @@
 //! Silence is counted in periodic checks instead of time, so a pause of this process counts only once.
 
 use crate::config::BrokerSettings;
-use crate::event::PeerChannel;
+use crate::step::Channel;
 use crate::types::{Millis, NodeId};
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ pub(super) struct LeaderContact {
     /// A call has failed since the last response to a fetch.
     is_in_doubt: bool,
     /// A firewall may refuse new connections, and spare the one for fetches.
-    failed_calls: BTreeMap<PeerChannel, FailedCalls>,
+    failed_calls: BTreeMap<Channel, FailedCalls>,
 }
 
 impl LeaderContact {
@@ -62,13 +62,13 @@ impl LeaderContact {
         !self.failed_calls.is_empty()
     }
 
-    pub fn on_call_failure(&mut self, channel: PeerChannel) {
+    pub fn on_call_failure(&mut self, channel: Channel) {
         let failed = self.failed_calls.entry(channel).or_default();
         failed.latest = failed.checks;
         self.is_in_doubt = true;
     }
 
-    pub fn on_call_response(&mut self, channel: PeerChannel) {
+    pub fn on_call_response(&mut self, channel: Channel) {
         self.failed_calls.remove(&channel);
     }
 
@@ -174,11 +174,11 @@ mod tests {
             assert!(!contact.is_unreachable());
             contact.has_response = true;
             contact.check(Some(1), true);
-            contact.on_call_failure(PeerChannel::Markers);
-            contact.on_call_response(PeerChannel::Verify);
+            contact.on_call_failure(Channel::Markers);
+            contact.on_call_response(Channel::Verify);
         }
         assert!(contact.is_unreachable() && !contact.is_reachable());
-        contact.on_call_response(PeerChannel::Markers);
+        contact.on_call_response(Channel::Markers);
         assert!(contact.is_reachable() && !contact.is_unreachable());
     }
 

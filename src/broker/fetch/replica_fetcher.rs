@@ -16,9 +16,10 @@ use crate::broker::context::{Cx, NodeState};
 use crate::broker::replica_manager::{HostedReplica, ReplicaManager, State};
 use crate::collections::LookupMap;
 use crate::error::ErrorCode;
-use crate::event::{Level, PeerChannel};
+use crate::event::Level;
 use crate::meta::Image;
 use crate::replica::{Follower, Position, ReplicaView};
+use crate::step::Channel;
 use crate::types::{Epoch, LogId, Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -185,11 +186,11 @@ impl ReplicaFetcher {
     }
 
     /// A connection has failed while calls on it were waiting.
-    pub(crate) fn on_call_failure(&mut self, node: NodeId, channel: PeerChannel) {
+    pub(crate) fn on_call_failure(&mut self, node: NodeId, channel: Channel) {
         self.leaders.get_or_insert(node).contact.on_call_failure(channel);
     }
 
-    pub(crate) fn on_call_response(&mut self, node: NodeId, channel: PeerChannel) {
+    pub(crate) fn on_call_response(&mut self, node: NodeId, channel: Channel) {
         if self.leaders.get(node).is_some_and(|state| state.contact.has_failed_calls()) {
             self.leaders.get_or_insert(node).contact.on_call_response(channel);
         }
@@ -412,7 +413,7 @@ impl ReplicaFetcher {
         peers: &PeerAddresses,
         node: NodeId,
     ) -> Option<FetchParts> {
-        let (broker_epoch, reachable) = (cx.status.broker_epoch, peers.has_address(node, PeerChannel::Fetch));
+        let (broker_epoch, reachable) = (cx.status.broker_epoch, peers.has_address(node, Channel::Fetch));
         let replica = &cx.settings.cluster.replica;
         let state = self.leaders.get_mut(node)?;
         // Clear expired deadlines.

@@ -3,6 +3,7 @@
 
 use super::{LagResult, LagTime, POSITIONS_MAX, Position};
 use crate::broker::continuation::LagTimesDue;
+use crate::broker::in_flight::{CorrelationIds, InFlightRequests};
 use crate::broker::purgatory::{Purgatory, Waiting};
 use crate::collections::SmallMap;
 use crate::types::{Millis, NodeId, Partition, TopicId};
@@ -11,8 +12,6 @@ use std::sync::Arc;
 
 /// If a leader does not respond in time, a scrape uses an earlier answer up to this age.
 const AGE_MS_MAX: Millis = 300_000;
-/// A channel is reset when its request has waited this long.
-const RESPONSE_TIMEOUT_MS: Millis = 10_000;
 /// A scrape stops waiting for missing answers if no leader has responded for this long.
 const PROGRESS_TIMEOUT_MS: Millis = 1_000;
 /// Once this many answers are stored, a position at the end of its log adds no further one.
@@ -31,8 +30,8 @@ fn key_of(position: &Position) -> Key {
 pub(crate) struct LagTimes {
     /// By leader, with the longest unanswered first. No map is empty.
     queued: SmallMap<NodeId, BTreeMap<(Millis, Key), Position>>,
-    /// When each request was sent, and its positions.
-    in_flight: SmallMap<NodeId, (Millis, Vec<Key>)>,
+    /// The positions of each request, including a request to this broker.
+    in_flight: InFlightRequests<Vec<Key>>,
     /// Each answer, with the time of its arrival.
     received: BTreeMap<Key, (LagTime, Millis)>,
     /// The time of the last response, or of the start of the scrape.
@@ -73,7 +72,7 @@ impl LagTimes {
     /// Whether the leaders are responding, and a position without an earlier answer is still pending.
     pub fn expects_first_answers(&self, now: Millis) -> bool {
         let mut next = self.queued.values().filter_map(|queue| queue.keys().next());
-        let mut sent = self.in_flight.values().flat_map(|(_, keys)| keys);
+        let mut sent = self.in_flight.iter().flatten();
         now.saturating_sub(self.progressed_at) < PROGRESS_TIMEOUT_MS
             && (next.any(|(answered_at, _)| *answered_at == NEVER) || sent.any(|key| !self.received.contains_key(key)))
     }
@@ -88,30 +87,39 @@ impl LagTimes {
     /// Begins that step. Returns the other brokers whose response is overdue.
     pub fn on_due(&mut self, now: Millis, own_id: NodeId) -> Vec<NodeId> {
         self.is_scheduled = false;
-        let overdue = self.in_flight.iter().filter(|(_, (at, _))| now.saturating_sub(*at) >= RESPONSE_TIMEOUT_MS);
-        overdue.map(|(node, _)| *node).filter(|node| *node != own_id).collect()
+        self.in_flight.nodes().filter(|node| *node != own_id && self.in_flight.is_overdue(now, *node)).collect()
     }
 
-    /// Takes the next request for a broker that `is_chosen`.
+    /// Takes the next request for a broker that `is_chosen`: its destination, correlation id and positions.
     #[inline]
-    pub fn next_request(&mut self, now: Millis, is_chosen: impl Fn(NodeId) -> bool) -> Option<(NodeId, Vec<Position>)> {
+    pub fn next_request(
+        &mut self,
+        now: Millis,
+        ids: &mut CorrelationIds,
+        is_chosen: impl Fn(NodeId) -> bool,
+    ) -> Option<(NodeId, i32, Vec<Position>)> {
         if self.queued.is_empty() {
             return None;
         }
         let (&node, queued) =
-            self.queued.iter_mut().find(|(node, _)| is_chosen(**node) && !self.in_flight.contains_key(node))?;
+            self.queued.iter_mut().find(|(node, _)| is_chosen(**node) && self.in_flight.count(**node) == 0)?;
         let taken = std::iter::from_fn(|| queued.pop_first()).take(POSITIONS_MAX);
         let (keys, positions) = taken.map(|((_, key), position)| (key, position)).unzip();
         if queued.is_empty() {
             self.queued.remove(&node);
         }
-        self.in_flight.insert(node, (now, keys));
-        Some((node, positions))
+        let correlation_id = self.in_flight.push(now, ids, node, keys);
+        Some((node, correlation_id, positions))
+    }
+
+    /// The correlation id of the response that is expected from a broker.
+    pub fn expected(&self, node: NodeId) -> Option<i32> {
+        self.in_flight.expected(node)
     }
 
     pub fn on_response(&mut self, now: Millis, node: NodeId, results: Vec<LagResult>) {
         self.progressed_at = now;
-        let keys = self.in_flight.remove(&node).map(|(_, keys)| keys).unwrap_or_default();
+        let keys = self.in_flight.pop(node).unwrap_or_default();
         self.received
             .extend(keys.into_iter().zip(results).filter_map(|(key, result)| Some((key, (result.ok()?, now)))));
     }
@@ -119,7 +127,7 @@ impl LagTimes {
     /// Gives up on a broker until the next scrape.
     pub fn on_disconnect(&mut self, node: NodeId) {
         self.queued.remove(&node);
-        self.in_flight.remove(&node);
+        self.in_flight.remove_all(node);
     }
 }
 
@@ -139,7 +147,7 @@ mod tests {
             times.request(1, position(group, 0));
             times.request(1, position(group, 1));
         }
-        let (node, positions) = times.next_request(0, |_| true).unwrap();
+        let (node, _, positions) = times.next_request(0, &mut CorrelationIds::default(), |_| true).unwrap();
         times.on_response(900, node, vec![Ok(LagTime::NONE); positions.len()]);
 
         assert!(times.get(&position(0, 0)).is_some() && times.get(&position(0, 1)).is_some());

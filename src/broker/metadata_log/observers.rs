@@ -9,6 +9,7 @@ use crate::collections::SmallMap;
 use crate::event::DisconnectReason;
 use crate::meta::MetaLog;
 use crate::meta::quorum::Peer;
+use crate::step::Channel;
 use crate::types::{ConnId, NodeId};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -103,12 +104,12 @@ impl MetadataLog {
         let (peer, votes, leader) = (quorum.peer(), quorum.votes(), quorum.leader());
         let observers = &mut self.observers;
         while let Some((node, messages)) = observers.outbox.pop_first() {
-            if peers.has_address(node, crate::event::PeerChannel::Observe) {
+            if peers.has_address(node, Channel::Observe) {
                 *observers.outstanding.entry(node).or_default() += 1;
                 return Some((node, peer, messages));
             }
         }
-        let leader = leader.filter(|id| !votes && peers.has_address(*id, crate::event::PeerChannel::Observe))?;
+        let leader = leader.filter(|id| !votes && peers.has_address(*id, Channel::Observe))?;
         let open = observers.outstanding.entry(leader).or_default();
         (*open < OUTSTANDING_MAX).then(|| {
             *open += 1;

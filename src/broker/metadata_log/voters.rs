@@ -10,9 +10,9 @@ use crate::config::listener::parse_protocol_map;
 use crate::config::setting::list;
 use crate::config::{BrokerSettings, SecurityProtocol};
 use crate::error::ErrorCode;
-use crate::event::PeerChannel;
 use crate::meta::quorum::{NodeProgress, QuorumStatus, Voter, VoterChangeError};
 use crate::meta::{MetaLog, Refusal, Reply};
+use crate::step::Channel;
 use crate::types::{Millis, NodeId, Uuid};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -118,14 +118,14 @@ impl MetadataLog {
 
     /// Alternates between an unreachable voter's advertised and configured addresses. All voters may have moved at
     /// once, with no leader to record the new addresses.
-    pub fn switch_voter_address(&mut self, cx: &Cx<'_, '_>, node: NodeId, channel: PeerChannel) {
+    pub fn switch_voter_address(&mut self, cx: &Cx<'_, '_>, node: NodeId, channel: Channel) {
         let votes = self.quorum_mut().is_some_and(|quorum| quorum.votes());
         let has_other_leader = cx.status.controller.is_some_and(|leader| leader != node);
         let changes = &mut self.voter_changes;
         let uses_configured = changes.unreachable.contains_key(&node);
         // The other channels fail a moment later and must not switch again. A leader corrects the other
         // voters' addresses, but its own only once this node can answer it.
-        if channel != if votes { PeerChannel::Quorum } else { PeerChannel::Observe }
+        if channel != if votes { Channel::Quorum } else { Channel::Observe }
             || (has_other_leader && !uses_configured)
             || changes.switched.get(&node).is_some_and(|at| cx.now < at.saturating_add(SWITCH_MS))
         {

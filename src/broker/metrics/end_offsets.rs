@@ -1,14 +1,13 @@
 //! [`EndOffsets`]: the log end offsets of partitions on other brokers, for group lag. They are requested only during a
 //! scrape or for DescribeShareGroupOffsets, with one request in flight to each broker.
 
+use crate::broker::in_flight::{CorrelationIds, InFlightRequests};
 use crate::collections::SmallMap;
 use crate::types::{Millis, NodeId, Offset, Partition, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of partitions in one request, which bounds the time to encode and answer it.
 const REQUEST_PARTITIONS_MAX: usize = 1_000;
-/// A channel is reset when its request has waited this long.
-const RESPONSE_TIMEOUT_MS: Millis = 10_000;
 /// If a leader does not respond in time, a scrape uses an earlier end offset up to this age.
 const AGE_MS_MAX: Millis = 60_000;
 
@@ -18,8 +17,8 @@ type TopicPartition = (TopicId, Partition);
 pub(crate) struct EndOffsets {
     /// The partitions to request, by leader. No set is empty.
     queued: SmallMap<NodeId, BTreeSet<TopicPartition>>,
-    /// When each request in flight was sent.
-    in_flight: SmallMap<NodeId, Millis>,
+    /// A response names its partitions, so nothing of a request is kept.
+    in_flight: InFlightRequests<()>,
     /// Each end offset, with the time of its arrival.
     received: BTreeMap<TopicPartition, (Offset, Millis)>,
 }
@@ -50,27 +49,32 @@ impl EndOffsets {
     }
 
     pub fn is_waiting_for(&self, node: NodeId) -> bool {
-        self.queued.contains_key(&node) || self.in_flight.contains_key(&node)
+        self.queued.contains_key(&node) || self.in_flight.count(node) > 0
     }
 
     /// A broker that a request can be sent to now.
     pub fn next_destination(&self) -> Option<NodeId> {
-        self.queued.keys().copied().find(|node| !self.in_flight.contains_key(node))
+        self.queued.keys().copied().find(|node| self.in_flight.count(*node) == 0)
     }
 
-    /// Takes the partitions of the next request to a broker, sorted by topic.
-    pub fn take_request(&mut self, now: Millis, node: NodeId) -> Vec<TopicPartition> {
+    /// Takes the next request to a broker: its correlation id, and its partitions, sorted by topic.
+    pub fn take_request(&mut self, now: Millis, ids: &mut CorrelationIds, node: NodeId) -> (i32, Vec<TopicPartition>) {
         let mut queued = self.queued.remove(&node).unwrap_or_default();
         let partitions = std::iter::from_fn(|| queued.pop_first()).take(REQUEST_PARTITIONS_MAX).collect();
         if !queued.is_empty() {
             self.queued.insert(node, queued);
         }
-        self.in_flight.insert(node, now);
-        partitions
+        let correlation_id = self.in_flight.push(now, ids, node, ());
+        (correlation_id, partitions)
+    }
+
+    /// The correlation id of the response that is expected from a broker.
+    pub fn expected(&self, node: NodeId) -> Option<i32> {
+        self.in_flight.expected(node)
     }
 
     pub fn on_response(&mut self, now: Millis, node: NodeId, ends: Vec<(TopicPartition, Offset)>) {
-        if self.in_flight.remove(&node).is_some() {
+        if self.in_flight.pop(node).is_some() {
             self.received.extend(ends.into_iter().map(|(partition, end)| (partition, (end, now))));
         }
     }
@@ -78,11 +82,11 @@ impl EndOffsets {
     /// Gives up on a broker until the next scrape.
     pub fn on_disconnect(&mut self, node: NodeId) {
         self.queued.remove(&node);
-        self.in_flight.remove(&node);
+        self.in_flight.remove_all(node);
     }
 
     /// A broker whose response is overdue.
     pub fn timed_out(&self, now: Millis) -> Option<NodeId> {
-        self.in_flight.iter().find(|(_, at)| now.saturating_sub(**at) >= RESPONSE_TIMEOUT_MS).map(|(node, _)| *node)
+        self.in_flight.nodes().find(|node| self.in_flight.is_overdue(now, *node))
     }
 }

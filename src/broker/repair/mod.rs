@@ -29,7 +29,6 @@ pub(crate) struct Repairs {
     /// Each task is either here or in `running`.
     due: BTreeSet<(Millis, LogId)>,
     running: BTreeMap<LogId, Operation>,
-    /// Shares the dead-letter channel, which also carries records.
     peers: PeerQueue<ReplicaCall>,
     server: serve::Server,
     progress: ScrubProgress,

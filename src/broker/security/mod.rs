@@ -19,8 +19,8 @@ use super::context::NodeState;
 use super::{Connections, MetadataLog, ReplyTo, Status};
 use crate::collections::SmallMap;
 use crate::config::BrokerSettings;
-use crate::event::{Level, Peer, PeerChannel};
-use crate::step::Effect;
+use crate::event::{Level, Peer};
+use crate::step::{Channel, Effect};
 use crate::types::{ConnId, Millis, NodeId};
 use amendments::Amendments;
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,7 +63,7 @@ pub(crate) struct Security {
     /// Connections that have sent ApiVersions.
     clients: BTreeSet<ConnId>,
     /// When a denial by each peer was last logged.
-    peer_denials: SmallMap<(NodeId, PeerChannel), Millis>,
+    peer_denials: SmallMap<(NodeId, Channel), Millis>,
     /// Since when this node has known the quorum's leader, while the ACLs are not loaded.
     leader_known_at: Option<Millis>,
 }
@@ -193,19 +193,22 @@ impl Security {
     }
 
     /// Logs that another node has denied one of this node's requests, at a limited rate.
-    pub fn report_peer_denial(&mut self, now: Millis, node: NodeId, channel: PeerChannel, out: &mut Vec<Effect<'_>>) {
+    pub fn report_peer_denial(&mut self, now: Millis, node: NodeId, channel: Channel, out: &mut Vec<Effect<'_>>) {
         let logged_at = self.peer_denials.get(&(node, channel));
         if logged_at.is_some_and(|at| now.saturating_sub(*at) < PEER_DENIAL_LOG_INTERVAL_MS) {
             return;
         }
         self.peer_denials.insert((node, channel), now);
         let requests = match channel {
-            PeerChannel::Quorum | PeerChannel::Observe => "quorum",
-            PeerChannel::Control => "controller",
-            PeerChannel::Fetch => "replica fetch",
-            PeerChannel::Verify | PeerChannel::Markers => "transaction",
-            PeerChannel::Share => "share group state",
-            PeerChannel::DeadLetters => "dead-letter",
+            Channel::Quorum | Channel::Observe => "quorum",
+            Channel::Control => "controller",
+            Channel::Fetch => "replica fetch",
+            Channel::Verify | Channel::Markers => "transaction",
+            Channel::Share => "share group state",
+            Channel::DeadLetters => "dead-letter",
+            Channel::EndOffsets | Channel::LagTimes => "group lag",
+            Channel::Repair => "repair",
+            Channel::EpochQueries => "leader epoch",
         };
         let message = format!(
             "node {node} does not authorize this node's {requests} requests (hint: add this node's principal to \

@@ -7,7 +7,7 @@ use crate::broker::peer_queue::{PeerCall, PeerQueue};
 use crate::broker::purgatory::Callback;
 use crate::broker::{Cx, ReplicaManager};
 use crate::error::ErrorCode;
-use crate::event::PeerChannel;
+use crate::step::Channel;
 use crate::txn::AddPartitions;
 use crate::types::{Millis, NodeId};
 
@@ -62,12 +62,8 @@ impl TxnPeers {
     }
 
     /// The channels to reset.
-    pub fn stalled(
-        &self,
-        cx: &Cx<'_, '_>,
-        has_address: impl Fn(NodeId, PeerChannel) -> bool,
-    ) -> Vec<(NodeId, PeerChannel)> {
-        let (verify, markers) = (PeerChannel::Verify, PeerChannel::Markers);
+    pub fn stalled(&self, cx: &Cx<'_, '_>, has_address: impl Fn(NodeId, Channel) -> bool) -> Vec<(NodeId, Channel)> {
+        let (verify, markers) = (Channel::Verify, Channel::Markers);
         let verifying = self.verifications.stalled(cx, |node| has_address(node, verify));
         let marking = self.markers.stalled(cx, |node| has_address(node, markers));
         verifying

@@ -8,8 +8,7 @@ use crate::scenario::{Part, Scenario};
 use crate::world::host::StopKind;
 use crate::world::storage::StorageEvent;
 use crate::world::{Cluster, Event};
-use kq::engine::{Effect, Input};
-use kq::event::PeerChannel;
+use kq::engine::{Channel, Effect, Input};
 use kq::log::checkpoint::{Offsets, RECOVERY_POINTS, read_offsets};
 use kq::storage::Worker;
 use kq::types::{META_LOG, Millis};
@@ -89,8 +88,8 @@ impl DelicateState {
             Effect::Truncate { .. } | Effect::Restart { .. } => Some(Self::Truncation),
             Effect::Trim { .. } | Effect::Delete { .. } => Some(Self::Deletion),
             Effect::Settle { .. } => Some(Self::Promotion),
-            Effect::Send { channel: PeerChannel::Markers, .. } => Some(Self::Markers),
-            Effect::Send { channel: PeerChannel::Share, .. } => Some(Self::ShareState),
+            Effect::Send { channel: Channel::Markers, .. } => Some(Self::Markers),
+            Effect::Send { channel: Channel::Share, .. } => Some(Self::ShareState),
             Effect::Send { frame, .. } if frame.starts_with(&ALTER_PARTITION.to_be_bytes()) => Some(Self::IsrChange),
             Effect::Note { message, .. } if message.contains("log damage") => Some(Self::Repair),
             _ => None,

@@ -6,7 +6,7 @@ use crate::scenario::Part;
 use crate::world::host::{CONTROLLER_PORT, DATA_PORT, Role};
 use crate::world::net::{Conn, Direction, Initiator, Packet};
 use crate::world::{CLIENT_LOCATIONS, Cluster, FOREVER_MS};
-use kq::event::PeerChannel;
+use kq::engine::Channel;
 use kq::types::Millis;
 
 /// The links in both directions between two sets of locations.
@@ -97,7 +97,7 @@ impl Cluster {
 
     /// Starts a firewall that has lost its state for all connections but those for replica fetches.
     pub fn close_to_new_connections(&mut self, link: Link) {
-        let is_fetch = |conn: &Conn| matches!(conn.initiator, Initiator::Node(_, _, PeerChannel::Fetch));
+        let is_fetch = |conn: &Conn| matches!(conn.initiator, Initiator::Node(_, _, Channel::Fetch));
         let spared = self.conns.iter().filter(|(_, conn)| is_fetch(conn)).map(|(id, _)| *id).collect();
         self.impose(Condition::ClosedToNew(link, spared), FOREVER_MS);
     }

@@ -13,8 +13,7 @@ use crate::node::{node_config, parse_settings};
 use crate::rng::Rng;
 use crate::scenario::{Part, Scenario};
 use kq::config::BrokerSettings;
-use kq::engine::{Engine, Input, Machine, assemble, has_peers};
-use kq::event::PeerChannel;
+use kq::engine::{Channel, Engine, Input, Machine, assemble, has_peers};
 use kq::log::DiskErrorKind;
 use kq::log::checkpoint::{META_PROPERTIES, MetaProperties};
 use kq::log::memory::MemoryDisk;
@@ -123,10 +122,10 @@ pub struct Process {
     /// Number of times that the share coordinator has refused a write of this leader, which then dropped its locks.
     pub share_unloads: u64,
     /// Outgoing peer connections.
-    pub peer_conns: BTreeMap<(NodeId, PeerChannel), u64>,
-    pub addresses: BTreeMap<(NodeId, PeerChannel), (String, u16)>,
+    pub peer_conns: BTreeMap<(NodeId, Channel), u64>,
+    pub addresses: BTreeMap<(NodeId, Channel), (String, u16)>,
     /// Time of the last disconnect of each peer channel.
-    pub lost_at: BTreeMap<(NodeId, PeerChannel), Millis>,
+    pub lost_at: BTreeMap<(NodeId, Channel), Millis>,
     /// Logs that were open in a directory when its failure was reported to the node.
     pub failed: Vec<LogId>,
     /// Cached deadline of the node, on its own clock. Reset to `None` by each step.

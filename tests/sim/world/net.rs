@@ -5,8 +5,8 @@ use super::host::{CONTROLLER_PORT, DATA_PORT, StopKind};
 use super::{Cluster, Event};
 use crate::checks::exemptions::Exemption;
 use crate::faults::Condition;
-use kq::engine::Input;
-use kq::event::{CloseKind, DisconnectReason, Peer, PeerChannel};
+use kq::engine::{Channel, Input};
+use kq::event::{CloseKind, DisconnectReason, Peer};
 use kq::record::{batches, check};
 use kq::types::{ConnId, FileRange, Millis, NodeId};
 use kq::wire::Chunk;
@@ -27,7 +27,7 @@ pub enum Initiator {
     /// A client.
     Client(usize),
     /// A node, on a peer channel.
-    Node(usize, NodeId, PeerChannel),
+    Node(usize, NodeId, Channel),
     /// A program outside the cluster, at this network location. Its responses go to `Cluster::outbox`.
     Outside(usize),
 }
@@ -141,7 +141,7 @@ impl Cluster {
         &mut self,
         h: usize,
         node: NodeId,
-        channel: PeerChannel,
+        channel: Channel,
         address: Option<(String, u16)>,
     ) -> Option<u64> {
         let (host, port) = address?;
@@ -227,7 +227,7 @@ impl Cluster {
     }
 
     fn is_late(&self, conn: &Conn, way: Direction) -> bool {
-        let Initiator::Node(follower, _, PeerChannel::Fetch) = conn.initiator else { return false };
+        let Initiator::Node(follower, _, Channel::Fetch) = conn.initiator else { return false };
         self.faults.has(&match way {
             Direction::ToServer => Condition::HeldFetchRequests((follower, conn.server)),
             Direction::ToClient => Condition::HeldFetchResponses((conn.server, follower)),
@@ -349,7 +349,7 @@ impl Cluster {
         }
     }
 
-    fn peer_lost(&mut self, h: usize, node: NodeId, (channel, loss): (PeerChannel, DisconnectReason)) {
+    fn peer_lost(&mut self, h: usize, node: NodeId, (channel, loss): (Channel, DisconnectReason)) {
         let now = self.now;
         self.oracle.trace(|| format!("{now} n{} lost {channel:?} to {node}: {loss:?}", h + 1));
         if let Some(process) = &mut self.hosts[h].process {

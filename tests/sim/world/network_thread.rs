@@ -5,7 +5,7 @@ use crate::coverage;
 use crate::scenario::Part;
 use kq::api::produce::summarize;
 use kq::api::{VerifiedFetch, verify_fetch_response};
-use kq::event::PeerChannel;
+use kq::engine::Channel;
 use kq::record::{HEADER_BYTES, ValidationSummary};
 
 /// The bytes that kqd decompresses for one read of a connection.
@@ -24,8 +24,8 @@ impl Cluster {
         Some(summary)
     }
 
-    pub(super) fn verify_peer_response(&self, channel: PeerChannel, frame: &[u8]) -> Option<VerifiedFetch> {
-        if channel != PeerChannel::Fetch || !self.is_checked_by_thread(frame) {
+    pub(super) fn verify_peer_response(&self, channel: Channel, frame: &[u8]) -> Option<VerifiedFetch> {
+        if channel != Channel::Fetch || !self.is_checked_by_thread(frame) {
             return None;
         }
 

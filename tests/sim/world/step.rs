@@ -8,8 +8,8 @@ use crate::checks::exemptions::Exemption;
 use crate::checks::invariants::First;
 use crate::coverage;
 use crate::faults::DelicateState;
-use kq::engine::{Effect, Input};
-use kq::event::{Peer, PeerChannel, StorageQuery};
+use kq::engine::{Channel, Effect, Input};
+use kq::event::{Peer, StorageQuery};
 use kq::log::memory::MemoryDisk;
 use kq::types::{ConnId, LogId, Millis, NodeId};
 use std::net::Ipv4Addr;
@@ -226,7 +226,7 @@ impl Cluster {
     }
 
     /// Sends a frame on a peer channel, connecting first if needed.
-    fn send(&mut self, h: usize, node: NodeId, channel: PeerChannel, frame: Vec<u8>) {
+    fn send(&mut self, h: usize, node: NodeId, channel: Channel, frame: Vec<u8>) {
         let Some(process) = &self.hosts[h].process else { return };
         let (known, key) = (process.peer_conns.get(&(node, channel)).copied(), (node, channel));
         let address = process.addresses.get(&key).filter(|_| known.is_none()).cloned();

@@ -2,7 +2,7 @@
 
 use super::world::Hold;
 use super::*;
-use kq::event::PeerChannel;
+use kq::engine::Channel;
 
 /// The smallest window of unsynced bytes, with default settings.
 const FLOOR_BYTES: usize = 100 * (8 << 10);
@@ -80,7 +80,7 @@ fn rule_34_a_stop_proceeds_after_its_deadline_and_the_acknowledged_tail_is_set_a
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
 
     // The fetches that already wait at the leader may take one more record.
-    world.hold(Hold::RequestsTo(leader, PeerChannel::Fetch));
+    world.hold(Hold::RequestsTo(leader, Channel::Fetch));
     let conn = world.connect(leader);
     for (offset, value) in [(1, "b"), (2, TAIL)] {
         send_value(world, conn, "t", value);
@@ -112,7 +112,7 @@ fn rule_34_the_tail_of_the_last_broker_to_stop_is_set_aside_if_the_others_start_
     let followers: Vec<NodeId> = IDS.into_iter().filter(|id| *id != leader).collect();
     assert_eq!(world.produce(leader, "t", "a"), Ok(0));
 
-    world.hold(Hold::RequestsTo(leader, PeerChannel::Fetch));
+    world.hold(Hold::RequestsTo(leader, Channel::Fetch));
     let conn = world.connect(leader);
     for (offset, value) in [(1, "b"), (2, TAIL)] {
         send_value(world, conn, "t", value);

@@ -2,7 +2,7 @@
 
 use super::world::Hold;
 use super::*;
-use kq::event::PeerChannel;
+use kq::engine::Channel;
 
 #[test]
 fn a_repeated_deletion_spares_a_new_topic_of_the_same_name() {
@@ -11,7 +11,7 @@ fn a_repeated_deletion_spares_a_new_topic_of_the_same_name() {
         let (controller, forwarder) = (1, 2);
         assert_eq!(world.create(controller, "t", 1, 3), ErrorCode::None);
         world.await_leader(forwarder, "t", 3);
-        world.hold(Hold::RepliesFrom(controller, PeerChannel::Control));
+        world.hold(Hold::RepliesFrom(controller, Channel::Control));
         let topics = vec![DeleteTopicState { name: Some("t".into()), ..Default::default() }];
         let request = match version {
             6 => DeleteTopicsRequest { topics, timeout_ms: 30_000, ..Default::default() },

@@ -4,8 +4,8 @@ use super::world::{Hold, call};
 use super::*;
 use kq::api::delete_records::{DeleteRecords, DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use kq::api::{Api, verify_fetch_response};
-use kq::engine::{Effect, Input};
-use kq::event::{Peer, PeerChannel};
+use kq::engine::{Channel, Effect, Input};
+use kq::event::Peer;
 use kq::record::HEADER_BYTES;
 use kq::wire::Writer;
 use kq::wire::header::encode_response;
@@ -109,7 +109,7 @@ fn a_damaged_batch_is_never_verified() {
 fn a_follower_skips_the_checksum_only_with_the_proof_for_that_response() {
     for (proof, is_appended) in [("its own", true), ("another's", false), ("none", false)] {
         let (mut world, leader, follower) = replicated();
-        world.hold(Hold::RepliesFrom(leader, PeerChannel::Fetch));
+        world.hold(Hold::RepliesFrom(leader, Channel::Fetch));
         let conn = world.connect(leader);
         send_record(&mut world, conn, 1);
         let mut bytes = world.take_held_reply(follower);
@@ -124,7 +124,7 @@ fn a_follower_skips_the_checksum_only_with_the_proof_for_that_response() {
         let node = world.node(follower);
         node.step(
             now,
-            Input::PeerReply { node: leader, channel: PeerChannel::Fetch, bytes: &bytes, verified },
+            Input::PeerReply { node: leader, channel: Channel::Fetch, bytes: &bytes, verified },
             &mut effects,
         );
         assert_eq!(has_append(&effects), is_appended, "proof: {proof}");

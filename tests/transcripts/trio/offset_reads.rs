@@ -2,7 +2,7 @@
 
 use super::world::{Hold, call};
 use super::*;
-use kq::event::PeerChannel;
+use kq::engine::Channel;
 
 /// Returns the coordinator of the group `g`, which has committed offset 7, and the other brokers.
 fn committed() -> (World, NodeId, Vec<NodeId>) {
@@ -44,14 +44,14 @@ fn the_followers_confirm_without_the_controller_a_sync_or_a_delay() {
     for id in IDS {
         world.hold(Hold::Syncs(id));
     }
-    others.iter().for_each(|id| world.hold(Hold::RepliesFrom(*id, PeerChannel::Control)));
+    others.iter().for_each(|id| world.hold(Hold::RepliesFrom(*id, Channel::Control)));
     assert_eq!(fetch(&mut world, coordinator), (Ok(7), 0));
 }
 
 #[test]
 fn the_controller_confirms_for_a_silent_follower() {
     let (mut world, coordinator, others) = committed();
-    world.hold(Hold::RepliesFrom(others[0], PeerChannel::DeadLetters));
+    world.hold(Hold::RepliesFrom(others[0], Channel::EpochQueries));
     let (result, took_ms) = fetch(&mut world, coordinator);
     assert_eq!(result, Ok(7));
     assert!((1..500).contains(&took_ms), "{took_ms}");
@@ -61,8 +61,8 @@ fn the_controller_confirms_for_a_silent_follower() {
 fn without_a_confirmation_the_client_looks_for_the_coordinator_again() {
     let (mut world, coordinator, others) = committed();
     for id in others {
-        world.hold(Hold::RepliesFrom(id, PeerChannel::DeadLetters));
-        world.hold(Hold::RepliesFrom(id, PeerChannel::Control));
+        world.hold(Hold::RepliesFrom(id, Channel::EpochQueries));
+        world.hold(Hold::RepliesFrom(id, Channel::Control));
     }
     let of_consumer = world.connect(coordinator);
     world.send(of_consumer, 7, &request());
@@ -78,7 +78,7 @@ fn without_a_confirmation_the_client_looks_for_the_coordinator_again() {
 #[test]
 fn a_request_is_not_served_by_a_confirmation_that_began_before_it() {
     let (mut world, coordinator, others) = committed();
-    let silent = Hold::RepliesFrom(others[0], PeerChannel::DeadLetters);
+    let silent = Hold::RepliesFrom(others[0], Channel::EpochQueries);
     world.hold(silent);
     let conns: Vec<ConnId> = (0..20).map(|_| world.connect(coordinator)).collect();
     for conn in &conns {

@@ -4,7 +4,7 @@ use super::disk::Disk;
 use crate::node::{node_config, parse_settings};
 use kq::api::produce::summarize;
 use kq::api::{Api, verify_fetch_response};
-use kq::engine::{ConnectionFact, Effect, Engine, Input, TelemetryPush};
+use kq::engine::{Channel, ConnectionFact, Effect, Engine, Input, TelemetryPush};
 use kq::event::*;
 use kq::mirror::SourceRequest;
 use kq::types::*;
@@ -20,8 +20,8 @@ pub const CONTROLLER: usize = 1;
 enum InFlight {
     Frame { to: NodeId, conn: ConnId, slot: u64, peer: Peer, bytes: Vec<u8> },
     Gone { to: NodeId, conn: ConnId },
-    Reply { to: NodeId, node: NodeId, channel: PeerChannel, bytes: Vec<u8> },
-    Lost { to: NodeId, node: NodeId, channel: PeerChannel, loss: DisconnectReason },
+    Reply { to: NodeId, node: NodeId, channel: Channel, bytes: Vec<u8> },
+    Lost { to: NodeId, node: NodeId, channel: Channel, loss: DisconnectReason },
     Completion { to: NodeId, input: Box<Input<'static>> },
 }
 
@@ -40,14 +40,14 @@ struct Connection {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Caller {
     Client,
-    Node(NodeId, PeerChannel),
+    Node(NodeId, Channel),
 }
 
 /// Messages that are delayed until [`World::release`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Hold {
-    RequestsTo(NodeId, PeerChannel),
-    RepliesFrom(NodeId, PeerChannel),
+    RequestsTo(NodeId, Channel),
+    RepliesFrom(NodeId, Channel),
     /// The results of a node's appends to partitions.
     Appends(NodeId),
     /// The results of a node's syncs of partitions.
@@ -63,7 +63,7 @@ struct NodeSlot {
     pushes: Vec<TelemetryPush>,
     incarnation: u64,
     has_authorizer: bool,
-    peers: BTreeMap<(NodeId, PeerChannel), ()>,
+    peers: BTreeMap<(NodeId, Channel), ()>,
 }
 
 pub struct World {
@@ -265,6 +265,12 @@ impl World {
         self.connections.contains_key(&conn)
     }
 
+    /// The open connection from one node to another on a channel.
+    pub fn peer_connection(&self, from: NodeId, node: NodeId, channel: Channel) -> Option<ConnId> {
+        let caller = Caller::Node(from, channel);
+        self.connections.iter().find(|(_, (_, to, by))| *to == node && *by == caller).map(|(conn, _)| *conn)
+    }
+
     /// The ready node with the lowest id.
     pub fn first_ready(&self) -> NodeId {
         self.nodes.keys().copied().find(|id| self.is_ready(*id)).expect("a ready node")
@@ -318,7 +324,7 @@ impl World {
         if let Caller::Node(_, channel) = caller
             && self.nodes[&to].has_authorizer
         {
-            let user = if channel == PeerChannel::Control { self.control_user } else { "node" };
+            let user = if channel == Channel::Control { self.control_user } else { "node" };
             self.set_fact(to, conn, ConnectionFact::CertificateUser(user));
         }
         conn
@@ -435,12 +441,12 @@ impl World {
         std::mem::take(&mut self.nodes.get_mut(&id).expect("a known node").pushes)
     }
 
-    fn step(&mut self, id: NodeId, mut input: Input<'_>) {
+    pub fn step(&mut self, id: NodeId, mut input: Input<'_>) {
         let mut effects = Vec::new();
         let Some(node) = self.nodes.get_mut(&id).and_then(|node_slot| node_slot.node.as_mut()) else { return };
         match &mut input {
             Input::Frame { bytes, summary, .. } if self.checks_ahead => *summary = summarize(bytes, &mut (1 << 20)),
-            Input::PeerReply { channel: PeerChannel::Fetch, bytes, verified, .. } if self.checks_ahead => {
+            Input::PeerReply { channel: Channel::Fetch, bytes, verified, .. } if self.checks_ahead => {
                 *verified = Some(verify_fetch_response(bytes).expect("an intact response"));
             }
             _ => {}
@@ -506,7 +512,7 @@ impl World {
         }
     }
 
-    fn send_to_node(&mut self, from: NodeId, node: NodeId, channel: PeerChannel, bytes: Vec<u8>) {
+    fn send_to_node(&mut self, from: NodeId, node: NodeId, channel: Channel, bytes: Vec<u8>) {
         assert!(self.nodes[&from].peers.contains_key(&(node, channel)), "{from} has no address for {node} {channel:?}");
         if self.nodes[&node].node.is_none() {
             return self.in_flight.push_back(InFlight::Lost {
@@ -516,17 +522,14 @@ impl World {
                 loss: DisconnectReason::Refused,
             });
         }
-        let caller = Caller::Node(from, channel);
-        let known =
-            self.connections.iter().find(|(_, (_, to, by))| *to == node && *by == caller).map(|(conn, _)| *conn);
-        let conn = known.unwrap_or_else(|| self.open_connection(node, caller));
+        let known = self.peer_connection(from, node, channel);
+        let conn = known.unwrap_or_else(|| self.open_connection(node, Caller::Node(from, channel)));
         let (line, ..) = self.connections.get_mut(&conn).expect("an open connection");
         let slot = line.next_slot;
         line.next_slot += 1;
         let listener = match channel {
-            PeerChannel::Fetch | PeerChannel::Verify | PeerChannel::Markers => PLAINTEXT,
-            PeerChannel::Share | PeerChannel::DeadLetters => PLAINTEXT,
-            PeerChannel::Quorum | PeerChannel::Observe | PeerChannel::Control => CONTROLLER,
+            Channel::Quorum | Channel::Observe | Channel::Control => CONTROLLER,
+            _ => PLAINTEXT,
         };
         self.in_flight.push_back(InFlight::Frame { to: node, conn, slot, peer: default_peer(listener), bytes });
     }
@@ -554,11 +557,8 @@ impl World {
         self.in_flight.push_back(InFlight::Gone { to: at, conn });
     }
 
-    fn hang_up(&mut self, from: NodeId, node: NodeId, channel: PeerChannel) {
-        let caller = Caller::Node(from, channel);
-        let known =
-            self.connections.iter().find(|(_, (_, to, by))| *to == node && *by == caller).map(|(conn, _)| *conn);
-        if let Some(conn) = known {
+    fn hang_up(&mut self, from: NodeId, node: NodeId, channel: Channel) {
+        if let Some(conn) = self.peer_connection(from, node, channel) {
             self.connections.remove(&conn);
             self.in_flight.push_back(InFlight::Gone { to: node, conn });
         }

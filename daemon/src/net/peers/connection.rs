@@ -11,7 +11,8 @@ use crate::net::processor::{Action, Connection};
 use crate::net::transport::Transport;
 use crate::oauth::Tokens;
 use crate::tls::{Session, Target};
-use kq::event::{DisconnectReason, PeerChannel};
+use kq::engine::Channel;
+use kq::event::DisconnectReason;
 use kq::pacing::Backoff;
 use kq::types::{Millis, NodeId};
 use kq_connect::client::{ConnectError, Race, detect_dead_host};
@@ -37,7 +38,7 @@ const DEAD_HOST_TIMEOUT: Duration = Duration::from_secs(4);
 #[derive(Debug)]
 pub struct PeerConnection {
     pub node: NodeId,
-    pub channel: PeerChannel,
+    pub channel: Channel,
     /// Identifies the current attempt or connection. Ids are never reused.
     pub id: u64,
     host: String,
@@ -84,7 +85,7 @@ struct Open {
 }
 
 impl PeerConnection {
-    pub fn new(node: NodeId, channel: PeerChannel, host: String, port: u16) -> PeerConnection {
+    pub fn new(node: NodeId, channel: Channel, host: String, port: u16) -> PeerConnection {
         PeerConnection {
             node,
             channel,
@@ -110,14 +111,18 @@ impl PeerConnection {
     /// A description for log messages: `node 2 at host:9093 (control)`.
     pub fn name(&self) -> String {
         let channel = match self.channel {
-            PeerChannel::Quorum => "quorum",
-            PeerChannel::Observe => "observer",
-            PeerChannel::Control => "control",
-            PeerChannel::Fetch => "fetch",
-            PeerChannel::Verify => "transaction verification",
-            PeerChannel::Markers => "transaction markers",
-            PeerChannel::Share => "share group state",
-            PeerChannel::DeadLetters => "dead letters",
+            Channel::Quorum => "quorum",
+            Channel::Observe => "observer",
+            Channel::Control => "control",
+            Channel::Fetch => "fetch",
+            Channel::Verify => "transaction verification",
+            Channel::Markers => "transaction markers",
+            Channel::Share => "share group state",
+            Channel::DeadLetters => "dead letters",
+            Channel::EndOffsets => "end offsets",
+            Channel::Repair => "repair",
+            Channel::LagTimes => "lag times",
+            Channel::EpochQueries => "epoch queries",
         };
         format!("node {} at {}:{} ({channel})", self.node, self.host, self.port)
     }
@@ -156,11 +161,10 @@ impl PeerConnection {
         matches!(self.state, State::Idle) && self.waiting.is_empty() && self.unanswered.is_empty()
     }
 
-    /// Whether this is a channel of transactions or share groups with no request in flight. It is silent while they
-    /// are idle, so the other node closes it after `connections.max.idle.ms`.
+    /// Whether this is a channel for calls with no request in flight. It is silent while there are no calls, so the
+    /// other node closes it after `connections.max.idle.ms`.
     pub fn is_unused(&self) -> bool {
-        use PeerChannel::{DeadLetters, Markers, Share, Verify};
-        matches!(self.channel, Verify | Markers | Share | DeadLetters) && self.unanswered.is_empty()
+        Channel::CALLS.contains(&self.channel) && self.unanswered.is_empty()
     }
 
     /// Records that the other node has closed the connection or has moved to another address.
@@ -188,7 +192,7 @@ impl PeerConnection {
         if queued > 0 && queued + frame.len() > QUEUE_BYTES_MAX {
             return Err(format!("the send queue is full ({queued} bytes)"));
         }
-        if self.channel != PeerChannel::Quorum {
+        if self.channel != Channel::Quorum {
             self.unanswered.push_back(now);
         }
         match &mut self.state {

@@ -22,7 +22,8 @@ use crate::tls::{Contexts, Target};
 use connection::PeerConnection;
 use kq::config::BrokerSettings;
 use kq::config::security::ClientSecurity;
-use kq::event::{DisconnectReason, Level, PeerChannel};
+use kq::engine::Channel;
+use kq::event::{DisconnectReason, Level};
 use kq::types::{ConnId, Millis, NodeId};
 use outage::Outages;
 use rustix::fd::OwnedFd;
@@ -57,14 +58,14 @@ pub struct PeerContext<'a> {
 pub struct Peers {
     connections: Vec<PeerConnection>,
     next_id: u64,
-    disconnects: Vec<(NodeId, PeerChannel, DisconnectReason)>,
+    disconnects: Vec<(NodeId, Channel, DisconnectReason)>,
     log_messages: Vec<(Level, String)>,
     login_jobs: Vec<LoginJob>,
     /// Connections whose sockets the processors have yet to close.
     removed: Vec<ConnId>,
     tokens: Tokens,
     /// The earliest time of each channel's next warning about failed authentication. It outlives a reset channel.
-    next_warning: BTreeMap<(NodeId, PeerChannel), Millis>,
+    next_warning: BTreeMap<(NodeId, Channel), Millis>,
     outages: Outages,
     /// There is new work since the last call to [`Peers::poll`].
     needs_poll: bool,
@@ -80,20 +81,27 @@ fn conn_id(id: u64) -> ConnId {
 }
 
 /// The request timeout of a channel.
-fn request_timeout_ms(channel: PeerChannel, settings: &BrokerSettings) -> i64 {
+fn request_timeout_ms(channel: Channel, settings: &BrokerSettings) -> i64 {
     match channel {
         // These channels may be silent indefinitely. TCP keepalive detects a dead host.
-        PeerChannel::Quorum | PeerChannel::Observe => i64::MAX,
+        Channel::Quorum | Channel::Observe => i64::MAX,
         // The core times out these requests, and resets the channel.
-        PeerChannel::Verify | PeerChannel::Markers | PeerChannel::Share | PeerChannel::DeadLetters => i64::MAX,
-        PeerChannel::Control => settings.cluster.controller_socket_timeout_ms.max(1),
-        PeerChannel::Fetch => settings.cluster.replica.socket_timeout_ms.max(1),
+        Channel::Verify
+        | Channel::Markers
+        | Channel::Share
+        | Channel::DeadLetters
+        | Channel::EndOffsets
+        | Channel::Repair
+        | Channel::LagTimes
+        | Channel::EpochQueries => i64::MAX,
+        Channel::Control => settings.cluster.controller_socket_timeout_ms.max(1),
+        Channel::Fetch => settings.cluster.replica.socket_timeout_ms.max(1),
     }
 }
 
 /// The kind of listener that a channel connects to, and the security settings for it.
-fn target(channel: PeerChannel, settings: &BrokerSettings) -> (Target, &ClientSecurity) {
-    let is_for_controller = matches!(channel, PeerChannel::Quorum | PeerChannel::Observe | PeerChannel::Control);
+fn target(channel: Channel, settings: &BrokerSettings) -> (Target, &ClientSecurity) {
+    let is_for_controller = matches!(channel, Channel::Quorum | Channel::Observe | Channel::Control);
     // In ZooKeeper mode the controller is reached on its inter-broker listener.
     match is_for_controller && settings.cluster.zookeeper.is_none() {
         true => (Target::Controller, &settings.security.controller),
@@ -107,7 +115,7 @@ impl Peers {
     }
 
     /// Sets a node's address on a channel. `None` removes the connection without reporting a disconnect.
-    pub fn set_address(&mut self, now: Millis, node: NodeId, channel: PeerChannel, address: Option<(String, u16)>) {
+    pub fn set_address(&mut self, now: Millis, node: NodeId, channel: Channel, address: Option<(String, u16)>) {
         let at = self.position(node, channel);
         let Some((host, port)) = address else {
             if let Some(at) = at {
@@ -132,7 +140,7 @@ impl Peers {
     }
 
     /// Queues a frame for a node. It is sent at the end of the pass, or once the connection is open.
-    pub fn send(&mut self, now: Millis, node: NodeId, channel: PeerChannel, frame: Vec<u8>) {
+    pub fn send(&mut self, now: Millis, node: NodeId, channel: Channel, frame: Vec<u8>) {
         self.needs_poll = true;
         let Some(at) = self.position(node, channel) else {
             // The node's address is unknown.
@@ -207,7 +215,7 @@ impl Peers {
         conn: ConnId,
         response: &[u8],
         is_last: bool,
-    ) -> Option<(NodeId, PeerChannel)> {
+    ) -> Option<(NodeId, Channel)> {
         let at = self.established(conn)?;
         let connection = &mut self.connections[at];
         let handled = if !connection.expects_login_response() {
@@ -228,7 +236,7 @@ impl Peers {
     }
 
     /// Restarts the timeouts of a connection whose response is still arriving.
-    pub fn on_progress(&mut self, now: Millis, conn: ConnId) -> Option<(NodeId, PeerChannel)> {
+    pub fn on_progress(&mut self, now: Millis, conn: ConnId) -> Option<(NodeId, Channel)> {
         let at = self.established(conn)?;
         let connection = Some(&mut self.connections[at]).filter(|connection| connection.is_open())?;
         connection.restart_timeouts(now);
@@ -251,7 +259,7 @@ impl Peers {
     }
 
     /// Takes the disconnects since the last call.
-    pub fn take_disconnects(&mut self) -> Vec<(NodeId, PeerChannel, DisconnectReason)> {
+    pub fn take_disconnects(&mut self) -> Vec<(NodeId, Channel, DisconnectReason)> {
         std::mem::take(&mut self.disconnects)
     }
 
@@ -265,7 +273,7 @@ impl Peers {
         self.connections.iter().filter(|connection| connection.is_open()).count()
     }
 
-    fn position(&self, node: NodeId, channel: PeerChannel) -> Option<usize> {
+    fn position(&self, node: NodeId, channel: Channel) -> Option<usize> {
         self.connections.iter().position(|connection| connection.node == node && connection.channel == channel)
     }
 

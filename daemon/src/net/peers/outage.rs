@@ -1,7 +1,8 @@
 //! Chooses the log level for failed connections to other nodes. A planned restart closes and refuses connections just
 //! as a crash does, so only an outage that lasts is worth a warning.
 
-use kq::event::{Level, PeerChannel};
+use kq::engine::Channel;
+use kq::event::Level;
 use kq::types::{Millis, NodeId};
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ const QUIET_MS: Millis = 15_000;
 
 /// The current outages, by node and channel. They outlive a channel that the core resets.
 #[derive(Debug, Default)]
-pub struct Outages(BTreeMap<(NodeId, PeerChannel), Outage>);
+pub struct Outages(BTreeMap<(NodeId, Channel), Outage>);
 
 #[derive(Debug)]
 struct Outage {
@@ -24,12 +25,12 @@ struct Outage {
 
 impl Outages {
     /// Ends an outage, because a connection has stayed open.
-    pub fn end(&mut self, key: (NodeId, PeerChannel)) {
+    pub fn end(&mut self, key: (NodeId, Channel)) {
         self.0.remove(&key);
     }
 
     /// Returns the level for a failure: INFO for an outage's first, WARN for one after a while, and otherwise DEBUG.
-    pub fn record_failure(&mut self, now: Millis, key: (NodeId, PeerChannel)) -> Level {
+    pub fn record_failure(&mut self, now: Millis, key: (NodeId, Channel)) -> Level {
         self.0.retain(|_, outage| now - outage.last_failure < QUIET_MS);
         let Some(outage) = self.0.get_mut(&key) else {
             self.0.insert(key, Outage { last_failure: now, warn_at: Some(now + WARN_AFTER_MS) });
@@ -48,7 +49,7 @@ mod tests {
     fn only_a_long_outage_is_a_warning() {
         let mut outages = Outages::default();
         let seconds = (0..100).chain(200..230);
-        let levels = seconds.map(|second| (second, outages.record_failure(second * 1000, (2, PeerChannel::Quorum))));
+        let levels = seconds.map(|second| (second, outages.record_failure(second * 1000, (2, Channel::Quorum))));
         let logged: Vec<_> = levels.filter(|(_, level)| *level != Level::Debug).collect();
         assert_eq!(logged, [(0, Level::Info), (60, Level::Warn), (200, Level::Info)]);
     }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 const CONNECTING: u64 = 7 << 60;
 const MAILBOX: u64 = 1 << 63;
-const CHANNELS: [PeerChannel; 2] = [PeerChannel::Control, PeerChannel::Quorum];
+const CHANNELS: [Channel; 2] = [Channel::Control, Channel::Quorum];
 
 /// A minimal event loop around [`Peers`] on one core, with time controlled by the test.
 struct Harness {
@@ -27,8 +27,8 @@ struct Harness {
     tls: Contexts,
     cluster_id: Option<&'static str>,
     now: Millis,
-    replies: Vec<(NodeId, PeerChannel, Vec<u8>)>,
-    lost: Vec<(NodeId, PeerChannel)>,
+    replies: Vec<(NodeId, Channel, Vec<u8>)>,
+    lost: Vec<(NodeId, Channel)>,
     reasons: Vec<DisconnectReason>,
 }
 
@@ -52,12 +52,12 @@ impl Harness {
         }
     }
 
-    fn set_address(&mut self, channel: PeerChannel, listener: &TcpListener) {
+    fn set_address(&mut self, channel: Channel, listener: &TcpListener) {
         let port = listener.local_addr().unwrap().port();
         self.peers.set_address(self.now, 2, channel, Some(("127.0.0.1".into(), port)));
     }
 
-    fn send(&mut self, channel: PeerChannel, frame: &[u8]) {
+    fn send(&mut self, channel: Channel, frame: &[u8]) {
         self.peers.send(self.now, 2, channel, frame.to_vec());
     }
 
@@ -152,9 +152,9 @@ fn reply(stream: &mut impl Write, bytes: &[u8]) {
 #[test]
 fn requests_are_sent_in_order_and_responses_are_delivered() {
     let (mut world, server) = (Harness::new(), listener());
-    world.set_address(PeerChannel::Control, &server);
+    world.set_address(Channel::Control, &server);
     for i in 0..3 {
-        world.send(PeerChannel::Control, &[i, i]);
+        world.send(Channel::Control, &[i, i]);
     }
     let echo = std::thread::spawn(move || {
         let (mut stream, _) = server.accept().unwrap();
@@ -165,28 +165,28 @@ fn requests_are_sent_in_order_and_responses_are_delivered() {
         stream
     });
     world.until("three replies", |world| world.replies.len() == 3);
-    world.send(PeerChannel::Control, &[3]);
+    world.send(Channel::Control, &[3]);
     world.until("the fourth reply", |world| world.replies.len() == 4);
     let got: Vec<u8> = world
         .replies
         .iter()
         .map(|(node, channel, bytes)| {
-            assert_eq!((*node, *channel), (2, PeerChannel::Control));
+            assert_eq!((*node, *channel), (2, Channel::Control));
             bytes[0]
         })
         .collect();
     assert_eq!(got, [0, 1, 2, 3]);
     drop(echo.join().unwrap());
-    world.until("the disconnect", |world| world.lost == [(2, PeerChannel::Control)]);
+    world.until("the disconnect", |world| world.lost == [(2, Channel::Control)]);
     assert_eq!(world.peers.open_count(), 0);
 }
 
 #[test]
 fn large_frames_go_both_ways_in_parts() {
     let (mut world, server) = (Harness::new(), listener());
-    world.set_address(PeerChannel::Control, &server);
+    world.set_address(Channel::Control, &server);
     let body: Vec<u8> = (0..5_000_000u32).map(|i| (i % 251) as u8).collect();
-    world.send(PeerChannel::Control, &body);
+    world.send(Channel::Control, &body);
     let echo = std::thread::spawn(move || {
         let (mut stream, _) = server.accept().unwrap();
         let bytes = frame(&mut stream);
@@ -203,12 +203,12 @@ fn an_unreachable_node_is_reported_and_retried_with_backoff() {
     let mut world = Harness::new();
     let server = listener();
     let port = server.local_addr().unwrap().port();
-    world.set_address(PeerChannel::Control, &server);
+    world.set_address(Channel::Control, &server);
     drop(server);
-    world.send(PeerChannel::Control, &[1]);
+    world.send(Channel::Control, &[1]);
     for (failures, pause) in [20, 40, 80, 160, 320, 640, 1000, 1000].into_iter().enumerate() {
         world.until("the disconnect", |world| world.lost.len() == failures + 1);
-        world.send(PeerChannel::Control, &[1]);
+        world.send(Channel::Control, &[1]);
         world.pass();
         assert_eq!((world.lost.len(), world.next()), (failures + 1, Some(world.now + pause)));
         world.now += pause;
@@ -227,9 +227,9 @@ fn an_unreachable_node_is_reported_and_retried_with_backoff() {
 #[test]
 fn sending_without_an_address_reports_a_disconnect() {
     let mut world = Harness::new();
-    world.send(PeerChannel::Fetch, &[1]);
+    world.send(Channel::Fetch, &[1]);
     world.pass();
-    assert_eq!(world.lost, [(2, PeerChannel::Fetch)]);
+    assert_eq!(world.lost, [(2, Channel::Fetch)]);
 }
 
 #[test]
@@ -244,15 +244,15 @@ fn a_request_timeout_closes_the_connection() {
     world.now += 1;
     world.pass();
     // Quorum messages are one-way, so they do not time out.
-    assert_eq!(world.lost, [(2, PeerChannel::Control)]);
+    assert_eq!(world.lost, [(2, Channel::Control)]);
     assert_eq!(world.peers.open_count(), 1);
 }
 
 #[test]
 fn a_response_that_keeps_arriving_does_not_time_out() {
     let (mut world, listener) = (Harness::new(), listener());
-    world.set_address(PeerChannel::Fetch, &listener);
-    world.send(PeerChannel::Fetch, b"fetch");
+    world.set_address(Channel::Fetch, &listener);
+    world.send(Channel::Fetch, b"fetch");
     world.until("connected", |world| world.peers.open_count() == 1);
     let mut stream = listener.accept().unwrap().0;
     stream.write_all(&[0, 0, 1, 0]).unwrap();
@@ -274,8 +274,8 @@ fn a_hostname_is_resolved_in_the_background() {
     let mut world = Harness::new();
     let server = listener();
     let address = ("localhost".to_owned(), server.local_addr().unwrap().port());
-    world.peers.set_address(world.now, 2, PeerChannel::Control, Some(address));
-    world.send(PeerChannel::Control, b"request");
+    world.peers.set_address(world.now, 2, Channel::Control, Some(address));
+    world.send(Channel::Control, b"request");
     while world.peers.open_count() == 0 {
         world.now += 1;
         world.pass();
@@ -286,19 +286,19 @@ fn a_hostname_is_resolved_in_the_background() {
 #[test]
 fn an_unsolicited_or_oversized_response_closes_the_connection() {
     let (mut world, server) = (Harness::new(), listener());
-    world.set_address(PeerChannel::Quorum, &server);
-    world.send(PeerChannel::Quorum, &[1]);
+    world.set_address(Channel::Quorum, &server);
+    world.send(Channel::Quorum, &[1]);
     world.until("a connection", |world| world.peers.open_count() == 1);
     let (mut stream, _) = server.accept().unwrap();
     reply(&mut stream, &[1]);
-    world.until("the disconnect", |world| world.lost == [(2, PeerChannel::Quorum)]);
+    world.until("the disconnect", |world| world.lost == [(2, Channel::Quorum)]);
     let (mut world, server) = (Harness::new(), listener());
-    world.set_address(PeerChannel::Control, &server);
-    world.send(PeerChannel::Control, &[1]);
+    world.set_address(Channel::Control, &server);
+    world.send(Channel::Control, &[1]);
     world.until("a connection", |world| world.peers.open_count() == 1);
     let (mut stream, _) = server.accept().unwrap();
     stream.write_all(&i32::MAX.to_be_bytes()).unwrap();
-    world.until("the disconnect", |world| world.lost == [(2, PeerChannel::Control)]);
+    world.until("the disconnect", |world| world.lost == [(2, Channel::Control)]);
     assert!(
         world.peers.take_log_messages().iter().any(|(_, message)| message.contains("2147483647 bytes is not allowed"))
     );
@@ -307,30 +307,30 @@ fn an_unsolicited_or_oversized_response_closes_the_connection() {
 #[test]
 fn a_full_send_queue_closes_the_connection() {
     let (mut world, server) = (Harness::new(), listener());
-    world.set_address(PeerChannel::Quorum, &server);
-    world.send(PeerChannel::Quorum, &vec![0; QUEUE_BYTES_MAX + 1]);
+    world.set_address(Channel::Quorum, &server);
+    world.send(Channel::Quorum, &vec![0; QUEUE_BYTES_MAX + 1]);
     world.pass();
     assert_eq!(world.lost, [], "a single oversized frame is allowed");
-    world.send(PeerChannel::Quorum, &vec![0; QUEUE_BYTES_MAX]);
-    world.until("the disconnect", |world| world.lost == [(2, PeerChannel::Quorum)]);
+    world.send(Channel::Quorum, &vec![0; QUEUE_BYTES_MAX]);
+    world.until("the disconnect", |world| world.lost == [(2, Channel::Quorum)]);
 }
 
 #[test]
 fn an_address_change_replaces_the_connection() {
     let (mut world, first, second) = (Harness::new(), listener(), listener());
-    world.set_address(PeerChannel::Control, &first);
-    world.send(PeerChannel::Control, &[1]);
+    world.set_address(Channel::Control, &first);
+    world.send(Channel::Control, &[1]);
     world.until("a connection", |world| world.peers.open_count() == 1);
-    world.set_address(PeerChannel::Control, &first);
+    world.set_address(Channel::Control, &first);
     world.pass();
     assert_eq!((world.peers.open_count(), world.lost.len()), (1, 0));
-    world.set_address(PeerChannel::Control, &second);
+    world.set_address(Channel::Control, &second);
     world.pass();
-    assert_eq!(world.lost, [(2, PeerChannel::Control)]);
-    world.send(PeerChannel::Control, &[2]);
+    assert_eq!(world.lost, [(2, Channel::Control)]);
+    world.send(Channel::Control, &[2]);
     world.until("a connection", |world| world.peers.open_count() == 1);
     assert_eq!(frame(&mut second.accept().unwrap().0), [2]);
-    world.peers.set_address(world.now, 2, PeerChannel::Control, None);
+    world.peers.set_address(world.now, 2, Channel::Control, None);
     world.pass();
     assert_eq!((world.peers.open_count(), world.lost.len()), (0, 1));
 }
@@ -343,11 +343,11 @@ struct SaslServer(TcpStream);
 
 impl SaslServer {
     /// Queues the frame `[1]`, and answers the SaslHandshake that precedes it.
-    fn accept(world: &mut Harness, channel: PeerChannel, mechanism: Mechanism) -> SaslServer {
+    fn accept(world: &mut Harness, channel: Channel, mechanism: Mechanism) -> SaslServer {
         let credentials =
             Credentials::Password { mechanism, username: "node".into(), password: Secret::new("hunter2") };
         let security = &mut world.settings.security;
-        let target = if channel == PeerChannel::Fetch { &mut security.inter_broker } else { &mut security.controller };
+        let target = if channel == Channel::Fetch { &mut security.inter_broker } else { &mut security.controller };
         target.sasl = Some(credentials);
         let listener = listener();
         world.set_address(channel, &listener);
@@ -396,7 +396,7 @@ impl SaslServer {
 
 #[test]
 fn the_login_precedes_the_first_frame_and_its_responses_stay_in_the_daemon() {
-    for channel in [PeerChannel::Quorum, PeerChannel::Observe, PeerChannel::Fetch] {
+    for channel in [Channel::Quorum, Channel::Observe, Channel::Fetch] {
         let mut world = Harness::new();
         let mut server = SaslServer::accept(&mut world, channel, Mechanism::Plain);
         assert_eq!(world.peers.open_count(), 0);
@@ -409,16 +409,16 @@ fn the_login_precedes_the_first_frame_and_its_responses_stay_in_the_daemon() {
 #[test]
 fn reauthentication_waits_for_requests_in_flight_and_loses_none() {
     let mut world = Harness::new();
-    let mut server = SaslServer::accept(&mut world, PeerChannel::Control, Mechanism::Plain);
+    let mut server = SaslServer::accept(&mut world, Channel::Control, Mechanism::Plain);
     server.finish_plain(&mut world, 0, 1000);
     assert_eq!(server.next(&mut world), [1]);
     world.now += 850;
-    world.send(PeerChannel::Control, &[2]);
+    world.send(Channel::Control, &[2]);
     world.pass();
     assert!(!server.has_data(), "the first request is still in flight");
     reply(&mut server.0, &[1]);
     server.handshake(&mut world);
-    world.send(PeerChannel::Control, &[3]);
+    world.send(Channel::Control, &[3]);
     server.finish_plain(&mut world, 0, 1000);
     for expected in [2, 3] {
         assert_eq!(server.next(&mut world), [expected]);
@@ -426,7 +426,7 @@ fn reauthentication_waits_for_requests_in_flight_and_loses_none() {
     }
     world.until("three replies", |world| world.replies.len() == 3);
     world.now += 850;
-    world.send(PeerChannel::Control, &[4]);
+    world.send(Channel::Control, &[4]);
     world.pass();
     assert!(!server.has_data(), "a broker allows one re-authentication a second");
     assert_eq!((world.next(), world.lost.len()), (Some(world.now + 250), 0));
@@ -436,15 +436,15 @@ fn reauthentication_waits_for_requests_in_flight_and_loses_none() {
 fn a_rejected_login_is_logged_once_and_does_not_mean_that_the_node_is_down() {
     let mut world = Harness::new();
     for attempt in 1..=2 {
-        world.peers.set_address(world.now, 2, PeerChannel::Quorum, None);
-        SaslServer::accept(&mut world, PeerChannel::Quorum, Mechanism::Plain).finish_plain(&mut world, 58, 0);
+        world.peers.set_address(world.now, 2, Channel::Quorum, None);
+        SaslServer::accept(&mut world, Channel::Quorum, Mechanism::Plain).finish_plain(&mut world, 58, 0);
         world.until("the disconnect", |world| world.lost.len() == attempt);
     }
     assert_eq!(world.reasons, [DisconnectReason::Unreached; 2]);
     let messages = world.peers.take_log_messages();
     assert_eq!(messages.iter().map(|(level, _)| *level).collect::<Vec<_>>(), [Level::Warn, Level::Debug]);
     assert!(messages[0].1.contains("denied") && !messages[0].1.contains("hunter2"), "{messages:?}");
-    world.send(PeerChannel::Quorum, &[1]);
+    world.send(Channel::Quorum, &[1]);
     world.pass();
     assert_eq!(world.next(), Some(world.now + 20));
 }
@@ -452,7 +452,7 @@ fn a_rejected_login_is_logged_once_and_does_not_mean_that_the_node_is_down() {
 #[test]
 fn scram_derives_its_key_in_a_job_and_a_silent_server_times_out() {
     let mut world = Harness::new();
-    let mut server = SaslServer::accept(&mut world, PeerChannel::Quorum, Mechanism::ScramSha256);
+    let mut server = SaslServer::accept(&mut world, Channel::Quorum, Mechanism::ScramSha256);
     let request = server.next(&mut world);
     let nonce = String::from_utf8_lossy(&request).split_once(",r=").unwrap().1.to_owned();
     server.answer(&request, 0, &format!("r={nonce}server,s=c2FsdA==,i=4096"), 0);
@@ -470,8 +470,8 @@ fn scram_derives_its_key_in_a_job_and_a_silent_server_times_out() {
 fn a_connection_without_its_tls_stores_sends_nothing() {
     let (mut world, server) = (Harness::new(), listener());
     world.settings.security.inter_broker.tls = Some(TlsSettings::default());
-    world.set_address(PeerChannel::Fetch, &server);
-    world.send(PeerChannel::Fetch, &[1]);
+    world.set_address(Channel::Fetch, &server);
+    world.send(Channel::Fetch, &[1]);
     world.until("the disconnect", |world| world.reasons == [DisconnectReason::Unreached]);
     assert_eq!(server.accept().unwrap().0.read(&mut [0; 1]).unwrap(), 0);
 }
@@ -479,7 +479,7 @@ fn a_connection_without_its_tls_stores_sends_nothing() {
 #[test]
 fn a_broker_gets_no_request_before_it_has_confirmed_its_identity() {
     let (mut world, server) = (Harness { cluster_id: Some("cluster"), ..Harness::new() }, listener());
-    world.set_address(PeerChannel::Markers, &server);
+    world.set_address(Channel::Markers, &server);
     let broker = std::thread::spawn(move || {
         [129, 0].map(|code| {
             let (mut stream, _) = server.accept().unwrap();
@@ -488,10 +488,10 @@ fn a_broker_gets_no_request_before_it_has_confirmed_its_identity() {
             stream.read(&mut [0; 4]).unwrap() > 0
         })
     });
-    world.send(PeerChannel::Markers, b"marker");
+    world.send(Channel::Markers, b"marker");
     world.until("the refusal", |world| !world.lost.is_empty());
     world.now += 1_000;
-    world.send(PeerChannel::Markers, b"marker");
+    world.send(Channel::Markers, b"marker");
     world.until("the second connection", |_| broker.is_finished());
     assert_eq!(broker.join().unwrap(), [false, true]);
 }

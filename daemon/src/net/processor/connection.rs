@@ -12,7 +12,7 @@ use crate::net::unsent::limit_kernel_queue;
 use crate::runtime::clock::since_boot_us;
 use crate::tls::Session;
 use kq::config::BrokerSettings;
-use kq::event::PeerChannel;
+use kq::engine::Channel;
 use kq::types::{ConnId, Millis};
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsFd, OwnedFd};
@@ -38,7 +38,7 @@ pub enum Role {
     /// The connection was accepted on this listener, and brings requests.
     Server { listener: usize },
     /// This node has connected to another node, and receives responses. `logs_in` says that TLS or SASL comes first.
-    Peer { channel: PeerChannel, logs_in: bool },
+    Peer { channel: Channel, logs_in: bool },
 }
 
 #[derive(Debug)]
@@ -103,10 +103,10 @@ impl Connection {
     }
 
     /// An established connection to another node.
-    pub fn to_peer(id: ConnId, out: Outbound, channel: PeerChannel, logs_in: bool) -> Box<Connection> {
+    pub fn to_peer(id: ConnId, out: Outbound, channel: Channel, logs_in: bool) -> Box<Connection> {
         let account = Account::new(None, PEER_HELD_BYTES_MAX);
         let mut link = Connection::new(id, out, Role::Peer { channel, logs_in }, account);
-        link.carries_records = matches!(channel, PeerChannel::Fetch | PeerChannel::DeadLetters);
+        link.carries_records = matches!(channel, Channel::Fetch | Channel::DeadLetters | Channel::Repair);
         link.admission = if link.out.transport.is_handshaking() { Admission::Handshake } else { Admission::Admitted };
         link
     }

@@ -13,7 +13,7 @@ use kq::api::sasl_authenticate::SaslAuthenticate;
 use kq::api::sasl_handshake::SaslHandshake;
 use kq::api::{Api, verify_fetch_response};
 use kq::config::BrokerSettings;
-use kq::event::PeerChannel;
+use kq::engine::Channel;
 use kq::record::HEADER_BYTES;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -79,7 +79,7 @@ impl Connection {
         let max = match self.role {
             Role::Peer { logs_in: true, .. } if self.inbound.frame_count() == 0 => LOGIN_RESPONSE_BYTES_MAX,
             // A leader sends a whole batch regardless of the fetch size, and old batches may exceed today's limit.
-            Role::Peer { channel: PeerChannel::Fetch, .. } => i32::MAX,
+            Role::Peer { channel: Channel::Fetch, .. } => i32::MAX,
             Role::Server { .. } if self.inbound.account.budget.is_some() => settings.socket_request_max_bytes,
             _ => between_nodes,
         };
@@ -110,7 +110,7 @@ fn check(role: Role, frame: &[u8], budget: &mut usize) -> (Check, u64) {
     let started = since_boot_us();
     let check = || match role {
         Role::Server { .. } => summarize(frame, budget).map(Check::Produce),
-        Role::Peer { channel: PeerChannel::Fetch, .. } => verify_fetch_response(frame).map(Check::Fetch),
+        Role::Peer { channel: Channel::Fetch, .. } => verify_fetch_response(frame).map(Check::Fetch),
         Role::Peer { .. } => None,
     };
     // A panic in a decoder must not take the thread's other connections with it.

@@ -8,8 +8,8 @@ use crate::trio::transactions::producer::{Producer, find_coordinator};
 use crate::trio::world::{Hold, World};
 use kq::api::alter_mirror::MirrorAction;
 use kq::api::metadata::Metadata;
+use kq::engine::Channel;
 use kq::error::ErrorCode;
-use kq::event::PeerChannel;
 use kq::txn::Protocol;
 use kq::types::Offset;
 
@@ -192,7 +192,7 @@ fn a_failover_needs_no_source_and_reports_the_last_known_lag() {
 fn a_failover_waits_until_the_isr_has_confirmed_a_new_leaders_end() {
     let mut pair = Pair::mirroring(&IDS, &["a"]);
     pair.run(SYNC_MS);
-    IDS.into_iter().for_each(|id| pair.target.hold(Hold::RequestsTo(id, PeerChannel::Fetch)));
+    IDS.into_iter().for_each(|id| pair.target.hold(Hold::RequestsTo(id, Channel::Fetch)));
     let former = leader(&mut pair.target, "t", 0).expect("a leader");
     pair.target.stop(former);
     pair.until(|pair| leader(&mut pair.target, "t", 0));

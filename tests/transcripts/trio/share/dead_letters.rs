@@ -8,7 +8,7 @@ use crate::trio::monitoring::scrape;
 use crate::trio::transactions::producer::Producer;
 use crate::trio::world::Hold;
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
-use kq::event::PeerChannel;
+use kq::engine::Channel;
 use kq::record::{self, Codec};
 use kq::share::partition::AcknowledgeType::{Accept, Reject, Release};
 use kq::txn::Protocol;
@@ -173,7 +173,7 @@ fn a_new_leader_resumes_a_dead_letter_for_another_broker() {
     let (mut world, group, Roles { leader, share_coordinator, group_coordinator }) = three_nodes();
     world.create_on(TOPIC, &[group_coordinator, share_coordinator, leader], &[ENABLED]);
     configure(&mut world, group.id, &[TOPIC_NAME]);
-    world.hold(Hold::RequestsTo(group_coordinator, PeerChannel::DeadLetters));
+    world.hold(Hold::RequestsTo(group_coordinator, Channel::DeadLetters));
     reject_first_record(&mut world, group, leader);
     group.assert_progress(&mut world, 0, 1);
     world.kill(leader);

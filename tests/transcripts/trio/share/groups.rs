@@ -16,8 +16,8 @@ use kq::api::describe_share_group_offsets::{
 };
 use kq::api::list_groups::{ListGroups, ListGroupsRequest};
 use kq::api::update_features::{FeatureUpdateKey, UpdateFeatures, UpdateFeaturesRequest};
+use kq::engine::Channel;
 use kq::error::ErrorCode;
-use kq::event::PeerChannel;
 use kq::share::partition::AcknowledgeType::Accept;
 use kq::types::{NodeId, Offset, Uuid};
 
@@ -107,7 +107,7 @@ fn an_added_partition_is_assigned_once_it_is_initialized_also_after_a_crash() {
     for crashes in [false, true] {
         let (mut world, group, Roles { share_coordinator, group_coordinator, .. }) = three_nodes();
         let assigned = |world: &mut World| assignment(world, group.id).map(|(_, partitions)| partitions);
-        world.hold(Hold::RequestsTo(share_coordinator, PeerChannel::Share));
+        world.hold(Hold::RequestsTo(share_coordinator, Channel::Share));
         let topics = vec![CreatePartitionsTopic { name: "a".into(), count: 2, assignments: None }];
         let request = CreatePartitionsRequest { topics, timeout_ms: 10_000, validate_only: false };
         assert_eq!(call_at::<CreatePartitions>(&mut world, 1, 3, &request).results[0].error_code, 0);
@@ -171,7 +171,7 @@ fn a_group_is_deleted_only_after_its_state() {
     assert_eq!(consumer.drain(&mut world), [0]);
     world.disconnect(consumer.conn);
     group.leave(&mut world);
-    world.hold(Hold::RequestsTo(share_coordinator, PeerChannel::Share));
+    world.hold(Hold::RequestsTo(share_coordinator, Channel::Share));
     assert_ne!(delete_group(&mut world, group.id), ErrorCode::None);
     assert_eq!(list_groups(&mut world, group_coordinator), [format!("{} Empty", group.id)]);
     world.release();

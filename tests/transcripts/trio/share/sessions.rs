@@ -4,8 +4,8 @@ use super::consumer::{Acquired, Consumer, VERSION};
 use super::{Roles, World, one_node, produce, three_nodes};
 use crate::trio::world::Hold;
 use kq::api::share_fetch::{ForgottenTopic, ShareFetchRequest};
+use kq::engine::Channel;
 use kq::error::ErrorCode;
-use kq::event::PeerChannel;
 use kq::share::partition::AcknowledgeType::{Accept, Release};
 use kq::share::session::FINAL_EPOCH;
 
@@ -134,7 +134,7 @@ fn a_waiting_fetch_wakes_when_records_become_available() {
 fn fetches_that_wait_for_the_state_to_load_get_different_records() {
     let (mut world, group, Roles { leader, share_coordinator, .. }) = three_nodes();
     produce(&mut world, leader, 4);
-    world.hold(Hold::RequestsTo(share_coordinator, PeerChannel::Share));
+    world.hold(Hold::RequestsTo(share_coordinator, Channel::Share));
     let mut consumers = ["one", "two"].map(|id| Consumer::new(&mut world, group, leader, id));
     for consumer in &mut consumers {
         let request = consumer.request(2, &[]);

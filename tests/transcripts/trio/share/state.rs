@@ -7,8 +7,8 @@ use kq::api::delete_topics::{DeleteTopics, DeleteTopicsRequest};
 use kq::api::describe_configs::{DescribeConfigs, DescribeConfigsRequest, DescribeConfigsResource};
 use kq::api::read_share_group_state::{self, ReadShareGroupState, ReadShareGroupStateRequest, ReadStateData};
 use kq::api::write_share_group_state::{self, WriteShareGroupState, WriteShareGroupStateRequest, WriteStateData};
+use kq::engine::Channel;
 use kq::error::ErrorCode;
-use kq::event::PeerChannel;
 use kq::share::SHARE_STATE_TOPIC;
 use kq::share::partition::AcknowledgeType::{Accept, Release};
 use kq::types::{Epoch, NodeId};
@@ -39,7 +39,7 @@ fn an_acknowledgement_is_answered_once_every_in_sync_replica_has_it_on_disk() {
     produce(&mut world, leader, 3);
     let mut consumer = Consumer::new(&mut world, group, leader, "one");
     assert_eq!(consumer.fetch(&mut world, 3), [(0, 2, 1)]);
-    world.hold(Hold::RequestsTo(share_coordinator, PeerChannel::Fetch));
+    world.hold(Hold::RequestsTo(share_coordinator, Channel::Fetch));
     // The fetch has nothing to deliver, and its wait ends before the write does.
     let request = consumer.request(3, &[(0, 1, Accept)]);
     world.send(consumer.conn, VERSION, &request);
@@ -59,7 +59,7 @@ fn a_failed_write_returns_the_records_to_their_holder() {
     produce(&mut world, leader, 1);
     let [mut holder, mut other] = ["one", "two"].map(|id| Consumer::new(&mut world, group, leader, id));
     assert_eq!(holder.fetch(&mut world, 1), [(0, 0, 1)]);
-    world.hold(Hold::RequestsTo(share_coordinator, PeerChannel::Share));
+    world.hold(Hold::RequestsTo(share_coordinator, Channel::Share));
     let code = holder.try_acknowledge(&mut world, &[(0, 0, Release)]);
     assert!(code.is_retriable(), "{code}");
     world.release();
@@ -74,7 +74,7 @@ fn an_acknowledgement_waits_for_the_next_share_coordinator() {
     produce(&mut world, leader, 3);
     let mut consumer = Consumer::new(&mut world, group, leader, "one");
     assert_eq!(consumer.fetch(&mut world, 3), [(0, 2, 1)]);
-    world.hold(Hold::RequestsTo(share_coordinator, PeerChannel::Share));
+    world.hold(Hold::RequestsTo(share_coordinator, Channel::Share));
     consumer.send_acknowledge(&mut world, &[(0, 2, Accept)]);
     assert!(!world.run(100, |world| world.has_reply(consumer.conn)));
     world.kill(share_coordinator);

@@ -8,8 +8,8 @@ use crate::trio::world::Hold;
 use kq::api::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use kq::api::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
 use kq::api::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use kq::engine::Channel;
 use kq::error::ErrorCode;
-use kq::event::PeerChannel;
 use kq::txn::{Protocol, STATE_TOPIC};
 use kq::wire::Message;
 
@@ -85,7 +85,7 @@ fn no_epoch_and_no_data_is_acknowledged_before_the_state_log_is_replicated() {
     let (mut world, Roles { coordinator, a, .. }) = three_nodes();
     let producer = Producer::new(&mut world, "x", Protocol::V2);
     let other = Producer::new(&mut world, "y", Protocol::V2);
-    world.hold(Hold::RequestsTo(coordinator, PeerChannel::Fetch));
+    world.hold(Hold::RequestsTo(coordinator, Channel::Fetch));
     assert_eq!(producer.produce(&mut world, (a, "a"), 0, "v"), Err(ErrorCode::NotEnoughReplicas));
     assert_eq!(ends(&mut world, (a, "a")), (0, 0));
     assert_eq!(other.init(&mut world, 5).err(), Some(ErrorCode::CoordinatorNotAvailable));
@@ -96,7 +96,7 @@ fn a_commit_that_timed_out_sends_no_marker_yet_and_cannot_be_reversed() {
     let (mut world, Roles { coordinator, a, .. }) = three_nodes();
     let producer = Producer::new(&mut world, "x", Protocol::V1);
     producer.write_first(&mut world, (a, "a"), "v");
-    world.hold(Hold::RequestsTo(coordinator, PeerChannel::Fetch));
+    world.hold(Hold::RequestsTo(coordinator, Channel::Fetch));
     assert_eq!(producer.end_with(&mut world, 4, true).err(), Some(ErrorCode::CoordinatorNotAvailable));
     assert_eq!(ends(&mut world, (a, "a")), (0, 1));
     world.release();
@@ -113,7 +113,7 @@ fn a_new_coordinator_completes_a_commit_before_between_and_after_its_markers() {
         for (index, partition) in partitions.into_iter().enumerate() {
             producer.write_first(&mut world, partition, "v");
             let hold = if index < written { Hold::RepliesFrom } else { Hold::RequestsTo };
-            world.hold(hold(partition.0, PeerChannel::Markers));
+            world.hold(hold(partition.0, Channel::Markers));
         }
         producer.commit(&mut world);
         let visible: usize = partitions.into_iter().map(|partition| values(&mut world, partition).len()).sum();
@@ -134,7 +134,7 @@ fn an_acknowledged_commit_survives_a_power_cut_of_all_nodes() {
         let (mut world, Roles { a, .. }) = three_nodes();
         let mut producer = Producer::new(&mut world, "x", protocol);
         producer.write_first(&mut world, (a, "a"), "v");
-        world.hold(Hold::RequestsTo(a, PeerChannel::Markers));
+        world.hold(Hold::RequestsTo(a, Channel::Markers));
         producer.commit(&mut world);
         assert_eq!(ends(&mut world, (a, "a")), (0, 1));
         world.power_cycle(&IDS);

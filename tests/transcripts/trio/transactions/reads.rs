@@ -6,7 +6,7 @@ use super::{PROTOCOLS, Roles, World, one_node, three_nodes};
 use crate::trio::world::Hold;
 use kq::api::fetch::{FetchRequest, FetchResponse};
 use kq::api::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic};
-use kq::event::PeerChannel;
+use kq::engine::Channel;
 use kq::txn::Protocol;
 use kq::types::Offset;
 use kq::wire::Message;
@@ -34,7 +34,7 @@ fn every_replica_holds_the_last_stable_offset_until_the_marker_is_replicated() {
         producer.write_first(&mut world, (a, "a"), "aborted");
         assert_eq!(world.produce(a, "a", "plain"), Ok(1));
         world.settle();
-        world.hold(Hold::RequestsTo(a, PeerChannel::Fetch));
+        world.hold(Hold::RequestsTo(a, Channel::Fetch));
         producer.abort(&mut world);
         assert_eq!([a, b].map(|node| ends(&mut world, (node, "a"))), [(0, 2); 2]);
         world.release();

@@ -6,8 +6,8 @@ use super::{PROTOCOLS, Roles, World, one_node, three_nodes};
 use crate::trio::world::Hold;
 use kq::api::describe_producers::{DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest};
 use kq::api::write_txn_markers::*;
+use kq::engine::Channel;
 use kq::error::ErrorCode;
-use kq::event::PeerChannel;
 use kq::record::Marker;
 use kq::txn::Protocol;
 use kq::types::NodeId;
@@ -45,7 +45,7 @@ fn only_the_first_batch_in_a_partition_needs_the_coordinator() {
         let producer = Producer::new(&mut world, "x", protocol);
         producer.write_first(&mut world, (a, "a"), "v");
         producer.prepare(&mut world, "b");
-        world.hold(Hold::RequestsTo(coordinator, PeerChannel::Verify));
+        world.hold(Hold::RequestsTo(coordinator, Channel::Verify));
         assert_eq!(producer.produce(&mut world, (a, "a"), 1, "v"), Ok(1));
         assert_eq!(producer.produce(&mut world, (b, "b"), 0, "v"), Err(ErrorCode::NotEnoughReplicas));
         world.release();
@@ -69,7 +69,7 @@ fn a_marker_voids_a_verification_that_is_in_flight() {
         let (mut world, Roles { coordinator, a, .. }) = three_nodes();
         let mut producer = Producer::new(&mut world, "x", protocol);
         producer.prepare(&mut world, "a");
-        world.hold(Hold::RepliesFrom(coordinator, PeerChannel::Verify));
+        world.hold(Hold::RepliesFrom(coordinator, Channel::Verify));
         let (conn, data) = (world.connect(a), topic_data("a", producer.batch(world.now, 0, "v")));
         producer.send(&mut world, conn, producer.produce_version(), vec![data]);
         world.settle();
@@ -84,7 +84,7 @@ fn a_marker_voids_a_verification_that_is_in_flight() {
 fn batches_that_wait_for_a_verification_keep_their_order() {
     let (mut world, Roles { coordinator, a, .. }) = three_nodes();
     let producer = Producer::new(&mut world, "x", Protocol::V2);
-    world.hold(Hold::RepliesFrom(coordinator, PeerChannel::Verify));
+    world.hold(Hold::RepliesFrom(coordinator, Channel::Verify));
     let conn = world.connect(a);
     for sequence in 0..3 {
         let data = topic_data("a", producer.batch(world.now, sequence, "v"));
@@ -102,7 +102,7 @@ fn a_batch_is_retried_while_the_previous_transaction_completes() {
         let (mut world, Roles { a, b, .. }) = three_nodes();
         let mut producer = Producer::new(&mut world, "x", protocol);
         producer.write_first(&mut world, (b, "b"), "v");
-        world.hold(Hold::RequestsTo(b, PeerChannel::Markers));
+        world.hold(Hold::RequestsTo(b, Channel::Markers));
         producer.commit(&mut world);
         assert_eq!(producer.produce(&mut world, (a, "a"), 0, "v"), Err(code));
         world.release();

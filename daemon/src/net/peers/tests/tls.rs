@@ -2,7 +2,8 @@
 
 use super::{Harness, frame, listener, reply};
 use crate::net::tls_tests::trusting_node;
-use kq::event::{DisconnectReason, Level, PeerChannel};
+use kq::engine::Channel;
+use kq::event::{DisconnectReason, Level};
 use rustls::{ServerConnection, StreamOwned};
 use std::io::{ErrorKind, Read};
 use std::net::TcpStream;
@@ -15,8 +16,8 @@ fn start<T: Send + 'static>(host: &str, serve: fn(&mut Server) -> T) -> (Harness
     let (mut world, listener) = (Harness::new(), listener());
     let (settings, contexts, config) = trusting_node(host);
     (world.settings, world.tls) = (settings, contexts);
-    world.set_address(PeerChannel::Fetch, &listener);
-    world.send(PeerChannel::Fetch, &[1]);
+    world.set_address(Channel::Fetch, &listener);
+    world.send(Channel::Fetch, &[1]);
     let accept = move || StreamOwned::new(ServerConnection::new(config).unwrap(), listener.accept().unwrap().0);
     (world, thread::spawn(move || serve(&mut accept())))
 }
@@ -33,17 +34,17 @@ fn echo(server: &mut Server, count: usize) {
 fn only_the_handshake_and_bulk_data_leave_the_event_loop() {
     let (mut world, server) = start("127.0.0.1", |server| echo(server, 5));
     world.until("the first reply", |world| world.replies.len() == 1);
-    world.send(PeerChannel::Fetch, &vec![2; 48 * 1024]);
+    world.send(Channel::Fetch, &vec![2; 48 * 1024]);
     world.until("the second reply", |world| world.replies.len() == 2);
     assert!(world.is_inline());
 
     // Each large frame exceeds the socket buffers, and the server does not read while it replies.
     let large: Vec<u8> = (0..=250).collect::<Vec<u8>>().repeat(32 * 1024);
-    world.send(PeerChannel::Fetch, &large);
+    world.send(Channel::Fetch, &large);
     world.pass();
     assert!(!world.is_inline());
-    world.send(PeerChannel::Fetch, &[3]);
-    world.send(PeerChannel::Fetch, &large[1..]);
+    world.send(Channel::Fetch, &[3]);
+    world.send(Channel::Fetch, &large[1..]);
     world.until("the close after the replies", |world| !world.lost.is_empty());
     server.join().unwrap();
     assert!(world.replies[2..].iter().map(|(_, _, bytes)| &bytes[..]).eq([&large[..], &[3], &large[1..]]));
@@ -56,7 +57,7 @@ fn a_timeout_closes_a_connection_that_is_on_a_thread() {
         server.read_to_end(&mut Vec::new()).unwrap()
     });
     world.until("the first reply", |world| world.replies.len() == 1);
-    world.send(PeerChannel::Fetch, &vec![2; 100_000]);
+    world.send(Channel::Fetch, &vec![2; 100_000]);
     world.pass();
     assert!(!world.is_inline());
     world.now += world.settings.cluster.replica.socket_timeout_ms;
