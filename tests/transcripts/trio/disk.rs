@@ -6,9 +6,9 @@ use kq::event::Tombstones;
 use kq::log::DiskFile;
 use kq::log::memory::MemoryDisk;
 use kq::storage::{LogDir, Pass, StorageManager};
-use kq::types::{META_LOG, Millis};
+use kq::types::{LogId, META_LOG, Millis};
 use kq::wire::Chunk;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Default)]
 pub struct Disk {
@@ -18,6 +18,8 @@ pub struct Disk {
     pub is_full: bool,
     /// The tombstone policy of the last compaction request.
     pub tombstones: Option<Tombstones>,
+    /// The logs that have been opened, by directory name.
+    pub logs: BTreeMap<String, LogId>,
     completions: VecDeque<Input<'static>>,
 }
 
@@ -73,6 +75,9 @@ impl Disk {
         match effect {
             Effect::Append { log, .. } if self.is_full && log != META_LOG => self.disk.set_capacity(Some(0)),
             Effect::Retain { log, tombstones, .. } if log != META_LOG => self.tombstones = Some(tombstones),
+            Effect::Open { log, ref name, .. } => {
+                self.logs.insert(name.dir_name(), log);
+            }
             _ => {}
         }
         let manager = self.manager.as_mut().expect("a running node");

@@ -2,6 +2,7 @@
 //! faults.
 
 mod acks_one;
+mod channels;
 mod deletions;
 mod disk;
 mod early_warnings;
