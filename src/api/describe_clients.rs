@@ -78,7 +78,8 @@ message! {
 }
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeClientsRequest, out: &mut Vec<Effect<'_>>) {
-    let (broker, caller) = (&*broker, broker.security.caller(cx.to.conn, cx.to.slot, cx.peer));
+    let broker = &*broker;
+    let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let (access, image) = (Access::new(&broker.state, &caller), &broker.state.image);
     let wanted: Option<BTreeSet<Uuid>> = request.topics.map(BTreeSet::from_iter);
     let mut names = BTreeMap::new();

@@ -105,9 +105,10 @@ fn parse_rule(text: &str) -> Result<(MappingRule, &str), String> {
     let (flag, rest) = text.split_once(',').unwrap_or((text, ""));
     let case = Case::from_flag(flag.trim_end()).ok_or_else(malformed)?;
     let unusable = |why: String| format!("has a pattern that kq cannot use ({why})");
-    let (pattern, full_match) = (compile(pattern).map_err(unusable)?, compile_whole(pattern).map_err(unusable)?);
-    let replacement = parse_replacement(replacement, &pattern).ok_or("has a $ that refers to no group")?;
-    Ok((MappingRule::Replace { full_match, pattern, replacement, case }, rest))
+    let compiled = compile(pattern).map_err(unusable)?;
+    let full_match = compile_whole(pattern).map_err(unusable)?;
+    let replacement = parse_replacement(replacement, &compiled).ok_or("has a $ that refers to no group")?;
+    Ok((MappingRule::Replace { full_match, pattern: compiled, replacement, case }, rest))
 }
 
 /// Splits at the first slash that is not escaped by a backslash.

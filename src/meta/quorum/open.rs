@@ -49,7 +49,7 @@ impl Quorum {
         if is_new && is_sole_initial_voter && !config.alone {
             content.hard.term = initial_term(config.seed);
         }
-        let peer = match content.peer {
+        let mut peer = match content.peer {
             0 if is_new && !is_sole_initial_voter => new_peer_id(config.node, splitmix(&mut state)),
             0 => own,
             known => known,
@@ -58,7 +58,7 @@ impl Quorum {
             let owner = node_of(peer).unwrap_or(-1);
             return Err(BadRecord::new(format!("it was written by node {owner}, but node.id is {}", config.node)));
         }
-        let (mut peer, (mut commit, mut voters)) = (peer, committed_state(&content, peer));
+        let (mut commit, mut voters) = committed_state(&content, peer);
         if config.accepted {
             peer = voters.iter().find(|voter| voter.node() == config.node).map_or(peer, |voter| voter.peer);
             (commit, voters) = committed_state(&content, peer);

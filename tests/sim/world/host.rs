@@ -192,7 +192,8 @@ impl Host {
     /// Replaces the disks from index `first` on with empty ones.
     pub fn replace_disks(&mut self, first: usize, rng: &mut Rng) {
         for disk in first..self.disks.len() {
-            (self.disks[disk], self.disk_ids[disk]) = (new_disk(), new_id(rng));
+            self.disks[disk] = new_disk();
+            self.disk_ids[disk] = new_id(rng);
         }
         self.cluster_id = self.cluster_id.filter(|_| first > 0);
     }
@@ -268,7 +269,9 @@ impl Cluster {
                 (disks[1], config.log_dirs.ids[1]) = (MemoryDisk::new(), Uuid([0xee; 16]));
                 disks[1].set_capacity(Some(0));
             } else {
-                (_, _, unusable_dirs) = (disks.pop(), config.log_dirs.ids.pop(), real_paths[1..].to_vec());
+                disks.pop();
+                config.log_dirs.ids.pop();
+                unusable_dirs = real_paths[1..].to_vec();
             }
         }
         let volumes: Vec<Volume> = disks.iter().map(|disk| Volume::new(disk.clone(), host.disk_bytes_per_ms)).collect();

@@ -64,7 +64,8 @@ mod tests {
     #[test]
     fn a_page_is_read_as_kqd_writes_it() {
         let mut metrics = kqd::metrics::Metrics::default();
-        (metrics.bytes_in, metrics.bytes_out) = (7, 8);
+        metrics.bytes_in = 7;
+        metrics.bytes_out = 8;
         metrics.answered(0, 10);
         metrics.answered(0, 10);
         metrics.answered(1, 10);

@@ -60,6 +60,7 @@ fn version(reader: &mut Reader, node: &Node) -> Result<Version, Failure> {
         });
     }
     let json = |text: &str| serde_json::from_str(text).map_err(|_| "expected JSON");
-    (schema.metadata, schema.rule_set) = (node.field("metadata", json)?, node.field("rule_set", json)?);
+    schema.metadata = node.field("metadata", json)?;
+    schema.rule_set = node.field("rule_set", json)?;
     Ok(Version { label: node.field("version", values::count(i32::MAX))?, schema, at: node.at.clone() })
 }

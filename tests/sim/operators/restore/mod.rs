@@ -91,7 +91,8 @@ pub fn run(mut lost: Cluster) -> Result<(), String> {
     let gap = cluster.damage_bucket(disaster, (ids[0], 0));
     lost.oracle.partitions.entry((ids[0], 0)).and_modify(|expected| expected.lose(&gap));
     let objects = cluster.partition_objects();
-    (cluster.store().gap, cluster.store().foreign) = (gap, objects.iter().map(|(key, _)| key.clone()).collect());
+    cluster.store().gap = gap;
+    cluster.store().foreign = objects.iter().map(|(key, _)| key.clone()).collect();
     if disaster == Disaster::OtherDefaults {
         cluster.hosts[cluster.faults.victim].extra_settings = SHORT_RETENTION;
     }

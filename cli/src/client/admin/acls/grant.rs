@@ -81,7 +81,9 @@ impl Grant {
         }
         let mut acls = BTreeSet::new();
         for (kind, name) in &self.resources {
-            let (kind, pattern, permission) = (*kind, self.pattern(*kind), self.permission);
+            let kind = *kind;
+            let pattern = self.pattern(kind);
+            let permission = self.permission;
             if name.contains('*') && (name != WILDCARD || pattern == PatternType::Prefixed) {
                 return Err(Failure::usage(format!("{name}: * is a wildcard only as a whole name without --prefixed"))
                     .hint("for all names that begin with a text, give that text and --prefixed"));
