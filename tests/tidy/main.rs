@@ -11,6 +11,7 @@ mod patches;
 mod released;
 mod removal;
 mod settings;
+mod statements;
 mod text;
 mod tree;
 
