@@ -202,6 +202,22 @@ fn a_failure_keeps_its_exit_code_when_stdout_is_closed() {
 }
 
 #[test]
+fn asking_for_the_schema_changes_nothing() {
+    check_without_broker(
+        "schema-only",
+        "profile create prod -b localhost:9092 -o schema
+         profile list",
+        expect![[r#"
+            $ kq profile create prod -b localhost:9092 -o schema
+            exit 0
+            $ kq profile list
+            NAME  CURRENT  BOOTSTRAP-SERVER
+            exit 0
+        "#]],
+    );
+}
+
+#[test]
 fn profiles_are_kept() {
     check_without_broker(
         "profiles",

@@ -11,7 +11,7 @@ pub enum OutputSchema {
     Invalid(Failure),
     /// The command runs, because it checks its input first. It changes nothing, and ends by printing its schema.
     Deferred,
-    /// The command prints no fields, and runs whatever the format.
+    /// The command prints no fields, so its schema is empty.
     None,
 }
 
@@ -39,6 +39,7 @@ impl OutputSchema {
         match self {
             OutputSchema::Text(text) if ui.wants_schema() => ui.text(&text),
             OutputSchema::Invalid(failure) if ui.wants_schema() => Err(failure),
+            OutputSchema::None if ui.wants_schema() => Ok(()),
             _ => run(ui),
         }
     }

@@ -40,7 +40,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     topology.warnings.iter().for_each(|warning| ui.warn(warning));
     topology.require_secrets()?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
-    if ui.prints_notices() && !ui.wants_schema() {
+    if ui.prints_notices() {
         preview(ui, &args.fleet.hosts, &topology, &nodes, args.no_restart, ui.folds_notices());
     }
     if !args.no_restart {

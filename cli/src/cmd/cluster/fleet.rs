@@ -45,20 +45,13 @@ impl FleetArgs {
         self.output.settings()
     }
 
-    /// Whether the plan is only shown or described, so that it needs no confirmation and no backup.
-    pub fn changes_nothing(&self, ui: &Ui) -> bool {
-        self.dry_run || ui.wants_schema()
-    }
-
     /// Loads the topology, and compares it with the hosts' revision.
     ///
     /// # Errors
     /// The file is missing, invalid or outdated.
     pub fn topology(&self, ui: &Ui) -> Result<Topology, Failure> {
         let topology = target::topology(ui, &self.hosts)?;
-        if !ui.wants_schema() {
-            self.revision.check(ui, &topology, &self.hosts)?;
-        }
+        self.revision.check(ui, &topology, &self.hosts)?;
         Ok(topology)
     }
 
@@ -96,7 +89,7 @@ impl FleetArgs {
     pub fn back_up(&self, ui: &Ui, topology: &Topology, nodes: &[&Node], within: Duration) {
         const UPLOAD_TIME_MAX: Duration = Duration::from_secs(60);
         let has_store = nodes.iter().any(|node| topology.remote_store(node).is_some());
-        if !has_store || self.changes_nothing(ui) || nodes.len() < topology.nodes.len() {
+        if !has_store || self.dry_run || nodes.len() < topology.nodes.len() {
             return;
         }
         ui.note("uploading the backup");

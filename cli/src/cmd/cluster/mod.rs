@@ -82,38 +82,38 @@ impl Verb {
             Verb::Show(args) => {
                 perform("cluster.show", args.output.settings(), show::schema(), |ui| show::run(ui, &args))
             }
-            Verb::Deploy(args) => perform("cluster.deploy", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+            Verb::Deploy(args) => perform("cluster.deploy", args.fleet.settings(), plan_output::schema(), |ui| {
                 deploy::run(ui, ctx, &args)
             }),
             Verb::Start(args) => {
-                perform("cluster.start", args.fleet.settings(), OutputSchema::Deferred, |ui| start::run(ui, ctx, &args))
+                perform("cluster.start", args.fleet.settings(), plan_output::schema(), |ui| start::run(ui, ctx, &args))
             }
             Verb::Stop(args) => {
-                perform("cluster.stop", args.fleet.settings(), OutputSchema::Deferred, |ui| stop::run(ui, ctx, &args))
+                perform("cluster.stop", args.fleet.settings(), plan_output::schema(), |ui| stop::run(ui, ctx, &args))
             }
-            Verb::Restart(args) => perform("cluster.restart", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+            Verb::Restart(args) => perform("cluster.restart", args.fleet.settings(), plan_output::schema(), |ui| {
                 restart::run(ui, ctx, &args)
             }),
             Verb::Apply(args) => {
-                perform("cluster.apply", args.fleet.settings(), OutputSchema::Deferred, |ui| apply::run(ui, ctx, &args))
+                perform("cluster.apply", args.fleet.settings(), plan_output::schema(), |ui| apply::run(ui, ctx, &args))
             }
             Verb::Upgrade(args) => {
-                perform("cluster.upgrade", args.roll.fleet.settings(), OutputSchema::Deferred, |ui| {
+                perform("cluster.upgrade", args.roll.fleet.settings(), plan_output::schema(), |ui| {
                     upgrade::upgrade(ui, ctx, &args)
                 })
             }
             Verb::Rollback(args) => {
-                perform("cluster.rollback", args.roll.fleet.settings(), OutputSchema::Deferred, |ui| {
+                perform("cluster.rollback", args.roll.fleet.settings(), plan_output::schema(), |ui| {
                     upgrade::rollback(ui, ctx, &args)
                 })
             }
             Verb::ScaleOut(args) => {
-                perform("cluster.scale-out", args.scale.fleet.settings(), OutputSchema::Deferred, |ui| {
+                perform("cluster.scale-out", args.scale.fleet.settings(), plan_output::schema(), |ui| {
                     scale::scale_out(ui, ctx, &args)
                 })
             }
             Verb::ScaleIn(args) => {
-                perform("cluster.scale-in", args.scale.fleet.settings(), OutputSchema::Deferred, |ui| {
+                perform("cluster.scale-in", args.scale.fleet.settings(), plan_output::schema(), |ui| {
                     scale::scale_in(ui, ctx, &args)
                 })
             }
@@ -130,7 +130,7 @@ impl Verb {
                 perform("cluster.heal", args.common.settings(), heal::schema(), |ui| heal::run(ui, ctx, &args))
             }
             Verb::RotateCerts(args) => {
-                perform("cluster.rotate-certs", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+                perform("cluster.rotate-certs", args.fleet.settings(), plan_output::schema(), |ui| {
                     rotate_certs::run(ui, ctx, &args)
                 })
             }
@@ -146,13 +146,13 @@ impl Verb {
             Verb::Scrub(args) => {
                 perform("cluster.scrub", args.common.settings(), scrub::schema(), |ui| scrub::run(ui, ctx, &args))
             }
-            Verb::Enable(args) => perform("cluster.enable", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+            Verb::Enable(args) => perform("cluster.enable", args.fleet.settings(), plan_output::schema(), |ui| {
                 boot::enable(ui, ctx, &args)
             }),
-            Verb::Disable(args) => perform("cluster.disable", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+            Verb::Disable(args) => perform("cluster.disable", args.fleet.settings(), plan_output::schema(), |ui| {
                 boot::disable(ui, ctx, &args)
             }),
-            Verb::Destroy(args) => perform("cluster.destroy", args.fleet.settings(), OutputSchema::Deferred, |ui| {
+            Verb::Destroy(args) => perform("cluster.destroy", args.fleet.settings(), plan_output::schema(), |ui| {
                 destroy::run(ui, ctx, &args)
             }),
         }

@@ -159,7 +159,7 @@ pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
     let hosts = nodes.iter().map(|node| node.host.as_str()).collect::<Vec<_>>().join(", ");
     let leaving = Leaving { nodes, dead: args.dead, keep_data: args.keep_data };
     let plan = scale::scale_in(ui, &topology, &leaving, &options)?;
-    if !(args.scale.yes || fleet.changes_nothing(ui) || options.resumed) {
+    if !(args.scale.yes || fleet.dry_run || options.resumed) {
         let cleanup = match (args.dead, args.keep_data) {
             (true, _) => "",
             (_, true) => ", and remove kqd from there",

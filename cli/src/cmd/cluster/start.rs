@@ -51,7 +51,7 @@ pub struct StartArgs {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
     let mut nodes = args.fleet.hosts.nodes(&topology)?;
-    let may_leave_out = !(ui.wants_schema() || args.accept_lost_logs || has_named_nodes(&args.fleet.hosts));
+    let may_leave_out = !(args.accept_lost_logs || has_named_nodes(&args.fleet.hosts));
     let down = if may_leave_out { leave_out_down_hosts(&args.fleet.hosts, &topology, &mut nodes) } else { Vec::new() };
     let suffix = if args.accept_lost_logs { ", accepting lost logs" } else { "" };
     let title = format!("start cluster {}{suffix}", topology.name);
@@ -112,7 +112,7 @@ fn accept_lost_logs(ui: &mut Ui, ctx: &Ctx, args: &Args, plan: Plan, nodes: &[&N
         );
     }
     let is_named = has_named_nodes(&args.fleet.hosts);
-    if !(is_named || args.yes || args.fleet.changes_nothing(ui) || ctx.resumes.is_some()) {
+    if !(is_named || args.yes || args.fleet.dry_run || ctx.resumes.is_some()) {
         let hosts: Vec<&str> = brokers.iter().map(|node| node.host.as_str()).collect();
         let question = format!("give up the data in lost log directories and incomplete logs on {}?", hosts.join(", "));
         ui.confirm(&question).map_err(|failure| failure.hint("name the brokers with -N, or add -y"))?;

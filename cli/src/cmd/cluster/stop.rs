@@ -45,7 +45,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
 
 /// Whether to ask before nodes stop. Scripts are never asked, and a resumed run was confirmed when it began.
 pub(super) fn should_ask(ui: &Ui, ctx: &Ctx, fleet: &FleetArgs) -> bool {
-    ui.can_prompt() && !(fleet.changes_nothing(ui) || ctx.resumes.is_some())
+    ui.can_prompt() && !(fleet.dry_run || ctx.resumes.is_some())
 }
 
 /// Names the selected nodes in a question.

@@ -138,7 +138,7 @@ impl RollArgs {
         };
         let nodes: Vec<&Node> = seen.iter().map(|seen| seen.node).collect();
         let plan = Plan::new(&title, topology, &nodes);
-        let ask = !(self.yes || self.fleet.changes_nothing(ui) || ctx.resumes.is_some() || from.is_empty());
+        let ask = !(self.yes || self.fleet.dry_run || ctx.resumes.is_some() || from.is_empty());
         for seen in seen.iter().filter(|seen| !seen.single_replica_partitions.is_empty()) {
             let (host, count, first) =
                 (&seen.node.host, seen.single_replica_partitions.len(), &seen.single_replica_partitions[0]);
