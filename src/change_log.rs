@@ -63,7 +63,8 @@ impl ChangeLog {
         let is_same =
             |window: &&mut RecentChanges| (window.level, window.text, &*window.reason) == (level, text, reason);
         let Some(window) = self.windows.iter_mut().find(is_same) else {
-            let (reason, ends_at) = (reason.to_owned(), now.saturating_add(WINDOW_MS));
+            let reason = reason.to_owned();
+            let ends_at = now.saturating_add(WINDOW_MS);
             self.windows.push(RecentChanges {
                 level,
                 text,

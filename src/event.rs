@@ -193,7 +193,8 @@ pub fn locate_each(
     max_bytes: u32,
     mut locate: impl FnMut(&Read) -> Result<Option<FileRange>, StorageError>,
 ) -> Vec<Result<Option<FileRange>, StorageError>> {
-    let (mut left, mut found_none) = (max_bytes, true);
+    let mut left = max_bytes;
+    let mut found_none = true;
     let one_is_wanted = reads.iter().any(|read| read.at_least_one);
     let one = |read: &Read| {
         // If the earlier reads are empty or fail, the next one returns at least one batch.

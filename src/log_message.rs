@@ -113,7 +113,8 @@ fn parse_fields(mut text: &str) -> Option<Vec<(&str, Value<'_>)>> {
 
 /// Unescapes `text` up to its closing quote, and returns the remainder too.
 fn take_quoted(text: &str) -> Option<(String, &str)> {
-    let (mut value, mut chars) = (String::new(), text.chars());
+    let mut value = String::new();
+    let mut chars = text.chars();
     loop {
         match chars.next()? {
             '"' => break,

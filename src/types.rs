@@ -81,7 +81,8 @@ impl Uuid {
             return None;
         }
         let mut bytes = Vec::with_capacity(17);
-        let (mut bits, mut have) = (0u32, 0);
+        let mut bits = 0u32;
+        let mut have = 0;
         for c in text.bytes() {
             let six = match c {
                 b'A'..=b'Z' => c - b'A',

@@ -109,7 +109,8 @@ mod tests {
 
     #[test]
     fn a_new_reason_waits_less_than_a_repeated_one() {
-        let (mut recent, start) = (RecentReasons(Vec::new()), Instant::now());
+        let mut recent = RecentReasons(Vec::new());
+        let start = Instant::now();
         let attempts = [(0, "a"), (4, "b"), (5, "b"), (29, "a"), (30, "a")];
         let admitted = attempts.map(|(s, reason)| recent.admit(reason, start + Duration::from_secs(s)));
         assert_eq!(admitted, [true, false, true, false, true]);

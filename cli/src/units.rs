@@ -62,7 +62,8 @@ pub fn setting_unit(name: &str) -> &'static str {
 /// # Errors
 /// A usage error if the unit is ambiguous or of the wrong kind, or the result does not fit the setting.
 pub fn setting_value(name: &str, value: &str) -> Result<String, Failure> {
-    let (setting, unit) = (find_setting(name), setting_unit(name));
+    let setting = find_setting(name);
+    let unit = setting_unit(name);
     if !value.starts_with(|c: char| c.is_ascii_digit()) || value.parse::<f64>().is_ok() {
         return Ok(value.to_owned());
     }

@@ -47,7 +47,9 @@ pub fn discover_cluster_id(
     let since = Instant::now();
     let mut has_warned = false;
     loop {
-        let (mut silent, mut is_forming, mut rejection) = (false, false, None);
+        let mut silent = false;
+        let mut is_forming = false;
+        let mut rejection = None;
         for (host, port) in &others {
             match query_node(&connector, host, *port, CONTROLLERS) {
                 Ok(found) => return Ok(found.id),

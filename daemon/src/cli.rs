@@ -154,7 +154,9 @@ pub struct LoadedConfig {
 /// # Errors
 /// Returns one line per problem, with its location and a suggested fix. Warnings come first.
 pub fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
-    let (mut entries, mut prefix, mut is_toml) = (Vec::new(), String::new(), false);
+    let mut entries = Vec::new();
+    let mut prefix = String::new();
+    let mut is_toml = false;
     if let Some(file) = &options.config {
         prefix = format!("{}: ", file.display());
         is_toml = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"));
@@ -200,7 +202,8 @@ pub fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
             let notes = report.notes.into_iter().map(locate).collect();
             let variables = &options.variables;
             let topics = variables.topics().map_err(|why| vec![why])?;
-            let (cluster_id, cluster_name) = (variables.cluster_id, variables.cluster_name.clone());
+            let cluster_id = variables.cluster_id;
+            let cluster_name = variables.cluster_name.clone();
             Ok(LoadedConfig { settings, warnings, notes, cluster_id, cluster_name, topics })
         }
         None => Err(warnings.iter().map(|warning| format!("warning: {warning}")).chain(lines(&errors)).collect()),

@@ -103,7 +103,8 @@ impl Ports {
         }
         if let (Some(port), Some(registry)) = (self.registry, settings.schema_registry()) {
             let own = endpoints.get(settings.cluster.inter_broker_listener).ok_or(io::ErrorKind::AddrNotAvailable)?;
-            let (own_address, listener) = ((own.host.clone(), own.port), registry.security_listener);
+            let own_address = (own.host.clone(), own.port);
+            let listener = registry.security_listener;
             let topic = TopicSettings { name: registry.topic, broker: Arc::clone(settings), own_address };
             let router = registry::start(topic, logins("schema.registry", listener), event_loop.clone())?;
             servers.push(Server::start(port.sockets, router, registry::LIMITS, tls(listener))?);

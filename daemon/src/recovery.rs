@@ -97,7 +97,8 @@ pub(crate) fn export_to(settings: &BrokerSettings, path: &Path) -> Result<String
 
 /// Carries out `--recover-quorum`, and returns what it did. The first of `survivors` becomes the only voter.
 pub(crate) fn recover(settings: &BrokerSettings, survivors: &[NodeId], from: Option<&Path>) -> Result<String, String> {
-    let (id, voter) = (settings.node_id, survivors[0]);
+    let id = settings.node_id;
+    let voter = survivors[0];
     check_node(settings, survivors)?;
     if let Some(ensemble) = &settings.cluster.zookeeper {
         return zookeeper::recover(settings, ensemble, survivors, from);
@@ -166,7 +167,8 @@ fn save_before_recovery(dir: &Path, id: NodeId, now: jiff::Timestamp, export: &[
 }
 
 fn check_node(settings: &BrokerSettings, survivors: &[NodeId]) -> Result<(), String> {
-    let (id, cluster) = (settings.node_id, &settings.cluster);
+    let id = settings.node_id;
+    let cluster = &settings.cluster;
     if !cluster.is_cluster() {
         return Err("this node has no Raft quorum to recover (hint: pass the configuration that it runs with)".into());
     }

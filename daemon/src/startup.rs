@@ -70,13 +70,16 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     let acceptor = Acceptor::start(&settings).inspect_err(|why| log_failed_start(options, &settings, why))?;
     // Open the directories before the ports, so that a second kqd on the same data reports that conflict.
     let no_loop = |e| format!("cannot set up the event loop: {e}");
-    let (mailbox, poller) = (Mailbox::new().map_err(no_loop)?, Poller::new().map_err(no_loop)?);
+    let mailbox = Mailbox::new().map_err(no_loop)?;
+    let poller = Poller::new().map_err(no_loop)?;
     let storage_dirs = disk::storage_dirs(&settings);
     let formatted_users =
         disk::read_initial_users(&storage_dirs).inspect_err(|why| log_failed_start(options, &settings, why))?;
     let formatted_features =
         disk::read_initial_features(&storage_dirs).inspect_err(|why| log_failed_start(options, &settings, why))?;
-    let (required_id, cluster_name, topics) = (loaded.cluster_id, loaded.cluster_name, loaded.topics);
+    let required_id = loaded.cluster_id;
+    let cluster_name = loaded.cluster_name;
+    let topics = loaded.topics;
     let id = |stored, new_id: &mut dyn FnMut() -> Result<Uuid, String>| {
         cluster_id(&settings, &signals, require_cluster_id(stored, required_id)?, new_id)
     };
@@ -281,8 +284,8 @@ fn log_failed_start(options: &Options, settings: &BrokerSettings, why: &str) {
     if options.container {
         return;
     }
-    let (dir, mut logger) =
-        (PathBuf::from(settings.server_log_dir()), Logger::new().with_json(settings.server_log_is_json));
+    let dir = PathBuf::from(settings.server_log_dir());
+    let mut logger = Logger::new().with_json(settings.server_log_is_json);
     if std::fs::create_dir_all(&dir).and_then(|()| logger.open(&dir.join("server.log"), u64::MAX, 0)).is_ok() {
         logger.error(&format!("cannot start: {why}"));
     }
@@ -361,7 +364,8 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
             settings.socket_send_buffer_bytes,
         ),
     };
-    let (mut sockets, mut endpoints) = (Vec::new(), Vec::new());
+    let mut sockets = Vec::new();
+    let mut endpoints = Vec::new();
     let mut addresses = Addresses { listeners: Vec::new(), http: None, registry: None };
     for (index, listener) in settings.listeners.iter().enumerate() {
         let bound = bind_all(&listener.host, listener.port, sizes)?;
@@ -389,7 +393,8 @@ fn bind(settings: &BrokerSettings, warnings: &mut Vec<String>) -> Result<Binding
         sockets.extend(bound.sockets.into_iter().map(|socket| ListenSocket { listener: index, socket, backlog }));
     }
     let ports = Ports::bind(settings, backlog, warnings)?;
-    (addresses.http, addresses.registry) = (ports.admin_address(), ports.registry_url(settings, &endpoints));
+    addresses.http = ports.admin_address();
+    addresses.registry = ports.registry_url(settings, &endpoints);
     Ok((sockets, ports, endpoints, addresses))
 }
 
@@ -415,7 +420,8 @@ fn advertised_host(host: &str, in_cluster: bool) -> String {
 
 /// Logs the resources in use, and the lines of Kafka's log that Testcontainers and health checks wait for.
 fn log_container_start(settings: &BrokerSettings, cores: usize) {
-    let (requests, cleaner) = (settings.queued_max_request_bytes, settings.log_cleaner_dedupe_buffer_size);
+    let requests = settings.queued_max_request_bytes;
+    let cleaner = settings.log_cleaner_dedupe_buffer_size;
     tracing::info!(
         "resources cores={cores} queued.max.request.bytes={requests} log.cleaner.dedupe.buffer.size={cleaner}"
     );

@@ -508,8 +508,8 @@ fn send<'c>(client: &'c Client, acls: Acls<'static>, request: ZkRequest) -> Opti
             RequestOutcome { id, result, watch: None }
         }),
         ZkRequest::Write { id, changes } => {
-            let (persistent, ephemeral) =
-                (CreateMode::Persistent.with_acls(acls), CreateMode::Ephemeral.with_acls(acls));
+            let persistent = CreateMode::Persistent.with_acls(acls);
+            let ephemeral = CreateMode::Ephemeral.with_acls(acls);
             let mut writer = client.new_multi_writer();
             let added = changes.iter().try_for_each(|change| match change {
                 ZkOp::Check { path, version } => writer.add_check_version(path, *version),

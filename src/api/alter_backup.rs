@@ -56,7 +56,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterBackupR
         records.push(set(BackupField::RestorePoint(None)));
     }
     records.extend(request.reset_store.then(|| set(BackupField::Stored(false))));
-    let (to, point) = (cx.to, broker.state.image.backup_writes().unwrap_or(0));
+    let to = cx.to;
+    let point = broker.state.image.backup_writes().unwrap_or(0);
     let reply = move |_: &Broker, result: Result<(), Refusal>, out: &mut Vec<Effect<'_>>| {
         let (error_code, error_message) = error_fields(result.as_ref().err());
         to.reply(&AlterBackupResponse { error_code, error_message, point }, out);

@@ -90,7 +90,8 @@ fn check(entries: &[EntryData<'_>]) -> (Vec<SecurityChange>, Vec<Result<(), Refu
     for entity in entities.iter().flatten() {
         *counts.entry(entity).or_default() += 1;
     }
-    let (mut changes, mut results) = (Vec::new(), Vec::new());
+    let mut changes = Vec::new();
+    let mut results = Vec::new();
     for (entry, entity) in entries.iter().zip(&entities) {
         results.push(match entity {
             Ok(entity) if counts.get(entity) != Some(&1) => Err(invalid("The entity is named twice in this request.")),
@@ -107,7 +108,8 @@ fn entity_of(entry: &EntryData<'_>) -> Result<QuotaEntity, Refusal> {
 }
 
 fn changes_of(entity: &QuotaEntity, ops: &[OpData<'_>]) -> Result<Vec<SecurityChange>, Refusal> {
-    let (mut changes, mut keys) = (Vec::new(), BTreeSet::new());
+    let mut changes = Vec::new();
+    let mut keys = BTreeSet::new();
     for op in ops {
         let key: &str = &op.key;
         if !keys.insert(key) {

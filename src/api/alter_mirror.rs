@@ -81,7 +81,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterMirrorR
         topics: request.topics.into_iter().map(Str::into_owned).collect(),
         skips: request.skips.into_iter().map(|skip| (skip.topic.into_owned(), skip.partition, skip.offset)).collect(),
     };
-    let (validate_only, wall_clock) = (request.validate_only, broker.state.clocks().1);
+    let validate_only = request.validate_only;
+    let wall_clock = broker.state.clocks().1;
     let decide = move |controller: &mut Controller| {
         let records = controller.decide_mirror_change(wall_clock, change)?;
         Ok((if validate_only { Vec::new() } else { records }, Reply::Done))

@@ -49,7 +49,8 @@ message! {
 }
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: AlterOwnersRequest<'_>, out: &mut Vec<Effect<'_>>) {
-    let (to, validate_only) = (cx.to, request.validate_only);
+    let to = cx.to;
+    let validate_only = request.validate_only;
     let change = |OwnerChange { kind, name, item, owner, value }: OwnerChange<'_>| {
         let [name, item, owner] = [name, item, owner].map(Str::into_owned);
         Some((Claim { kind: OwnedKind::from_noun(&kind)?, name, item, owner }, value.map(Str::into_owned)))

@@ -68,7 +68,8 @@ pub(super) fn handle(
     request: AlterShareGroupOffsetsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (to, image) = (cx.to, &broker.state.image);
+    let to = cx.to;
+    let image = &broker.state.image;
     if feature::SHARE.level(image) == 0 {
         return refuse(to, ErrorCode::UnsupportedVersion.into(), out);
     }
@@ -89,7 +90,8 @@ pub(super) fn handle(
                 start_offsets.insert((topic_id, partition_index), start_offset);
                 (ErrorCode::None, None)
             };
-            let (error_code, error_message) = (code.code(), message.map(Str::Borrowed));
+            let error_code = code.code();
+            let error_message = message.map(Str::Borrowed);
             partitions.push(AlterShareGroupOffsetsResponsePartition { partition_index, error_code, error_message });
         }
         let topic_name = topic.topic_name.into_owned().into();

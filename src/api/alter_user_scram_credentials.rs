@@ -160,7 +160,8 @@ mod tests {
     use super::*;
 
     fn upsertion(name: &'static str, mechanism: i8, iterations: i32) -> ScramCredentialUpsertion<'static> {
-        let (salt, salted_password) = (vec![1; 16].into(), vec![2; 32].into());
+        let salt = vec![1; 16].into();
+        let salted_password = vec![2; 32].into();
         ScramCredentialUpsertion { name: name.into(), mechanism, iterations, salt, salted_password }
     }
 

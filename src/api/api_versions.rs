@@ -88,7 +88,8 @@ pub(super) fn handle(
         _ => ErrorCode::None,
     };
     if code == ErrorCode::None {
-        let (name, version) = (&request.client_software_name, &request.client_software_version);
+        let name = &request.client_software_name;
+        let version = &request.client_software_version;
         broker.telemetry.set_software(&broker.state, cx.to.conn, name, version);
         broker.clients.set_software(cx.to.conn, name, version);
     }

@@ -118,7 +118,8 @@ pub(super) fn handle(
             replicas.extend(partitions.into_iter().map(assignment));
         }
     }
-    let (to, requested) = (cx.to, replicas.clone());
+    let to = cx.to;
+    let requested = replicas.clone();
     let then = move |_: &Broker, reply: Option<Reply>, out: &mut Vec<Effect<'_>>| {
         let response = match reply {
             Some(Reply::Assigned(results)) => {

@@ -26,7 +26,8 @@ pub(super) fn authenticate(
     frame: Frame<'_>,
     out: &mut Vec<Effect<'_>>,
 ) -> Result<ControlFlow<()>, String> {
-    let (state, sessions) = (&broker.state, &mut broker.security.sessions);
+    let state = &broker.state;
+    let sessions = &mut broker.security.sessions;
     let listener = state.settings.security.listeners.get(frame.peer.listener);
     let Some(sasl) = listener.and_then(|listener| listener.sasl.as_ref()) else { return Ok(ControlFlow::Continue(())) };
     let attempt = Attempt { state, sasl, conn: frame.conn, peer: frame.peer };

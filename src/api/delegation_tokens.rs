@@ -72,13 +72,15 @@ pub(super) fn submit(
     let Some(settings) = broker.state.internal.tokens.clone() else {
         return then(Err(ErrorCode::DelegationTokenAuthDisabled), out);
     };
-    let (caller, now) = (broker.security.caller(cx.to.conn, cx.to.slot, cx.peer), broker.state.wall_time());
+    let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
+    let now = broker.state.wall_time();
     let tokens = Tokens { image: security_changes::latest_image(broker, out), settings: &settings, now };
     let (outcome, records) = match decide(&tokens, &caller.principal) {
         Ok((token, records)) => {
             // A request does not contain the token's id, so `authorize::changes` cannot describe it.
             if broker.security.is_enabled() {
-                let (id, owner) = (&token.id, Quoted(token.owner.as_str()));
+                let id = &token.id;
+                let owner = Quoted(token.owner.as_str());
                 let change = format!("token={id} owner={owner} expires_in_ms={}", token.expires_at.saturating_sub(now));
                 Access::new(&broker.state, &caller).for_request(api, cx.peer.listener).record_change(&change);
             }

@@ -130,7 +130,8 @@ impl Delayed<Vec<PartitionStatus>> for DelayedDeleteRecords {
                 PartitionStatus::Failed(code) => code,
             };
             let answer = &mut response.topics[t].partitions[p];
-            (answer.low_watermark, answer.error_code) = (-1, code.code());
+            answer.low_watermark = -1;
+            answer.error_code = code.code();
         }
         to.reply(&response, out);
     }

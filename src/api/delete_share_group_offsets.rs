@@ -54,7 +54,8 @@ pub(super) fn handle(
     request: DeleteShareGroupOffsetsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (to, image) = (cx.to, &broker.state.image);
+    let to = cx.to;
+    let image = &broker.state.image;
     if feature::SHARE.level(image) == 0 {
         return refuse(to, ErrorCode::UnsupportedVersion.into(), out);
     }
@@ -86,7 +87,8 @@ fn topic_result(
         Some((id, Some(Some(error)))) => (id, error.code, error.message.clone()),
         Some((id, Some(None))) => (id, ErrorCode::None, None),
     };
-    let (error_code, error_message) = (code.code(), message.map(Str::Owned));
+    let error_code = code.code();
+    let error_message = message.map(Str::Owned);
     DeleteShareGroupOffsetsResponseTopic { topic_name: name.into(), topic_id, error_code, error_message }
 }
 

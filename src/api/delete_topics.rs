@@ -173,7 +173,8 @@ fn find(broker: &Broker, name: Option<&str>, id: Uuid) -> Result<Uuid, Refusal> 
 
 /// Refuses the topic that the schema registry writes to, which it does only while the topic is compacted.
 fn check_registry(broker: &Broker, id: Uuid) -> Result<(), Refusal> {
-    let (settings, image) = (&broker.state.settings, &broker.state.image);
+    let settings = &broker.state.settings;
+    let image = &broker.state.image;
     let name = broker.state.internal.registry_topic.as_str();
     let policy = image.overrides(ResourceType::Topic, name).get(declared!(Topic, "cleanup.policy"));
     // A dedicated controller does not know whether the brokers serve the registry.

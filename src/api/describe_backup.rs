@@ -63,7 +63,9 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeBack
             .to
             .reply(&DescribeBackupResponse { error_code: ErrorCode::InvalidConfig.code(), ..Default::default() }, out);
     };
-    let (order, status, image) = (broker.backups.status(cx!(broker, out)), broker.status(), &broker.state.image);
+    let order = broker.backups.status(cx!(broker, out));
+    let status = broker.status();
+    let image = &broker.state.image;
     let is_active = status.is_controller || status.controller.is_some_and(|id| image.takes_backup_reports(id));
     let inactive = "the controller is down, has no remote store or another one, or runs an older release";
     let response = DescribeBackupResponse {

@@ -80,7 +80,8 @@ message! {
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeClientsRequest, out: &mut Vec<Effect<'_>>) {
     let broker = &*broker;
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
-    let (access, image) = (Access::new(&broker.state, &caller), &broker.state.image);
+    let access = Access::new(&broker.state, &caller);
+    let image = &broker.state.image;
     let wanted: Option<BTreeSet<Uuid>> = request.topics.map(BTreeSet::from_iter);
     let mut names = BTreeMap::new();
     let mut visible_name = |id: Uuid| {
@@ -90,7 +91,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: DescribeClie
         })
     };
 
-    let (mut response, mut work) = (DescribeClientsResponse::default(), 0);
+    let mut response = DescribeClientsResponse::default();
+    let mut work = 0;
     for (conn, client) in broker.clients.connections_from(ConnId(request.cursor.cast_unsigned())) {
         if work >= PAGE_WORK_MAX {
             response.next_cursor = conn.0.cast_signed();

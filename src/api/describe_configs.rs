@@ -89,7 +89,8 @@ pub(super) fn handle(
     request: DescribeConfigsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (synonyms, docs) = (request.include_synonyms, request.include_documentation);
+    let synonyms = request.include_synonyms;
+    let docs = request.include_documentation;
     let mut seen = BTreeSet::new();
     let mut resources = request.resources;
     resources.retain(|resource| seen.insert((resource.resource_type, resource.resource_name.to_string())));

@@ -56,7 +56,8 @@ pub(super) fn handle(
     request: DescribeOwnersRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (image, caller) = (&broker.state.image, broker.security.caller(cx.to.conn, cx.to.slot, cx.peer));
+    let image = &broker.state.image;
+    let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let can_record = image.check_owners_supported().is_ok();
     let access = Access::new(&broker.state, &caller).for_request(DescribeOwners::NAME, cx.peer.listener);
     let kinds = OwnedKind::ALL.map(|kind| request.kinds.iter().any(|noun| **noun == *kind.noun()).then_some(kind));

@@ -84,7 +84,8 @@ pub(super) fn handle(
     };
     for summary in broker.remote.summaries(&broker.state, &broker.replicas) {
         response.backup_age_ms = response.backup_age_ms.max(summary.backup_age_ms);
-        let (name, leader) = (&summary.hosted.name, summary.hosted.leader().ok());
+        let name = &summary.hosted.name;
+        let leader = summary.hosted.leader().ok();
         if wanted.as_ref().is_some_and(|wanted| !wanted.contains(name.topic.as_str()))
             || !access.permits(Operation::Describe, ResourceKind::Topic, &name.topic)
         {

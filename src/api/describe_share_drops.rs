@@ -51,7 +51,8 @@ pub(super) fn handle(
     request: DescribeShareDropsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (state, caller) = (&broker.state, broker.security.caller(cx.to.conn, cx.to.slot, cx.peer));
+    let state = &broker.state;
+    let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let access = Access::new(state, &caller).for_request(DescribeShareDrops::NAME, cx.peer.listener);
     let of_group = broker.share_partitions.drops().entries().filter(|(group, ..)| **group == *request.group_id);
     let topics = of_group.filter_map(|(_, id, drops)| {

@@ -165,7 +165,8 @@ fn read_offsets(
     operation: Callback<GroupOffsets>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (image, mut commands) = (&broker.state.image, BTreeMap::new());
+    let image = &broker.state.image;
+    let mut commands = BTreeMap::new();
     // Without the topic there is no state, and describing a group must not create it.
     if image.topic(SHARE_STATE_TOPIC).is_some() {
         for topic in &topics {

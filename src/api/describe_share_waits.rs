@@ -61,10 +61,12 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
-    let (state, replicas) = (&broker.state, &broker.replicas);
+    let state = &broker.state;
+    let replicas = &broker.replicas;
     let access = Access::new(state, &caller).for_request(DescribeShareWaits::NAME, cx.peer.listener);
     let group: &str = &request.group_id;
-    let (settings, mut partitions) = (state.share_group_settings(group), Vec::new());
+    let settings = state.share_group_settings(group);
+    let mut partitions = Vec::new();
     let mut warnings = BTreeMap::new();
     let first = SharePartitionKey { group: group.into(), topic_id: TopicId::ZERO, partition: 0 };
     let loaded = broker.share_partitions.progress_from(Some(&first));

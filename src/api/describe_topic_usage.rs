@@ -59,7 +59,8 @@ pub(super) fn handle(
         let error_code = ErrorCode::InvalidRequest.code();
         return cx.to.reply(&DescribeTopicUsageResponse { error_code, topics: Vec::new() }, out);
     }
-    let (state, caller) = (&broker.state, broker.security.caller(cx.to.conn, cx.to.slot, cx.peer));
+    let state = &broker.state;
+    let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let access = Access::new(state, &caller);
     let existing = request.topics.into_iter().filter_map(|id| state.image.topic_by_id(id));
     let visible = existing.filter(|topic| access.permits(Operation::Describe, ResourceKind::Topic, &topic.name));

@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn each_user_has_one_result() {
-        let (mut image, mechanism) = (Image::default(), Mechanism::ScramSha512);
+        let mut image = Image::default();
+        let mechanism = Mechanism::ScramSha512;
         for user in ["a", "b"] {
             let credential = Some(ScramCredential::from_salted_password(mechanism, vec![1], 5000, &[2; 64]));
             image.apply(&crate::meta::MetadataRecord::Security(SecurityChange::Credential {

@@ -176,7 +176,8 @@ fn admit(
     to: ReplyTo,
     out: &mut Vec<Effect<'_>>,
 ) -> Result<Option<&'static Row>, String> {
-    let (listener, version) = (frame.peer.listener, to.version);
+    let listener = frame.peer.listener;
+    let version = to.version;
     let for_nodes = broker.state.settings.is_controller_listener(listener);
     if for_nodes && key == QuorumMessageRequest::KEY {
         authorize::check_quorum_traffic(broker, frame, "QuorumMessage")?;
@@ -218,7 +219,8 @@ fn admit(
 /// registration makes the other brokers log in at any address, so there CLUSTER_ACTION is not enough: the sender must
 /// be a super user, who gains nothing.
 fn admit_internal(broker: &Broker, frame: Frame<'_>, row: &Row) -> Result<(), String> {
-    let (settings, listener) = (&broker.state.settings, frame.peer.listener);
+    let settings = &broker.state.settings;
+    let listener = frame.peer.listener;
     let refusal = || format!("{} is an internal API and is not supported on a client listener", row.name);
     if !settings.is_shared_with_nodes(listener) {
         return Err(refusal());
@@ -240,7 +242,8 @@ fn decode<'a>(broker: &Broker, frame: Frame<'a>, row: &'static Row, to: ReplyTo)
     let mut reader = Reader::new(frame.bytes);
     let header = RequestHeader::decode(&mut reader, to.version >= row.flexible_from).map_err(bad_header)?;
     let body = &frame.bytes[reader.position()..];
-    let (settings, listener) = (&broker.state.settings, frame.peer.listener);
+    let settings = &broker.state.settings;
+    let listener = frame.peer.listener;
     let is_from_node = settings.is_controller_listener(listener)
         || (settings.is_shared_with_nodes(listener)
             && (broker.connections.is_broker_connection(frame.conn) || is_enveloped(broker, frame)));

@@ -50,7 +50,8 @@ pub(super) fn handle(
 ) {
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let access = Access::new(&broker.state, &caller).for_request(ExportShareState::NAME, cx.peer.listener);
-    let (group, mut partitions): (&str, _) = (&request.group_id, Vec::new());
+    let group: &str = &request.group_id;
+    let mut partitions = Vec::new();
     for (_, shard) in broker.share_coordinator.loaded_shards(0) {
         for (key, state) in shard.states_from(group).take_while(|(key, _)| *key.group == *group) {
             let topic = broker.state.image.topic_by_id(key.topic_id);

@@ -77,7 +77,8 @@ pub(super) fn handle(
     if broker.close_if_stale(cx.to.conn, out) {
         return;
     }
-    let (to, listener) = (cx.to, cx.peer.listener);
+    let to = cx.to;
+    let listener = cx.peer.listener;
     let keys: Vec<String> = match to.version {
         ..=3 => vec![request.key.into_owned()],
         _ => request.coordinator_keys.into_iter().map(|key| key.into_owned()).collect(),

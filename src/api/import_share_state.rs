@@ -54,14 +54,16 @@ pub(super) fn handle(
     request: ImportShareStateRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (to, image) = (cx.to, &broker.state.image);
+    let to = cx.to;
+    let image = &broker.state.image;
     let answer = move |code: ErrorCode, out: &mut Vec<Effect<'_>>| {
         to.reply(&ImportShareStateResponse { error_code: code.code() }, out);
     };
     if request.group_id.is_empty() {
         return answer(ErrorCode::InvalidGroupId, out);
     }
-    let (mut start_offsets, mut batches) = (BTreeMap::new(), BTreeMap::new());
+    let mut start_offsets = BTreeMap::new();
+    let mut batches = BTreeMap::new();
     for part in &request.partitions {
         let topic = image.topic(&part.topic).filter(|topic| image.partition(topic.id, part.partition_index).is_some());
         let Some(topic) = topic else { return answer(ErrorCode::UnknownTopicOrPartition, out) };

@@ -94,7 +94,8 @@ pub(super) fn handle(
     if let Some(producer_id) = broker.cluster.producer_ids.next() {
         return to.reply(&InitProducerIdResponse { producer_id, producer_epoch: 0, ..Default::default() }, out);
     }
-    let (node, epoch) = (broker.state.node, broker.status().broker_epoch);
+    let node = broker.state.node;
+    let epoch = broker.status().broker_epoch;
     let deadline = cx.now.saturating_add(broker.state.settings.cluster.request_timeout_ms.max(1));
     broker.send_to_controller(
         deadline,

@@ -51,7 +51,8 @@ message! {
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ListGroupsRequest<'_>, out: &mut Vec<Effect<'_>>) {
     let to = cx.to;
     let owned = |filter: Vec<Str<'_>>| filter.into_iter().map(|word| word.trim().to_owned()).collect::<Vec<String>>();
-    let (states, kinds) = (owned(request.states_filter), owned(request.types_filter));
+    let states = owned(request.states_filter);
+    let kinds = owned(request.types_filter);
     let then = move |_: &Broker, results: Vec<CoordinatorResult>, out: &mut Vec<Effect<'_>>| {
         let mut groups = Vec::new();
         for result in results {

@@ -278,7 +278,8 @@ fn list_partition_offset(
     let with_epoch = |offset| (offset, Some(epochs.of(offset)).filter(|epoch| *epoch >= 0).unwrap_or(current_epoch));
     let query = match wanted.timestamp {
         LATEST => {
-            (answer.offset, answer.leader_epoch) = (upto, current_epoch);
+            answer.offset = upto;
+            answer.leader_epoch = current_epoch;
             None
         }
         EARLIEST | EARLIEST_LOCAL => {

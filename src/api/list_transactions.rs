@@ -69,7 +69,8 @@ pub(super) fn handle(
     let (states, unknown_states): (Vec<String>, Vec<String>) =
         dedup_names(request.state_filters).into_iter().partition(|name| State::from_name(name).is_some());
     let producer_ids: BTreeSet<ProducerId> = request.producer_id_filters.into_iter().collect();
-    let (now, duration_ms) = (broker.state.clocks().1, request.duration_filter);
+    let now = broker.state.clocks().1;
+    let duration_ms = request.duration_filter;
     let filter = |txn: &Description| {
         (any_state || states.iter().any(|name| name == txn.state.name()))
             && (producer_ids.is_empty() || producer_ids.contains(&txn.producer_id))

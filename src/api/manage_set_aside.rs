@@ -85,7 +85,8 @@ pub(super) fn handle(
     request: ManageSetAsideRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (to, state) = (cx.to, &broker.state);
+    let to = cx.to;
+    let state = &broker.state;
     let path_of =
         |dir: usize, folder: &str| format!("{}/{folder}", state.dir_health.get(&dir).map_or("", |it| &it.path));
     if request.action == LIST {

@@ -96,7 +96,9 @@ pub(super) fn handle(
     request: ManageSwitchRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (to, name, epoch) = (cx.to, request.name.to_string(), request.epoch);
+    let to = cx.to;
+    let name = request.name.to_string();
+    let epoch = request.epoch;
     let refused = |refusal| {
         let (error_code, error_message) = error_fields(Err(refusal));
         ManageSwitchResponse { error_code, error_message, ..Default::default() }

@@ -184,7 +184,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: MetadataRequ
         let response = build_response(broker, &params, &refused);
         to.reply(&response, out);
     };
-    let (command, until) = (Command::CreateTopics { topics, dry_run: DryRun::No }, cx.now.saturating_add(CREATION_MS));
+    let command = Command::CreateTopics { topics, dry_run: DryRun::No };
+    let until = cx.now.saturating_add(CREATION_MS);
     broker.send_to_controller(until, command, respond(then), out);
 }
 

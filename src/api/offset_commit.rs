@@ -154,7 +154,8 @@ pub(super) fn check_offsets<'a, T>(
         Ok(topic) => topic,
         Err(code) => return offsets.map(|(index, ..)| entry(index, code.code())).collect(),
     };
-    let (mut entries, mut partitions) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut partitions = Vec::new();
     for (index, offset, leader_epoch, metadata) in offsets {
         if usize::try_from(index).is_ok_and(|index| index < topic.partitions.len()) {
             partitions.push((index, offset, leader_epoch, metadata.map(Str::into_owned).unwrap_or_default()));

@@ -60,7 +60,8 @@ pub(super) fn handle(
     if request.group_id.is_empty() {
         return refuse(to, ErrorCode::InvalidGroupId, out);
     }
-    let (mut topics, mut wanted) = (Vec::new(), Vec::new());
+    let mut topics = Vec::new();
+    let mut wanted = Vec::new();
     for topic in request.topics {
         let count = broker.state.image.topic(&topic.name).map_or(0, |known| known.partitions.len());
         let is_known = |index: i32| usize::try_from(index).is_ok_and(|index| index < count);

@@ -309,7 +309,9 @@ struct DelayedBatch {
 impl Delayed<Vec<PartitionStatus>> for DelayedBatch {
     fn complete(self: Box<Self>, broker: &mut Broker, parts: Vec<PartitionStatus>, out: &mut Vec<Effect<'_>>) {
         let DelayedBatch { sender, acks, name, topic_id, index, info, wait } = *self;
-        let (to, name, partition) = (sender.to, name.as_str(), PartitionProduceResponse { index, ..accepted(info) });
+        let to = sender.to;
+        let name = name.as_str();
+        let partition = PartitionProduceResponse { index, ..accepted(info) };
         if parts == [PartitionStatus::Done] && partition.error_code == 0 {
             broker.purgatory.recycle_parts(parts);
             let chunks = single::encode(to, name, topic_id, &partition);

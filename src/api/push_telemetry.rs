@@ -51,7 +51,8 @@ pub(super) fn handle(
     request: PushTelemetryRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (conn, instance_id) = (cx.to.conn, request.client_instance_id);
+    let conn = cx.to.conn;
+    let instance_id = request.client_instance_id;
     let client = TelemetryClient { conn, instance_id, client_id: cx.client_id, host: &cx.peer.host };
     let push = PushRequest {
         principal: broker.security.sessions.principal(conn).as_str(),

@@ -81,7 +81,9 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ScrubLogsReq
             None if log == META_LOG => ("__cluster_metadata", 0),
             None => return None,
         };
-        let (start_offset, end_offset, state) = (range.start, range.end, state as i8);
+        let start_offset = range.start;
+        let end_offset = range.end;
+        let state = state as i8;
         let found = ScrubbedRange { topic: topic.into(), partition_index, start_offset, end_offset, state };
         wanted.is_none_or(|wanted| wanted == topic).then_some(found)
     });

@@ -90,7 +90,8 @@ pub(super) fn handle(
     request: ShareAcknowledgeRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (to, listener) = (cx.to, cx.peer.listener);
+    let to = cx.to;
+    let listener = cx.peer.listener;
     let session = match session_key(broker, request.group_id.as_deref(), request.member_id.as_deref()) {
         Ok(session) => session,
         Err(error) => {

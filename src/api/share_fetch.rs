@@ -110,7 +110,8 @@ message! {
 }
 
 pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ShareFetchRequest<'_>, out: &mut Vec<Effect<'_>>) {
-    let (to, listener) = (cx.to, cx.peer.listener);
+    let to = cx.to;
+    let listener = cx.peer.listener;
     let session = session_key(broker, request.group_id.as_deref(), request.member_id.as_deref());
     let checked = session.and_then(|session| Ok((session, limits(broker, &cx, &request)?)));
     let (session, limits) = match checked {
@@ -145,7 +146,8 @@ pub(super) fn handle(broker: &mut Broker, cx: Context<'_>, request: ShareFetchRe
         forgotten,
         fetch: Some(limits),
     };
-    let (group, caller) = (Arc::clone(&key.group), request.requester.caller.clone());
+    let group = Arc::clone(&key.group);
+    let caller = request.requester.caller.clone();
     let operation = then(move |broker, result: ShareResult, out| {
         let bytes = result.iter().flatten().map(|(_, result)| result.records.len() as u64).sum();
         broker.clients.count(broker.state.now, to.conn, Measure::BytesOut, bytes);

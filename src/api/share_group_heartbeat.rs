@@ -85,7 +85,8 @@ pub(super) fn handle(
 
 fn submit(broker: &mut Broker, to: ReplyTo, group: GroupId, heartbeat: Heartbeat, out: &mut Vec<Effect<'_>>) {
     let settings = Settings::new(&broker.state.settings.share, &broker.state.share_group_settings(&group));
-    let (id, member_id) = (Arc::clone(&group), heartbeat.member_id.clone());
+    let id = Arc::clone(&group);
+    let member_id = heartbeat.member_id.clone();
     let answer = then(move |broker, result: CommandResult, out| {
         let reply = match result {
             Ok(Reply::Heartbeat(reply)) => reply,

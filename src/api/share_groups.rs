@@ -88,7 +88,8 @@ pub(super) fn initialize_with_batches(
     out: &mut Vec<Effect<'_>>,
 ) {
     batches.retain(|_, batches| !batches.is_empty());
-    let (id, state_epoch) = (Arc::clone(&group), initialization.state_epoch);
+    let id = Arc::clone(&group);
+    let state_epoch = initialization.state_epoch;
     let next = then(move |broker, result: Result<StateResults, Refusal>, out| {
         if batches.is_empty() || !result.as_ref().is_ok_and(|results| first_error(results).is_ok()) {
             return operation.complete(broker, result, out);
@@ -138,7 +139,8 @@ fn delete_partitions(
     operation: Callback<Result<Deletions, Refusal>>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (mut commands, mut deletions) = (BTreeMap::new(), Deletions::new());
+    let mut commands = BTreeMap::new();
+    let mut deletions = Deletions::new();
     for (topic, indexes) in partitions {
         commands.extend(indexes.into_iter().map(|partition| ((topic, partition), StateCommand::Delete)));
         deletions.insert(topic, None);

@@ -116,7 +116,8 @@ pub(super) fn handle(
         return refuse(to, refusal, out);
     }
     let sender = Sender { to, caller: broker.security.caller(to.conn, to.slot, cx.peer), listener: cx.peer.listener };
-    let (group, heartbeat) = (request.group_id.to_string(), to_heartbeat(&cx, request));
+    let group = request.group_id.to_string();
+    let heartbeat = to_heartbeat(&cx, request);
     if heartbeat.member_epoch != JOIN_EPOCH || broker.state.image.feature_level(feature::STREAMS.name).is_some() {
         return submit(broker, sender, &group, heartbeat, out);
     }
@@ -160,7 +161,8 @@ fn to_heartbeat(cx: &Context<'_>, request: StreamsGroupHeartbeatRequest<'_>) -> 
 }
 
 fn submit(broker: &mut Broker, sender: Sender, group: &str, heartbeat: Heartbeat, out: &mut Vec<Effect<'_>>) {
-    let (to, member_id) = (sender.to, heartbeat.member_id.to_string());
+    let to = sender.to;
+    let member_id = heartbeat.member_id.to_string();
     let settings = broker.state.streams_settings(group);
     let command = Command::Heartbeat(Box::new(heartbeat), settings.clone());
     let answer = then(move |broker, result: CommandResult, out| {

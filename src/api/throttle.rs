@@ -63,14 +63,16 @@ pub(super) fn before_handler(broker: &mut Broker, cx: &Context<'_>, row: &Row, b
         CreatePartitions::KEY => Usage::Mutations { is_strict: to.version >= 3 },
         _ => Usage::TimeOnly,
     };
-    let (user, client_id) = (caller.principal.name(), cx.client_id);
+    let user = caller.principal.name();
+    let client_id = cx.client_id;
     let request = ClientRequest { to, api_key: row.key, user, client_id, usage };
     broker.security.quotas.begin(&broker.state, request);
 }
 
 /// Throttles the replies in `out[earlier..]`.
 pub(crate) fn on_replies(broker: &mut Broker, earlier: usize, out: &mut [Effect<'_>]) {
-    let (now, quotas) = (broker.state.now, &mut broker.security.quotas);
+    let now = broker.state.now;
+    let quotas = &mut broker.security.quotas;
     quotas.expire(now);
     if !quotas.has_requests() {
         return;
@@ -113,7 +115,9 @@ fn awaits_login(broker: &Broker, cx: &Context<'_>) -> bool {
 
 /// Whether the request is one that nodes send each other, on a listener that they use.
 fn is_inter_node_request(broker: &Broker, cx: &Context<'_>, row: &Row, body: &[u8]) -> bool {
-    let (settings, listener, to) = (&broker.state.settings, cx.peer.listener, cx.to);
+    let settings = &broker.state.settings;
+    let listener = cx.peer.listener;
+    let to = cx.to;
     if settings.is_controller_listener(listener) {
         return !broker.connections.is_controller_client(to.conn);
     }

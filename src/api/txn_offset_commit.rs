@@ -100,7 +100,8 @@ pub(super) fn handle(
     out: &mut Vec<Effect<'_>>,
 ) {
     let to = cx.to;
-    let (mut topics, mut commits) = (Vec::with_capacity(request.topics.len()), Vec::new());
+    let mut topics = Vec::with_capacity(request.topics.len());
+    let mut commits = Vec::new();
     for topic in request.topics {
         let known = match to.version {
             TOPIC_IDS_FROM.. => broker.state.image.topic_by_id(topic.topic_id).ok_or(ErrorCode::UnknownTopicId),
@@ -133,7 +134,8 @@ pub(super) fn handle(
         Err(code) => return response.send(Err(code), out),
     };
     let protocol = if to.version >= PROTOCOL_V2_FROM { Protocol::V2 } else { Protocol::V1 };
-    let (producer_id, epoch) = (request.producer_id, request.producer_epoch);
+    let producer_id = request.producer_id;
+    let epoch = request.producer_epoch;
     // These values mark a batch as having no producer, so no marker could end its transaction.
     if producer_id < 0 || epoch < 0 {
         return response.send(Err(ErrorCode::InvalidProducerIdMapping), out);

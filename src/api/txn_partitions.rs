@@ -25,9 +25,12 @@ impl PartitionResults {
         refusal: impl Fn(&str) -> Option<ErrorCode>,
         budget: &mut usize,
     ) -> (PartitionResults, Vec<TopicPartition>) {
-        let (mut checked, mut pending, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut checked = Vec::new();
+        let mut pending = Vec::new();
+        let mut seen = BTreeSet::new();
         for (name, indexes) in topics {
-            let (topic_id, refused) = (image.topic(&name).map(|topic| topic.id), refusal(&name));
+            let topic_id = image.topic(&name).map(|topic| topic.id);
+            let refused = refusal(&name);
             let mut results = Vec::new();
             for index in indexes {
                 let code = match (refused, topic_id.filter(|id| image.partition(*id, index).is_some())) {

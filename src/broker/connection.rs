@@ -172,7 +172,8 @@ impl Connections {
         self.queue_count += usize::from(queue.is_none());
         let queue = queue.get_or_insert_default();
         self.bytes = self.bytes - queue.bytes + bytes;
-        (queue.slot, queue.bytes) = (slot, bytes);
+        queue.slot = slot;
+        queue.bytes = bytes;
     }
 
     /// Releases a request that has taken effect or was dropped. If it was active, the next one is dispatched.
@@ -184,7 +185,8 @@ impl Connections {
         self.bytes -= queue.bytes;
         self.summaries.remove(&(conn, slot));
         if let Some(next) = queue.deferred.pop_front() {
-            (queue.slot, queue.bytes) = (next.slot, next.bytes.len());
+            queue.slot = next.slot;
+            queue.bytes = next.bytes.len();
             return out.push(next.redispatch());
         }
         *entry = None;
@@ -262,7 +264,9 @@ mod tests {
 
     #[test]
     fn a_summary_is_kept_only_while_its_request_is_deferred() {
-        let (mut connections, mut out, conn) = (Connections::default(), Vec::new(), ConnId(1));
+        let mut connections = Connections::default();
+        let mut out = Vec::new();
+        let conn = ConnId(1);
         connections.acquire(OrderingClass::Produce, conn, 0, 0);
         let request = DeferredRequest { conn, slot: 1, peer: Peer { listener: 0, host: String::new() }, bytes: vec![] };
         assert!(connections.defer_if_blocked(OrderingClass::Produce, conn, 1, || request));
@@ -278,7 +282,8 @@ mod tests {
 
     #[test]
     fn orphaned_requests_are_counted_until_released() {
-        let (mut connections, mut out) = (Connections::default(), Vec::new());
+        let mut connections = Connections::default();
+        let mut out = Vec::new();
         let conns = (0..ORPHANED_CONNS_MAX as u64).map(ConnId);
         for conn in conns.clone() {
             assert!(!connections.is_overloaded());

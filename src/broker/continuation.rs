@@ -265,7 +265,8 @@ pub(super) struct LagTimesDue;
 
 impl Delayed<WakeReason> for LagTimesDue {
     fn complete(self: Box<Self>, broker: &mut Broker, _: WakeReason, out: &mut Vec<Effect<'_>>) {
-        let (now, own_id) = (broker.state.now, broker.state.node);
+        let now = broker.state.now;
+        let own_id = broker.state.node;
         for node in broker.lag_times.on_due(now, own_id) {
             broker.reset_channel(node, Channel::LagTimes, out);
         }

@@ -189,7 +189,9 @@ impl HealthView<'_> {
     }
 
     fn dir_problems(&self) -> Vec<Problem> {
-        let (state, dirs, mut problems) = (self.state, self.replicas.dirs(), Vec::new());
+        let state = self.state;
+        let dirs = self.replicas.dirs();
+        let mut problems = Vec::new();
         let repair = "`kq logs --level warn` shows the error; repair the disk and restart kqd";
         if dirs.incomplete {
             let cause = "a log directory has been offline since startup".to_owned();
@@ -285,7 +287,9 @@ impl HealthView<'_> {
     }
 
     fn contact_problems(&self) -> Vec<Problem> {
-        let (state, cluster, mut problems) = (self.state, &self.state.settings.cluster, Vec::new());
+        let state = self.state;
+        let cluster = &self.state.settings.cluster;
+        let mut problems = Vec::new();
         if self.replicas.is_isolated() {
             let cause = "it is cut off from the controller and the other brokers".to_owned();
             let hint = "`kq cluster status` shows whether they run, and `kq cluster check` tests the network";

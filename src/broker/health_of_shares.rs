@@ -36,11 +36,13 @@ impl HealthView<'_> {
 
     /// The conflicts between share groups' waits and the topics that they read from this broker.
     fn share_warnings(&self) -> Vec<Problem> {
-        let (state, mut problems) = (self.state, Vec::new());
+        let state = self.state;
+        let mut problems = Vec::new();
         for group in state.image.groups_with_waits() {
             let mut from = SharePartitionKey { group: group.into(), topic_id: TopicId::ZERO, partition: 0 };
             while let Some(topic_id) = self.next_shared_topic(&from) {
-                (from.topic_id, from.partition) = (topic_id, Partition::MAX);
+                from.topic_id = topic_id;
+                from.partition = Partition::MAX;
                 let Some(topic) = state.image.topic_by_id(topic_id) else { continue };
                 let settings = state.share_group_settings(group);
                 if !settings.wait_warnings(&topic.name, &state.topic_settings(&topic.name)).is_empty() {
@@ -63,7 +65,8 @@ impl HealthView<'_> {
 
     /// The share-partitions that have paused first deliveries at the limit of waiting records.
     fn share_pauses(&self) -> Vec<Problem> {
-        let (image, mut problems) = (&self.state.image, Vec::new());
+        let image = &self.state.image;
+        let mut problems = Vec::new();
         for group in image.groups_with_waits() {
             let first = SharePartitionKey { group: group.into(), topic_id: TopicId::ZERO, partition: 0 };
             let loaded = self.share_partitions.progress_from(Some(&first));

@@ -313,7 +313,8 @@ impl Broker {
 
     /// Reports at once that a directory has stalled, filled or recovered.
     fn report_dir_changes(&mut self, out: &mut Vec<Effect<'_>>) {
-        let (node, epoch) = (self.state.node, self.cluster.lifecycle.broker_epoch());
+        let node = self.state.node;
+        let epoch = self.cluster.lifecycle.broker_epoch();
         if epoch < 0 {
             return;
         }

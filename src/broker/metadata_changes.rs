@@ -98,7 +98,8 @@ impl BatchChanges {
     }
 
     fn report_partition(&self, state: &NodeState, counters: &mut Counters, r: &PartitionChangeRecord) {
-        let (image, index) = (&state.image, r.partition_id);
+        let image = &state.image;
+        let index = r.partition_id;
         let (Some(topic), Some(old)) = (image.topic_by_id(r.topic_id), image.partition(r.topic_id, index)) else {
             return;
         };

@@ -52,7 +52,8 @@ impl MirrorInbox {
 
     /// Each poll says again what it waits for.
     pub fn clear_schedule(&mut self) {
-        (self.wake_at, self.is_watching) = (None, false);
+        self.wake_at = None;
+        self.is_watching = false;
     }
 
     /// A number that this process has not used before.

@@ -123,7 +123,8 @@ impl ReplyTo {
         let errors = writer.take_errors();
         out.push(Effect::Reply { conn: self.conn, slot: self.slot, chunks: writer.into_chunks(), throttle_ms: 0 });
         for (code, count) in errors {
-            let (api, code) = (M::NAME.trim_end_matches("Response"), ErrorCode::from_code(code));
+            let api = M::NAME.trim_end_matches("Response");
+            let code = ErrorCode::from_code(code);
             out.push(Effect::RequestFailed { conn: self.conn, api, code, count });
         }
     }

@@ -70,7 +70,8 @@ impl Broker {
     }
 
     fn apply_records(&mut self, records: &[MetadataRecord], replies: Vec<(Token, Reply)>, out: &mut Vec<Effect<'_>>) {
-        let (mut opening, mut configured) = (Vec::new(), 0);
+        let mut opening = Vec::new();
+        let mut configured = 0;
         let is_controller = self.status().is_controller;
         // A starting broker first replays the changes that it missed, which the other nodes logged when they happened.
         let own = self.state.incarnation;

@@ -97,7 +97,8 @@ impl SetAside {
 
     pub fn problem(&self, state: &NodeState) -> Option<Problem> {
         let mut strays = self.all().map(|(_, stray)| stray).filter(|stray| stray.bytes > 0);
-        let (name, others) = (strays.next()?.name.dir_name(), strays.count());
+        let name = strays.next()?.name.dir_name();
+        let others = strays.count();
         let others = if others > 0 { format!(", and {others} more range(s)") } else { String::new() };
         let cause = format!("it has set aside records of {}{others}", name.escape_debug());
         let hint = "`kq set-aside list` shows why; copy them into a topic, or discard them".to_owned();
@@ -160,7 +161,8 @@ fn release_of(cx: &Cx<'_, '_>, replicas: &ReplicaManager, stray: &Stray) -> Opti
     // A crash during the creation of a log leaves an empty directory without an id.
     let is_unfinished = stray.name.topic_id.is_zero() && stray.bytes == 0;
     let named = cx.image.topic(&stray.name.topic).filter(|_| is_unfinished);
-    let (topic, partition) = (named.map_or(stray.name.topic_id, |topic| topic.id), stray.name.partition);
+    let topic = named.map_or(stray.name.topic_id, |topic| topic.id);
+    let partition = stray.name.partition;
     if let Some(removal) = Removal::of_deleted_topic(cx.image, topic) {
         return Some(removal);
     }

@@ -177,7 +177,8 @@ impl ClientMetricsManager {
 
 impl ClientSubscription {
     fn new(all: &[Subscription], selectors: &Selectors) -> Self {
-        let (mut prefixes, mut interval_ms) = (BTreeSet::<&str>::new(), INTERVAL_MS_DEFAULT);
+        let mut prefixes = BTreeSet::<&str>::new();
+        let mut interval_ms = INTERVAL_MS_DEFAULT;
         for subscription in all.iter().filter(|subscription| subscription.matches(selectors)) {
             prefixes.extend(subscription.metrics.iter().map(String::as_str));
             interval_ms = interval_ms.min(subscription.interval_ms);

@@ -12,7 +12,8 @@ use crate::txn::STATE_TOPIC;
 pub(crate) fn create_internal_topic(cx: &mut Cx<'_, '_>, mut topic: NewTopic, operation: Callback<()>) {
     let brokers = internal_replication_factor(cx.state, topic.replication_factor);
     if brokers < topic.replication_factor {
-        let (name, factor) = (&topic.name, topic.replication_factor);
+        let name = &topic.name;
+        let factor = topic.replication_factor;
         let message = format!(
             "creating {name} with replication factor {brokers} instead of {factor}, because no more brokers are \
              registered"

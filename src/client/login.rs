@@ -227,7 +227,8 @@ impl Login {
             |error: WireError| LoginError::Protocol(format!("cannot decode the {} response: {error}", A::NAME));
         // These versions have no tagged fields, so the header is only the correlation id.
         let mut reader = Reader::new(frame);
-        let (received, expected) = (reader.i32().map_err(invalid)?, self.correlation_id);
+        let received = reader.i32().map_err(invalid)?;
+        let expected = self.correlation_id;
         if received != expected {
             let reason = format!("received a response with correlation id {received}, expected {expected}");
             return Err(LoginError::Protocol(reason));

@@ -436,8 +436,10 @@ mod tests {
     #[test]
     fn a_classic_group_adds_its_replies_and_alarms_to_the_outcome() {
         with_cx(|cx| {
-            let (mut group, mut out) = (ClassicGroup::new("g".into()), Outcome::default());
-            let (protocol_type, protocols) = ("consumer".to_owned(), vec![("range".to_owned(), Vec::new())]);
+            let mut group = ClassicGroup::new("g".into());
+            let mut out = Outcome::default();
+            let protocol_type = "consumer".to_owned();
+            let protocols = vec![("range".to_owned(), Vec::new())];
             let join = Join { protocol_type, protocols, needs_member_id: true, ..Join::default() };
             group.join(cx, 1, join.clone(), &mut out);
             group.join(cx, 2, Join { member_id: "m".into(), ..join }, &mut out);

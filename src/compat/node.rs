@@ -354,7 +354,9 @@ impl Node {
     /// to [`Node::step_remote`]. Call this after every step, once its effects are submitted to `storage` and the pass
     /// has ended. It may add to the output of `storage`.
     pub fn take_remote_jobs<D: Disk>(&mut self, now: Millis, storage: &mut LogManager<D>) -> Vec<RemoteJob> {
-        let (storage, mut pass, mut jobs) = (storage.inner_mut(), Pass::default(), Vec::new());
+        let storage = storage.inner_mut();
+        let mut pass = Pass::default();
+        let mut jobs = Vec::new();
         for effect in self.restarts.drain(..).chain(self.remote_jobs.drain(..)) {
             if let Some(step::Effect::Remote(job)) = storage.submit(now, effect, &mut pass) {
                 jobs.push(*job);

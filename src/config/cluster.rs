@@ -338,7 +338,8 @@ impl ClusterSettings {
     }
 
     fn check_timeouts<'v>(&self, raw: &impl Fn(&str) -> &'v str) -> Result<(), ConfigError> {
-        let (heartbeat, session) = (self.broker_heartbeat_interval_ms, self.broker_session_timeout_ms);
+        let heartbeat = self.broker_heartbeat_interval_ms;
+        let session = self.broker_session_timeout_ms;
         if heartbeat < 1 || session < heartbeat.saturating_mul(2) {
             let name = declared!(Broker, "broker.session.timeout.ms");
             let why = format!("Value must be at least twice broker.heartbeat.interval.ms ({heartbeat})");

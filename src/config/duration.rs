@@ -35,7 +35,8 @@ fn duration_ns(text: &str) -> Option<i128> {
 
 /// The sum of a possibly empty sequence of numbers with these units, each at most once and in this order.
 fn parts_ns(text: &str, units: &[(char, i64)]) -> Option<i128> {
-    let (mut rest, mut total) = (text, 0);
+    let mut rest = text;
+    let mut total = 0;
     for &(unit, unit_seconds) in units {
         let Some((number, after)) = rest.split_once(unit) else { continue };
         let (whole, fraction) = number.split_once(['.', ',']).filter(|_| unit == 'S').unwrap_or((number, ""));

@@ -144,7 +144,8 @@ mod tests {
             Ok(()) => String::new(),
             Err(error) => error.message,
         };
-        let (session, beat) = ("consumer.session.timeout.ms", "consumer.heartbeat.interval.ms");
+        let session = "consumer.session.timeout.ms";
+        let beat = "consumer.heartbeat.interval.ms";
         assert_eq!(why(&[(session, "50000"), (beat, " 6000 "), ("consumer.assignment.interval.ms", "0")]), "");
         assert_eq!(why(&[("no.such", "1")]), "Unknown group config name: no.such");
         assert_eq!(why(&[("consumer.no.such.config", "true")]), "Unknown group config name: consumer.no.such.config");
@@ -177,7 +178,8 @@ mod tests {
     fn session_timeout_must_exceed_heartbeat_interval() {
         let broker = broker("group.consumer.min.session.timeout.ms=100\ngroup.consumer.min.heartbeat.interval.ms=1");
         let why = |own: &[(&str, &str)]| check(&broker, &map(own)).err().map(|error| error.message);
-        let (session, beat) = ("consumer.session.timeout.ms", "consumer.heartbeat.interval.ms");
+        let session = "consumer.session.timeout.ms";
+        let beat = "consumer.heartbeat.interval.ms";
         let expected = Some(format!("{session} must be greater than {beat}"));
         assert_eq!(why(&[(session, "5000")]), expected, "the broker's heartbeat interval applies");
         assert_eq!(why(&[(session, "5001")]), None);

@@ -238,7 +238,8 @@ mod tests {
 
     #[test]
     fn a_coordinators_topic_ignores_the_remote_store() {
-        let (broker, own) = (broker(""), BTreeMap::from([("remote.storage.enable".to_owned(), "true".to_owned())]));
+        let broker = broker("");
+        let own = BTreeMap::from([("remote.storage.enable".to_owned(), "true".to_owned())]);
         let is_tiered = |name| InternalTopicSettings::in_force(&broker, name, &own, &broker.topic).remote.is_tiered;
         assert_eq!(["t", "__consumer_offsets"].map(is_tiered), [true, false]);
     }

@@ -209,7 +209,8 @@ impl Parser<'_> {
     }
 
     fn quoted(&mut self, quote: char) -> Result<String, ConfigError> {
-        let (mut text, mut unescaped) = (String::new(), String::new());
+        let mut text = String::new();
+        let mut unescaped = String::new();
         let is_closed = loop {
             match self.chars.next() {
                 None | Some('\n' | '\r') => break false,

@@ -39,7 +39,8 @@ impl BrokerSettings {
         file: &BrokerSettings,
         needs_restart: impl Fn(&str) -> bool,
     ) -> (BrokerSettings, Reload) {
-        let (old, new) = (&self.static_values, &file.static_values);
+        let old = &self.static_values;
+        let new = &file.static_values;
         let names = old.iter().chain(new.iter()).map(|(name, _)| name);
         let changed: BTreeSet<&str> = names.filter(|name| old.get(name) != new.get(name)).collect();
         let voters_are_live =
@@ -55,7 +56,8 @@ impl BrokerSettings {
                 is_reloadable(name) && synonyms.iter().all(|other| is_reloadable(other) || !changed.contains(other))
             }
         };
-        let (mut values, mut reload) = (old.as_map().clone(), Reload::default());
+        let mut values = old.as_map().clone();
+        let mut reload = Reload::default();
         for &name in &changed {
             if !is_live(name) || needs_restart(name) {
                 reload.restart_required.push(name.to_owned());
@@ -109,7 +111,8 @@ mod tests {
 
     #[test]
     fn only_dynamic_settings_are_replaced() {
-        let (old, new) = ("num.io.threads=2\nnum.partitions=2", "message.max.bytes=500\nnum.partitions=3");
+        let old = "num.io.threads=2\nnum.partitions=2";
+        let new = "message.max.bytes=500\nnum.partitions=3";
         let settings = check(old, new, &["message.max.bytes", "num.io.threads"], &["num.partitions"]);
         assert_eq!((settings.num_io_threads, settings.num_partitions), (8, 2));
         assert_eq!(settings.value("message.max.bytes"), Some("500"));

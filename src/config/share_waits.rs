@@ -50,7 +50,8 @@ impl WaitTimes {
         retention: Option<(Millis, i64)>,
         is_create_time: bool,
     ) -> Vec<String> {
-        let (total, mut warnings) = (self.total(deliveries), Vec::new());
+        let total = self.total(deliveries);
+        let mut warnings = Vec::new();
         if let Some((retention_ms, _)) = retention.filter(|(ms, _)| total > 0 && (0..=total).contains(ms)) {
             warnings.push(format!(
                 "topic {} may delete records that still wait: its retention.ms is {retention_ms}, and the group's \
@@ -79,7 +80,9 @@ impl WaitTimes {
 impl ShareGroupSettings {
     /// As [`share_wait_warnings`], for typed settings.
     pub(crate) fn wait_warnings(&self, topic_name: &str, topic: &TopicSettings) -> Vec<String> {
-        let (backoff, backoff_max, delay) = (self.retry_backoff_ms, self.retry_backoff_max_ms, self.delivery_delay_ms);
+        let backoff = self.retry_backoff_ms;
+        let backoff_max = self.retry_backoff_max_ms;
+        let delay = self.delivery_delay_ms;
         let times = WaitTimes { backoff, backoff_max, delay };
         let retention = topic.delete.then_some((topic.retention_ms, topic.retention_bytes));
         let is_create_time = topic.timestamp_type == TimestampType::CreateTime;
@@ -160,7 +163,8 @@ mod tests {
             (waits, "retention.ms=1 message.timestamp.type=CreateTime", 2),
             ("share.ordering=key", "retention.ms=0 message.timestamp.type=CreateTime", 0),
         ] {
-            let (group, topic) = (configs(group), configs(&format!("message.timestamp.type=LogAppendTime {topic}")));
+            let group = configs(group);
+            let topic = configs(&format!("message.timestamp.type=LogAppendTime {topic}"));
             let warnings = share_wait_warnings("t", &group, &topic);
             assert_eq!(warnings.len(), count, "{topic:?}");
             let topic = TopicSettings::in_force(&broker, &topic);

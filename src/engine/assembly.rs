@@ -44,6 +44,7 @@ pub fn assemble<D: Disk>(mut config: EngineConfig, machine: Machine<D>) -> (Engi
 
 /// Whether the settings name another node, which has the records that a damaged write-ahead log has lost.
 pub fn has_peers(settings: &BrokerSettings) -> bool {
-    let (cluster, id) = (&settings.cluster, settings.node_id);
+    let cluster = &settings.cluster;
+    let id = settings.node_id;
     cluster.is_cluster() && (cluster.zookeeper.is_some() || cluster.founders(id) != [id])
 }

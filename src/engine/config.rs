@@ -94,7 +94,8 @@ impl EngineConfig {
     pub(super) fn into_broker(self) -> Broker {
         let mut broker = Broker::new(self.settings, self.cluster_id, self.endpoints, self.seed);
         let Broker { state, metadata, replicas, security, .. } = &mut broker;
-        (state.cluster_name, state.log_level) = (self.cluster_name, self.log_level);
+        state.cluster_name = self.cluster_name;
+        state.log_level = self.log_level;
         state.tuning = self.tuning;
         metadata.set_tuning(self.tuning);
         if let Some(entropy) = self.entropy {

@@ -89,7 +89,8 @@ impl Engine {
             Input::Source { id, event } => self.mirrors.on_event(&mut mirror_context(broker, out), id, event),
             Input::Stop if self.stop != ShutdownPhase::Running => {}
             Input::Stop => {
-                (self.stop, self.startup_topics) = (ShutdownPhase::MovingLeaders, StartupTopics::default());
+                self.stop = ShutdownPhase::MovingLeaders;
+                self.startup_topics = StartupTopics::default();
                 broker.on_input(input, out);
             }
             _ => broker.on_input(input, out),

@@ -138,7 +138,8 @@ impl<'e> Status<'e> {
         let broker = self.broker;
         broker.replicas.all_hosted().filter_map(move |(_, hosted)| {
             let leader = hosted.leader().ok().filter(|leader| leader.durability() == Durability::Disk)?;
-            let (topic, partition) = (hosted.name.topic_id, hosted.name.partition);
+            let topic = hosted.name.topic_id;
+            let partition = hosted.name.partition;
             let commit_set = broker.state.image.commit_set(topic, partition);
             Some(Commits { topic, partition, high_watermark: leader.high_watermark(), isr: leader.isr(), commit_set })
         })

@@ -72,7 +72,8 @@ impl Backlog {
 
     pub fn add(&mut self, now: Millis, bytes: u64, tuning: &Tuning) {
         if self.bytes == 0 {
-            (self.oldest_bytes, self.since) = (bytes, now);
+            self.oldest_bytes = bytes;
+            self.since = now;
         }
         self.bytes += bytes;
         self.is_at_limit |= self.is_full(tuning);
@@ -82,7 +83,8 @@ impl Backlog {
         self.bytes -= bytes;
         self.oldest_bytes = self.oldest_bytes.saturating_sub(bytes);
         if self.oldest_bytes == 0 {
-            (self.oldest_bytes, self.since) = (self.bytes, now);
+            self.oldest_bytes = self.bytes;
+            self.since = now;
         }
     }
 

@@ -28,7 +28,8 @@ pub(crate) struct Gathering {
 
 impl Gathering {
     pub fn note_append(&mut self, now: Millis, bytes: u64) {
-        (self.appended, self.appended_at) = (self.appended + bytes, now);
+        self.appended += bytes;
+        self.appended_at = now;
     }
 
     pub fn note_job(&mut self) {
@@ -39,12 +40,15 @@ impl Gathering {
     pub fn note_round(&mut self, now: Millis, jobs: u64, copy_round_us: Option<u64>) {
         self.jobs -= jobs;
         if !self.is_on {
-            (self.window, self.released, self.appended) = (None, 0, 0);
+            self.window = None;
+            self.released = 0;
+            self.appended = 0;
         } else if self.released > 0 {
             let in_flight = std::mem::take(&mut self.released) + self.appended;
             self.window = Some(in_flight.max(self.window.map_or(0, nearly)));
             // Only now can the producers send more. Other rounds, such as the metadata log's, must not prolong the wait.
-            (self.began_at, self.appended_at) = (now, now);
+            self.began_at = now;
+            self.appended_at = now;
         }
         self.is_on = copy_round_us.is_some();
         self.copy_round_us = copy_round_us.unwrap_or(0);
@@ -54,7 +58,8 @@ impl Gathering {
     pub fn hold(&mut self, now: Millis, log: LogId, generation: u32) -> bool {
         if self.is_on {
             if self.syncs.is_empty() {
-                (self.began_at, self.appended_at) = (now, now);
+                self.began_at = now;
+                self.appended_at = now;
             }
             self.syncs.push((log, generation));
             self.logs.insert(log);

@@ -46,7 +46,10 @@ impl Pace {
         self.stored = if self.stored == 0 { period.stored } else { (self.stored + period.stored) / 2 };
         match period.stored_overdue {
             Some(bytes) => self.note_drained(bytes, tuning),
-            None => (self.drained, self.idle_periods) = (0, 0),
+            None => {
+                self.drained = 0;
+                self.idle_periods = 0;
+            }
         }
 
         let is_behind = period.lag_out_of_sync > tuning.light_bytes || period.lag > self.stored;
@@ -89,7 +92,8 @@ impl Pace {
         let giving_way = self.giving_way.and_then(|(full, periods)| (periods > 1).then_some(full));
         let full = [draining, giving_way].into_iter().flatten().min();
         if self.limit == 0 {
-            (self.credit, self.credited_at) = (0, now);
+            self.credit = 0;
+            self.credited_at = now;
         }
         self.limit = full.unwrap_or(0) / 2;
         self.turns.renew_allowances();
@@ -132,7 +136,9 @@ mod tests {
 
     /// The megabytes that producers may append in the next period, after one with these rates and a long lag.
     fn limit_after(pace: &mut Pace, offered: u64, stored: u64, delays_commits: bool) -> u64 {
-        let (offered, stored, lag) = (offered * MB, stored * MB, 1_000 * MB);
+        let offered = offered * MB;
+        let stored = stored * MB;
+        let lag = 1_000 * MB;
         let stored_overdue = delays_commits.then_some(stored);
         pace.end_period(Replicated { offered, stored, lag, stored_overdue, lag_out_of_sync: 0 }, TUNING);
         pace.update(0, delays_commits, TUNING);

@@ -124,7 +124,8 @@ impl Shard {
     /// Deletes the offsets of deleted topics, which a crash may have left behind. Call this only with up-to-date
     /// metadata: right after startup, the newest topics may still be missing.
     pub(crate) fn remove_deleted_topics(&mut self, cx: &Cx<'_>) -> GroupOutcome {
-        let (mut out, mut all) = (GroupOutcome::default(), GroupOutcome::default());
+        let mut out = GroupOutcome::default();
+        let mut all = GroupOutcome::default();
         self.offsets.delete_dead_topics(|id| cx.topics.name_of(id).is_some(), &mut out.records);
         self.apply_outcome(&Arc::from(""), out, &mut all);
         self.for_each_share_group(&mut all, &|_, group| group.retain_topics(&|id| cx.topics.name_of(id).is_some()));
@@ -135,7 +136,8 @@ impl Shard {
     pub(crate) fn execute(&mut self, cx: &Cx<'_>, token: Token, group: &str, command: GroupCommand) -> GroupOutcome {
         let id: GroupId = self.groups.get_key_value(group).map_or_else(|| group.into(), |(id, _)| Arc::clone(id));
         let cx = &cx.for_group(&id);
-        let (mut out, mut all) = (GroupOutcome::default(), GroupOutcome::default());
+        let mut out = GroupOutcome::default();
+        let mut all = GroupOutcome::default();
         let refused = |code: ErrorCode| GroupReply::Refused(code.into());
         let reply = match (command, self.groups.get_mut(&id)) {
             (GroupCommand::Join(request), Some(Group::Consumer(group))) if !group.is_empty() => {
@@ -256,7 +258,8 @@ impl Shard {
     /// Deletes expired offsets, and empty groups that have no offsets left.
     pub(crate) fn remove_expired(&mut self, cx: &Cx<'_>) -> GroupOutcome {
         let mut out = GroupOutcome::default();
-        let (now, retention_ms) = (cx.now, cx.settings.offsets_retention_ms);
+        let now = cx.now;
+        let retention_ms = cx.settings.offsets_retention_ms;
         let mut expired_streams = Vec::new();
         for (id, group) in &self.groups {
             let records = &mut out.records;
@@ -307,7 +310,8 @@ impl Shard {
 
     /// Deletes the offsets of a deleted topic.
     pub(crate) fn remove_topic(&mut self, topic: &str, id: TopicId) -> GroupOutcome {
-        let (mut out, mut all) = (GroupOutcome::default(), GroupOutcome::default());
+        let mut out = GroupOutcome::default();
+        let mut all = GroupOutcome::default();
         self.offsets.delete_topic(topic, id, &mut out.records);
         self.apply_outcome(&Arc::from(""), out, &mut all);
         self.for_each_share_group(&mut all, &|_, group| group.retain_topics(&|other| other != id));

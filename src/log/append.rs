@@ -137,8 +137,10 @@ impl<D: Disk> Log<D> {
         if self.pending_roll.is_some() {
             return 0;
         }
-        let (segment, roll_ms) = (self.active_segment(), self.roll_ms());
-        let (mut pending, mut end) = (Pending::default(), self.end);
+        let segment = self.active_segment();
+        let roll_ms = self.roll_ms();
+        let mut pending = Pending::default();
+        let mut end = self.end;
         for batch in batches {
             let head = head_of(&batch);
             assert_eq!(head.base_offset, end, "appended batches must follow the log end offset without a gap");
@@ -175,8 +177,11 @@ impl<D: Disk> Log<D> {
     fn track_batches<'a>(&mut self, batches: impl Iterator<Item = (BatchSummary, &'a [u8])>) {
         // Not before the write: a sync that starts meanwhile would clear the flag without covering these batches.
         self.active_dirty |= !Flaw::SyncOvertakesWrite.is_planted();
-        let (interval, had_transactions) = (self.config.index_interval_bytes, self.has_transactions());
-        let (mut is_index_due, mut is_transactional, mut has_aborts) = (false, false, false);
+        let interval = self.config.index_interval_bytes;
+        let had_transactions = self.has_transactions();
+        let mut is_index_due = false;
+        let mut is_transactional = false;
+        let mut has_aborts = false;
         for (head, bytes) in batches {
             assert_eq!(head.base_offset, self.end, "the log has changed during a write");
             self.remember_batch(&head);

@@ -102,7 +102,8 @@ fn rename_over<D: Disk>(disk: &D, from: &str, to: &str) -> DiskResult<()> {
 /// # Errors
 /// Any disk error.
 pub fn move_away<D: Disk>(disk: &D, name: &LogName) -> DiskResult<String> {
-    let (dir, deleted) = (name.dir_name(), deleted_dir_name(name));
+    let dir = name.dir_name();
+    let deleted = deleted_dir_name(name);
     match rename_over(disk, &dir, &deleted) {
         // There is no space for the longer name, so delete the directory immediately.
         Err(error) if error.kind == DiskErrorKind::Full => disk.remove_dir(&dir)?,

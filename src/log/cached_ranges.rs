@@ -55,7 +55,8 @@ mod tests {
 
     #[test]
     fn an_extended_range_expires_with_its_first_probe() {
-        let (mut cached, file) = (CachedRanges::default(), (7, "log"));
+        let mut cached = CachedRanges::default();
+        let file = (7, "log");
         cached.insert(0, file, 100..200);
         cached.insert(VALID_MS - 1, file, 150..300);
         assert_eq!([99, 100, 299, 300].map(|at| cached.end(1, file, at)), [None, Some(300), Some(300), None]);

@@ -52,7 +52,9 @@ pub fn parse_offsets(text: &str) -> Option<Offsets> {
     let mut offsets = Offsets::new();
     for line in lines {
         let mut words = line.split(' ');
-        let (topic, partition, offset) = (words.next()?, words.next()?, words.next()?);
+        let topic = words.next()?;
+        let partition = words.next()?;
+        let offset = words.next()?;
         if words.next().is_some() || topic.is_empty() {
             return None;
         }
@@ -161,7 +163,8 @@ const LOST_USAGE_FIELD: &str = "\"kqLostUsage\":true,";
 
 /// Like [`write_clean_shutdown`], for the process that ends.
 pub(crate) fn write_clean_shutdown_of<D: Disk>(disk: &D, run: LastRun) -> DiskResult<()> {
-    let (usage, epoch) = (if run.has_lost_usage { LOST_USAGE_FIELD } else { "" }, run.broker_epoch.unwrap_or(-1));
+    let usage = if run.has_lost_usage { LOST_USAGE_FIELD } else { "" };
+    let epoch = run.broker_epoch.unwrap_or(-1);
     replace_file(disk, "", CLEAN_SHUTDOWN, format!("{{\"version\":0,{usage}\"brokerEpoch\":{epoch}}}").as_bytes())
 }
 
@@ -307,7 +310,8 @@ mod tests {
             let disk = crate::log::memory::MemoryDisk::new();
             meta.write(&disk).unwrap();
             add_write_ahead_mark(&disk).unwrap();
-            let (marked, length) = (disk.open(META_PROPERTIES).unwrap(), meta.format().len() as u64);
+            let marked = disk.open(META_PROPERTIES).unwrap();
+            let length = meta.format().len() as u64;
             disk.set_capacity(is_full.then_some(0));
             remove_write_ahead_mark(&disk).unwrap();
             assert_eq!(marked.len().unwrap() == length, is_full);

@@ -119,12 +119,17 @@ impl<D: Disk> Log<D> {
         let cleaned_to = self.cleaned_to.clamp(self.start, self.end);
         let mut sources = Vec::with_capacity(last);
         for i in 0..last {
-            let (base, end) = (self.segments[i].base, self.segment_end(i));
-            let (size, created) = (self.segments[i].size, self.segments[i].created);
+            let base = self.segments[i].base;
+            let end = self.segment_end(i);
+            let size = self.segments[i].size;
+            let created = self.segments[i].created;
             sources.push(Source { base, end, size, created, file: Some(self.segment_file(base)?) });
         }
-        let (disk, dir, config) = (self.disk.clone(), self.dir.clone(), self.config.clone());
-        let (keys_bytes_max, tombstones) = (KEYS_BYTES_MAX, Tombstones::Expire);
+        let disk = self.disk.clone();
+        let dir = self.dir.clone();
+        let config = self.config.clone();
+        let keys_bytes_max = KEYS_BYTES_MAX;
+        let tombstones = Tombstones::Expire;
         // The marker may be in a later segment than the sources.
         let aborts = (0..self.segments.len()).flat_map(|i| self.aborts_of(i));
         let aborted = aborts
@@ -163,7 +168,8 @@ impl<D: Disk> Log<D> {
             let dirty = self.segments[..last].iter().enumerate().filter(|(i, _)| self.segment_end(*i) > from);
             dirty.map(|(_, s)| u64::from(s.size)).sum()
         };
-        let (dirty, all) = (bytes(cleaned_to), bytes(0));
+        let dirty = bytes(cleaned_to);
+        let all = bytes(0);
         if dirty == 0 {
             return Ok(0);
         }

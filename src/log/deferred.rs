@@ -38,7 +38,8 @@ impl<D: Disk> Log<D> {
         &mut self,
         work: impl FnOnce(&D, &str) -> DiskResult<Vec<D::File>> + Send + 'static,
     ) -> DeferredIo<D> {
-        let (disk, dir) = (self.disk.clone(), self.dir.clone());
+        let disk = self.disk.clone();
+        let dir = self.dir.clone();
         let work = Deferred::shared(move || work(&disk, &dir));
         self.deferred.retain(|earlier| earlier.strong_count() > 0);
         self.deferred.push(Arc::downgrade(&work));

@@ -213,7 +213,8 @@ pub(super) fn read_around_damage<F: DiskFile>(
         Err(error) if error.kind == DiskErrorKind::Damaged => {}
         result => return result,
     }
-    let (mut at, end) = (position, file.len()?.clamp(position, position + buffer.len() as u64));
+    let mut at = position;
+    let end = file.len()?.clamp(position, position + buffer.len() as u64);
     while at < end {
         let next = end.min((at + 1).next_multiple_of(PAGE_BYTES));
         let page = &mut buffer[(at - position) as usize..(next - position) as usize];

@@ -112,7 +112,8 @@ impl<D: Disk> Log<D> {
             return (dirty, None);
         }
         self.epochs.serial = self.epochs.serial.wrapping_add(1);
-        let (serial, failed) = (self.epochs.serial, Arc::clone(&self.epochs.failed));
+        let serial = self.epochs.serial;
+        let failed = Arc::clone(&self.epochs.failed);
         dirty.epochs = Some(StagedEpochs { folder: self.dir.clone(), serial });
         let text = format_epochs(&self.epochs.entries);
         let staging = self.defer(move |disk, dir| {

@@ -99,7 +99,8 @@ impl<D: Disk> LocalLog for Snapshot<D> {
 
     fn last_write(&mut self, i: usize) -> DiskResult<Millis> {
         let segment = &self.0.segments[i];
-        let (base, created) = (segment.base, segment.created);
+        let base = segment.base;
+        let created = segment.created;
         match segment.last_write {
             Some(written) => Ok(written),
             None => Ok(self.0.segment_file(base)?.modified()?.unwrap_or(created)),

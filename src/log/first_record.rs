@@ -39,10 +39,13 @@ impl<D: Disk> Log<D> {
     /// Passes over transaction markers, aborted records and what compaction has removed. A batch is read only if its
     /// header does not have the answer.
     pub(crate) fn first_record(&mut self, search: &RecordSearch) -> DiskResult<Option<FoundRecord>> {
-        let (from, upto, mut skipped) = (search.offsets.start.max(self.start), search.offsets.end, 0);
+        let from = search.offsets.start.max(self.start);
+        let upto = search.offsets.end;
+        let mut skipped = 0;
         for i in self.segment_floor(from)..self.segments.len() {
             let Some((position, _)) = self.first_batch(i, from)? else { continue };
-            let (base, size) = (self.segments[i].base, u64::from(self.segments[i].size));
+            let base = self.segments[i].base;
+            let size = u64::from(self.segments[i].size);
             let from_segment: u64 = self.segments[i..].iter().map(|segment| u64::from(segment.size)).sum();
             let file = self.segment_file(base)?;
             let mut walk = BatchScanner::new(&file, position, size, HEADER_SCAN_BYTES).skipping(self.marks_of(base));

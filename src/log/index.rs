@@ -170,7 +170,8 @@ impl<const W: usize> Index<W> {
         }
         let file = open()?;
         // Invariant: entry `low - 1` satisfies `holds` (or `low` is 0), and entry `high` does not (or is buffered).
-        let (mut low, mut high) = (0u32, self.stored);
+        let mut low = 0u32;
+        let mut high = self.stored;
         let mut found = None;
         while (high - low) as usize > BLOCK_BYTES / W {
             let middle = low + (high - low) / 2;

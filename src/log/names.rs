@@ -88,7 +88,8 @@ pub fn stray_of_aside(name: &str) -> String {
 
 /// A variant of a stray or deleted directory's name that is no longer than it: `number` replaces the end of the topic id.
 pub(super) fn numbered_name(name: &str, number: u32) -> String {
-    let ((stem, end), number) = (name.rsplit_once('-').unwrap_or((name, "")), format!(".{number}"));
+    let (stem, end) = name.rsplit_once('-').unwrap_or((name, ""));
+    let number = format!(".{number}");
     format!("{}{number}-{end}", &stem[..stem.floor_char_boundary(stem.len().saturating_sub(number.len()))])
 }
 

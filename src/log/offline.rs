@@ -11,7 +11,8 @@ use std::sync::Arc;
 /// Reads a log's batches from its start offset up to the first invalid one. It changes nothing, so a node may be
 /// writing to the log. A missing log is empty.
 pub(crate) fn read_valid_batches<D: Disk>(disk: &D, name: &LogName) -> DiskResult<Vec<u8>> {
-    let (dir, mut content) = (name.dir_name(), Vec::new());
+    let dir = name.dir_name();
+    let mut content = Vec::new();
     if !disk.is_dir(&dir) {
         return Ok(content);
     }
@@ -44,7 +45,8 @@ pub(crate) fn restart_with<D: Disk>(
 ) -> DiskResult<()> {
     take_clean_shutdown(disk)?;
     let key = (name.topic.clone(), name.partition);
-    let (mut points, mut starts) = (read_offsets(disk, RECOVERY_POINTS)?, read_offsets(disk, LOG_STARTS)?);
+    let mut points = read_offsets(disk, RECOVERY_POINTS)?;
+    let mut starts = read_offsets(disk, LOG_STARTS)?;
     let mut log = if exists(disk, name)? {
         // All batches are verified, so that the new one follows the last valid one.
         let opening = Opening { clean: false, recovery_point: 0, log_start: starts.get(&key).copied().unwrap_or(0) };

@@ -137,7 +137,9 @@ impl<D: Disk> Log<D> {
         let segments = vec![Segment::empty(0, now)];
         let mut log = Log::with_segments(disk, name, config, segments, active);
         log.write_topic_id()?;
-        (log.parent_dirty, log.fresh, log.preallocated) = (true, true, log.config.preallocate);
+        log.parent_dirty = true;
+        log.fresh = true;
+        log.preallocated = log.config.preallocate;
         Ok(log)
     }
 
@@ -355,7 +357,8 @@ impl<D: Disk> Log<D> {
                 self.disk.sync_dir("")?;
             }
         }
-        (self.recovery_point, self.fresh) = (self.end, false);
+        self.recovery_point = self.end;
+        self.fresh = false;
         Ok(())
     }
 
@@ -396,7 +399,8 @@ impl<D: Disk> Log<D> {
         };
         if self.preallocated {
             self.active.set_len(u64::from(self.segments[last].size))?;
-            (self.preallocated, self.active_dirty) = (false, true);
+            self.preallocated = false;
+            self.active_dirty = true;
         }
         let mut dirty = self.take_dirty();
         dirty.files.extend(indexes);

@@ -47,9 +47,12 @@ impl<D: Disk> Log<D> {
         let segments = self.segments[self.segment_floor(from)..].to_vec();
         let mut snapshot =
             Log::with_segments(self.disk.clone(), &self.name, self.config.clone(), segments, self.active.clone());
-        (snapshot.start, snapshot.end, snapshot.is_snapshot) = (self.start, self.end, true);
+        snapshot.start = self.start;
+        snapshot.end = self.end;
+        snapshot.is_snapshot = true;
         snapshot.damage.marks.clone_from(&self.damage.marks);
-        (snapshot.damage.is_kept, snapshot.cleaned_to) = (self.damage.is_kept, self.cleaned_to);
+        snapshot.damage.is_kept = self.damage.is_kept;
+        snapshot.cleaned_to = self.cleaned_to;
         snapshot.dir.clone_from(&self.dir);
         snapshot.open_files.clone_from(&self.open_files);
         snapshot.read_positions.clone_from(&self.read_positions);
@@ -114,7 +117,8 @@ impl<D: Disk> Log<D> {
         if !segment.indexed {
             return None;
         }
-        let (base, size) = (segment.base, u64::from(segment.size));
+        let base = segment.base;
+        let size = u64::from(segment.size);
         let known = self.read_positions.peek(base, read.offset).map(u64::from);
         let recent = self.read_positions.recent.position(segment, read.offset).map(u64::from);
         let reads_index = recent.is_none()
@@ -145,7 +149,8 @@ impl<D: Disk> Log<D> {
     }
 
     fn is_index_cached(&mut self, now: Millis, i: usize) -> bool {
-        let (base, bytes) = (self.segments[i].base, self.segments[i].offsets.stored_bytes());
+        let base = self.segments[i].base;
+        let bytes = self.segments[i].offsets.stored_bytes();
         if self.read_positions.cached.end(now, (base, INDEX), 0).is_some() {
             return true;
         }
@@ -161,7 +166,8 @@ impl<D: Disk> Log<D> {
     fn prefetch_segment(&mut self, i: usize, read: &Read, ahead_bytes: u64) -> DiskResult<u64> {
         self.ensure_indexed(i)?;
         let segment = &self.segments[i];
-        let (size, index_bytes) = (u64::from(segment.size), segment.offsets.stored_bytes());
+        let size = u64::from(segment.size);
+        let index_bytes = segment.offsets.stored_bytes();
         if index_bytes > 0 {
             segment.open_file(&self.disk, &self.dir, INDEX)?.prefetch(0, index_bytes);
         }

@@ -54,12 +54,15 @@ impl<D: Disk> Log<D> {
         if read.offset >= upto {
             return Ok(None);
         }
-        let (mut i, mut offset, mut skipped) = (self.segment_floor(read.offset), read.offset, 0);
+        let mut i = self.segment_floor(read.offset);
+        let mut offset = read.offset;
+        let mut skipped = 0;
         if let Some(run) = self.read_positions.recent.run(&self.segments[i], offset, upto, read.max_bytes) {
             if run.len > read.max_bytes && !read.at_least_one {
                 return Ok(None);
             }
-            let (segment, position) = (self.segments[i].base, u64::from(run.position));
+            let segment = self.segments[i].base;
+            let position = u64::from(run.position);
             // The reader needs its position if it falls behind the recent batches.
             self.read_positions.take(segment, offset);
             self.read_positions.insert(segment, run.next, run.position + run.len);
@@ -69,7 +72,8 @@ impl<D: Disk> Log<D> {
             let (found, stopped) = self.look_for_batch(i, offset)?;
             if let Some((position, head)) = found {
                 if read.skip_empty && head.is_empty() && head.last_offset + 1 < upto && skipped < SKIPPED_MAX {
-                    (offset, skipped) = (head.last_offset + 1, skipped + 1);
+                    offset = head.last_offset + 1;
+                    skipped += 1;
                     self.read_positions.insert(self.segments[i].base, offset, position as u32 + head.size);
                     continue;
                 }
@@ -98,7 +102,8 @@ impl<D: Disk> Log<D> {
 
     /// Records the position of a batch that is about to be added to the active segment.
     pub(super) fn remember_batch(&mut self, head: &BatchSummary) {
-        let (base, size) = (self.active_segment().base, self.active_segment().size);
+        let base = self.active_segment().base;
+        let size = self.active_segment().size;
         self.read_positions.recent.push(base, size, head);
     }
 
@@ -135,7 +140,8 @@ impl<D: Disk> Log<D> {
     ) -> DiskResult<Option<FileRange>> {
         let upto = read.upto.min(self.end);
         let segment = &self.segments[self.segment_floor(read.offset)];
-        let (base, size) = (segment.base, segment.size);
+        let base = segment.base;
+        let size = segment.size;
         if read.offset >= upto || self.first_barrier(read.offset..Offset::MAX).is_some() {
             return Ok(None);
         }
@@ -147,7 +153,8 @@ impl<D: Disk> Log<D> {
         buffer.resize(len as usize, 0);
         let cached = self.segment_file(base)?.read_cached(buffer, u64::from(position));
         buffer.truncate(cached);
-        let (mut end, mut next) = (0, read.offset);
+        let mut end = 0;
+        let mut next = read.offset;
         while let Some(head) = BatchSummary::parse(&buffer[end..]) {
             if head.base_offset >= upto || head.size as usize > buffer.len() - end {
                 break;
@@ -163,7 +170,9 @@ impl<D: Disk> Log<D> {
         }
         buffer.truncate(end);
         self.read_positions.insert(base, next, position + end as u32);
-        let (position, len, more) = (u64::from(position), end as u32, next < upto);
+        let position = u64::from(position);
+        let len = end as u32;
+        let more = next < upto;
         Ok(Some(FileRange { log: read.log, segment: base, position, len, more }))
     }
 
@@ -185,7 +194,8 @@ impl<D: Disk> Log<D> {
             let floor = segment.time_floor(&self.disk, &self.dir, |t, _| t <= timestamp)?;
             let from = floor.map_or(self.start, |(_, offset)| offset).max(self.start);
             let position = segment.position_of(&self.disk, &self.dir, from)?;
-            let (file, size) = (self.segment_file(self.segments[i].base)?, self.segments[i].size);
+            let file = self.segment_file(self.segments[i].base)?;
+            let size = self.segments[i].size;
             let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), HEADER_SCAN_BYTES)
                 .skipping(self.marks_of(self.segments[i].base));
             while let Some((at, head)) = walk.next()? {
@@ -243,7 +253,8 @@ impl<D: Disk> Log<D> {
         let floor = floor.filter(|(_, offset)| *offset >= self.start);
         let from = floor.map_or(self.start, |(_, offset)| offset);
         let position = segment.position_of(&self.disk, &self.dir, from)?;
-        let (file, size) = (self.segment_file(self.segments[i].base)?, self.segments[i].size);
+        let file = self.segment_file(self.segments[i].base)?;
+        let size = self.segments[i].size;
         let mut walk = BatchScanner::new(&file, u64::from(position), u64::from(size), HEADER_SCAN_BYTES)
             .skipping(self.marks_of(self.segments[i].base));
         let mut best = None;
@@ -284,7 +295,8 @@ impl<D: Disk> Log<D> {
     pub fn read_all(&mut self) -> DiskResult<Vec<u8>> {
         let mut content = Vec::with_capacity(self.sizes_bytes as usize);
         for i in self.segment_floor(self.start)..self.segments.len() {
-            let (base, size) = (self.segments[i].base, self.segments[i].size as usize);
+            let base = self.segments[i].base;
+            let size = self.segments[i].size as usize;
             let from = match self.first_batch(i, self.start)? {
                 Some((position, _)) => position as usize,
                 None => continue,
@@ -360,13 +372,15 @@ impl<D: Disk> Log<D> {
         if limit == size && upto >= self.segment_end(i) {
             return Ok(((size - position) as u32, Some(self.segment_end(i))));
         }
-        let (mut end, mut next) = (position + u64::from(first.size), Some(first.last_offset + 1));
+        let mut end = position + u64::from(first.size);
+        let mut next = Some(first.last_offset + 1);
         // For a short range, scanning headers is faster than an index lookup.
         if limit - position > WALKED_BYTES_MAX {
             self.ensure_indexed(i)?;
             let near = u64::from(self.segments[i].indexed_before(&self.disk, &self.dir, limit as u32, upto)?);
             if near > end {
-                (end, next) = (near, None);
+                end = near;
+                next = None;
             }
         }
         let file = self.segment_file(self.segments[i].base)?;
@@ -375,7 +389,8 @@ impl<D: Disk> Log<D> {
             if head.base_offset >= upto {
                 break;
             }
-            (end, next) = (walk.position(), Some(head.last_offset + 1));
+            end = walk.position();
+            next = Some(head.last_offset + 1);
         }
         if next.is_none() {
             // The run ends at the indexed batch. Knowing its offset saves the reader's next index lookups.
@@ -393,7 +408,8 @@ impl<D: Disk> Log<D> {
         if self.segments[i].load_indexes(&self.disk, &self.dir, interval)? {
             return self.find_segment_end(i);
         }
-        let (base, size) = (self.segments[i].base, self.segments[i].size);
+        let base = self.segments[i].base;
+        let size = self.segments[i].size;
         let (segment, end) = self.index_batches(i, Offset::MAX)?;
         if segment.size != size {
             let at = segment.size;

@@ -84,7 +84,8 @@ impl ReadPositionCache {
 
     /// Clears the cache after segments were modified.
     pub(super) fn clear(&mut self) {
-        let (version, latest_version) = (self.version.wrapping_add(1), Arc::clone(&self.latest_version));
+        let version = self.version.wrapping_add(1);
+        let latest_version = Arc::clone(&self.latest_version);
         latest_version.store(version, Ordering::SeqCst);
         *self = ReadPositionCache { version, latest_version, ..ReadPositionCache::default() };
     }

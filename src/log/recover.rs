@@ -185,7 +185,8 @@ impl<D: Disk> Log<D> {
         log.load_epochs(&mut found)?;
         let replayed_from = log.load_producers(&mut found)?;
         log.load_transactions(replayed_from, &mut found)?;
-        (found.start, found.end) = (log.start, log.end);
+        found.start = log.start;
+        found.end = log.end;
         log.damage.inherited_end = if log.damage.is_kept { log.end } else { 0 };
         Ok((log, found))
     }
@@ -253,7 +254,8 @@ impl<D: Disk> Log<D> {
             )));
         }
         if let Some(i) = cut {
-            let (base, good) = (self.segments[i].base, u64::from(self.segments[i].size));
+            let base = self.segments[i].base;
+            let good = u64::from(self.segments[i].size);
             if let Some(cause) = checks.sets_aside {
                 let (warning, is_readable) = self.set_aside_cut((i, good), recovery_point, cause, now)?;
                 found.notes.extend(warning);
@@ -282,7 +284,8 @@ impl<D: Disk> Log<D> {
         // The process that created the log may have stopped before its first sync.
         files.extend(open_optional(&self.disk, &format!("{}/{METADATA_FILE}", self.dir))?);
         self.dirty = files;
-        (self.dir_dirty, self.parent_dirty) = (true, true);
+        self.dir_dirty = true;
+        self.parent_dirty = true;
         Ok(())
     }
 
@@ -371,7 +374,10 @@ impl<D: Disk> Log<D> {
         }
         self.disk.sync_dir(&self.dir)?;
         self.segments.push(Segment::empty(start, now));
-        (self.active, self.start, self.end, self.sizes_bytes) = (active, start, start, 0);
+        self.active = active;
+        self.start = start;
+        self.end = start;
+        self.sizes_bytes = 0;
         self.preallocated = self.config.preallocate;
         self.open_files.clear();
         self.prune_marks(-1);
@@ -399,7 +405,8 @@ impl<D: Disk> Log<D> {
     fn epochs_of_batches(&mut self) -> DiskResult<Vec<(Epoch, Offset)>> {
         let mut epochs = Vec::new();
         for i in 0..self.segments.len() {
-            let (file, size) = (self.segment_file(self.segments[i].base)?, u64::from(self.segments[i].size));
+            let file = self.segment_file(self.segments[i].base)?;
+            let size = u64::from(self.segments[i].size);
             let mut walk =
                 BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES).skipping(self.marks_of(self.segments[i].base));
             while let Some((_, head)) = walk.next()? {

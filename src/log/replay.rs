@@ -24,13 +24,15 @@ impl<D: Disk> Log<D> {
             if let Some(from) = self.replay_producers(found)? {
                 return Ok(from);
             }
-            (found.producers, found.replayed_batches) = (Producers::new(), 0);
+            found.producers = Producers::new();
+            found.replayed_batches = 0;
         }
     }
 
     /// Returns `None` if it has marked new damage, and must start again.
     fn replay_producers(&mut self, found: &mut Recovered) -> DiskResult<Option<Offset>> {
-        (self.damage.gap, self.damage.missed) = (None, None);
+        self.damage.gap = None;
+        self.damage.missed = None;
         let names = self.disk.list(&self.dir)?;
         if names.iter().any(|name| is_txn_file(name)) {
             self.transactions.get_or_insert_default();
@@ -92,10 +94,12 @@ impl<D: Disk> Log<D> {
         let (first, mut position) = start;
         let mut promoted_at = promotion_offset(&self.epochs.entries);
         for i in first..self.segments.len() {
-            let (file, size) = (self.segment_file(self.segments[i].base)?, u64::from(self.segments[i].size));
+            let file = self.segment_file(self.segments[i].base)?;
+            let size = u64::from(self.segments[i].size);
             let mut walk = BatchScanner::new(&file, std::mem::take(&mut position), size, HEADER_SCAN_BYTES)
                 .salvaging(self.marks_of(self.segments[i].base));
-            let (mut next, mut is_suspect) = (self.segments[i].base, false);
+            let mut next = self.segments[i].base;
+            let mut is_suspect = false;
             while let Some((at, head)) = walk.next()? {
                 let after = head.last_offset.saturating_add(1);
                 self.replay_marks(next..after, from, &mut found.producers);

@@ -53,7 +53,8 @@ impl<D: Disk> Log<D> {
     }
 
     pub(super) fn is_roll_due(&self, now: Millis) -> bool {
-        let (segment, roll_ms) = (self.active_segment(), self.roll_ms());
+        let segment = self.active_segment();
+        let roll_ms = self.roll_ms();
         // Record age matters because the segment may predate this process. `ROLL_AGAIN_MS` keeps a producer of old
         // timestamps from causing a roll at every check.
         let created_age_ms = now.saturating_sub(segment.created);
@@ -113,10 +114,14 @@ impl<D: Disk> Log<D> {
         if let Some(roll) = &self.pending_roll {
             return Arc::clone(roll);
         }
-        let (base, old_base, old_size) = (self.end, self.active_segment().base, self.active_segment().size);
+        let base = self.end;
+        let old_base = self.active_segment().base;
+        let old_size = self.active_segment().size;
         assert_ne!(old_base, base, "a roll must not replace the active segment's file");
         let oversized = self.preallocated.then(|| self.active.clone());
-        let (disk, dir, config) = (self.disk.clone(), self.dir.clone(), Arc::clone(&self.config));
+        let disk = self.disk.clone();
+        let dir = self.dir.clone();
+        let config = Arc::clone(&self.config);
         let tail = self.unsynced_tail();
         self.has_begun_roll = true;
         let race = Arc::clone(self.roll_race.insert(Arc::default()));
@@ -173,7 +178,9 @@ impl<D: Disk> Log<D> {
         let old_base = old.base;
         self.queue_indexes(self.segments.len() - 1, [IndexFile::Closed(index), IndexFile::Closed(time_index)]);
         let old_file = std::mem::replace(&mut self.active, next);
-        (self.preallocated, self.has_begun_roll, self.tail_position) = (preallocated, false, None);
+        self.preallocated = preallocated;
+        self.has_begun_roll = false;
+        self.tail_position = None;
         self.dirty.push(old_file.clone());
         self.keep_open(old_base, old_file);
         self.segments.push(Segment::empty(base, now));

@@ -55,7 +55,9 @@ impl BatchSummary {
         let h: &[u8; HEADER_BYTES] = bytes.get(..HEADER_BYTES)?.try_into().ok()?;
         let int = |at: usize| i32::from_be_bytes([h[at], h[at + 1], h[at + 2], h[at + 3]]);
         let long = |at: usize| i64::from(int(at)) << 32 | i64::from(int(at + 4) as u32);
-        let (base_offset, length, delta) = (long(0), int(8), int(23));
+        let base_offset = long(0);
+        let length = int(8);
+        let delta = int(23);
         if h[16] != 2 || base_offset < 0 || length < (HEADER_BYTES - LENGTH_PREFIX_BYTES) as i32 || delta < 0 {
             return None;
         }
@@ -118,7 +120,8 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
     /// The header of a mark that is one batch. In a batch as small as a marker, the checksum also locates a flipped bit,
     /// which is corrected in the buffer.
     fn salvage(&mut self, mark: &Mark) -> DiskResult<Option<BatchSummary>> {
-        let (at, size) = (mark.bytes.start, mark.bytes.end - mark.bytes.start);
+        let at = mark.bytes.start;
+        let size = mark.bytes.end - mark.bytes.start;
         let len = size.min(MARKER_BYTES_MAX) as usize;
         if len < HEADER_BYTES || !self.fill(at, len, self.chunk)? {
             return Ok(None);

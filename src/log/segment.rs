@@ -318,7 +318,8 @@ impl Segment {
         let file = disk.open(&segment_path(dir, self.base, LOG))?;
         let mut walk =
             BatchScanner::new(&file, u64::from(by_time.min(position)), u64::from(self.size), HEADER_SCAN_BYTES);
-        let (mut seen, mut after) = (0, 0u64);
+        let mut seen = 0;
+        let mut after = 0u64;
         while let Some((at, head)) = walk.next()? {
             self.has_untimed |= head.max_timestamp < 0;
             if head.max_timestamp > max.map_or(-1, |(timestamp, _)| timestamp) {

@@ -80,10 +80,13 @@ impl Stray {
         // A stray's name has one or two more parts, after dots.
         let mut stems = std::iter::successors(Some(folder), |name| Some(name.rsplit_once('.')?.0));
         let (topic, partition) = stems.find_map(parse_dir_name).unwrap_or((folder, -1));
-        let (mut bytes, mut last, bases) = (0, None, segment_bases(disk, folder)?);
+        let mut bytes = 0;
+        let mut last = None;
+        let bases = segment_bases(disk, folder)?;
         for &base in &bases {
             let size = disk.open(&segment_path(folder, base, LOG))?.len()?;
-            (bytes, last) = (bytes + size, (size > 0).then_some((base, size)).or(last));
+            bytes += size;
+            last = (size > 0).then_some((base, size)).or(last);
         }
         let first = number("first").or(bases.first().copied()).unwrap_or(0);
         let end = match (number("end"), last) {
@@ -114,8 +117,10 @@ impl Stray {
     ) -> DiskResult<StrayBatches> {
         let mut bases = segment_bases(disk, folder)?.into_iter().filter(|base| *base >= from.segment);
         let Some(segment) = bases.next() else { return Ok(StrayBatches::default()) };
-        let (file, mut batches) = (disk.open(&segment_path(folder, segment, LOG))?, Vec::new());
-        let (start, size) = (if segment == from.segment { from.position } else { 0 }, file.len()?);
+        let file = disk.open(&segment_path(folder, segment, LOG))?;
+        let mut batches = Vec::new();
+        let start = if segment == from.segment { from.position } else { 0 };
+        let size = file.len()?;
         let (position, damaged_bytes) = visit_intact(&file, start.min(size)..size, |_, _, batch| {
             batches.extend_from_slice(batch);
             batches.len() < bytes_max
@@ -203,7 +208,8 @@ impl<D: Disk> StrayWriter<D> {
 
     /// Makes the directory durable under its final name, which it returns.
     pub fn finish(mut self, cause: Cause, now: Option<Millis>, offsets: Range<Offset>) -> DiskResult<String> {
-        let (topic, time) = (&self.name.topic, now.map(|now| format!("time={now}\n")).unwrap_or_default());
+        let topic = &self.name.topic;
+        let time = now.map(|now| format!("time={now}\n")).unwrap_or_default();
         let note =
             format!("cause={}\n{time}topic={topic}\nfirst={}\nend={}\n", cause.name(), offsets.start, offsets.end);
         for (file, text) in [(NOTE_FILE, note), (METADATA_FILE, metadata_text(self.name.topic_id))] {
@@ -312,15 +318,19 @@ impl<D: Disk> Log<D> {
         cause: Cause,
         now: Millis,
     ) -> DiskResult<(Option<String>, bool)> {
-        let (mut end, mut cut, mut has_bytes) = (None, position..position, false);
+        let mut end = None;
+        let mut cut = position..position;
+        let mut has_bytes = false;
         for (n, segment) in self.segments.iter().enumerate().skip(i) {
             let file = self.disk.open(&segment_path(&self.dir, segment.base, LOG))?;
-            let (from, size) = (if n == i { position } else { 0 }, file.len()?);
+            let from = if n == i { position } else { 0 };
+            let size = file.len()?;
             let near = if self.config.preallocate { size.min(from + PREALLOCATED_SEARCH_BYTES) } else { size };
             let mut used = from;
             for limit in [near, size] {
                 visit_intact(&file, used..limit, |at, head, _| {
-                    (end, used) = (Some(head.last_offset + 1), at + u64::from(head.size));
+                    end = Some(head.last_offset + 1);
+                    used = at + u64::from(head.size);
                     true
                 })?;
                 if used == from {
@@ -341,8 +351,8 @@ impl<D: Disk> Log<D> {
             let writer = StrayWriter::begin(&self.disk, &self.name)?;
             // A sector may be readable again later, so the file itself is kept, and the log gets a copy of its start.
             if !is_whole && self.disk.try_link(&path, &format!("{}/unreadable", writer.staged)) {
-                let (staged, replacement) =
-                    (format!("{path}{CLEANED}"), self.disk.create(&format!("{path}{CLEANED}"))?);
+                let staged = format!("{path}{CLEANED}");
+                let replacement = self.disk.create(&format!("{path}{CLEANED}"))?;
                 copy(&file, 0..cut.end, &replacement)?;
                 replacement.sync()?;
                 self.disk.sync_dir(&writer.staged)?;

@@ -79,19 +79,22 @@ pub(crate) struct TailAppend<F> {
 impl<D: Disk> Log<D> {
     /// Takes the place of [`Log::take_dirty`] if only the active segment has changed, by at most `bytes_max`.
     pub(crate) fn take_tail(&mut self, bytes_max: u64) -> Option<TailAppend<D::File>> {
-        let (base, size) = (self.active_segment().base, self.active_segment().size);
+        let base = self.active_segment().base;
+        let size = self.active_segment().size;
         let positions = self.tail_position?..size;
         if self.has_begun_roll || self.has_dirty_side_files() || !(1..=bytes_max).contains(&(positions.len() as u64)) {
             return None;
         }
         let tail = Arc::clone(self.tail.get_or_insert_with(|| {
-            let (dir, topic_id) = (self.dir.clone(), self.name.topic_id);
+            let dir = self.dir.clone();
+            let topic_id = self.name.topic_id;
             let last_entry = AtomicI64::new(NO_ENTRY);
             Arc::new(UnsyncedTail { dir, topic_id, last_entry, unsynced: Mutex::default(), failure: Mutex::default() })
         }));
         let bytes = tail.bytes() + positions.len() as u64;
         *lock(&tail.unsynced) = Some((self.active.clone(), bytes));
-        (self.tail_position, self.active_dirty) = (Some(size), false);
+        self.tail_position = Some(size);
+        self.active_dirty = false;
         Some(TailAppend { tail, file: self.active.clone(), base, positions, end: self.end })
     }
 

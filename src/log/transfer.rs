@@ -45,7 +45,8 @@ impl<D: Disk> Transfer<D> {
     /// # Errors
     /// Any disk error.
     pub fn begin(from: D, to: D, name: &LogName) -> DiskResult<Transfer<D>> {
-        let (dir, future) = (name.dir_name(), future_dir_name(name));
+        let dir = name.dir_name();
+        let future = future_dir_name(name);
         remove_folder(&to, &future)?;
         to.create_dir(&future)?;
         Ok(Transfer { from, to, dir, future, copied: BTreeMap::new(), preallocated: None })

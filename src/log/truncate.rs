@@ -66,7 +66,8 @@ impl<D: Disk> Log<D> {
         self.dirty.extend(segment.overwrite_indexes(&self.disk, &self.dir)?);
         self.segments[i] = segment;
         self.sizes_bytes = self.segments.iter().map(|s| u64::from(s.size)).sum();
-        (self.active, self.end) = (file, end);
+        self.active = file;
+        self.end = end;
         self.truncate_metadata(end)
     }
 
@@ -136,7 +137,8 @@ impl<D: Disk> Log<D> {
         let active = self.active_segment().base;
         self.open_files.retain(|(base, _)| *base < active);
         self.cleaned_to = self.cleaned_to.min(self.end);
-        (self.active_dirty, self.dir_dirty) = (true, true);
+        self.active_dirty = true;
+        self.dir_dirty = true;
         if self.has_transactions() {
             self.invalidate_txn_checkpoint()?;
         }

@@ -54,11 +54,13 @@ impl TxnCheckpoint {
 
     fn decode(bytes: &[u8]) -> Option<TxnCheckpoint> {
         let mut r = Reader::new(bytes);
-        let (version, crc) = (r.i16().ok()?, r.u32().ok()?);
+        let version = r.i16().ok()?;
+        let crc = r.u32().ok()?;
         if version != CHECKPOINT_VERSION || crc != crc32c(&bytes[CHECKPOINT_CRC_FROM..]) {
             return None;
         }
-        let (from, upto) = (r.i64().ok()?, r.i64().ok()?);
+        let from = r.i64().ok()?;
+        let upto = r.i64().ok()?;
         let mut indexes = BTreeMap::new();
         while r.remaining() > 0 {
             indexes.insert(r.i64().ok()?, (r.u32().ok()?, r.u32().ok()?));
@@ -83,7 +85,8 @@ impl<D: Disk> Log<D> {
         if has_aborts {
             let all = self.aborts_of(self.segments.len() - 1);
             let indexed = self.indexed_aborts.filter(|(other, _)| *other == base).map_or(0, |(_, count)| count);
-            let (first, count) = (indexed.min(all.len()), all.len());
+            let first = indexed.min(all.len());
+            let count = all.len();
             let entries = AbortedTxn::encode_all(&all[first..]);
             self.side_writes.push(SideWrite::Aborts { base, first, entries });
             self.indexed_aborts = Some((base, count));
@@ -212,7 +215,8 @@ impl<D: Disk> Log<D> {
 
     /// Reads the indexes as far as they match the checkpoint. Returns the aborts, and the offset that they cover.
     fn read_txn_indexes(&self) -> DiskResult<(Vec<AbortedTxn>, Offset)> {
-        let (mut aborted, first_base) = (Vec::new(), self.segments[0].base);
+        let mut aborted = Vec::new();
+        let first_base = self.segments[0].base;
         let bytes = read_optional(&self.disk, &self.txn_checkpoint_path(), FILE_BYTES_MAX)?.unwrap_or_default();
         let Some(checkpoint) = TxnCheckpoint::decode(&bytes) else { return Ok((aborted, first_base)) };
         if checkpoint.upto > self.end {
@@ -246,10 +250,12 @@ impl<D: Disk> Log<D> {
     fn scan_aborts(&mut self, from: Offset, upto: Offset, notes: &mut Vec<String>) -> DiskResult<Vec<AbortedTxn>> {
         let (start, mut transactions) = self.transactions_before(from)?;
         for i in self.segment_floor(start)..=self.segment_floor(upto - 1) {
-            let (base, size) = (self.segments[i].base, u64::from(self.segments[i].size));
+            let base = self.segments[i].base;
+            let size = u64::from(self.segments[i].size);
             let file = self.segment_file(base)?;
             let mut walk = BatchScanner::new(&file, 0, size, HEADER_SCAN_BYTES).salvaging(self.marks_of(base));
-            let (mut next, mut is_suspect) = (base, false);
+            let mut next = base;
+            let mut is_suspect = false;
             while let Some((at, head)) = walk.next()? {
                 let after = head.last_offset.saturating_add(1);
                 self.note_state_gap(next.max(start)..after.min(upto), |offset| transactions.last_stable_offset(offset));

@@ -109,7 +109,8 @@ impl Image {
 
     /// The running grace periods and those of topics that are being purged, with the time that is recorded as passed.
     pub(crate) fn grace_periods(&self) -> impl Iterator<Item = (GracePeriod, Millis)> {
-        let (state, tables) = (self.backup_state(), self.tables());
+        let state = self.backup_state();
+        let tables = self.tables();
         let deleted = tables.remote_topics.in_stored_order().filter(|(_, row)| !row.is_lost);
         let restored = tables.restored_topics.in_stored_order().filter(|(_, row)| row.is_held);
         deleted

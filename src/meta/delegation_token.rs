@@ -179,7 +179,8 @@ impl Tokens<'_> {
             expires_at: renewable_until.min(self.now.saturating_add(self.settings.renewal_ms_max)),
             renewable_until,
         };
-        let (tables, owner) = (self.image.tables(), token.owner.name());
+        let tables = self.image.tables();
+        let owner = token.owner.name();
         if token.renewers.len() > RENEWERS_MAX
             || token.principals().map(|principal| principal.name().len()).sum::<usize>() > NAME_BYTES_MAX
             || tables.token_owners.get_or_default(owner).ids.len() >= OWNER_TOKENS_MAX
@@ -270,7 +271,8 @@ mod tests {
 
     #[test]
     fn renewals_are_limited_by_the_period_and_the_lifetime() {
-        let (mut image, hmac) = (Image::default(), hmac_of(&settings("key"), "id"));
+        let mut image = Image::default();
+        let hmac = hmac_of(&settings("key"), "id");
         let [alice, renewer, admin] = ["alice", "r0", "admin"].map(Principal::user);
         assert_eq!(create(&mut image, "id", "alice", 1), Ok(100));
         let mismatch = Err(ErrorCode::DelegationTokenOwnerMismatch);
@@ -298,7 +300,8 @@ mod tests {
 
     #[test]
     fn a_token_survives_a_snapshot_but_not_a_new_secret_key() {
-        let (mut first, mut image) = (Image::default(), Image::default());
+        let mut first = Image::default();
+        let mut image = Image::default();
         create(&mut first, "id", "alice", 12).unwrap();
         first.snapshot().iter().for_each(|record| image.apply(record));
         let valid = |key: &str, now: Millis| Tokens { image: &image, settings: &settings(key), now }.valid("id");
@@ -309,7 +312,8 @@ mod tests {
 
     #[test]
     fn the_number_and_size_of_tokens_are_limited() {
-        let (image, refused) = (&mut Image::default(), Err(ErrorCode::PolicyViolation));
+        let image = &mut Image::default();
+        let refused = Err(ErrorCode::PolicyViolation);
         assert_eq!(create(image, "id", "alice", RENEWERS_MAX + 1), refused);
         assert_eq!(create(image, "id", &"a".repeat(NAME_BYTES_MAX), 0), refused);
         for owner in (0..TOKENS_MAX / OWNER_TOKENS_MAX).map(|index| format!("u{index}")) {

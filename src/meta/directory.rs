@@ -35,7 +35,8 @@ mod tests {
 
     #[test]
     fn a_replica_is_online_if_its_directory_is() {
-        let (a, b) = (Uuid([7; 16]), Uuid([8; 16]));
+        let a = Uuid([7; 16]);
+        let b = Uuid([8; 16]);
         assert!(is_online(a, &[a]) && !is_online(a, &[b]) && is_online(a, &[]));
         assert!(is_online(UNASSIGNED, &[b]) && is_online(MIGRATING, &[b]) && !is_online(LOST, &[]));
         assert!(is_known(a) && !is_known(LOST) && !is_known(UNASSIGNED) && !is_known(MIGRATING));

@@ -50,7 +50,8 @@ impl MetadataRecord {
 
     /// Creates a partition with all replicas in sync and the first one as the leader.
     pub fn partition(id: TopicId, partition: Partition, replicas: Vec<NodeId>) -> MetadataRecord {
-        let (isr, directories) = (replicas.clone(), vec![directory::UNASSIGNED; replicas.len()]);
+        let isr = replicas.clone();
+        let directories = vec![directory::UNASSIGNED; replicas.len()];
         MetadataRecord::new_partition(id, partition, replicas, isr, directories)
     }
 

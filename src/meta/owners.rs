@@ -113,7 +113,8 @@ impl Image {
     /// The records that set claims to these values, or release them.
     pub(crate) fn owner_records(&self, changes: Vec<(Claim, Option<String>)>) -> Result<Vec<MetadataRecord>, Refusal> {
         self.check_owners_supported()?;
-        let (table, mut records) = (&self.tables().owners, Vec::new());
+        let table = &self.tables().owners;
+        let mut records = Vec::new();
         let mut counts = BTreeMap::<OwnedKind, usize>::new();
         self.owned().for_each(|(kind, _, claims)| *counts.entry(kind).or_default() += claims.count());
         for (Claim { kind, name, item, owner }, value) in changes {
@@ -123,7 +124,8 @@ impl Image {
                 let message = format!("A claim to a {} may have at most {CLAIM_BYTES_MAX} bytes.", kind.noun());
                 return Err(Refusal::new(ErrorCode::InvalidRequest, message));
             }
-            let (key, field) = (format!("{}:{name}", kind.noun()), format!("{owner} {item}"));
+            let key = format!("{}:{name}", kind.noun());
+            let field = format!("{owner} {item}");
             let stored = table.get_or_default(&key).claims.get(&field);
             let count = counts.entry(kind).or_default();
             *count += usize::from(stored.is_none() && value.is_some());

@@ -161,13 +161,17 @@ pub(super) fn recovered_records(image: &Image, survivors: &[NodeId], now: Millis
     let mut dropped_sets = Vec::new();
     for record in &mut records {
         match record {
-            MetadataRecord::RegisterBroker(broker) => (broker.fenced, broker.in_controlled_shutdown) = (true, false),
+            MetadataRecord::RegisterBroker(broker) => {
+                broker.fenced = true;
+                broker.in_controlled_shutdown = false;
+            }
             MetadataRecord::Partition(partition) => {
                 for epoch in [&mut partition.leader_epoch, &mut partition.partition_epoch] {
                     *epoch = epoch_min.max(*epoch).saturating_add(LOST_EPOCHS);
                 }
                 await_survivors(partition, survivors);
-                let (topic, index) = (partition.topic_id, partition.partition_id);
+                let topic = partition.topic_id;
+                let index = partition.partition_id;
                 if partition.isr.is_empty() && !image.commit_set(topic, index).is_empty() {
                     dropped_sets.push(commit_set_record(topic, index, &[]));
                 }
@@ -200,5 +204,7 @@ fn await_survivors(partition: &mut PartitionRecord, survivors: &[NodeId]) {
             *dir = directory::LOST;
         }
     }
-    (partition.isr, partition.eligible_leader_replicas, partition.last_known_elr) = (Vec::new(), None, Some(surviving));
+    partition.isr = Vec::new();
+    partition.eligible_leader_replicas = None;
+    partition.last_known_elr = Some(surviving);
 }

@@ -144,7 +144,8 @@ impl Image {
     /// The configs to set on protected topics, so that they keep their records when a broker registers these features.
     /// Each is a topic, a config's name and its value. A new broker is compared with the others.
     pub(super) fn retention_to_pin(&self, id: NodeId, features: &[Feature]) -> Vec<(String, String, String)> {
-        let (new, all) = (self.defaults(id, features), self.all_defaults());
+        let new = self.defaults(id, features);
+        let all = self.all_defaults();
         let old = self.broker(id).map(|broker| self.defaults(id, &broker.features));
         if old.as_ref().map_or_else(|| all.contains(&new), |old| *old == new) {
             return Vec::new();

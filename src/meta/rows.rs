@@ -122,7 +122,8 @@ impl<K: Text + Ord, R: TableRow<Key = K>> Rows<K, R> {
 
 impl<R: Row> StoredRow<R> {
     fn empty() -> Self {
-        let (row, unknown) = (R::default(), BTreeMap::new());
+        let row = R::default();
+        let unknown = BTreeMap::new();
         let missing = row.fields(&unknown).iter().filter_map(R::required).map(|(name, _)| name).collect();
         StoredRow { row, missing, unknown }
     }

@@ -120,7 +120,9 @@ impl Copier {
             return;
         }
         let leader = cx.replicas.leader_at(log, -1).expect("the partition is led here");
-        let (start, high_watermark, end) = (leader.log_start(), leader.high_watermark(), leader.end());
+        let start = leader.log_start();
+        let high_watermark = leader.high_watermark();
+        let end = leader.end();
         let is_tiered = leader.is_tiered();
         let fetcher = copy.source_leader.and_then(|(node, _)| self.fetchers.get(&node));
         if let Some((at, wall_clock)) =
@@ -303,7 +305,10 @@ impl Copier {
             (None, _) => {}
             (Some(_), Ok(header)) => self.set_last_batch(log, *header),
             // The next pass tries again.
-            (Some(copy), Err(why)) => (copy.last_batch, copy.delay) = (LastBatch::Unknown, Some(why.clone())),
+            (Some(copy), Err(why)) => {
+                copy.last_batch = LastBatch::Unknown;
+                copy.delay = Some(why.clone());
+            }
         }
     }
 

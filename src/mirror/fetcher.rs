@@ -86,7 +86,8 @@ impl Fetcher {
             self.contact = Some((cx.now, cx.wall_clock()));
             self.halvings = self.halvings.saturating_sub(u32::from(!appended.is_empty()));
         }
-        (self.held, self.held_until) = (appended, cx.now + HOLD_MS);
+        self.held = appended;
+        self.held_until = cx.now + HOLD_MS;
     }
 
     /// Whether the next fetch should wait for the local logs. Without those partitions it would be a long poll.
@@ -106,7 +107,8 @@ impl Fetcher {
         max_bytes: i64,
     ) -> Option<FetchRequest<'static>> {
         let replicas = &*cx.replicas;
-        let (mut added, mut removed) = (Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut removed = Vec::new();
         if cx.base.state.dir_health.values().any(|health| health.is_full) {
             // An idle partition would otherwise stay in the session, and receive one more response.
             self.changed.extend(self.positions.keys().filter(|log| replicas.is_at_reserve(cx.base.state, **log)));
@@ -142,7 +144,8 @@ impl Fetcher {
             self.session_epoch = 0;
         }
         if self.session_epoch == 0 {
-            (added, removed) = (self.positions.keys().copied().collect(), Vec::new());
+            added = self.positions.keys().copied().collect();
+            removed = Vec::new();
             self.turn = self.turn.wrapping_add(1);
             added.rotate_left(self.turn % self.positions.len());
         }

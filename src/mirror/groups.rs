@@ -190,7 +190,8 @@ impl GroupSync {
             self.ended_at = cx.now;
             return cx.wake_at(cx.now + pause_ms);
         }
-        let (reader, writes) = (Some(Reader::new(Purpose::Groups)), Writes::new(cx));
+        let reader = Some(Reader::new(Purpose::Groups));
+        let writes = Writes::new(cx);
         self.round = Some(Round {
             started_at: cx.now,
             shards,
@@ -209,7 +210,8 @@ impl GroupSync {
         if self.problem.is_some() {
             return;
         }
-        (self.synced_at, self.checksums) = (Some(round.started_at), round.checksums);
+        self.synced_at = Some(round.started_at);
+        self.checksums = round.checksums;
         let known = self.seen.len();
         self.seen.retain(|group| round.groups.contains(group));
         // A group that has vanished may only be between two of the source's coordinators, so another round must agree.
@@ -238,7 +240,8 @@ impl GroupSync {
         let Some(shard) = shard(cx, partition) else { return };
         self.seen.remove(&group);
         let is_forced = round.ends_switch(plan) && shard.share_group(&group).is_none();
-        let (mut is_seen, mut commits) = (false, Vec::new());
+        let mut is_seen = false;
+        let mut commits = Vec::new();
         for (name, index, offset, metadata) in offsets {
             // The plan may be a few milliseconds older than the metadata.
             let topic = plan.topics.get(&name).filter(|topic| plan.copies(topic) && cx.image().is_mirrored(&name));

@@ -169,7 +169,8 @@ impl Mirrors {
         let mut body = Writer::new();
         request.write(&mut body, 0);
         self.is_reporting = true;
-        let (deadline, body) = (cx.now + REPORT_TIMEOUT_MS, RequestBody::MirrorReport(body.into_bytes()));
+        let deadline = cx.now + REPORT_TIMEOUT_MS;
+        let body = RequestBody::MirrorReport(body.into_bytes());
         cx.channel.send_body(&mut cx.base, deadline, body, to_mirrors(|_| MirrorInput::ReportEnded));
     }
 

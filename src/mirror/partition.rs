@@ -137,7 +137,10 @@ impl Copy {
 
     /// Starts over from the source's metadata, since the source may change before the next response.
     pub fn interrupt(&mut self, retry_at: Millis, why: Option<String>) {
-        (self.source_leader, self.is_verified, self.needs_start, self.retry_at) = (None, false, false, retry_at);
+        self.source_leader = None;
+        self.is_verified = false;
+        self.needs_start = false;
+        self.retry_at = retry_at;
         self.delay = why.or(self.delay.take());
     }
 
@@ -147,7 +150,8 @@ impl Copy {
             self.contact_at = now;
         }
         if !is_enabled {
-            (self.delay, self.shorter_since) = (None, None);
+            self.delay = None;
+            self.shorter_since = None;
         }
         self.is_enabled = is_enabled;
     }
@@ -242,7 +246,8 @@ impl Copy {
         match ErrorCode::from_code(data.error_code) {
             ErrorCode::None => {}
             ErrorCode::OffsetOutOfRange => {
-                (self.needs_start, self.is_verified) = (true, false);
+                self.needs_start = true;
+                self.is_verified = false;
                 return 0;
             }
             code => {
@@ -260,7 +265,9 @@ impl Copy {
             }
         }
         let end = log_end(cx, log);
-        (self.source_end, self.contact_at, self.delay) = (data.high_watermark, cx.now, None);
+        self.source_end = data.high_watermark;
+        self.contact_at = cx.now;
+        self.delay = None;
         if self.batch_to_verify(end).is_none() {
             self.is_verified = true;
         }
@@ -294,7 +301,8 @@ impl Copy {
         for _ in 0..2 {
             let (at, goal) = *self.goal.get_or_insert((wall_clock, self.source_end));
             if end >= goal {
-                (self.complete_at, self.goal) = (self.complete_at.max(Some(at)), None);
+                self.complete_at = self.complete_at.max(Some(at));
+                self.goal = None;
             }
         }
     }
@@ -308,7 +316,8 @@ impl Copy {
         appended: &mut usize,
     ) -> Result<(), String> {
         let hosted = cx.replicas.hosted(log).expect("the partition is led here");
-        let (is_compacted, tombstone_ms) = (hosted.settings.compact, hosted.settings.delete_retention_ms);
+        let is_compacted = hosted.settings.compact;
+        let tombstone_ms = hosted.settings.delete_retention_ms;
         // Without a time in memory, a missed tombstone was written after the last batch.
         let complete_at = self.complete_at.or(self.last_timestamp()).unwrap_or(attempt_at).max(attempt_at);
         let behind_ms = cx.wall_clock().saturating_sub(complete_at);
@@ -355,7 +364,8 @@ impl Copy {
                 self.skip(cx, log, header.base_offset)?;
                 cx.replicas.append_mirrored(&mut cx.base, log, &header, bytes);
             }
-            (self.last_batch, self.source_epoch) = (LastBatch::Known(Some(header)), header.leader_epoch);
+            self.last_batch = LastBatch::Known(Some(header));
+            self.source_epoch = header.leader_epoch;
             *appended += bytes.len();
         }
     }

@@ -85,13 +85,17 @@ struct Link {
 impl Link {
     fn fail(&mut self, cx: &mut Cx<'_, '_>, why: &str) {
         cx.request(SourceRequest::Close { id: self.id });
-        (self.phase, self.until) = (Phase::Failed(format!("{}: {why}", self.address)), cx.now + IDLE_MS_MAX);
+        self.phase = Phase::Failed(format!("{}: {why}", self.address));
+        self.until = cx.now + IDLE_MS_MAX;
         cx.wake_at(cx.now);
     }
 
     fn negotiate(&mut self, cx: &mut Cx<'_, '_>, frame: &[u8]) {
         match self.connection.negotiated(frame.to_vec()) {
-            Ok(Handshake::Ready) => (self.phase, self.until) = (Phase::Idle, cx.now + IDLE_MS_MAX),
+            Ok(Handshake::Ready) => {
+                self.phase = Phase::Idle;
+                self.until = cx.now + IDLE_MS_MAX;
+            }
             Ok(Handshake::Again(frame)) => cx.request(SourceRequest::Send { id: self.id, frame }),
             Err(error) => self.fail(cx, &error.to_string()),
         }
@@ -225,7 +229,8 @@ impl Source {
             Ok(Some((frame, version))) => {
                 // It follows the length, the API key and the version.
                 let correlation_id = [frame[8], frame[9], frame[10], frame[11]];
-                (link.phase, link.until) = (Phase::Waiting { correlation_id, version }, cx.now + RESPONSE_MS_MAX);
+                link.phase = Phase::Waiting { correlation_id, version };
+                link.until = cx.now + RESPONSE_MS_MAX;
                 cx.request(SourceRequest::Send { id: link.id, frame });
             }
             Ok(None) => {}
@@ -244,7 +249,8 @@ impl Source {
             self.brokers.get(&node)
         };
         let (host, port) = address.cloned().ok_or_else(|| format!("the source's broker {node} is not available"))?;
-        let (id, address) = (SourceId(cx.new_id()), format!("{}:{port}", excerpt(&host)));
+        let id = SourceId(cx.new_id());
+        let address = format!("{}:{port}", excerpt(&host));
         let mut connection = Connection::new(MIRROR_CLIENT_ID, ("kqd", env!("CARGO_PKG_VERSION")));
         cx.request(SourceRequest::Connect { id, host, port, security: Arc::clone(&self.security) });
         cx.request(SourceRequest::Send { id, frame: connection.negotiate() });
@@ -307,7 +313,8 @@ impl Source {
             return Err("the source is this cluster (hint: check bootstrap.servers)".to_owned());
         }
         if let Some(pinned) = self.cluster_id.as_deref().filter(|pinned| *pinned != id) {
-            let (id, pinned) = (excerpt(id), excerpt(pinned));
+            let id = excerpt(id);
+            let pinned = excerpt(pinned);
             return Err(format!(
                 "the source is cluster {id}, but the mirror copies {pinned} (hint: check bootstrap.servers)"
             ));

@@ -96,7 +96,8 @@ fn with_followers(ring: &mut [Candidate], leader: usize, factor: usize, round: R
     let mut replicas = vec![leader];
     let mut in_rack = vec![0; ring.len()];
     let mut is_taken = vec![false; ring.len()];
-    (in_rack[ring[leader].rack], is_taken[leader]) = (1, true);
+    in_rack[ring[leader].rack] = 1;
+    is_taken[leader] = true;
     for _ in 1..factor {
         let free = (0..ring.len()).map(|at| (leader + round.step + at) % ring.len()).filter(|at| !is_taken[*at]);
         let fit = |at: usize| Fit::new(in_rack[ring[at].rack], !ring[at].active, Space::Enough);

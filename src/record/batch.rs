@@ -491,7 +491,8 @@ mod tests {
 
     #[test]
     fn a_partial_last_batch_ends_the_walk() {
-        let (one, two) = (batch(&["a"]), batch(&["b", "c"]));
+        let one = batch(&["a"]);
+        let two = batch(&["b", "c"]);
         let both = [one.clone(), two.clone()].concat();
         for cut in 0..=both.len() {
             let mut walk = batches(&both[..cut]);

@@ -164,7 +164,8 @@ mod tests {
             else {
                 panic!("some records are left");
             };
-            let (before, after) = (check(&old).unwrap(), check(&new).unwrap());
+            let before = check(&old).unwrap();
+            let after = check(&new).unwrap();
             assert_eq!((after.base_offset, after.last_offset(), after.count), (100, 105, 2));
             assert_eq!((after.producer_id, after.last_sequence()), (5, before.last_sequence()));
             assert_eq!((after.max_timestamp, after.codec().unwrap()), (1004, codec));

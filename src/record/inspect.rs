@@ -74,8 +74,10 @@ impl ValidationRules {
             let is_allowed = allowed(header.base_timestamp) && allowed(header.max_timestamp);
             return if is_allowed { Ok(None) } else { Err(ValidationError::Timestamps(Vec::new())) };
         }
-        let (mut keyless, mut mistimed) = (Vec::new(), Vec::new());
-        let (mut max_timestamp, mut is_consecutive) = (NO_TIMESTAMP, true);
+        let mut keyless = Vec::new();
+        let mut mistimed = Vec::new();
+        let mut max_timestamp = NO_TIMESTAMP;
+        let mut is_consecutive = true;
         // A batch that is rewritten is decompressed twice, but counts against the budget once.
         let mut rewrite_budget = *budget;
         scan(batch, &header, budget, |index, record| {
@@ -239,7 +241,8 @@ mod tests {
 
     #[test]
     fn each_batch_gets_its_own_validation_result() {
-        let (good, mut untimed) = (zeros(Some(b"k")), zeros(Some(b"k")));
+        let good = zeros(Some(b"k"));
+        let mut untimed = zeros(Some(b"k"));
         batch::set_max_timestamp(&mut untimed, -1);
         let batches = vec![
             (good.clone(), KEYS),

@@ -58,7 +58,8 @@ impl RecordJob {
     pub fn run(self) -> RecordJobResult {
         match self {
             RecordJob::HashKeys(batches) => {
-                let (mut budget, mut hashes) = (DECOMPRESSED_BYTES_MAX, Vec::new());
+                let mut budget = DECOMPRESSED_BYTES_MAX;
+                let mut hashes = Vec::new();
                 for batch in &batches {
                     let found = guarded(|| hash_keys(batch));
                     budget = found.as_ref().map_or(0, |(_, size)| budget.saturating_sub(*size));
@@ -100,7 +101,8 @@ fn guarded<T>(work: impl FnOnce() -> Result<T, RecordError> + std::panic::Unwind
 
 /// Also returns the decompressed size.
 fn hash_keys(batch: &[u8]) -> Result<(KeyHashes, usize), RecordError> {
-    let (decoded, mut hashes) = (decode(batch, DECOMPRESSED_BYTES_MAX)?, Vec::new());
+    let decoded = decode(batch, DECOMPRESSED_BYTES_MAX)?;
+    let mut hashes = Vec::new();
     for record in decoded.iter() {
         let record = record?;
         hashes.extend(record.key.map(|key| (record.offset, fnv1a(key))));
@@ -115,11 +117,15 @@ fn fnv1a(bytes: &[u8]) -> u64 {
 /// The records are not compressed again. If that makes them larger than the batch, the batch stays whole.
 fn select(header: &BatchHeader, batch: &[u8], wanted: &[Range<Offset>]) -> Result<Selection, RecordError> {
     let decoded = decode(batch, DECOMPRESSED_BYTES_MAX)?;
-    let (mut gaps, mut next, end) = (Vec::new(), header.base_offset, header.next_offset());
+    let mut gaps = Vec::new();
+    let mut next = header.base_offset;
+    let end = header.next_offset();
     if header.is_control() {
         return Ok(Selection { batches: Vec::new(), gaps: vec![Gap { offsets: next..end, is_marker: true }] });
     }
-    let (mut wanted, mut has_records, mut is_ascending) = (wanted.iter().peekable(), false, true);
+    let mut wanted = wanted.iter().peekable();
+    let mut has_records = false;
+    let mut is_ascending = true;
     let part = retain(&decoded, Codec::None, |record| {
         is_ascending &= (next..end).contains(&record.offset);
         gaps.extend((next < record.offset).then_some(Gap { offsets: next..record.offset, is_marker: false }));

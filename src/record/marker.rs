@@ -30,7 +30,8 @@ pub struct Marker {
 impl Marker {
     /// Encodes the marker as a whole batch, which takes one offset.
     pub fn encode(&self, timestamp: Millis) -> Vec<u8> {
-        let (mut key, mut value) = ([0u8; 4], [0u8; 6]);
+        let mut key = [0u8; 4];
+        let mut value = [0u8; 6];
         let kind = if self.commit { COMMIT } else { ABORT };
         key[2..].copy_from_slice(&kind.to_be_bytes());
         value[2..].copy_from_slice(&self.coordinator_epoch.to_be_bytes());
@@ -57,7 +58,8 @@ impl Marker {
             _ => return None,
         };
         let coordinator_epoch = i32::from_be_bytes(record.value?.get(2..6)?.try_into().ok()?);
-        let (producer_id, producer_epoch) = (header.producer_id, header.producer_epoch);
+        let producer_id = header.producer_id;
+        let producer_epoch = header.producer_epoch;
         Some(Marker { producer_id, producer_epoch, coordinator_epoch, commit })
     }
 }

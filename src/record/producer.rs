@@ -215,11 +215,13 @@ impl Producers {
         if batch.producer_epoch < known.epoch {
             return Err(ErrorCode::InvalidProducerEpoch);
         }
-        let (first, last) = (batch.base_sequence, batch.last_sequence());
+        let first = batch.base_sequence;
+        let last = batch.last_sequence();
         if batch.producer_epoch == known.epoch {
             for sent in &known.batches {
                 if sent.first_sequence() == first && sent.last_sequence == last {
-                    let (base_offset, timestamp) = (sent.first_offset(), sent.timestamp);
+                    let base_offset = sent.first_offset();
+                    let timestamp = sent.timestamp;
                     return Ok(SequenceCheck::Duplicate { base_offset, timestamp });
                 }
             }
@@ -310,7 +312,8 @@ impl Producers {
     /// Removes producers that have been idle for `expiration_ms` and have no open transaction. Returns the highest
     /// removed id.
     pub fn expire(&mut self, now: Millis, expiration_ms: Millis) -> Option<ProducerId> {
-        let (mut after_ms, mut last) = (expiration_ms, self.remove_idle(now, expiration_ms));
+        let mut after_ms = expiration_ms;
+        let mut last = self.remove_idle(now, expiration_ms);
         while self.by_id.len() > PRODUCERS_MAX && after_ms / 2 >= RETRY_MS {
             after_ms /= 2;
             last = last.max(self.remove_idle(now, after_ms));
@@ -339,8 +342,10 @@ impl Producers {
         self.by_id.retain(|_, producer| producer.is_only_expected() || producer.txn_first_offset.is_some());
         for producer in self.by_id.values_mut().filter(|producer| producer.txn_first_offset.is_some()) {
             producer.batches.clear();
-            (producer.epoch, producer.first_sequence) = (0, 0);
-            (producer.coordinator_epoch, producer.last_marker) = (-1, None);
+            producer.epoch = 0;
+            producer.first_sequence = 0;
+            producer.coordinator_epoch = -1;
+            producer.last_marker = None;
         }
         has_any
     }
@@ -371,7 +376,8 @@ fn active_producer<'a>(
     });
     if producer.epoch != batch.producer_epoch {
         producer.batches.clear();
-        (producer.epoch, producer.first_sequence) = (batch.producer_epoch, 0);
+        producer.epoch = batch.producer_epoch;
+        producer.first_sequence = 0;
     }
     producer.last_timestamp = batch.max_timestamp;
     producer.last_active = now;

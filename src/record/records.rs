@@ -289,11 +289,13 @@ pub(super) fn renumber(
     budget: &mut usize,
 ) -> Result<Vec<u8>, RecordError> {
     let decoded = decode_within(batch, budget)?;
-    let (mut records, mut payload) = (Reader::new(&decoded.payload), Writer::with_capacity(decoded.payload.len()));
+    let mut records = Reader::new(&decoded.payload);
+    let mut payload = Writer::with_capacity(decoded.payload.len());
     for index in 0..decoded.header.count {
         let size = records.varint()?;
         let body = records.take(size as usize)?;
-        let (mut old, mut new) = (Reader::new(body), Writer::new());
+        let mut old = Reader::new(body);
+        let mut new = Writer::new();
         new.i8(old.i8()?);
         new.varlong(old.varlong()?);
         old.varint()?;

@@ -112,7 +112,8 @@ impl<R: BufRead> Fields<'_, R> {
     /// A zigzag-encoded integer of at most `bits` bits.
     #[inline(always)]
     fn zigzag(&mut self, bits: u32) -> Result<i64, &'static str> {
-        let (mut raw, mut shift) = (0u64, 0);
+        let mut raw = 0u64;
+        let mut shift = 0;
         loop {
             let byte = self.byte()?;
             if bits - shift < 7 && byte >> (bits - shift) != 0 {

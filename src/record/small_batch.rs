@@ -114,7 +114,8 @@ mod tests {
     }
 
     fn streamed(codec: Codec, payload: &[u8]) -> Option<Vec<u8>> {
-        let (mut budget, mut bytes) = (usize::MAX, Vec::new());
+        let mut budget = usize::MAX;
+        let mut bytes = Vec::new();
         let mut stream = Decompressor::new(codec, payload, &mut budget).ok()?;
         stream.read_to_end(&mut bytes).ok()?;
         stream.into_error().is_none().then_some(bytes)

@@ -110,7 +110,8 @@ impl BufRead for Decompressor<'_> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         while self.position == self.chunk.len() && !matches!(self.source, Source::Ended) {
             if let Err(error) = self.refill() {
-                (self.error, self.source) = (Some(error), Source::Ended);
+                self.error = Some(error);
+                self.source = Source::Ended;
                 self.chunk.clear();
             }
         }

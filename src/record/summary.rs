@@ -32,7 +32,8 @@ impl ValidationSummary {
         if header.codec() != Ok(Codec::None) {
             *budget = budget.checked_sub(DECODER_COST_BYTES)?;
         }
-        let (mut max_timestamp, mut is_consecutive) = (NO_TIMESTAMP, true);
+        let mut max_timestamp = NO_TIMESTAMP;
+        let mut is_consecutive = true;
         let scanned = scan(batch, &header, budget, |index, record| {
             self.has_keyless |= !record.has_key;
             if record.timestamp != NO_TIMESTAMP {

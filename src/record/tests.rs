@@ -64,7 +64,8 @@ proptest! {
 
     #[test]
     fn recompression_changes_nothing_but_the_codec(records in some_records(), from in 0..5i16, to in 0..5i16) {
-        let (from, to) = (Codec::from_id(from).unwrap(), Codec::from_id(to).unwrap());
+        let from = Codec::from_id(from).unwrap();
+        let to = Codec::from_id(to).unwrap();
         let batch = build(from, &records);
         let packed = recompress(&batch, to, None, &mut { MAX }).unwrap();
         prop_assert_eq!(check(&packed).unwrap().codec().unwrap(), to);

@@ -100,7 +100,9 @@ impl ClaimRequest {
                 if !is_lacking || restarts {
                     manifest.diverged_at = 0;
                 } else if manifest.segments.is_empty() {
-                    (manifest.start, manifest.end, manifest.diverged_at) = (self.local_start, self.local_start, 0);
+                    manifest.start = self.local_start;
+                    manifest.end = self.local_start;
+                    manifest.diverged_at = 0;
                 } else if manifest.diverged_at == 0 {
                     manifest.diverged_at = self.now.max(1);
                     manifest.grace.diverged_ms = 0;
@@ -115,7 +117,9 @@ impl ClaimRequest {
             self.check_unused(&store).await?;
             may_be_lost = false;
         };
-        let (manifest, mut restart, mut transactions) = (Arc::clone(&claim.manifest), None, Vec::new());
+        let manifest = Arc::clone(&claim.manifest);
+        let mut restart = None;
+        let mut transactions = Vec::new();
         let log = RemoteLog::new(store, Arc::clone(&manifest), cache);
         if is_lacking {
             restart = Some(match manifest.segments.last() {
@@ -326,7 +330,8 @@ async fn open_transactions(log: &RemoteLog, manifest: &Manifest) -> StoreResult<
     let producers = producers.map_err(|error| damaged(&manifest.key_of(&last.name), &error.to_string()))?;
     let aborted: BTreeSet<ProducerId> = log.aborted(&index, last.end..last.end).iter().map(|txn| txn.0).collect();
     let open = producers.iter().filter_map(|producer| {
-        let (producer_id, first_offset) = (producer.id, producer.txn_first_offset?);
+        let producer_id = producer.id;
+        let first_offset = producer.txn_first_offset?;
         Some(OpenTransaction { producer_id, first_offset, is_aborted: aborted.contains(&producer_id) })
     });
     Ok(open.collect())
@@ -354,7 +359,8 @@ async fn update(
 
 async fn write(store: &Store, mut next: Manifest, mode: PutMode) -> StoreResult<Claim> {
     next.version += 1;
-    let (key, bytes) = (manifest_key(next.topic_id, next.partition), next.encode());
+    let key = manifest_key(next.topic_id, next.partition);
+    let bytes = next.encode();
     // A manifest that no reader accepts must not replace a valid one.
     next.validate(&key)?;
     let version = match store.put(&key, bytes.clone(), mode).await {

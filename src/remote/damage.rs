@@ -24,7 +24,8 @@ pub(crate) struct Gap {
 
 impl Gap {
     pub fn to_error(&self) -> StoreError {
-        let (first, last) = (self.offsets.start, self.offsets.end - 1);
+        let first = self.offsets.start;
+        let last = self.offsets.end - 1;
         let message = format!(
             "offsets {first} to {last} are missing or damaged in the bucket (hint: run `kq backup verify --deep`)"
         );
@@ -50,7 +51,9 @@ impl RemoteLog {
     /// The segments that are among the listed `keys`, and a gap for each other one.
     pub async fn compare(&self, keys: &[String]) -> StoreResult<(Vec<RemoteSegment>, Vec<Gap>)> {
         let keys: BTreeSet<&String> = keys.iter().collect();
-        let (mut present, mut gaps, mut offset) = (Vec::new(), Vec::new(), self.manifest.start);
+        let mut present = Vec::new();
+        let mut gaps = Vec::new();
+        let mut offset = self.manifest.start;
         while let Some(found) = self.segment_or_gap(offset).await?.transpose() {
             let found = found.and_then(|segment| match self.manifest.key_of(&segment.name) {
                 key if keys.contains(&key) => Ok(segment),
@@ -137,7 +140,8 @@ pub(crate) fn add_lost_end(
     };
     let (manifest, _) = found.get_or_insert_with(|| (empty(topic_id, partition), PutMode::Create));
     if manifest.segments.is_empty() {
-        (manifest.start, manifest.end) = (uploaded.start, uploaded.start);
+        manifest.start = uploaded.start;
+        manifest.end = uploaded.start;
     }
     add_gap(manifest, uploaded.end);
 }

@@ -101,7 +101,8 @@ impl GraceCopies {
         };
         let copies = configs.extract_if(.., |key, _| key.starts_with(COPY_PREFIX)).filter_map(|(_, text)| {
             let mut words = text.split(' ');
-            let (former, since) = (limits(&mut words)?, words.next()?.parse().ok()?);
+            let former = limits(&mut words)?;
+            let since = words.next()?.parse().ok()?;
             let page = words.next().filter(|name| !name.is_empty()).map(str::to_owned);
             Some(GraceCopy { since, waited_ms: 0, former, page })
         });
@@ -199,7 +200,8 @@ pub(super) async fn update(
             // No page of the log is named after an offset that it has dropped.
             let name = object_name(next, last.end.min(next.start) - 1, "page");
             store.put(&next.key_of(&name), encode_page(&segments), PutMode::Overwrite).await?;
-            (added, copy.page) = (Some(next.key_of(&name)), Some(name));
+            added = Some(next.key_of(&name));
+            copy.page = Some(name);
         }
     }
     if !grace.is_empty() {

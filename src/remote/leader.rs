@@ -218,7 +218,8 @@ impl LeaderTask {
             }
             result => result?,
         };
-        (next.is_tiered, next.topic) = (self.mode == Mode::Tiered, self.info.clone());
+        next.is_tiered = self.mode == Mode::Tiered;
+        next.topic = self.info.clone();
         next.was_compacted = self.topic.compact || (stored.was_compacted && !replaces && !next.is_tiered);
         let ends = self.plan_uploads(local, next.end, replaces, progress)?;
         let mut added = self.upload(store, &remote, &mut next, local, &ends, progress).await?;
@@ -382,7 +383,8 @@ impl LeaderTask {
         }
         let spans = local.spans();
         let bytes_max = UPLOAD_BYTES_MAX.min(self.settings.copy_bytes_per_second.unsigned_abs());
-        let (mut later_bytes, mut bytes) = (spans.iter().map(|span| span.bytes).sum::<u64>(), 0);
+        let mut later_bytes = spans.iter().map(|span| span.bytes).sum::<u64>();
+        let mut bytes = 0;
         for (i, span) in spans.iter().enumerate() {
             later_bytes -= span.bytes;
             let end = span.end.min(self.stable);
@@ -453,7 +455,9 @@ impl LeaderTask {
                 Err(error) => return Err(error),
             }
         }
-        let (aborted, now, producer_expiration_ms) = (&self.aborted[..], self.now, self.producer_expiration_ms);
+        let aborted = &self.aborted[..];
+        let now = self.now;
+        let producer_expiration_ms = self.producer_expiration_ms;
         let mut uploader = SegmentUploader { store, manifest: next, producers, aborted, now, producer_expiration_ms };
         for (mut source, end) in sources.into_iter().zip(ends) {
             let name = object_name(uploader.manifest, uploader.manifest.end, "segment");
@@ -486,9 +490,10 @@ impl LeaderTask {
         progress: &mut Progress,
     ) -> StoreResult<()> {
         if !dropped.keys.is_empty() {
-            let (segments, bytes) =
-                (dropped.removed.len() as u64, dropped.removed.iter().map(|segment| segment.bytes).sum());
-            (progress.deletions, progress.undeleted) = (segments, (segments, bytes));
+            let segments = dropped.removed.len() as u64;
+            let bytes = dropped.removed.iter().map(|segment| segment.bytes).sum();
+            progress.deletions = segments;
+            progress.undeleted = (segments, bytes);
             delete_obsolete(store, ObsoleteObjects::of_partition(dropped.keys, &**manifest)).await?;
             progress.undeleted = (0, 0);
         }

@@ -327,7 +327,8 @@ mod tests {
     /// The error with which a valid manifest is decoded after `change`.
     fn error_after(change: fn(&mut Manifest)) -> Option<StoreErrorKind> {
         let pages = vec![PageSummary { name: "page".to_owned(), end: 10, segments: 1, bytes: 1, max_timestamp: -1 }];
-        let (segments, epochs) = (vec![segment(10, 20), segment(20, 30)], vec![(0, 0), (2, 15)]);
+        let segments = vec![segment(10, 20), segment(20, 30)];
+        let epochs = vec![(0, 0), (2, 15)];
         let mut manifest = Manifest { start: 5, end: 30, pages, segments, epochs, ..Manifest::default() };
         change(&mut manifest);
         Manifest::decode(&manifest.key_of(MANIFEST_NAME), &manifest.encode()).err().map(|error| error.kind)
@@ -338,7 +339,13 @@ mod tests {
         assert_eq!(error_after(|_| {}), None);
         assert_eq!(error_after(|m| *m = Manifest { start: 7, end: 7, ..Manifest::default() }), None);
         assert_eq!(error_after(|m| m.segments[1].base = 25), None);
-        assert_eq!(error_after(|m| (m.start, m.pages) = (15, Vec::new())), None);
+        assert_eq!(
+            error_after(|m| {
+                m.start = 15;
+                m.pages = Vec::new();
+            }),
+            None
+        );
     }
 
     #[test]
@@ -350,7 +357,13 @@ mod tests {
         assert_eq!(error_after(|m| m.segments.reverse()), expected);
         assert_eq!(error_after(|m| m.segments[0].base = 9), expected);
         assert_eq!(error_after(|m| m.segments[1].base = 30), expected);
-        assert_eq!(error_after(|m| (m.end, m.segments) = (5, Vec::new())), expected);
+        assert_eq!(
+            error_after(|m| {
+                m.end = 5;
+                m.segments = Vec::new();
+            }),
+            expected
+        );
         assert_eq!(error_after(|m| m.epochs.reverse()), expected);
         assert_eq!(error_after(|m| m.pages[0].bytes = u64::MAX / 2), expected);
     }

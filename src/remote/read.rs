@@ -66,7 +66,8 @@ impl RemoteLog {
             let wanted = index.blocks.partition_point(|block| block.end < upto) + 1;
             let blocks = first..fitting.min(wanted).max(first + 1);
             self.prefetch_after(&segment, segment.bytes - index.position(blocks.end)).await;
-            let (cache, key) = (self.cache.blocks(), format!("{}#{first}", self.manifest.key_of(&segment.name)));
+            let cache = self.cache.blocks();
+            let key = format!("{}#{first}", self.manifest.key_of(&segment.name));
             let mut batches = match cache.get(&key) {
                 Some(Cached::Block(block)) if blocks.len() == 1 => block.to_vec(),
                 Some(Cached::Block(block)) => {
@@ -75,14 +76,16 @@ impl RemoteLog {
                 }
                 _ => self.blocks(&segment, &index, blocks, true).await?,
             };
-            let (mut kept, mut next) = (0_usize..0, offset);
+            let mut kept = 0_usize..0;
+            let mut next = offset;
             for found in batch::batches(&batches) {
                 let (header, bytes) = found.map_err(|error| self.bad_batch(&segment, &error))?;
                 let fits = kept.len() + bytes.len() <= max_bytes as usize || (at_least_one && kept.is_empty());
                 if header.next_offset() <= offset {
                     kept = kept.end + bytes.len()..kept.end + bytes.len();
                 } else if header.base_offset < upto && fits {
-                    (kept.end, next) = (kept.end + bytes.len(), header.next_offset());
+                    kept.end += bytes.len();
+                    next = header.next_offset();
                 } else {
                     break;
                 }
@@ -150,7 +153,8 @@ impl RemoteLog {
 
     /// The first segment that ends above `offset` and the log start offset.
     pub async fn segment_at(&self, offset: Offset) -> StoreResult<Option<RemoteSegment>> {
-        let (manifest, offset) = (&self.manifest, offset.max(self.manifest.start));
+        let manifest = &self.manifest;
+        let offset = offset.max(self.manifest.start);
         let find = |all: &[RemoteSegment]| all.get(all.partition_point(|segment| segment.end <= offset)).cloned();
         Ok(match manifest.pages.get(manifest.pages.partition_point(|page| page.end <= offset)) {
             Some(page) => find(&self.page(page).await?),
@@ -209,7 +213,8 @@ impl RemoteLog {
         is_sequential: bool,
     ) -> StoreResult<Vec<u8>> {
         let key = self.manifest.key_of(&segment.name);
-        let (from, to) = (index.position(blocks.start), index.position(blocks.end));
+        let from = index.position(blocks.start);
+        let to = index.position(blocks.end);
         let verify = |bytes: Vec<u8>| match index.verifies(blocks.clone(), &bytes) {
             true => Ok(bytes),
             false => Err(damaged(&key, &format!("the checksum of bytes {from} to {to} does not match"))),
@@ -236,19 +241,22 @@ impl RemoteLog {
 
     /// Continues the store's read-ahead in the segments after one of which `left_bytes` are unread.
     async fn prefetch_after(&self, segment: &RemoteSegment, left_bytes: u64) {
-        let (mut budget, mut offset) = (self.read_ahead_bytes.saturating_sub(left_bytes), segment.end);
+        let mut budget = self.read_ahead_bytes.saturating_sub(left_bytes);
+        let mut offset = segment.end;
         for _ in 0..PREFETCHED_SEGMENTS_MAX {
             if budget == 0 {
                 return;
             }
             // The read that needs the segment reports a failure.
             let Ok(Some(next)) = self.segment_at(offset).await else { return };
-            let (key, object_bytes) = (self.manifest.key_of(&next.name), next.bytes + next.index_bytes);
+            let key = self.manifest.key_of(&next.name);
+            let object_bytes = next.bytes + next.index_bytes;
             self.store.prefetch(&key, object_bytes, 0..object_bytes.min(budget));
             if budget < object_bytes {
                 self.store.prefetch(&key, object_bytes, next.bytes..object_bytes);
             }
-            (budget, offset) = (budget.saturating_sub(object_bytes), next.end);
+            budget = budget.saturating_sub(object_bytes);
+            offset = next.end;
         }
     }
 }

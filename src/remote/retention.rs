@@ -45,7 +45,8 @@ impl Retention {
         is_local: bool,
     ) -> StoreResult<Offset> {
         let spans = local.spans();
-        let (mut later_bytes, mut end) = (spans.iter().map(|span| span.bytes).sum::<u64>(), from);
+        let mut later_bytes = spans.iter().map(|span| span.bytes).sum::<u64>();
+        let mut end = from;
         for (i, span) in spans.iter().enumerate() {
             later_bytes -= span.bytes;
             if span.end <= end {
@@ -95,7 +96,8 @@ impl Retention {
             if segment.end > start && !(breaches && segment.end <= high_watermark) {
                 return Ok(start);
             }
-            (offset, start) = (segment.end, start.max(segment.end));
+            offset = segment.end;
+            start = start.max(segment.end);
         }
         self.local_breach(local, now, (start, high_watermark), false)
     }
@@ -119,7 +121,8 @@ pub(super) async fn advance_start(
     manifest: &Manifest,
     start: Offset,
 ) -> StoreResult<(Manifest, Dropped)> {
-    let (mut next, mut dropped) = (manifest.clone(), Dropped::default());
+    let mut next = manifest.clone();
+    let mut dropped = Dropped::default();
     if start <= manifest.start {
         return Ok((next, dropped));
     }
@@ -137,7 +140,8 @@ pub(super) async fn advance_start(
     }
     next.segments.retain(|segment| segment.end > start);
     next.aborted.retain(|txn| txn.marker_offset >= start);
-    (next.start, next.end) = (start, next.end.max(start));
+    next.start = start;
+    next.end = next.end.max(start);
     // The epoch of the first record stays.
     let below = next.epochs.partition_point(|(_, first)| *first <= start);
     next.epochs.drain(..if next.segments.is_empty() { below } else { below.saturating_sub(1) });

@@ -37,8 +37,9 @@ impl RemoteRead {
         if self.aborted.iter().all(|(producer, _)| *producer != ALL_PRODUCERS) {
             return self;
         }
-        let (mut batches, mut aborted, mut open) =
-            (Vec::with_capacity(self.batches.len()), self.aborted, BTreeSet::new());
+        let mut batches = Vec::with_capacity(self.batches.len());
+        let mut aborted = self.aborted;
+        let mut open = BTreeSet::new();
         aborted.retain(|(producer, _)| *producer != ALL_PRODUCERS);
         for (header, bytes) in batch::batches(&self.batches).map_while(Result::ok) {
             let is_affected = header.is_transactional() && manifest.is_rolled_back(header.base_offset);

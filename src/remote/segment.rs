@@ -125,7 +125,8 @@ impl SegmentUploader<'_> {
     /// Uploads the batches from the manifest's end up to `end` as the object `name`, and returns their size.
     pub async fn upload(&mut self, name: String, end: Offset, source: Source<'_>) -> StoreResult<u64> {
         assert!(end > self.manifest.end, "an upload extends the manifest");
-        let (store, key) = (self.store, self.manifest.key_of(&name));
+        let store = self.store;
+        let key = self.manifest.key_of(&name);
         let mut upload = store.upload(&key);
         let segment = match self.write(&mut *upload, name, end, source).await {
             Ok(segment) => segment,
@@ -149,7 +150,8 @@ impl SegmentUploader<'_> {
         end: Offset,
         mut source: Source<'_>,
     ) -> StoreResult<RemoteSegment> {
-        let (base, mut index) = (self.manifest.end, SegmentIndex::default());
+        let base = self.manifest.end;
+        let mut index = SegmentIndex::default();
         let mut has_untimed = false;
         loop {
             let chunk = source.next_chunk().await?;
@@ -168,7 +170,8 @@ impl SegmentUploader<'_> {
         index.producers = self.producers.encode();
         let overlaps = |txn: &&AbortedTxn| txn.first_offset < end && txn.marker_offset >= base;
         index.aborted = self.aborted.iter().filter(overlaps).copied().collect();
-        let (bytes, encoded) = (index.position(index.blocks.len()), index.encode(&name));
+        let bytes = index.position(index.blocks.len());
+        let encoded = index.encode(&name);
         let index_bytes = encoded.len() as u64;
         upload.write(encoded).await?;
         Ok(RemoteSegment { name, base, end, bytes, index_bytes, max_timestamp, retention_time })
@@ -178,7 +181,10 @@ impl SegmentUploader<'_> {
     fn index_chunk(&mut self, index: &mut SegmentIndex, offsets: Range<Offset>, chunk: &[u8]) -> StoreResult<bool> {
         let chunk_position = index.position(index.blocks.len());
         let mut next = index.blocks.last().map(|block| block.end);
-        let (mut from, mut to, mut max_timestamp, mut has_untimed) = (0, 0, -1, false);
+        let mut from = 0;
+        let mut to = 0;
+        let mut max_timestamp = -1;
+        let mut has_untimed = false;
         for found in batch::batches(chunk) {
             let checked = found.and_then(|(_, bytes)| Ok((batch::check(bytes)?, bytes))).ok();
             // The checksum does not cover the offsets.
@@ -204,9 +210,11 @@ impl SegmentUploader<'_> {
             next = Some(header.next_offset());
             to += bytes.len();
             if to - from >= BLOCK_BYTES || to == chunk.len() {
-                let (end_position, crc) = (chunk_position + to as u64, crc32c(&chunk[from..to]));
+                let end_position = chunk_position + to as u64;
+                let crc = crc32c(&chunk[from..to]);
                 index.blocks.push(Block { end: header.next_offset(), end_position, max_timestamp, crc });
-                (from, max_timestamp) = (to, -1);
+                from = to;
+                max_timestamp = -1;
             }
         }
         Ok(has_untimed)

@@ -41,7 +41,8 @@ impl TruncationTask {
             return Ok((claim, None));
         }
         let remote = RemoteLog::new(Store::clone(store), Arc::clone(&stored), Cache::default());
-        let (mut next, mut dropped) = (Manifest::clone(&stored), Vec::new());
+        let mut next = Manifest::clone(&stored);
+        let mut dropped = Vec::new();
         if stored.end > self.to {
             dropped = self.drop_tail(store, &remote, &mut next).await?;
         }
@@ -63,7 +64,9 @@ impl TruncationTask {
 
     /// Returns the keys of the objects that `next` drops.
     async fn drop_tail(&self, store: &Store, remote: &RemoteLog, next: &mut Manifest) -> StoreResult<Vec<String>> {
-        let (stored, to, mut dropped) = (&remote.manifest, self.boundary(remote).await?, Vec::new());
+        let stored = &remote.manifest;
+        let to = self.boundary(remote).await?;
+        let mut dropped = Vec::new();
         // The newest whole segment that stays must be in the manifest itself.
         while next.segments.first().is_none_or(|first| first.end > to) {
             let Some(page) = next.pages.pop() else { break };
@@ -89,7 +92,8 @@ impl TruncationTask {
         }
         let start = stored.start.min(to);
         let end = next.segments.last().map_or(start, |last| last.end);
-        (next.start, next.end) = (start, end);
+        next.start = start;
+        next.end = end;
         next.epochs = stored.epochs.iter().filter(|(_, first)| start < end && *first < end).copied().collect();
         next.aborted.retain(|txn| start < to && txn.first_offset < to);
         for txn in &mut next.aborted {
@@ -128,7 +132,9 @@ impl TruncationTask {
         next.end = segment.base;
         next.epochs.retain(|(_, first)| *first < segment.base);
         let name = object_name(next, segment.base, "segment");
-        let (aborted, now, producer_expiration_ms) = (&index.aborted[..], self.now, self.producer_expiration_ms);
+        let aborted = &index.aborted[..];
+        let now = self.now;
+        let producer_expiration_ms = self.producer_expiration_ms;
         let mut uploader = SegmentUploader { store, manifest: next, producers, aborted, now, producer_expiration_ms };
         uploader.upload(name, to, Source::Remote(remote, segment.base..to)).await?;
         Ok(())

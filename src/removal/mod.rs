@@ -170,8 +170,8 @@ mod tests {
             is_eligible: true,
             is_mirrored: false,
         };
-        let (committed, cause) =
-            (Tail { high_watermark: 11, ..tail }, |tail| Removal::of_tail(tail).map(Removal::cause));
+        let committed = Tail { high_watermark: 11, ..tail };
+        let cause = |tail| Removal::of_tail(tail).map(Removal::cause);
         assert_eq!(cause(tail), Ok(None));
         assert_eq!(cause(Tail { unverified_epoch: Some(5), ..tail }), Ok(Some(Cause::Election)));
         assert_eq!(cause(committed), Err(IncompleteLeader));

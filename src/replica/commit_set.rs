@@ -104,7 +104,9 @@ impl Leader {
         }
 
         // The two lowest synced offsets of the set, and the offset that every other condition allows.
-        let (mut lowest, mut second, mut limit) = (own, Offset::MAX, self.local.appended);
+        let mut lowest = own;
+        let mut second = Offset::MAX;
+        let mut limit = self.local.appended;
         for follower in self.isr.followers() {
             if self.commit_set.members.contains(&follower.node) {
                 limit = limit.min(follower.appended);

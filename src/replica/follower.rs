@@ -127,7 +127,8 @@ impl Follower {
     }
 
     fn with(log: LogId, generation: u32, epoch: Epoch, leader: NodeId, local: Local) -> Self {
-        let (leader_high_watermark, leader_log_start) = (local.high_watermark, local.start);
+        let leader_high_watermark = local.high_watermark;
+        let leader_log_start = local.start;
         Follower {
             log,
             generation,
@@ -157,10 +158,13 @@ impl Follower {
     pub fn follow(&mut self, epoch: Epoch, leader: NodeId) {
         if epoch > self.epoch {
             // Offsets reported by the previous leader may not hold for the new one.
-            (self.leader_high_watermark, self.leader_log_start) = (self.local.high_watermark, self.local.start);
+            self.leader_high_watermark = self.local.high_watermark;
+            self.leader_log_start = self.local.start;
         }
         if epoch >= self.epoch && (epoch, leader) != (self.epoch, self.leader) {
-            (self.epoch, self.leader, self.not_before) = (epoch, leader, Millis::MIN);
+            self.epoch = epoch;
+            self.leader = leader;
+            self.not_before = Millis::MIN;
         }
     }
 
@@ -447,13 +451,15 @@ impl Follower {
     /// Validates fetched batches and advances the log end. Gaps left by compaction are filled with empty batches, so
     /// that crash recovery can tell them from a torn write.
     fn copy<'a>(&mut self, now: Millis, bytes: &'a [u8], is_verified: bool) -> Step<'a> {
-        let (mut copied, mut new_epoch) = (Vec::new(), false);
+        let mut copied = Vec::new();
+        let mut new_epoch = false;
         for found in batch::batches(bytes) {
             let Ok((header, bytes)) = found else { break };
             if !is_verified && batch::check(bytes).is_err() {
                 break;
             }
-            let (end, epoch) = (self.local.end, header.leader_epoch);
+            let end = self.local.end;
+            let epoch = header.leader_epoch;
             let gap = header.base_offset.saturating_sub(end);
             let in_order = epoch >= self.local.epochs.latest() && epoch <= self.epoch;
             if in_order && header.count == 0 && header.base_offset < end && end < header.next_offset() {

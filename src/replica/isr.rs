@@ -279,7 +279,8 @@ impl Isr {
             pending.send = false;
             return Some(pending.change.clone());
         }
-        let (members, busy) = (self.members.clone(), self.pending.is_some());
+        let members = self.members.clone();
+        let busy = self.pending.is_some();
         let mut isr = Vec::with_capacity(self.followers.len() + 1);
         for node in &members {
             let follower = self.followers.iter().find(|follower| follower.node == *node);
@@ -288,7 +289,8 @@ impl Isr {
             }
         }
         // A refusal does not name the replica, so a refused one is proposed alone and cannot keep another out.
-        let (kept, mut has_refused) = (isr.len(), false);
+        let kept = isr.len();
+        let mut has_refused = false;
         for follower in self.followers.iter_mut().filter(|f| !members.contains(&f.node)) {
             let may = follower.start >= at.start
                 && at.now >= follower.may_join_at
@@ -327,8 +329,9 @@ impl Isr {
                 // It may have removed itself from the ISR, so its earlier progress must not hold back the high
                 // watermark.
                 follower.unconfirmed = None;
-                (follower.nearly_caught_up, follower.leader_end_at_fetch, follower.caught_up_at) =
-                    (false, (-1, Millis::MIN), Millis::MIN);
+                follower.nearly_caught_up = false;
+                follower.leader_end_at_fetch = (-1, Millis::MIN);
+                follower.caught_up_at = Millis::MIN;
             }
         }
         true
@@ -339,7 +342,9 @@ impl Isr {
         if partition_epoch <= self.partition_epoch {
             return false;
         }
-        (self.partition_epoch, self.members, self.pending) = (partition_epoch, isr, None);
+        self.partition_epoch = partition_epoch;
+        self.members = isr;
+        self.pending = None;
         self.followers.iter_mut().for_each(|follower| follower.joining = false);
         true
     }

@@ -461,7 +461,8 @@ impl Leader {
         lag_max_ms: i64,
         may_join: &dyn Fn(NodeId, i64) -> bool,
     ) -> Option<IsrChange> {
-        let (end, high_watermark) = (self.local.appended, self.local.high_watermark);
+        let end = self.local.appended;
+        let high_watermark = self.local.high_watermark;
         let at = LeaderState { now, lag_max_ms, end, high_watermark, epoch_start: self.epoch_start, start };
         self.isr.change(at, self.epoch, may_join)
     }
@@ -500,7 +501,8 @@ impl Leader {
     /// metadata is ignored.
     pub fn assigned(&mut self, now: Millis, assignment: &Assignment) -> Moved {
         if assignment.leader_epoch > self.epoch {
-            (self.epoch, self.epoch_start) = (assignment.leader_epoch, self.local.end);
+            self.epoch = assignment.leader_epoch;
+            self.epoch_start = self.local.end;
             self.isr = Isr::new(now, assignment);
         } else if !self.isr.published(now, assignment) {
             return Moved::default();

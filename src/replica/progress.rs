@@ -62,7 +62,9 @@ impl Progress {
         // It has reached the leader's log end as of its previous fetch.
         let reached_previous_end = offset >= self.leader_end_at_fetch.0 && self.leader_end_at_fetch.0 >= 0;
         self.nearly_caught_up = false;
-        (self.appended, self.fetched, self.broker_epoch) = (offset, synced.min(offset), broker_epoch);
+        self.appended = offset;
+        self.fetched = synced.min(offset);
+        self.broker_epoch = broker_epoch;
         self.confirm(now, end);
         if offset >= end || reached_previous_end {
             self.unconfirmed.get_or_insert((offset, if offset >= end { now } else { self.leader_end_at_fetch.1 }));
@@ -83,12 +85,16 @@ impl Progress {
 
     /// Makes it fetch again before it can join.
     pub fn forget_position(&mut self) {
-        (self.fetched, self.appended, self.unconfirmed) = (-1, -1, None);
-        (self.nearly_caught_up, self.joining) = (false, false);
+        self.fetched = -1;
+        self.appended = -1;
+        self.unconfirmed = None;
+        self.nearly_caught_up = false;
+        self.joining = false;
     }
 
     pub fn end_backoff(&mut self) {
-        (self.backoff_ms, self.may_join_at) = (0, Millis::MIN);
+        self.backoff_ms = 0;
+        self.may_join_at = Millis::MIN;
     }
 
     pub fn is_behind(&self, now: Millis, lag_max_ms: i64, end: Offset) -> bool {

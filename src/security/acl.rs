@@ -227,7 +227,8 @@ impl AclFilter<'_> {
         fn field<T>(code: i8, from_code: fn(i8) -> Option<T>) -> Option<Option<T>> {
             if code == ANY { Some(None) } else { from_code(code).map(Some) }
         }
-        let (bad_pattern, bad_entry) = ("Unknown patternFilter.", "Unknown entryFilter.");
+        let bad_pattern = "Unknown patternFilter.";
+        let bad_entry = "Unknown entryFilter.";
         Ok(AclFilter {
             kind: field(kind, ResourceKind::from_code).ok_or(bad_pattern)?,
             pattern: PatternFilter::from_code(pattern).ok_or(bad_pattern)?,

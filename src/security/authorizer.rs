@@ -111,7 +111,8 @@ impl Acls {
         }
         let literal = self.by_name(kind, PatternType::Literal);
         let lists = [name, WILDCARD].into_iter().filter_map(|name| literal.get(name).map(Vec::as_slice));
-        let (mut has_acls, mut allowed) = (false, None);
+        let mut has_acls = false;
+        let mut allowed = None;
         for list in lists.chain(Prefixes { by_name: self.by_name(kind, PatternType::Prefixed), rest: name }) {
             has_acls = true;
             for acl in applicable(list, principal, host, operation) {
@@ -143,7 +144,8 @@ impl Acls {
         let has = |list: &[Arc<Acl>], permission: Permission| {
             applicable(list, principal, host, operation).any(|acl| acl.permission == permission)
         };
-        let (literal, prefixed) = (self.by_name(kind, PatternType::Literal), self.by_name(kind, PatternType::Prefixed));
+        let literal = self.by_name(kind, PatternType::Literal);
+        let prefixed = self.by_name(kind, PatternType::Prefixed);
         match literal.get(WILDCARD) {
             Some(list) if has(list, Permission::Deny) => return false,
             Some(list) if has(list, Permission::Allow) => return true,

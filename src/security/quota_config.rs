@@ -98,7 +98,9 @@ impl QuotaEntity {
     pub fn from_components<'a>(
         components: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
     ) -> Result<QuotaEntity, String> {
-        let (mut user, mut client, mut ip) = (None, None, None);
+        let mut user = None;
+        let mut client = None;
+        let mut ip = None;
         for (kind, name) in components {
             let slot = match kind {
                 USER => &mut user,
@@ -270,8 +272,10 @@ mod tests {
 
     #[test]
     fn the_most_specific_entity_applies() {
-        let (user, client) = ((USER, Some("u")), (CLIENT_ID, Some("c")));
-        let (any_user, any_client) = ((USER, None), (CLIENT_ID, None));
+        let user = (USER, Some("u"));
+        let client = (CLIENT_ID, Some("c"));
+        let any_user = (USER, None);
+        let any_client = (CLIENT_ID, None);
         let order = [
             vec![user, client],
             vec![user, any_client],

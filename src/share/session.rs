@@ -188,7 +188,8 @@ mod tests {
 
     /// A cache with one session on connection 1, with partitions 0 to 2.
     fn opened() -> (ShareSessions, ShareSessionKey) {
-        let (mut sessions, key) = (ShareSessions::default(), key("g", "a"));
+        let mut sessions = ShareSessions::default();
+        let key = key("g", "a");
         sessions.open(&key, ConnId(1), &partitions(0..3), 1).unwrap();
         (sessions, key)
     }
@@ -230,7 +231,8 @@ mod tests {
     #[test]
     fn sessions_and_their_partitions_are_limited() {
         let (mut sessions, a) = opened();
-        let (full, many) = (Err(ErrorCode::ShareSessionLimitReached), partitions(0..=SESSION_PARTITIONS_MAX as i32));
+        let full = Err(ErrorCode::ShareSessionLimitReached);
+        let many = partitions(0..=SESSION_PARTITIONS_MAX as i32);
         assert_eq!(sessions.open(&key("g", "b"), ConnId(2), &[], 1), full);
         assert_eq!(sessions.open(&a, ConnId(2), &many, 1), full);
         assert_eq!(sessions.update(&a, 1, &many, &[]), full);

@@ -77,7 +77,8 @@ impl<D: Disk> StorageManager<D> {
     /// Without writers, appends the batches that fit into the active segment. The others are kept for a write job, or
     /// until the log has rolled. `batches` is not empty and belongs to one log.
     pub(super) fn append_or_hold(&mut self, now: Millis, batches: &mut [PendingAppend<'_>], buffers: &mut Buffers<'_>) {
-        let (log, generation) = (batches[0].log, batches[0].generation);
+        let log = batches[0].log;
+        let generation = batches[0].generation;
         let mut written = 0;
         if !self.uses_writers && !self.holds.contains(log) {
             // If the directory fails, the node learns that after the result of the append.
@@ -115,7 +116,8 @@ impl<D: Disk> StorageManager<D> {
         let (dir, open) = self.open_log(log, generation)?;
         if open.end() != base_offset {
             // These offsets were assigned before the node learned that an earlier append failed.
-            let (name, end) = (open.name().dir_name(), open.end());
+            let name = open.name().dir_name();
+            let end = open.end();
             return Err(StorageError::new(format!("{name} ends at offset {end}, not {base_offset}")));
         }
         if let Err(error) = self.dirs[dir].mark_in_use() {
@@ -182,7 +184,8 @@ impl<D: Disk> StorageManager<D> {
     fn sync_files(&mut self, log: LogId, generation: u32) {
         let (dir, open) = self.expect_open(log, generation);
         let bytes = open.untaken_bytes();
-        let ((dirty, staging), tail) = (open.take_dirty_deferred(), open.unsynced_tail());
+        let (dirty, staging) = open.take_dirty_deferred();
+        let tail = open.unsynced_tail();
         self.dirs[dir].tasks.extend(staging.map(Task::Deferred));
         self.dirs[dir].tasks.push(Task::Sync { log, generation, dirty, tail, bytes });
     }
@@ -192,7 +195,8 @@ impl<D: Disk> StorageManager<D> {
         let entry = self.entry(META_LOG).expect("the metadata log was just opened or rolled");
         let open = entry.log.as_ref().expect("the metadata log was just opened or rolled");
         let (base, _) = open.segments().last().expect("a log has an active segment");
-        let (dir, path) = (entry.dir, format!("{}/{base:020}.log", open.name().dir_name()));
+        let dir = entry.dir;
+        let path = format!("{}/{base:020}.log", open.name().dir_name());
         let bytes = u64::from(open.config().segment_bytes);
         self.dirs[dir].tasks.push(Task::Reserve { path, bytes });
     }

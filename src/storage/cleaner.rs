@@ -45,7 +45,8 @@ impl<D: Disk> StorageManager<D> {
         // A quiet log, or one that acknowledges from the page cache, may never ask for a sync. But a deleted file keeps
         // its space while it waits for one.
         let (_, open) = self.expect_open(log, generation);
-        let (is_dirty, may_skip) = (open.is_dirty(), open.config().compact && open.sweep_due().is_none());
+        let is_dirty = open.is_dirty();
+        let may_skip = open.config().compact && open.sweep_due().is_none();
         if log != META_LOG && is_dirty && (!may_skip || self.cleaner.take_sync_turn(now, log)) {
             self.sync_if_dirty(log, generation);
         }
@@ -54,9 +55,11 @@ impl<D: Disk> StorageManager<D> {
     fn apply_retention(&mut self, now: Millis, log: LogId, generation: u32, cleanup: Cleanup) -> DiskResult<()> {
         let clock = self.record_clock;
         let (dir, open) = self.expect_open(log, generation);
-        let (old_start, old_bytes) = (open.start(), open.size_bytes());
+        let old_start = open.start();
+        let old_bytes = open.size_bytes();
         let Some(start) = open.retain_below(now, clock, cleanup.upto(), cleanup.by_size_upto())? else { return Ok(()) };
-        let (name, bytes) = (open.name().clone(), open.size_bytes());
+        let name = open.name().clone();
+        let bytes = open.size_bytes();
         // Deletion by size never takes a log below `retention.bytes`.
         let reason = match u64::try_from(open.config().retention_bytes) {
             _ if start == old_start && !open.config().delete && !open.config().compact => {

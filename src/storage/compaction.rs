@@ -255,12 +255,14 @@ impl<D: Disk> StorageManager<D> {
             *queued = request;
             return Ok(());
         }
-        let (clock, generation) = (self.record_clock, request.generation);
+        let clock = self.record_clock;
+        let generation = request.generation;
         let (_, open) = self.expect_open(log, generation);
         if !open.config().compact {
             return Ok(());
         }
-        let (synced, closed) = (open.recovery_point(), open.closed_end());
+        let synced = open.recovery_point();
+        let closed = open.closed_end();
         if open.segments_to_compact(clock, request.cleanup.upto())? > 0 {
             self.cleaner.awaiting_sync.remove(&log);
             self.cleaner.queued.insert(log, (request, now));
@@ -320,7 +322,9 @@ impl<D: Disk> StorageManager<D> {
     fn start_next_round(&mut self, now: Millis) -> bool {
         let Some(log) = self.cleaner.queue.pop_front() else { return false };
         let (request, queued_at) = self.cleaner.queued.remove(&log).expect("a queued log has a request");
-        let (clock, generation, limits) = (self.record_clock, request.generation, self.cleaner.limits);
+        let clock = self.record_clock;
+        let generation = request.generation;
+        let limits = self.cleaner.limits;
         let Ok((dir, open)) = self.open_log(log, generation) else { return true };
         let dir_name = open.name().dir_name();
         let planned = open.compaction_plan(clock, request.cleanup.upto());
@@ -396,7 +400,8 @@ impl<D: Disk> StorageManager<D> {
             }
         }
         let Ok((dir, open)) = self.open_log(log, generation) else { return self.end_round(now, log, true) };
-        let (name, closed) = (open.name().dir_name(), open.start()..open.closed_end());
+        let name = open.name().dir_name();
+        let closed = open.start()..open.closed_end();
         let mut compacted = match result {
             Ok(compacted) => compacted,
             Err(error) => {
@@ -414,7 +419,8 @@ impl<D: Disk> StorageManager<D> {
         // Their batches were gone before this round, so they are obsolete even if it cannot be installed.
         let markers = compacted.removed_aborts().to_vec();
         let warnings = std::mem::take(&mut compacted.notes);
-        let (kept, dropped) = (compacted.records_kept, compacted.records_dropped);
+        let kept = compacted.records_kept;
+        let dropped = compacted.records_dropped;
         let is_stale = open.is_stale(&compacted);
         let freed = open.start_swap(compacted);
         if is_stale {
@@ -478,7 +484,8 @@ impl<D: Disk> StorageManager<D> {
     /// Applies the outcome of an attempt to swap. Returns whether the log may be queued again at once.
     fn swap_ended(&mut self, now: Millis, log: LogId, swap: &Swap<D>, outcome: DiskResult<()>) -> bool {
         let Ok((dir, open)) = self.open_log(log, swap.generation) else { return true };
-        let (was_cleaned_to, has_transactions) = (open.cleaned_to(), open.has_transactions());
+        let was_cleaned_to = open.cleaned_to();
+        let has_transactions = open.has_transactions();
         let outcome = outcome.map(|()| open.queue_txn_indexes()).and_then(|()| self.write_side_files(log));
         let (_, open) = self.expect_open(log, swap.generation);
         if let Err(error) = outcome {
@@ -491,7 +498,8 @@ impl<D: Disk> StorageManager<D> {
             return false;
         }
         open.finish_swap();
-        let (key, cleaned_to) = (checkpoint_key(open.name()), open.cleaned_to());
+        let key = checkpoint_key(open.name());
+        let cleaned_to = open.cleaned_to();
         self.dirs[dir].cleaner_offsets.insert(key, cleaned_to);
         self.dirs[dir].due.cleaner_offsets = true;
         if !self.cleaner.installing.contains_key(&log) {

@@ -101,7 +101,8 @@ impl<D: Disk> StorageManager<D> {
         let key = checkpoint_key(&entry.name);
         self.dirs.iter_mut().for_each(|dir| dir.forget(&key));
         self.awaiting_sync -= usize::from(entry.unsynced_recovery.is_some());
-        let (dir, name) = (&mut self.dirs[entry.dir], entry.name.dir_name());
+        let dir = &mut self.dirs[entry.dir];
+        let name = entry.name.dir_name();
         self.deleting.get_mut(&name).into_iter().for_each(|waiting| waiting.retain(|request| request.log != log));
         dir.log_count = dir.log_count.saturating_sub(1);
         if entry.log.is_none() {
@@ -122,7 +123,8 @@ impl<D: Disk> StorageManager<D> {
 
     /// Deletes a partition directory that the node has not opened. Returns false if a log has its name.
     pub(super) fn discard_unopened(&mut self, now: Millis, dir: usize, name: LogName, removal: Removal) -> bool {
-        let (key, folder) = (checkpoint_key(&name), name.dir_name());
+        let key = checkpoint_key(&name);
+        let folder = name.dir_name();
         if self.deleting.contains_key(&folder)
             || self.entries.iter().flatten().any(|entry| checkpoint_key(&entry.name) == key)
         {

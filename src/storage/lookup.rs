@@ -184,7 +184,8 @@ impl<D: Disk> StorageManager<D> {
                 self.query(now, token, StorageQuery::Content(read));
             }
             Lookup::Time { query, snapshot, .. } if self.was_promoted_since(&snapshot) => {
-                let (log, TimeQuery { token, timestamp, upto }) = (snapshot.id, query);
+                let log = snapshot.id;
+                let TimeQuery { token, timestamp, upto } = query;
                 let storage_query = match timestamp {
                     Some(timestamp) => StorageQuery::FindTime { log, timestamp, upto },
                     None => StorageQuery::MaxTimestamp { log, upto },
@@ -210,7 +211,8 @@ impl<D: Disk> StorageManager<D> {
             }
             Lookup::Cleanup { snapshot, cleanup, tombstones, .. } => {
                 if self.adopt_indexes(&snapshot).is_ok() {
-                    let (log, generation) = (snapshot.id, snapshot.generation);
+                    let log = snapshot.id;
+                    let generation = snapshot.generation;
                     self.change_or_hold(now, Effect::Retain { log, generation, cleanup, tombstones });
                 }
             }

@@ -275,8 +275,8 @@ impl<D: Disk> StorageManager<D> {
 
     /// For a node that has the only copy of the metadata.
     pub(crate) fn guard_metadata(&mut self, accepts_damage: bool) {
-        (self.refuses_damaged_metadata, self.metadata_cause) =
-            (!accepts_damage, if accepts_damage { Cause::DamagedMetadata } else { Cause::Damage });
+        self.refuses_damaged_metadata = !accepts_damage;
+        self.metadata_cause = if accepts_damage { Cause::DamagedMetadata } else { Cause::Damage };
     }
 
     /// Replaces `log.flush.offset.checkpoint.interval.ms`.

@@ -37,7 +37,8 @@ impl<D: Disk> StorageManager<D> {
         if let Some(waiting) = self.deleting.get_mut(&request.name.dir_name()) {
             return waiting.push(request);
         }
-        let (log, generation) = (request.log, request.generation);
+        let log = request.log;
+        let generation = request.generation;
         let index = log.0 as usize;
         if self.entries.len() <= index {
             self.entries.resize_with(index + 1, || None);
@@ -77,7 +78,8 @@ impl<D: Disk> StorageManager<D> {
                 deferred_move,
             }));
             if online {
-                let (disk, metadata_is_current) = (self.dirs[dir].disk.clone(), self.metadata_is_current);
+                let disk = self.dirs[dir].disk.clone();
+                let metadata_is_current = self.metadata_is_current;
                 let is_metadata = log == META_LOG;
                 let checks = Checks {
                     reads_all: is_metadata,
@@ -127,7 +129,8 @@ impl<D: Disk> StorageManager<D> {
             let recovery_point = log.recovery_point().max(expected_end);
             return (OpenMode::Reopen { log: Box::new(log), start, expected_end }, Some(start), Some(recovery_point));
         }
-        let (state, key) = (&self.dirs[dir], checkpoint_key(name));
+        let state = &self.dirs[dir];
+        let key = checkpoint_key(name);
         // After an earlier attempt, what the last shutdown left may no longer be true.
         let recovery_point = match &previous {
             Some(entry) => entry.recovery_point,
@@ -192,7 +195,8 @@ impl<D: Disk> StorageManager<D> {
             self.dirs[dir].unopened.insert(name);
             request.searched.push(dir);
         } else if let Some(entry) = &mut self.entries[index] {
-            (entry.start, entry.recovery_point) = (None, None);
+            entry.start = None;
+            entry.recovery_point = None;
             self.dirs[dir].mark_stale(checkpoint_key(&request.name));
         }
         self.open(now, request);
@@ -200,7 +204,9 @@ impl<D: Disk> StorageManager<D> {
 
     /// A job has opened, truncated or promoted a log.
     pub(super) fn opened(&mut self, mut done: OpenResult<D>) {
-        let (log, generation, dir) = (done.log, done.generation, done.dir);
+        let log = done.log;
+        let generation = done.generation;
+        let dir = done.dir;
         self.moves.opened(log);
         if !done.warnings.is_empty() {
             self.list_strays(dir);
@@ -226,7 +232,8 @@ impl<D: Disk> StorageManager<D> {
         if let Some(entry) = self.entry(log).filter(|entry| entry.generation == generation) {
             // After a failed move, this is the source directory again.
             let abandoned = entry.leaving.take().map(|source| if dir == source { entry.dir } else { source });
-            (entry.in_job, entry.dir) = (false, dir);
+            entry.in_job = false;
+            entry.dir = dir;
             if done.result.is_err() {
                 // Either copy may be the one that the next start finds, so both keep their log start offset.
                 entry.leaving = abandoned;
@@ -254,7 +261,8 @@ impl<D: Disk> StorageManager<D> {
     }
 
     fn install(&mut self, log: LogId, generation: u32, dir: usize, mut open: Log<D>, mut opened: Opened) {
-        let (state, key) = (&mut self.dirs[dir], checkpoint_key(open.name()));
+        let state = &mut self.dirs[dir];
+        let key = checkpoint_key(open.name());
         let replayed_end = state.replayed.missing_logs.remove(&(open.name().topic_id, open.name().partition));
         let lacks_appends =
             log != META_LOG && ((state.replayed.is_damaged && opened.unclean) || replayed_end > Some(opened.end));
@@ -291,7 +299,8 @@ impl<D: Disk> StorageManager<D> {
                 if is_over_limit { (open.take_dirty(), None) } else { open.take_dirty_deferred() };
             state.tasks.extend(staging.map(Task::Deferred));
             if is_over_limit {
-                (dirty.files, dirty.dirs) = (Vec::new(), Vec::new());
+                dirty.files = Vec::new();
+                dirty.dirs = Vec::new();
                 state.tasks.push(Task::SyncEverything);
             }
             state.tasks.push(Task::Sync { log, generation, dirty, tail: None, bytes: 0 });
@@ -308,7 +317,8 @@ impl<D: Disk> StorageManager<D> {
             self.out.inputs.push(Input::Recovered { log, generation, findings });
         }
         entry.missing_range = opened.damaged.then(|| (opened.end, recovery_point.max(opened.end + 1)));
-        (entry.start, entry.log) = (Some(opened.start), Some(open));
+        entry.start = Some(opened.start);
+        entry.log = Some(open);
         if must_wait {
             entry.unsynced_recovery = Some(Box::new(opened));
         } else {

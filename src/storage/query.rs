@@ -46,7 +46,8 @@ impl<D: Disk> ReadJob<D> {
         let result = match self.file.read_at(&mut bytes, self.range.position) {
             Ok(read) if read == bytes.len() => Ok(bytes),
             Ok(read) => {
-                let (segment, name) = (self.range.segment, &self.dir_name);
+                let segment = self.range.segment;
+                let name = &self.dir_name;
                 Err(StorageError::new(format!(
                     "read only {read} of {} bytes from segment {segment} of {name}",
                     bytes.len()
@@ -160,7 +161,8 @@ impl<D: Disk> StorageManager<D> {
     fn locate_or_prefetch(&mut self, now: Millis, mut query: LocateQuery) {
         let share = FETCH_AHEAD_BYTES / query.reads.len().max(1) as u64;
         let ahead_bytes = share.clamp(AHEAD_BYTES_MIN, AHEAD_BYTES_MAX);
-        let (mut cold, mut bytes) = (Vec::new(), 0);
+        let mut cold = Vec::new();
+        let mut bytes = 0;
         for read in &query.reads {
             let is_swapping = self.cleaner.is_swapping(read.log, read.offset);
             let Some(open) = self.log_mut(read.log) else { continue };

@@ -63,8 +63,10 @@ pub(super) fn describe(dir: usize, found: Recovered) -> Opened {
 
 impl<D: Disk> OpenJob<D> {
     pub fn run(self) -> Outcome<D> {
-        let (request, dir) = (self.request.clone(), self.dir);
-        let (mut restored, mut warnings) = (false, Vec::new());
+        let request = self.request.clone();
+        let dir = self.dir;
+        let mut restored = false;
+        let mut warnings = Vec::new();
         let Some(result) = self.open(&mut restored, &mut warnings).transpose() else {
             return Outcome::Foreign { dir, request };
         };
@@ -86,7 +88,8 @@ impl<D: Disk> OpenJob<D> {
         if let Some(error) = checkpoint_error {
             return Err(error);
         }
-        let (name, dir_name) = (&request.name, request.name.dir_name());
+        let name = &request.name;
+        let dir_name = request.name.dir_name();
         let mut known_epochs = None;
         let mut has_start = matches!(mode, OpenMode::Recover { has_start: true, .. });
         let (mut opening, mut high_watermark) = match mode {
@@ -147,7 +150,9 @@ impl<D: Disk> OpenJob<D> {
                 let log = Log::create(disk, name, Arc::clone(&request.config), now)?;
                 return Ok(Some((log, Opened { dir, damaged: is_lost, ..Opened::default() })));
             };
-            (*restored, id, has_start) = (true, Some(name.topic_id), false);
+            *restored = true;
+            id = Some(name.topic_id);
+            has_start = false;
             (opening, high_watermark) = checkpointed;
         }
         let unclean = !opening.clean;

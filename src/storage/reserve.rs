@@ -63,10 +63,12 @@ impl<D: Disk> SpaceJob<D> {
         }
         // Other workers shorten the file. The length of one that an earlier process left proves no allocation.
         let length = |known| self.disk.open(RESERVE_FILE).and_then(|file| file.len()).unwrap_or(known);
-        let (mut space, mut file_bytes) = (sample(&self.disk), self.file_bytes.map(length));
+        let mut space = sample(&self.disk);
+        let mut file_bytes = self.file_bytes.map(length);
         if let Some(bytes) = space.and_then(|space| due_file_bytes(space, self.reserve_bytes, file_bytes)) {
             let resized = if bytes == 0 { release_file(&self.disk) } else { allocate_file(&self.disk, bytes) };
-            (space, file_bytes) = (sample(&self.disk), resized.is_ok().then_some(bytes));
+            space = sample(&self.disk);
+            file_bytes = resized.is_ok().then_some(bytes);
         }
         SpaceSample { dir: self.dir, space, file_bytes }
     }
@@ -201,7 +203,8 @@ impl<D: Disk> StorageManager<D> {
         state.reserve.samples_again = std::mem::replace(&mut state.reserve.is_sampling, true);
         if !state.reserve.samples_again {
             let reserve_bytes = self.healing.reserve_of(space.total_bytes);
-            let (is_needed, file_bytes) = (std::mem::take(&mut state.reserve.is_needed), state.reserve.file_bytes);
+            let is_needed = std::mem::take(&mut state.reserve.is_needed);
+            let file_bytes = state.reserve.file_bytes;
             let job = SpaceJob { dir, disk: state.disk.clone(), reserve_bytes, is_needed, file_bytes };
             self.spawn(Worker::Roller(dir), Work::Space(job));
         }
@@ -210,7 +213,8 @@ impl<D: Disk> StorageManager<D> {
     pub(super) fn space_job_done(&mut self, now: Millis, SpaceSample { dir, space, file_bytes }: SpaceSample) {
         let state = &mut self.dirs[dir];
         let is_released = file_bytes.is_some() && file_bytes < state.reserve.file_bytes;
-        (state.reserve.is_sampling, state.reserve.file_bytes) = (false, file_bytes);
+        state.reserve.is_sampling = false;
+        state.reserve.file_bytes = file_bytes;
         if let Some(space) = space.or(state.health.space) {
             self.apply_sample(now, dir, space);
         }
@@ -231,10 +235,13 @@ impl<D: Disk> StorageManager<D> {
     }
 
     fn apply_sample(&mut self, now: Millis, dir: usize, space: DiskSpace) {
-        let (reserve_bytes, budget) = (self.healing.reserve_of(space.total_bytes), self.sample_budget(space));
+        let reserve_bytes = self.healing.reserve_of(space.total_bytes);
+        let budget = self.sample_budget(space);
         let pause_ms = (self.healing.probe_interval_ms() / SAMPLES_PER_PROBE).max(10);
         let state = &mut self.dirs[dir];
-        let (was_full, was_low, free) = (state.health.is_full, state.reserve.is_low, space.usable_bytes);
+        let was_full = state.health.is_full;
+        let was_low = state.reserve.is_low;
+        let free = space.usable_bytes;
         // The margin keeps temporary files from switching the state back and forth.
         let resume_bytes = reserve_bytes + reserve_bytes / 8;
         let is_full = free < if was_full { resume_bytes } else { reserve_bytes };
@@ -242,8 +249,10 @@ impl<D: Disk> StorageManager<D> {
         let allows_restores =
             |space: DiskSpace| self.healing.has_space_for_restores(space.total_bytes, space.usable_bytes);
         let stops_restores = state.health.space.is_some_and(allows_restores) && !allows_restores(space);
-        (state.health.space, state.health.is_full) = (Some(space), is_full);
-        (state.reserve.budget, state.reserve.is_low) = (Some(budget), is_low);
+        state.health.space = Some(space);
+        state.health.is_full = is_full;
+        state.reserve.budget = Some(budget);
+        state.reserve.is_low = is_low;
         state.reserve.sample_at = is_full.then_some(now + pause_ms);
         let path = self.dirs[dir].path.display();
         if is_full && !was_full {

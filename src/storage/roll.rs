@@ -67,7 +67,8 @@ impl<D: Disk> StorageManager<D> {
             return self.out.report_bug(log, "the log was closed during a roll");
         };
         let dir = *dir;
-        let (rolled, end) = (open.finish_roll(now), open.end());
+        let rolled = open.finish_roll(now);
+        let end = open.end();
         match rolled.and_then(|()| self.write_side_files(log)) {
             Ok(()) => {
                 self.out.inputs.push(Input::Appended { log, generation, result: Ok(Appended { end, rolled: true }) });

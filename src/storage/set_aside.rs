@@ -31,7 +31,8 @@ pub(super) struct Strays {
 impl Strays {
     /// `wanted` are the logs that made way for another topic's, and that an open may still restore.
     pub fn begin(&mut self, wanted: BTreeSet<String>) {
-        (self.known, self.wanted) = (Some(Vec::new()), Some(wanted));
+        self.known = Some(Vec::new());
+        self.wanted = Some(wanted);
     }
 
     pub fn has_any(&self) -> bool {
@@ -123,7 +124,8 @@ impl<D: Disk> StorageManager<D> {
         let Some(known) = state.strays.known.as_ref().filter(|_| state.online) else { return };
         state.strays.is_outdated = std::mem::replace(&mut state.strays.is_listing, true);
         if !state.strays.is_outdated {
-            let (discards, wanted) = (std::mem::take(&mut state.strays.discards), state.strays.wanted.take());
+            let discards = std::mem::take(&mut state.strays.discards);
+            let wanted = state.strays.wanted.take();
             let strays = Strays { known: Some(known.clone()), discards, wanted, ..Strays::default() };
             let job = SetAsideJob::List { dir, disk: state.disk.clone(), strays, unopened: state.unopened.clone() };
             self.spawn(Worker::Recovery(dir), Work::SetAside(Box::new(job)));
@@ -139,7 +141,8 @@ impl<D: Disk> StorageManager<D> {
                 stray.has_older_records =
                     state.start_reasons.get(&checkpoint_key(&stray.name)).is_some_and(|start| start.is_before_leader());
             }
-            (state.strays.known, state.strays.is_listing) = (Some(strays.clone()), false);
+            state.strays.known = Some(strays.clone());
+            state.strays.is_listing = false;
             if state.strays.is_outdated {
                 self.list_strays(*dir);
             }

@@ -107,7 +107,8 @@ impl<D: Disk> LogDir<D> {
         self.disk.sync_dir("")?;
         if let Some((topic, partition)) = parse_dir_name(name).filter(|_| self.unopened.remove(name)) {
             self.forget(&(topic.to_owned(), partition));
-            (self.due.recovery_points, self.due.log_starts) = (true, true);
+            self.due.recovery_points = true;
+            self.due.log_starts = true;
         }
         Ok(stray)
     }

@@ -37,7 +37,8 @@ impl Harness {
         for (dir, log, topic, segment_bytes) in [(0, SLOW, "slow", 100), (1, FAST, "fast", 1 << 20)] {
             let name = LogName { topic: topic.to_owned(), topic_id: Uuid([log.0 as u8; 16]), partition: 0 };
             let config = LogConfig { segment_bytes, retention_ms: 10, file_delete_delay_ms: 0, ..LogConfig::default() };
-            let (dir, config) = (Some(dir), Arc::new(config));
+            let dir = Some(dir);
+            let config = Arc::new(config);
             harness.submit(Effect::Open { log, generation: 0, name, dir, config, replay: false, must_exist: false });
         }
         while harness.run_stalled_job() {}

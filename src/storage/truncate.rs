@@ -61,7 +61,8 @@ impl<D: Disk> StorageManager<D> {
     ) {
         // The log may have been deleted while the truncation was held. The node then expects no answer.
         let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
-        (entry.generation, entry.in_job) = (generation, false);
+        entry.generation = generation;
+        entry.in_job = false;
         let dir = entry.dir;
         let marked = self.dirs[dir].mark_in_use();
         let Some(open) = entry.log.take().filter(|_| marked.is_ok() && self.dirs[dir].online) else {

@@ -74,7 +74,8 @@ impl Watch {
 
     pub fn configure(&mut self, settings: &BrokerSettings) {
         let healing = HealingSettings::of(settings);
-        (self.timeout_ms, self.interval_ms) = (healing.stall_timeout_ms.max(1), healing.probe_interval_ms());
+        self.timeout_ms = healing.stall_timeout_ms.max(1);
+        self.interval_ms = healing.probe_interval_ms();
         self.detached.configure(settings.queued_max_request_bytes);
         if let Some(at) = self.checked_at {
             self.probe_at = self.probe_at.min(at + self.interval_ms);
@@ -106,7 +107,8 @@ impl<D: Disk> StorageManager<D> {
     pub(crate) fn watch_dirs(&mut self) {
         self.watch.check_at = Some(0);
         for (index, dir) in (0..).zip(&mut self.dirs) {
-            (dir.health.path, dir.health.file_system) = (dir.path.display().to_string(), index);
+            dir.health.path = dir.path.display().to_string();
+            dir.health.file_system = index;
         }
     }
 
@@ -139,7 +141,8 @@ impl<D: Disk> StorageManager<D> {
     /// Looks for stalls and starts probes, if that is due.
     pub(super) fn check_dirs(&mut self, now: Millis) {
         let Some(due) = self.watch.check_at.filter(|at| *at <= now) else { return };
-        let (previous, late_ms) = (self.watch.checked_at.replace(now), now - due);
+        let previous = self.watch.checked_at.replace(now);
+        let late_ms = now - due;
         let is_probe_due = self.watch.probe_at <= now;
         if is_probe_due {
             self.watch.probe_at = now + self.watch.interval_ms;
@@ -177,8 +180,10 @@ impl<D: Disk> StorageManager<D> {
     }
 
     pub(super) fn watch_round(&mut self, now: Millis, result: &mut FlushResult<D>) {
-        let (watch, health) = (&mut self.watch.dirs[result.dir], &mut self.dirs[result.dir].health);
-        (watch.flushes_done, watch.round_started_at) = (watch.flushes_done + result.jobs, now);
+        let watch = &mut self.watch.dirs[result.dir];
+        let health = &mut self.dirs[result.dir].health;
+        watch.flushes_done += result.jobs;
+        watch.round_started_at = now;
         if result.failure.is_none() && !result.synced.is_empty() {
             health.synced_at = Some(now);
         }
@@ -245,7 +250,8 @@ impl<D: Disk> StorageManager<D> {
 
     /// Returns whether the node needs a report: a stall has begun or ended, or it is one that the node may be tolerating.
     fn update_stall(&mut self, now: Millis, dir: usize) -> bool {
-        let (heads, timeout_ms) = (self.watch.dirs[dir].heads, self.watch.timeout_ms);
+        let heads = self.watch.dirs[dir].heads;
+        let timeout_ms = self.watch.timeout_ms;
         let oldest = heads.iter().flatten().map(|head| head.since).min();
         let stalled_since = oldest.filter(|since| now - *since >= timeout_ms);
         if stalled_since.is_some() {
@@ -270,8 +276,10 @@ impl<D: Disk> StorageManager<D> {
     }
 
     fn probed(&mut self, now: Millis, dir: usize, probe: Probe) {
-        let (watch, health) = (&mut self.watch.dirs[dir], &mut self.dirs[dir].health);
-        (watch.is_probing, watch.is_accessible) = (false, Some(probe.space.is_ok()));
+        let watch = &mut self.watch.dirs[dir];
+        let health = &mut self.dirs[dir].health;
+        watch.is_probing = false;
+        watch.is_accessible = Some(probe.space.is_ok());
         let space = probe.space.ok().flatten();
         watch.total_bytes = space.map_or(0, |space| space.total_bytes);
         health.space = space.map(|space| space.without(probe.privileged_bytes));
@@ -283,7 +291,8 @@ impl<D: Disk> StorageManager<D> {
                 watch.probes_us.truncate(RECENT_PROBES);
                 let mut sorted: Vec<u64> = watch.probes_us.iter().copied().collect();
                 sorted.sort_unstable();
-                (health.probe_ms, health.synced_at) = ((sorted[(sorted.len() - 1) / 2] / 1000) as Millis, Some(now));
+                health.probe_ms = (sorted[(sorted.len() - 1) / 2] / 1000) as Millis;
+                health.synced_at = Some(now);
             }
             // The disk has answered, and lacks only space or a descriptor.
             Err(error) if error.kind == DiskErrorKind::Full => health.synced_at = Some(now),

@@ -76,7 +76,8 @@ impl<D: Disk> StorageManager<D> {
     /// or a roll for those. If it starts none, `held` no longer begins with appends.
     pub(super) fn start_write(&mut self, now: Millis, log: LogId, held: &mut VecDeque<Held>) {
         while let Some(Held::Appends(first)) = held.front() {
-            let (generation, position) = (first[0].generation, self.out.inputs.len());
+            let generation = first[0].generation;
+            let position = self.out.inputs.len();
             let open = match self.check_append(&first[0]) {
                 Ok((_, open)) => open,
                 Err(error) => {
@@ -88,7 +89,8 @@ impl<D: Disk> StorageManager<D> {
             };
             let count = open.run_length(now, mergeable(held, generation).map(PendingAppend::as_batch));
             if count > 0 {
-                let (write, batches) = (open.plan_write(now), take_appends(held, count));
+                let write = open.plan_write(now);
+                let batches = take_appends(held, count);
                 self.holds.forget(&batches);
                 return self.spawn_write(log, Some((write, batches)));
             } else if !open.has_side_writes() {
@@ -151,7 +153,8 @@ fn mergeable(held: &VecDeque<Held>, generation: u32) -> impl Iterator<Item = &Pe
 
 /// Removes the first `count` batches. The syncs between them keep their place ahead of the other batches.
 fn take_appends(held: &mut VecDeque<Held>, count: usize) -> Vec<PendingAppend<'static>> {
-    let (mut taken, mut i) = (Vec::new(), 0);
+    let mut taken = Vec::new();
+    let mut i = 0;
     while taken.len() < count {
         let Held::Appends(batches) = &mut held[i] else {
             i += 1;

@@ -33,7 +33,8 @@ pub(super) fn write(record: &Record, value: &mut Vec<u8>, (producer_id, epoch): 
 pub(super) fn read(record: &Record, value: &[u8]) -> Option<Producer> {
     let mut reader = Reader::new(value.get(TAG_COUNT_POSITION..).filter(|_| may_have_field(record))?);
     for _ in 0..reader.uvarint().ok()? {
-        let (tag, length) = (reader.uvarint().ok()?, reader.uvarint().ok()?);
+        let tag = reader.uvarint().ok()?;
+        let length = reader.uvarint().ok()?;
         let mut field = Reader::new(reader.take(length as usize).ok()?);
         if (tag, length) == (TAG, FIELD_BYTES) {
             return Some((field.i64().ok()?, field.i16().ok()?));

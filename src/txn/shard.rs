@@ -296,7 +296,8 @@ impl Shard {
         if state.is_prepare() {
             outcome.markers.push(markers(id, entry));
         }
-        let (version, metadata) = (i16::from(cx.level > 0), Some(entry.metadata.clone()));
+        let version = i16::from(cx.level > 0);
+        let metadata = Some(entry.metadata.clone());
         outcome.records.push(Record { transactional_id: id.to_owned(), version, metadata });
     }
 

@@ -133,7 +133,8 @@ fn written(texts: &Texts<'_>, version: i16) -> Writer {
 
 #[test]
 fn a_string_that_is_too_long_fails_the_message() {
-    let (longest, overlong) = ("x".repeat(32_767), "x".repeat(32_768));
+    let longest = "x".repeat(32_767);
+    let overlong = "x".repeat(32_768);
     let named = |name: &str| Texts { name: name.to_owned().into(), ..Default::default() };
     let tagged = Texts { note: overlong.as_str().into(), ..Default::default() };
     for (texts, version) in [(named(&overlong), 0), (named(&overlong), 1), (tagged, 1)] {

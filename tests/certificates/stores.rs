@@ -35,7 +35,8 @@ fn stores_from_keytool() {
          (cat a.jks; echo) > newline.jks
          head -c 300 a.jks > short.jks",
     );
-    let (store, key) = (Some("storepass"), Some("keypass"));
+    let store = Some("storepass");
+    let key = Some("keypass");
     assert_eq!(dir.chain("a.jks", store, key), r"CN=localhost,O=a\, b");
     assert_eq!(dir.chain("newline.jks", store, key), r"CN=localhost,O=a\, b");
     assert_has(&dir.chain("a.jks", key, key), "the password is wrong");
@@ -136,10 +137,12 @@ fn the_error_for_a_damaged_store_names_the_cause() {
 
 #[test]
 fn the_chain_of_a_pkcs12_store_follows_signatures() {
-    let (dir, root) = (Dir::new(), new_ca("root"));
+    let dir = Dir::new();
+    let root = new_ca("root");
     let mut issuing = params("issuing", &[]);
     issuing.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let (old, new) = (issue(issuing.clone(), Some(&root)), issue(issuing.clone(), Some(&root)));
+    let old = issue(issuing.clone(), Some(&root));
+    let new = issue(issuing.clone(), Some(&root));
     issuing.not_after = rcgen::date_time_ymd(2001, 2, 3);
     let expired = issuing.signed_by(new.issuer.key(), &root.issuer).unwrap().pem();
     dir.write("server.pem", &issue(params("server", &["a"]), Some(&new)));

@@ -112,7 +112,8 @@ fn a_row_of_the_comparison_runs() {
     std::fs::create_dir_all(&dir).unwrap();
     let dir = dir.display().to_string();
     let short = format!("--rounds 1 --seconds 0.5 --warm-seconds 0 --warm-bytes 0 --data-dir {dir}");
-    let (svg, markdown) = (format!("{dir}.svg"), format!("{dir}.md"));
+    let svg = format!("{dir}.svg");
+    let markdown = format!("{dir}.md");
     let (code, out, err) = run(
         "",
         &format!(
@@ -246,7 +247,8 @@ fn a_steady_row_says_how_to_get_its_client() {
 fn kqd_is_compared_with_the_bare_server() {
     let dir = scratch("bare-server");
     std::fs::create_dir_all(&dir).unwrap();
-    let (source, program) = (concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/bench/bare_server.c"), dir.join("server"));
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/bench/bare_server.c");
+    let program = dir.join("server");
     assert!(Command::new("cc").arg("-o").arg(&program).arg(source).status().unwrap().success());
     let rows = compare_briefly("compare-bare", &format!("--row 1m-4 --bare-server {}", program.display()));
     let [kqd, bare, percent] = ["requests_per_sec", "bare_requests_per_sec", "share_of_bare_percent"]

@@ -152,7 +152,8 @@ fn a_group_name_cannot_forge_a_line() {
 #[test]
 fn the_scripts_escape_control_characters_in_a_pipe_too() {
     produce("files-scripts", "-p 0", "x\x1b[2J\ty\n");
-    let (name, shown) = ("s\x1b[2J\t\r\nError: forged", r"s\u{1b}[2J\t\r\nError: forged");
+    let name = "s\x1b[2J\t\r\nError: forged";
+    let shown = r"s\u{1b}[2J\t\r\nError: forged";
     stdout(command("group seek --to earliest --topic files-scripts -y").arg(name));
     let script = |line: &str, last: &[&str]| {
         let (program, flags) = line.split_once(' ').unwrap();

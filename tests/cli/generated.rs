@@ -8,7 +8,8 @@ const FIX: &str = "run: rm -r completions; cargo run --bin kq -- generate comple
 
 fn files(dir: &Path, below: &Path, found: &mut BTreeMap<PathBuf, String>) {
     for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
-        let (path, name) = (entry.path(), below.join(entry.file_name()));
+        let path = entry.path();
+        let name = below.join(entry.file_name());
         if path.is_dir() {
             files(&path, &name, found);
         } else {
@@ -21,7 +22,8 @@ fn files(dir: &Path, below: &Path, found: &mut BTreeMap<PathBuf, String>) {
 fn completions_and_man_pages_are_fresh() {
     let fresh = scratch("generated");
     assert!(kq("none").arg("generate").arg(&fresh).status().unwrap().success());
-    let (mut have, mut want) = (BTreeMap::new(), BTreeMap::new());
+    let mut have = BTreeMap::new();
+    let mut want = BTreeMap::new();
     files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../completions"), Path::new(""), &mut have);
     files(&fresh, Path::new(""), &mut want);
     for name in ["kqd.bash", "_kqd", "kqd.fish", "_kqd.ps1", "man/kqd.1"] {

@@ -468,7 +468,8 @@ fn consumers_share_a_topic() {
                 &format!("a{partition}\nb{partition}\n"),
             );
         }
-        let (mut first, mut second) = (one.lines(4), two.lines(4));
+        let mut first = one.lines(4);
+        let mut second = two.lines(4);
         first.append(&mut second);
         first.sort();
         assert_eq!(first, ["a0", "a1", "a2", "a3", "b0", "b1", "b2", "b3"]);

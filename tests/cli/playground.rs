@@ -382,7 +382,8 @@ fn voters_are_added_and_removed_and_reassignments_are_cancelled() {
     assert_eq!(replicas(home, "slow"), [(1, 1), (2, 1)]);
     // A command that waits for the cancelled reassignment does not report success.
     let output = mover.wait_with_output().unwrap();
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(stdout.ends_with("\tcalled-off\n"), "{stdout}{stderr}");
     assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert_eq!(interrupt(child).0, Some(0));

@@ -78,7 +78,8 @@ impl Drop for Installation {
 
 #[test]
 fn a_detached_broker_is_stopped_only_by_its_own_installation() {
-    let (own, other) = (Installation::new("script-daemon"), Installation::new("script-other"));
+    let own = Installation::new("script-daemon");
+    let other = Installation::new("script-other");
     own.start_daemon();
     let (_, stderr) = own.run(START, &["-daemon", CONFIG], 1);
     assert!(stderr.contains("is in use by another process"), "{stderr}");

@@ -36,7 +36,8 @@ fn kill_on_exit(pid: u32) {
 
 fn start_apache_kafka() -> Broker {
     let dir = fresh_dir("kafka");
-    let (port, controller) = (free_port(), free_port());
+    let port = free_port();
+    let controller = free_port();
     let address = format!("127.0.0.1:{port}");
     let data = dir.join("data").display().to_string();
     let file = dir.join("server.properties");

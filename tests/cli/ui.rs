@@ -47,7 +47,8 @@ impl Drop for Console {
 #[test]
 fn refusals_do_not_reveal_the_token() {
     let console = Console::start("none", &["-b", &kqd().address, "--read-only"]);
-    let (address, token) = (&console.address, &console.token);
+    let address = &console.address;
+    let token = &console.token;
     let host = format!("Host: {address}");
     for (line, headers, reason) in [
         ("GET /".to_owned(), host.clone(), "token"),

@@ -124,11 +124,13 @@ fn a_replica_that_lost_records_gets_them_from_the_others() {
 
 #[test]
 fn a_follower_replaces_a_leader_that_lacks_committed_records() {
-    let (dir, at) = (scratch("rolled-back"), ports());
+    let dir = scratch("rolled-back");
+    let at = ports();
     let brokers = start_all(&dir, at);
     // Node 1 has no replica, so it can complete the quorum in which node 3 is elected again.
     create_on_3_and_2(&brokers[0], "2");
-    let (data, mut sizes) = (dir.join("node3/data"), Vec::new());
+    let data = dir.join("node3/data");
+    let mut sizes = Vec::new();
     let log = data.join(format!("{TOPIC}-0/{:020}.log", 0));
     for value in ["first", "second"] {
         assert_eq!(wait_for_isr(&brokers, 2).client().produce_values(TOPIC, &[value]).0, 0);
@@ -158,7 +160,8 @@ fn a_follower_replaces_a_leader_that_lacks_committed_records() {
 
 #[test]
 fn an_unclean_election_prefers_an_incomplete_replica_to_a_shorter_one() {
-    let (dir, at) = (scratch("longest"), ports());
+    let dir = scratch("longest");
+    let at = ports();
     let brokers = start_all(&dir, at);
     create_on_3_and_2(&brokers[0], "1");
     assert_eq!(wait_for_isr(&brokers, 2).client().produce_values(TOPIC, &["on both"]), (0, 0));
@@ -183,7 +186,8 @@ fn an_unclean_election_prefers_an_incomplete_replica_to_a_shorter_one() {
 #[test]
 fn after_a_crash_of_all_brokers_a_loss_that_no_checkpoint_shows_costs_nothing() {
     for gone in 1..=3 {
-        let (dir, at) = (scratch(&format!("unnoticed-{gone}")), ports());
+        let dir = scratch(&format!("unnoticed-{gone}"));
+        let at = ports();
         let brokers = start_all(&dir, at);
         assert_eq!(brokers[0].client().create(TOPIC, 1, &[]), 0);
         assert_eq!(wait_for_full_isr(&brokers).client().produce_values(TOPIC, &["kept"]), (0, 0));

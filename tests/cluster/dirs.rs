@@ -81,7 +81,8 @@ fn a_move_refuses_no_write_and_no_fetch() {
     let broker = dirs.start();
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[]), 0);
-    let (record, mut end) = (batch(&["v"]), 0);
+    let record = batch(&["v"]);
+    let mut end = 0;
     for acks in [1, -1, 1, -1] {
         let from = usize::from(dirs.holds(1, "t-0"));
         assert_eq!(move_replica(&mut client, &dirs.all[1 - from], 0), 0);

@@ -23,8 +23,8 @@ fn produce_until_disconnected(mut client: Client, worker: usize, acked: &Acked, 
     const IN_FLIGHT: usize = 5;
     let mut waiting = std::collections::VecDeque::new();
     for n in 0.. {
-        let (partition, value) =
-            ((worker + n) as i32 % 4, format!("worker {worker} record {n} {}", "x".repeat(12_000)));
+        let partition = (worker + n) as i32 % 4;
+        let value = format!("worker {worker} record {n} {}", "x".repeat(12_000));
         if client.send::<Produce>(7, &produce("t", partition, -1, &batch(&[&value]))).is_err() {
             return;
         }
@@ -56,7 +56,9 @@ fn every_acknowledged_record_survives_kill_9() {
         let count = Arc::new(AtomicUsize::new(0));
         let workers: Vec<_> = (0..3)
             .map(|worker| {
-                let (client, acked, count) = (broker.client(), Arc::clone(&acked), Arc::clone(&count));
+                let client = broker.client();
+                let acked = Arc::clone(&acked);
+                let count = Arc::clone(&count);
                 std::thread::spawn(move || produce_until_disconnected(client, worker, &acked, &count))
             })
             .collect();

@@ -189,7 +189,8 @@ fn ten_thousand_members_join_at_once() {
             assert_eq!(other.heartbeat("other", &member, generation), ErrorCode::None);
             assert_eq!(other.consumer_heartbeat(&keepalive_heartbeat("new", "m", epoch)).0, ErrorCode::None);
         }
-        let (mut led, mut refused) = (0, 0);
+        let mut led = 0;
+        let mut refused = 0;
         for client in &mut clients {
             for correlation in 1..=JOINS {
                 client.read_response::<JoinGroup, _>(3, correlation as i32, |response| {

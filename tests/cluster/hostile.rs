@@ -217,7 +217,8 @@ fn compressed_batch(value: &[u8]) -> Vec<u8> {
 fn other_clients_are_served_during_decompression() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
-    let (mut hostile, mut other) = (broker.client(), broker.client());
+    let mut hostile = broker.client();
+    let mut other = broker.client();
     assert_eq!(other.create("t", 1, &[("cleanup.policy", "compact")]), 0);
     let bomb = compressed_batch(&vec![0; 100 << 20]);
     let mut request = produce("t", 0, 1, &bomb);

@@ -16,7 +16,8 @@ fn retries_to_a_hung_directory_stop_neither_another_directory_nor_a_shutdown() {
     rename_data(&dir, "stalled");
     slow.send::<Produce>(7, &produce("slow", 0, 1, &batch(&["hung"]))).unwrap();
     eventually("a write hangs", || delayed_writes(&dir).0 > 0);
-    let (files, large) = (broker.open_files(), batch(&[&"x".repeat(500_000)]));
+    let files = broker.open_files();
+    let large = batch(&[&"x".repeat(500_000)]);
     for _ in 0..40 {
         broker.client().send::<Produce>(7, &produce("slow", 0, 1, &large)).unwrap();
     }

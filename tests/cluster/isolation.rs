@@ -26,7 +26,8 @@ fn an_isolated_leader_serves_only_committed_records_and_recovers() {
     };
 
     signal_others(Signal::STOP);
-    let (mut client, refused) = (leader.client(), ErrorCode::NotLeaderOrFollower.code());
+    let mut client = leader.client();
+    let refused = ErrorCode::NotLeaderOrFollower.code();
     eventually("acks=1 is refused", || client.produce("t", 0, 1, &batch(&["late"])).0 == refused);
     let committed = client.fetch("t", 0, 0, 1 << 20, 0);
     assert!(committed.error == 0 && !committed.bytes.is_empty());

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 fn over_max_connections_one_waits_until_another_leaves() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &["max.connections=2"]);
-    let (mut first, mut second) = (broker.client(), broker.client());
+    let mut first = broker.client();
+    let mut second = broker.client();
     assert_eq!((first.create("a", 1, &[]), second.create("b", 1, &[])), (0, 0));
     let third = broker.connect();
     third.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
@@ -28,7 +29,8 @@ fn over_max_connections_one_waits_until_another_leaves() {
 fn over_max_connections_per_ip_is_closed() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &["max.connections.per.ip=2"]);
-    let (mut first, mut second) = (broker.client(), broker.client());
+    let mut first = broker.client();
+    let mut second = broker.client();
     assert_eq!((first.create("a", 1, &[]), second.create("b", 1, &[])), (0, 0));
     assert!(broker.client().is_closed());
     drop(second);
@@ -86,7 +88,8 @@ fn two_thousand_connections_cost_little_and_leave_nothing() {
     let broker = Broker::start(dir.path(), &[]);
     let mut client = broker.client();
     assert_eq!(client.create("t", 1, &[]), 0);
-    let (files, memory) = (broker.open_files(), broker.status("VmRSS"));
+    let files = broker.open_files();
+    let memory = broker.status("VmRSS");
     // The rest is the program's code, whose size depends on the build's optimization.
     let allocated = broker.status("RssAnon");
     assert!(allocated < 6 * 1024, "{allocated} KiB when idle");

@@ -12,7 +12,8 @@ fn no_value_is_shortened_and_every_request_is_answered() {
     let dir = tempfile::tempdir().unwrap();
     let super_users = format!("super.users={}", "User:a;".repeat(5_000));
     let broker = Broker::start(dir.path(), &["node.id=1", &super_users]);
-    let (mut client, longest) = (broker.client(), "x".repeat(32_767));
+    let mut client = broker.client();
+    let longest = "x".repeat(32_767);
     let describe = |name: &str| DescribeConfigsRequest {
         resources: vec![DescribeConfigsResource {
             resource_type: BROKER_RESOURCE,

@@ -65,7 +65,8 @@ fn assert_recovered(dir: &Path, at: [u16; 3], first: i32, id: &str) -> [Broker; 
 
 #[test]
 fn two_empty_nodes_form_another_cluster_and_the_survivor_recovers_the_old_one() {
-    let (dir, at) = (scratch("lost-quorum"), ports());
+    let dir = scratch("lost-quorum");
+    let at = ports();
     run_first_cluster(&dir, at);
     let old = cluster_id(&dir, 1);
     wipe(&dir, &[2, 3]);
@@ -91,7 +92,8 @@ fn two_empty_nodes_form_another_cluster_and_the_survivor_recovers_the_old_one() 
 
 #[test]
 fn a_named_cluster_id_does_not_let_the_survivor_merge_into_a_new_cluster() {
-    let (dir, at) = (scratch("lost-quorum-named"), ports());
+    let dir = scratch("lost-quorum-named");
+    let at = ports();
     let id = Uuid([9; 16]);
     let format = |node: i32| kqd::format::write(&dir.join(format!("node{node}/data")), id, node).unwrap();
     (1..=3).for_each(format);

@@ -59,7 +59,8 @@ pub fn join_heartbeat<'a>(group: &'a str, member: &'a str, topic: &'a str) -> Co
 
 /// A ConsumerGroupHeartbeat that only keeps the session alive.
 pub fn keepalive_heartbeat<'a>(group: &'a str, member: &'a str, epoch: i32) -> ConsumerGroupHeartbeatRequest<'a> {
-    let (group_id, member_id) = (group.into(), member.into());
+    let group_id = group.into();
+    let member_id = member.into();
     ConsumerGroupHeartbeatRequest {
         group_id,
         member_id,

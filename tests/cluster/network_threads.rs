@@ -65,7 +65,8 @@ fn pipelined_requests_keep_their_order_and_their_errors() {
         for _ in 0..3 {
             let mut sent = Vec::new();
             for step in 0..6 {
-                let (offset, value) = (stored.len() as i64, format!("{}{}", stored.len(), "v".repeat(value_bytes)));
+                let offset = stored.len() as i64;
+                let value = format!("{}{}", stored.len(), "v".repeat(value_bytes));
                 let mut bytes = batch(codec, &value);
                 let (topic, expected) = match step {
                     2 => ("compacted", (ErrorCode::InvalidRecord.code(), -1)),
@@ -95,7 +96,8 @@ fn requests_without_acks_survive_the_close_of_their_connection() {
     for cores in [1, INLINE, THREADED] {
         let dir = tempfile::tempdir().unwrap();
         let broker = Broker::start_with_cores(dir.path(), &[SMALL_BUDGET], cores);
-        let (mut client, mut producer) = (broker.client(), broker.client());
+        let mut client = broker.client();
+        let mut producer = broker.client();
         assert_eq!(client.create("t", 1, &[]), 0);
         let bytes = batch(Codec::None, &"v".repeat(300_000));
         for _ in 0..10 {
@@ -112,7 +114,8 @@ fn a_connection_moves_to_a_thread_between_pipelined_requests_and_responses() {
     for (codec, value_bytes) in [(Codec::None, 300_000), (Codec::Zstd, 16_000)] {
         let dir = tempfile::tempdir().unwrap();
         let broker = Broker::start_with_cores(dir.path(), &["socket.send.buffer.bytes=20000"], INLINE);
-        let (mut moving, mut other) = (broker.client(), broker.client());
+        let mut moving = broker.client();
+        let mut other = broker.client();
         for topic in ["backlog", "empty", "t"] {
             assert_eq!(other.create(topic, 1, &[]), 0);
         }
@@ -125,10 +128,12 @@ fn a_connection_moves_to_a_thread_between_pipelined_requests_and_responses() {
         assert!(backlog.len() > 400_000, "{}", backlog.len());
         let partly_written = moving.send::<Fetch>(6, &fetch("backlog", 0, 0, 1 << 20, 0)).unwrap();
         let delayed = moving.send::<Fetch>(6, &fetch("empty", 0, 0, 1 << 20, 60_000)).unwrap();
-        let (mut stored, mut sent) = (Vec::new(), Vec::new());
+        let mut stored = Vec::new();
+        let mut sent = Vec::new();
         for sizes in [[1, 1, 1], [1, value_bytes, 1], [value_bytes, 1, value_bytes], [value_bytes, value_bytes, 1]] {
             for size in sizes {
-                let (offset, value) = (stored.len() as i64, format!("{}{}", stored.len(), "v".repeat(size)));
+                let offset = stored.len() as i64;
+                let value = format!("{}{}", stored.len(), "v".repeat(size));
                 let bytes = batch(if size == 1 { Codec::None } else { codec }, &value);
                 sent.push((moving.send::<Produce>(7, &produce("t", 0, -1, &bytes)).unwrap(), offset));
                 stored.push((offset, value));

@@ -22,7 +22,8 @@ type Member = (i32, Uuid);
 
 /// Starts a node and waits until it is ready.
 pub fn start(dir: &Path, id: i32, settings: &[&str]) -> Broker {
-    let (dir, id) = (dir.join(format!("node{id}")), format!("node.id={id}"));
+    let dir = dir.join(format!("node{id}"));
+    let id = format!("node.id={id}");
     std::fs::create_dir_all(&dir).unwrap();
     let quick = ["broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=200"];
     Broker::start(&dir, &[&[id.as_str()], quick.as_slice(), settings].concat())

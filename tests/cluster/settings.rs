@@ -156,7 +156,8 @@ fn compaction_keeps_the_last_record_of_a_key() {
 
 #[test]
 fn a_dynamic_change_must_leave_each_cleaner_thread_more_than_a_megabyte() {
-    let (buffer, threads) = ("log.cleaner.dedupe.buffer.size", "log.cleaner.threads");
+    let buffer = "log.cleaner.dedupe.buffer.size";
+    let threads = "log.cleaner.threads";
     with(&["log.cleaner.dedupe.buffer.size=500"], |_, client, _| {
         let mut alter = |changes: &[(&str, Option<&str>)]| client.alter_configs(BROKER, "", changes);
         assert_eq!(alter(&[("log.cleaner.backoff.ms", Some("100"))]).0, ErrorCode::None);

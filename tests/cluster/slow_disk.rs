@@ -62,11 +62,13 @@ pub fn start(dir: &Path, delay: &Delay, settings: &[&str]) -> Broker {
 
 /// Starts three nodes, and returns them with their directories.
 fn start_cluster(name: &str, delay: &Delay) -> ([Broker; 3], [PathBuf; 3]) {
-    let (root, at) = (scratch(name).canonicalize().unwrap(), ports::<3>());
+    let root = scratch(name).canonicalize().unwrap();
+    let at = ports::<3>();
     let dirs = [1, 2, 3].map(|id| root.join(format!("node{id}")));
     let nodes = std::thread::scope(|scope| {
         let starting = [1, 2, 3].map(|id: i32| {
-            let (dir, settings) = (&dirs[id as usize - 1], combined_settings(at, id));
+            let dir = &dirs[id as usize - 1];
+            let settings = combined_settings(at, id);
             scope.spawn(move || start(dir, delay, &settings.iter().map(String::as_str).collect::<Vec<_>>()))
         });
         starting.map(|node| node.join().unwrap())
@@ -129,7 +131,8 @@ fn finishes_during_a_blocked_write(dir: &Path, action: impl FnOnce()) -> bool {
 
 fn assert_event_loop_was_not_delayed(node: &Broker, dir: &Path) {
     // A line starts with the ID of the thread. The event loop runs on the main thread.
-    let (trace, event_loop) = (read_trace(dir), format!("{} ", node.pid()));
+    let trace = read_trace(dir);
+    let event_loop = format!("{} ", node.pid());
     assert_eq!(trace.lines().find(|line| line.starts_with(&event_loop)), None);
 }
 
@@ -209,7 +212,9 @@ fn a_stalled_directory_delays_no_other_client_and_causes_no_election() {
 #[test]
 fn clients_of_another_directory_are_served_during_a_blocked_write() {
     let (broker, dir) = start_blocked("blocked-write", &[]);
-    let (mut slow, mut producer, mut consumer) = (broker.client(), broker.client(), broker.client());
+    let mut slow = broker.client();
+    let mut producer = broker.client();
+    let mut consumer = broker.client();
     let was_served = (1..).take(ATTEMPTS).any(|offset: i64| {
         let blocked = slow.send::<Produce>(7, &produce("slow", 0, 1, &batch(&["blocked"]))).unwrap();
         let was_served = finishes_during_a_blocked_write(&dir, || {

@@ -40,7 +40,8 @@ fn a_move_keeps_to_its_throttle() {
     assert_eq!(client.create("t", 1, &[]), 0);
     let value = "x".repeat(100_000);
     (0..10).for_each(|offset| assert_eq!(client.produce_values("t", &[&value]), (0, offset)));
-    let (from, start) = (usize::from(dirs[1].join("t-0").exists()), Instant::now());
+    let from = usize::from(dirs[1].join("t-0").exists());
+    let start = Instant::now();
     assert_eq!(move_replica(&mut client, &dirs[1 - from], 0), 0);
     eventually("the replica has moved", || !dirs[from].join("t-0").exists());
     assert!(start.elapsed() > Duration::from_millis(1500), "{:?}", start.elapsed());

@@ -170,7 +170,8 @@ fn tiering_is_disabled_with_or_without_its_remote_data() {
     }
     write(&mut client, "t", 0..8, 1000);
     await_offset(&mut client, "t", EARLIEST_LOCAL, 6);
-    let (read_only, off) = (("remote.log.copy.disable", Some("true")), ("remote.storage.enable", Some("false")));
+    let read_only = ("remote.log.copy.disable", Some("true"));
+    let off = ("remote.storage.enable", Some("false"));
     for refused in [read_only, off, ("cleanup.policy", Some("compact"))] {
         assert_eq!(client.alter_configs(TOPIC, "t", &[refused]).0, ErrorCode::InvalidConfig, "{refused:?}");
     }
@@ -246,7 +247,8 @@ fn a_store_that_cannot_fence_is_refused() {
     let endpoint = format!("remote.log.storage.endpoint=http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            let (mut reader, mut head) = (BufReader::new(&stream), String::new());
+            let mut reader = BufReader::new(&stream);
+            let mut head = String::new();
             while reader.read_line(&mut head).unwrap() > 2 {}
             let (status, body) = if head.starts_with("GET") { (404, "<Code>NoSuchKey</Code>") } else { (200, "") };
             let headers = format!("etag: \"1\"\r\nconnection: close\r\ncontent-length: {}", body.len());

@@ -179,7 +179,8 @@ fn transactions_are_listed_and_described() {
     let broker = Broker::start(dir.path(), &SMALL_TOPICS);
     let client = &mut broker.client();
     assert_eq!(client.create("t", 2, &[]), 0);
-    let (open, idle) = (init(client, "app-é"), init(client, "idle"));
+    let open = init(client, "app-é");
+    let idle = init(client, "idle");
     assert_eq!(add(client, 3, "app-é", open, &[("t", &[0, 1])]), [ErrorCode::None; 2]);
 
     let mut list = |request: ListTransactionsRequest<'static>| {

@@ -95,7 +95,8 @@ impl Cluster {
 
     fn start(&mut self, id: usize) {
         let dir = self.dir.join(format!("node-{id}"));
-        let (id_line, session) = (format!("node.id={id}"), format!("zookeeper.session.timeout.ms={}", self.session_ms));
+        let id_line = format!("node.id={id}");
+        let session = format!("zookeeper.session.timeout.ms={}", self.session_ms);
         let timeout = "zookeeper.connection.timeout.ms=20000";
         let replicas = "min.insync.replicas=2";
         // Makes a starting broker load a snapshot and the records after it.
@@ -193,7 +194,8 @@ impl Cluster {
         while self.acked.len() < wanted {
             assert!(Instant::now() < deadline, "only {} of {wanted} records were acknowledged", self.acked.len());
             self.sent += 1;
-            let (value, partition) = (format!("record {}", self.sent), i32::try_from(self.sent % 2).unwrap());
+            let value = format!("record {}", self.sent);
+            let partition = i32::try_from(self.sent % 2).unwrap();
             let Some((leader, _)) = self.leader(partition) else {
                 std::thread::sleep(Duration::from_millis(50));
                 continue;
@@ -389,7 +391,8 @@ fn the_controller_keeps_its_session_after_an_outage() {
 fn directories_and_ensembles_that_do_not_belong_together_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = start_zookeeper(dir.path());
-    let (one, two) = (dir.path().join("one"), dir.path().join("two"));
+    let one = dir.path().join("one");
+    let two = dir.path().join("two");
     let connect = connect_to(&zookeeper);
     assert_eq!(Broker::run(command(&one, &["node.id=1", &connect]), &one).stop(), Some(0));
     // The directory cannot be used without ZooKeeper.

@@ -12,7 +12,8 @@ fn a_copied_broker_id_is_reported_and_can_be_corrected_until_there_are_partition
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = start_zookeeper(dir.path());
     let connect = connect_to(&zookeeper);
-    let (original, copy) = (dir.path().join("original"), dir.path().join("copy"));
+    let original = dir.path().join("original");
+    let copy = dir.path().join("copy");
     let cluster_id = Uuid::from_text(CLUSTER_ID).unwrap();
     kqd::format::write(&original.join("data"), cluster_id, 0).unwrap();
     let first = Broker::start(&original, &["broker.id=0", &connect]);

@@ -56,7 +56,9 @@ impl Harness {
     fn with_shard(&mut self, work: impl FnOnce(&mut Shard, &Cx<'_>, u64) -> kq::group::Outcome) -> Vec<(u64, Reply)> {
         self.token += 1;
         let fresh = Uuid(u128::from(self.token).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
-        let (now, settings, record_bytes_max) = (self.now, &self.settings, 1 << 20);
+        let now = self.now;
+        let settings = &self.settings;
+        let record_bytes_max = 1 << 20;
         let cx = Cx { now, written_at: now, settings, own: NO_OVERRIDES, topics: &NoTopics, fresh, record_bytes_max };
         let outcome = work(&mut self.shard, &cx, self.token);
         self.records.extend(outcome.records);

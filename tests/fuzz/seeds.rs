@@ -6,7 +6,8 @@ use std::path::Path;
 #[allow(clippy::disallowed_methods, reason = "the seeds are files")]
 fn replay(target: &str, check: fn(&[u8]) -> bool) {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fuzz/guided/seeds").join(target);
-    let (mut seeds, mut accepted) = (0, 0);
+    let mut seeds = 0;
+    let mut accepted = 0;
     for entry in std::fs::read_dir(dir).expect("a directory of seeds") {
         let path = entry.expect("a readable entry").path();
         // If the target panics, the last line of the output names the seed.

@@ -25,9 +25,11 @@ fn the_committed_batches_are_what_kafka_writes() {
 #[test]
 fn kafka_reads_every_codec_that_we_write() {
     let java = kafka("GoldenRecords.java");
-    let (mut sent, mut wanted) = (String::new(), String::new());
+    let mut sent = String::new();
+    let mut wanted = String::new();
     for codec in Codec::ALL {
-        let (mut was, mut first) = (String::new(), false);
+        let mut was = String::new();
+        let mut first = false;
         for line in include_str!("records.txt").lines() {
             if let Some(batch) = line.strip_prefix("batch ") {
                 let (name, hex) = batch.split_once(' ').expect("a name and bytes");

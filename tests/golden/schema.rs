@@ -225,8 +225,8 @@ fn the_client_checks_every_field_that_is_not_ignorable() {
 fn the_schema_file_has_only_declared_keys() {
     for message in kafka_schemas() {
         let mut words = message.split(' ');
-        let (kind, key) =
-            (words.next().unwrap_or_default(), words.next().and_then(|key| key.parse().ok()).unwrap_or(-1));
+        let kind = words.next().unwrap_or_default();
+        let key = words.next().and_then(|key| key.parse().ok()).unwrap_or(-1);
         let listed = LISTS.iter().find(|(list, _)| list.name() == kind);
         let known = match kind {
             "header" => true,

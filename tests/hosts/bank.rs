@@ -159,9 +159,13 @@ impl Bank {
         transact: impl Fn(&mut P, bool, &mut Report) -> Result<bool, String> + Send + 'static,
     ) {
         let commits = Arc::new(AtomicUsize::new(0));
-        let (history, stop, counter) = (Arc::clone(&self.history), Arc::clone(&self.stop), Arc::clone(&commits));
+        let history = Arc::clone(&self.history);
+        let stop = Arc::clone(&self.stop);
+        let counter = Arc::clone(&commits);
         let thread = std::thread::spawn(move || {
-            let (mut report, mut is_ready, mut number) = (Report::default(), false, 0);
+            let mut report = Report::default();
+            let mut is_ready = false;
+            let mut number = 0;
             while !stop.load(Ordering::Relaxed) {
                 let started = Instant::now();
                 let result = if is_ready {
@@ -201,7 +205,8 @@ impl Bank {
     }
 
     fn wait_for_commits(&self, when: &str) -> Result<(), String> {
-        let (before, limit) = (self.commits(), 4 * HEAL_TIMEOUT);
+        let before = self.commits();
+        let limit = 4 * HEAL_TIMEOUT;
         if until(limit, || self.commits_since(&before).iter().all(|(_, count)| *count > 0)) {
             return Ok(());
         }

@@ -32,7 +32,9 @@ pub fn run(history: &History, time: Duration) {
 
 /// Runs one admin client and returns the number of confirmed changes.
 fn operate(id: u32, history: &History, time: Duration) -> u32 {
-    let (mut made, mut deleted, mut changes) = (VecDeque::new(), VecDeque::new(), 0);
+    let mut made = VecDeque::new();
+    let mut deleted = VecDeque::new();
+    let mut changes = 0;
     let started = Instant::now();
     rounds(time, |round| {
         let name = format!("churn-{id}-{round}");

@@ -47,7 +47,8 @@ pub struct DelayingProducer {
 
 impl DelayingProducer {
     pub fn new(protocol: Protocol, history: Arc<History>) -> DelayingProducer {
-        let (id, sequences) = (String::new(), [0; PARTITIONS as usize]);
+        let id = String::new();
+        let sequences = [0; PARTITIONS as usize];
         DelayingProducer { protocol, history, id, producer: (-1, -1), sequences, ended: 0, delayed: None }
     }
 
@@ -60,7 +61,8 @@ impl DelayingProducer {
         version: i16,
         error_code: impl Fn(&Response<A>) -> Option<i16>,
     ) -> Result<Response<A>, String> {
-        let (mut turn, mut result) = (0, Err(String::new()));
+        let mut turn = 0;
+        let mut result = Err(String::new());
         until(HEAL_TIMEOUT, || {
             let broker = match partition {
                 Some((topic, index)) => leader(topic, index, BROKERS, &mut turn, TIMEOUT),

@@ -71,7 +71,8 @@ pub fn compare(brokers: &[Vec<PathBuf>], topic: &str, partition: i32) -> Vec<Str
 }
 
 fn offset_at(bytes: &[u8], at: usize) -> i64 {
-    let (mut position, mut offset) = (0, 0);
+    let mut position = 0;
+    let mut offset = 0;
     for (header, batch) in batches(bytes).map_while(Result::ok) {
         offset = header.base_offset;
         position += batch.len();

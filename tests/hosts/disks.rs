@@ -66,7 +66,8 @@ pub fn power_cuts_of_all(stage: &mut Stage, rng: &mut Rng, time: Duration) {
 /// One broker stops syncing while writes go on, and all then lose power. Each pair of brokers returns first in turn, and must
 /// serve every record.
 pub fn power_cuts_while_lagging(stage: &mut Stage, rng: &mut Rng, time: Duration) {
-    let (end, lagging) = (Instant::now() + time, 1 + rng.below(BROKERS));
+    let end = Instant::now() + time;
+    let lagging = 1 + rng.below(BROKERS);
     for round in (0..).take_while(|round| *round < BROKERS || Instant::now() < end) {
         stage.wait_for_full_isr();
         // The leaders get their commit sets with a heartbeat.
@@ -307,7 +308,8 @@ fn on_second_disk(stage: &Stage, round: usize) -> Option<(i32, i32)> {
 fn stall(stage: &mut Stage, id: i32, partition: i32) {
     stage.log(&format!("syncs of partition {partition} take {STALL:?} on its leader, broker {id}"));
     let over = AtomicBool::new(false);
-    let (history, hosts) = (stage.history.clone(), &stage.hosts);
+    let history = stage.history.clone();
+    let hosts = &stage.hosts;
     let changes = std::thread::scope(|scope| {
         let isr_watcher = scope.spawn(|| watch_isr_size(TOPIC, partition, &history, &over));
         let shelf = &hosts[id as usize - 1].drives[1];

@@ -134,7 +134,8 @@ fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 pub fn check_records(kind: Kind, output_path: &Path, partitions: i32, history: &History) -> (usize, usize) {
     let text = std::fs::read_to_string(output_path).unwrap_or_default();
     let mut acks: Vec<(u64, i32, i64)> = Vec::new();
-    let (mut failed, mut epoch) = (Vec::new(), 0);
+    let mut failed = Vec::new();
+    let mut epoch = 0;
     for line in text.lines() {
         let number = |name: &str| field(line, name).and_then(|text| text.parse::<i64>().ok());
         match field(line, "name") {

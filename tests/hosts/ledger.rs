@@ -40,7 +40,8 @@ impl Transfer {
     /// Older accounts fall out of use, so that their last values end up in compacted segments.
     pub fn new(producer: &str, number: u64) -> Transfer {
         let mut rng = Rng::new(number);
-        let (pair, amount) = (number / 4 + rng.below(ACTIVE_PAIRS), 1 + rng.below(1000) as i64);
+        let pair = number / 4 + rng.below(ACTIVE_PAIRS);
+        let amount = 1 + rng.below(1000) as i64;
         let entries = [(0, -amount), (1, amount)].map(|(side, amount): (u64, i64)| Entry {
             partition: (pair + side) as i32 % PARTITIONS,
             key: format!("{producer}-{pair}-{side}"),
@@ -53,7 +54,8 @@ impl Transfer {
 /// Parses one record of a client's `read` command.
 pub fn parse_record(text: &str) -> Option<Consumed> {
     let mut fields = text.split(',');
-    let (partition, offset) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+    let partition = fields.next()?.parse().ok()?;
+    let offset = fields.next()?.parse().ok()?;
     Some((offset, Entry { partition, key: fields.next()?.to_owned(), value: fields.next()?.to_owned() }))
 }
 

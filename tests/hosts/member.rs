@@ -154,7 +154,8 @@ impl Member<'_> {
     }
 
     fn heartbeat(&mut self) -> Result<(), String> {
-        let (id, epoch) = (self.id.clone(), self.epoch);
+        let id = self.id.clone();
+        let epoch = self.epoch;
         let parts: Vec<i32> = self.owned.keys().copied().collect();
         let owned = vec![TopicPartitions { topic_id: self.topic, partitions: parts }];
         let request = ConsumerGroupHeartbeatRequest {
@@ -206,7 +207,8 @@ impl Member<'_> {
             return;
         }
         self.owned.insert(partition, None);
-        let (index, until) = (self.index, self.last_heartbeat + SESSION);
+        let index = self.index;
+        let until = self.last_heartbeat + SESSION;
         let other = self.history.partition(partition).owner.replace((index, until));
         if let Some((other, _)) = other.filter(|(other, until)| *other != index && *until > Instant::now()) {
             self.history.wrong(format!("I10: members {other} and {index} own partition {partition} at the same time"));
@@ -232,11 +234,14 @@ impl Member<'_> {
         if self.owned.values().all(Option::is_some) {
             return Ok(());
         }
-        let (id, epoch, partitions) = (self.id.clone(), self.epoch, self.history.partitions());
+        let id = self.id.clone();
+        let epoch = self.epoch;
+        let partitions = self.history.partitions();
         let known: Vec<i64> = (0..partitions).map(|partition| self.history.partition(partition).committed).collect();
         let offsets = committed(self.coordinator()?, partitions, Some((&id, epoch)))?;
         for (partition, position) in &mut self.owned {
-            let (offset, known) = (offsets[*partition as usize].max(0), known[*partition as usize]);
+            let offset = offsets[*partition as usize].max(0);
+            let known = known[*partition as usize];
             if offset < known {
                 self.history.wrong(format!(
                     "I6: the committed offset of partition {partition} went back from {known} to {offset}"
@@ -289,7 +294,8 @@ impl Member<'_> {
             committed_offset: *offset,
             ..Default::default()
         });
-        let (id, epoch) = (self.id.clone(), self.epoch);
+        let id = self.id.clone();
+        let epoch = self.epoch;
         let request = OffsetCommitRequest {
             group_id: GROUP.into(),
             generation_id_or_member_epoch: epoch,

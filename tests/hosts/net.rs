@@ -22,7 +22,9 @@ pub fn bridge() -> Result<(), String> {
 
 /// Creates a host's namespace and connects it to the bridge.
 pub fn wire(id: i32) -> Result<(), String> {
-    let (netns, veth, own) = (netns(id), format!("port{id}"), format!("{}/24", address(id)));
+    let netns = netns(id);
+    let veth = format!("port{id}");
+    let own = format!("{}/24", address(id));
     run("ip", &["netns", "add", &netns])?;
     run("ip", &["link", "add", "name", &veth, "type", "veth", "peer", "name", "eth0", "netns", &netns])?;
     run("ip", &["link", "set", "dev", &veth, "master", BRIDGE, "up"])?;

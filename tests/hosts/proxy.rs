@@ -25,9 +25,12 @@ pub struct Proxy {
 pub fn start_proxy(brokers: i32, dir: &Path) -> Result<Proxy, String> {
     // Never reuse an address, because peers cache the previous proxy's for a while.
     let number = NEXT_PROXY_ID.fetch_add(1, Ordering::Relaxed);
-    let (netns, port, own) =
-        (format!("between{number}"), format!("portx{number}"), format!("10.77.0.{}", 200 + number));
-    let (netns, port, own) = (netns.as_str(), port.as_str(), own.as_str());
+    let netns = format!("between{number}");
+    let port = format!("portx{number}");
+    let own = format!("10.77.0.{}", 200 + number);
+    let netns = netns.as_str();
+    let port = port.as_str();
+    let own = own.as_str();
     run("ip", &["netns", "add", netns])?;
     run("ip", &["link", "add", "name", port, "type", "veth", "peer", "name", "eth0", "netns", netns])?;
     run("ip", &["link", "set", "dev", port, "master", BRIDGE, "up"])?;

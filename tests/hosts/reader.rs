@@ -94,7 +94,8 @@ pub fn end_offset(
 
 /// Tails a partition until the run ends, and adds the records to the history.
 pub fn follow(partition: i32, brokers: i32, history: &History) {
-    let (mut turn, mut offset) = (partition as u32, 0);
+    let mut turn = partition as u32;
+    let mut offset = 0;
     let timeout = Duration::from_secs(2);
     while !history.is_over() {
         let outcome = leader(TOPIC, partition, brokers, &mut turn, timeout)
@@ -148,7 +149,8 @@ fn follow_on(link: &mut ClientConn, partition: i32, offset: &mut i64, history: &
 /// # Errors
 /// Fails if that does not succeed within 20 s.
 pub fn read_first(topic: &str, partition: i32, brokers: i32) -> Result<(), String> {
-    let (deadline, timeout) = (Instant::now() + Duration::from_secs(20), Duration::from_secs(3));
+    let deadline = Instant::now() + Duration::from_secs(20);
+    let timeout = Duration::from_secs(3);
     let mut turn = 0;
     loop {
         let link =
@@ -186,7 +188,8 @@ fn read_once(topic: &str, partition: i32, brokers: i32, turn: &mut u32) -> Resul
     let timeout = Duration::from_secs(3);
     let mut link = ClientConn::open(leader(topic, partition, brokers, turn, timeout)?, timeout)?;
     let (end, _) = latest(&mut link, topic, partition)?;
-    let (mut all, mut offset) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut offset = 0;
     while offset < end {
         let fetched = fetch(&mut link, topic, partition, offset, 500).map_err(|(_, why)| why)?;
         if fetched.next == offset {

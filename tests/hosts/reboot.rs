@@ -15,10 +15,12 @@ use std::time::{Duration, Instant};
 const SECOND: Duration = Duration::from_secs(1);
 
 pub fn reboots(stage: &mut Stage, rng: &mut Rng, time: Duration) {
-    let (mut begun, mut ended) = (0, 0);
+    let mut begun = 0;
+    let mut ended = 0;
     rounds(time, |_| {
         let controller = stage.controller();
-        let (leader, follower) = (stage.other(controller), stage.other(stage.other(controller)));
+        let leader = stage.other(controller);
+        let follower = stage.other(stage.other(controller));
         let race = Race { partition: rng.below(PARTITIONS), controller, leader, follower };
         begun += 1;
         match race.run(stage) {

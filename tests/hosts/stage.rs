@@ -60,7 +60,8 @@ pub struct Verdict {
 impl Verdict {
     /// Serializes the figures on one line, followed by one line per violation.
     pub fn to_text(&self) -> String {
-        let (gap, recovery) = (self.longest_gap.as_millis(), self.slowest_recovery.as_millis());
+        let gap = self.longest_gap.as_millis();
+        let recovery = self.slowest_recovery.as_millis();
         let summary = format!("{} {} {gap} {recovery}", self.acknowledged, self.lost);
         let wrong = self.violations.iter().map(|what| what.replace('\n', " "));
         std::iter::once(summary).chain(wrong).collect::<Vec<_>>().join("\n")
@@ -82,7 +83,8 @@ impl Verdict {
     /// The result of a run that could not start.
     pub fn not_started(why: String) -> Verdict {
         eprintln!("  WRONG {why}");
-        let (longest_gap, slowest_recovery) = (Duration::ZERO, Duration::ZERO);
+        let longest_gap = Duration::ZERO;
+        let slowest_recovery = Duration::ZERO;
         Verdict { acknowledged: 0, lost: 0, longest_gap, slowest_recovery, violations: vec![why] }
     }
 }
@@ -133,7 +135,8 @@ impl Stage {
         settings.extend(row.settings.iter().map(|setting| (*setting).to_owned()));
         let hosts = (1..=BROKERS).map(|id| Host::new(id, dir, seed)).collect();
         let history = Arc::new(History::new(PARTITIONS));
-        let (threads, slowest_recovery) = (Vec::new(), Duration::ZERO);
+        let threads = Vec::new();
+        let slowest_recovery = Duration::ZERO;
         let mut stage = Stage {
             hosts,
             history,
@@ -242,7 +245,8 @@ impl Stage {
     }
 
     fn call_for<A: Api>(&self, request: &A::Request<'_>, version: i16, time: Duration) -> Result<Response<A>, String> {
-        let (deadline, mut turn) = (Instant::now() + time, 0);
+        let deadline = Instant::now() + time;
+        let mut turn = 0;
         loop {
             turn += 1;
             match any(BROKERS, turn, TIMEOUT).and_then(|mut link| link.call::<A>(request, version)) {
@@ -283,7 +287,8 @@ impl Stage {
 
     /// Returns a partition's leader according to the first broker that responds, or broker 1 if it is unknown.
     pub fn leader(&self, partition: i32) -> i32 {
-        let (mut turn, mut found) = (0, 1);
+        let mut turn = 0;
+        let mut found = 1;
         until(ROLE_TIMEOUT, || {
             writer::leader(TOPIC, partition, BROKERS, &mut turn, TIMEOUT).is_ok_and(|leader| {
                 found = leader;
@@ -411,7 +416,8 @@ impl Stage {
         if let Err(why) = groups_end {
             self.history.wrong(why);
         }
-        let (mut acknowledged, mut lost) = (self.history.acknowledged(), 0);
+        let mut acknowledged = self.history.acknowledged();
+        let mut lost = 0;
         for partition in 0..PARTITIONS {
             lost += crate::verdict::check_partition(partition, &self.history);
         }

@@ -83,7 +83,8 @@ pub fn takeovers(stage: &mut Stage, rng: &mut Rng, time: Duration) {
         let mut older = (bank.client(Kind::Librdkafka, "librdkafka")?, "librdkafka");
         let mut newer = (bank.client(Kind::Java, "java")?, "java");
         older.0.init("shared", TRANSACTION_TIMEOUT).map_err(|why| format!("{}: {why}", older.1))?;
-        let (started, mut round) = (Instant::now(), 0);
+        let started = Instant::now();
+        let mut round = 0;
         while round < TAKEOVERS_MIN || started.elapsed() < time {
             let transfer = Transfer::new("fenced", round as u64);
             let result = take_over(stage, rng, round, [&mut older.0, &mut newer.0], &transfer);
@@ -134,7 +135,8 @@ fn failovers(stage: &mut Stage, rng: &mut Rng, time: Duration) {
 
 /// Moves the coordinator to the next broker in even rounds, and kills it in odd rounds.
 fn fail_over(stage: &mut Stage, rng: &mut Rng, round: usize) {
-    let (mut turn, mut found) = (0, Err(String::new()));
+    let mut turn = 0;
+    let mut found = Err(String::new());
     until(HEAL_TIMEOUT, || {
         found = leader(STATE_TOPIC, 0, BROKERS, &mut turn, TIMEOUT);
         found.is_ok()

@@ -43,7 +43,10 @@ pub fn check_partition(partition: i32, history: &History) -> usize {
         }
     }
     let seen = history.partition(partition);
-    let (acks, read, latest, committed) = (seen.acks.clone(), seen.read.clone(), seen.latest.0, seen.committed);
+    let acks = seen.acks.clone();
+    let read = seen.read.clone();
+    let latest = seen.latest.0;
+    let committed = seen.committed;
     drop(seen);
     let mut lost = 0;
     for ack in &acks {

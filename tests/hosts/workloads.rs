@@ -195,7 +195,8 @@ fn produce_one(topic: &str, acks: i16, text: &str) -> Result<(), String> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |age| age.as_millis() as i64);
     builder.push(now, None, Some(text.as_bytes()), &[]);
     let batch = builder.finish();
-    let (mut turn, mut why) = (0, String::new());
+    let mut turn = 0;
+    let mut why = String::new();
     let done = until(HEAL_TIMEOUT, || {
         let outcome = crate::writer::leader(topic, 0, BROKERS, &mut turn, TIMEOUT)
             .and_then(|leader| ClientConn::open(leader, HEAL_TIMEOUT))
@@ -231,8 +232,10 @@ pub fn slow_follower(stage: &mut Stage, _: &mut Rng, time: Duration) {
     let slow = stage.other(leader);
     stage.log(&format!("broker {leader} leads {topic}, broker {slow} is throttled to 5 MB/s"));
     stage.host(slow).slow_down("40mbit");
-    let (writing, over) = (AtomicBool::new(true), AtomicBool::new(false));
-    let (history, hosts) = (stage.history.clone(), &mut stage.hosts);
+    let writing = AtomicBool::new(true);
+    let over = AtomicBool::new(false);
+    let history = stage.history.clone();
+    let hosts = &mut stage.hosts;
     let (changes, sent) = std::thread::scope(|scope| {
         // About twice the bandwidth of the throttled link.
         let bulk = scope.spawn(|| saturate(topic, Duration::from_millis(40), &writing));
@@ -259,7 +262,8 @@ pub fn slow_follower(stage: &mut Stage, _: &mut Rng, time: Duration) {
 
 /// Polls the ISR until `over` is set and returns its size after each change.
 pub fn watch_isr_size(topic: &str, partition: i32, history: &History, over: &AtomicBool) -> Vec<usize> {
-    let (mut changes, mut last) = (Vec::new(), 3);
+    let mut changes = Vec::new();
+    let mut last = 3;
     while !over.load(Ordering::Relaxed) {
         let view =
             (1..=BROKERS).find_map(|broker| topic_metadata(&mut ClientConn::open(broker, TIMEOUT).ok()?, topic).ok());
@@ -275,7 +279,8 @@ pub fn watch_isr_size(topic: &str, partition: i32, history: &History, over: &Ato
 }
 
 fn wait_for_leader(topic: &str) -> i32 {
-    let (mut turn, mut found) = (0, 1);
+    let mut turn = 0;
+    let mut found = 1;
     until(HEAL_TIMEOUT, || {
         crate::writer::leader(topic, 0, BROKERS, &mut turn, TIMEOUT).is_ok_and(|leader| {
             found = leader;
@@ -292,7 +297,8 @@ pub fn saturate(topic: &str, pace: Duration, writing: &AtomicBool) -> usize {
         builder.push(0, None, Some(&[b'x'; 64 << 10]), &[]);
     }
     let batch = builder.finish();
-    let (mut sent, mut turn) = (0, 0);
+    let mut sent = 0;
+    let mut turn = 0;
     while writing.load(Ordering::Relaxed) {
         let leader = crate::writer::leader(topic, 0, BROKERS, &mut turn, TIMEOUT);
         let Ok(mut link) = leader.and_then(|leader| ClientConn::open(leader, TIMEOUT)) else { continue };

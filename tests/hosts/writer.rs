@@ -154,7 +154,8 @@ impl Writer<'_> {
                 let batch = self.window.pop_front().expect("a batch in flight");
                 let known = part.error_code == 0 && part.base_offset >= 0;
                 self.history.acked(partition, writer, &batch, known.then_some(part.base_offset));
-                (self.gap_since, self.is_known) = (None, true);
+                self.gap_since = None;
+                self.is_known = true;
                 Ok(())
             }
             code @ ErrorCode::OutOfOrderSequenceNumber => {

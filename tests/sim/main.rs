@@ -48,7 +48,9 @@ fn number(name: &str) -> Option<u64> {
 
 #[test]
 fn seeds() {
-    let (first, seconds, start) = (number("KQ_FIRST_SEED").unwrap_or(0), number("KQ_SIM_SECONDS"), Instant::now());
+    let first = number("KQ_FIRST_SEED").unwrap_or(0);
+    let seconds = number("KQ_SIM_SECONDS");
+    let start = Instant::now();
     let count = number("KQ_SIM_SEEDS").unwrap_or(if seconds.is_some() { u64::MAX } else { SEEDS });
     let only = std::env::var("KQ_SIM_PRESET").ok().map(|name| Preset::named(&name));
     let runs = mix(first..first.saturating_add(count), only);

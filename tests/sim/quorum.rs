@@ -473,7 +473,8 @@ impl World {
     }
 
     fn agree_on_more(&mut self) -> Result<(), String> {
-        let (until, known) = (self.now + QUIET_MS, self.chains.keys().last().copied().unwrap_or(0));
+        let until = self.now + QUIET_MS;
+        let known = self.chains.keys().last().copied().unwrap_or(0);
         let acks = self.acks;
         while self.now < until {
             self.step()?;

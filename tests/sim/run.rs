@@ -147,7 +147,8 @@ pub struct Report {
 
 /// Attempts the runs on all cores.
 pub fn attempt_all(runs: impl Iterator<Item = Run> + Send) -> Report {
-    let (runs, report) = (Mutex::new(runs), Mutex::new(Report::default()));
+    let runs = Mutex::new(runs);
+    let report = Mutex::new(Report::default());
     let next = || runs.lock().expect("no thread panics").next();
     let work = || {
         while let Some(run) = next() {

@@ -104,7 +104,9 @@ impl Driver {
         manager.limit_write_ahead_log(limit_bytes);
         manager.scale_checkpoint_interval();
         manager.set_tuning(Tuning::scaled_down(TUNING_DIVISOR));
-        let (jobs, logs, errors) = (Vec::new(), Vec::new(), Vec::new());
+        let jobs = Vec::new();
+        let logs = Vec::new();
+        let errors = Vec::new();
         Driver {
             manager,
             disks,
@@ -241,7 +243,9 @@ impl Driver {
     fn open(&mut self, partition: usize) {
         let id = 1 + self.logs.iter().map(|model| model.id).max().unwrap_or(0);
         let model = &mut self.logs[partition];
-        (model.id, model.generation, model.opened) = (id, 0, None);
+        model.id = id;
+        model.generation = 0;
+        model.opened = None;
         let name = LogName { topic: "t".to_owned(), topic_id: Uuid([9; 16]), partition: partition as i32 };
         let config = Arc::new(LogConfig {
             segment_bytes: self.segment_bytes,
@@ -251,7 +255,8 @@ impl Driver {
             file_delete_delay_ms: 0,
             ..LogConfig::default()
         });
-        let (log, dir) = (LogId(id), Some(model.dir));
+        let log = LogId(id);
+        let dir = Some(model.dir);
         self.submit([Effect::Open { log, generation: 0, name, dir, config, replay: false, must_exist: false }]);
         self.wait_for(partition, |model| model.opened.is_some());
     }
@@ -263,11 +268,14 @@ impl Driver {
     /// The effects that append one record, if the log is open.
     fn append(&mut self, partition: usize, bytes: usize) -> Vec<Effect<'static>> {
         let (log, generation) = self.handle(partition);
-        let (model, mut effects) = (&mut self.logs[partition], Vec::new());
+        let model = &mut self.logs[partition];
+        let mut effects = Vec::new();
         if model.opened.is_none() {
             return effects;
         }
-        let (offset, epoch, value) = (model.records.len(), model.epoch, self.rng.bytes(bytes));
+        let offset = model.records.len();
+        let epoch = model.epoch;
+        let value = self.rng.bytes(bytes);
         let mut builder = Builder::new(Codec::None, None);
         builder.push(START, Some([(offset % KEYS) as u8].as_slice()), Some(value.as_slice()), &[]);
         let is_new_epoch = model.records.last().is_none_or(|last| last.epoch != epoch);
@@ -319,7 +327,9 @@ impl Driver {
     fn truncate(&mut self, partition: usize) {
         let model = &mut self.logs[partition];
         let end = model.records.len().saturating_sub(1 + self.rng.below(3_usize));
-        (model.synced, model.next_end, model.opened) = (model.synced.min(end), Some(end), None);
+        model.synced = model.synced.min(end);
+        model.next_end = Some(end);
+        model.opened = None;
         model.generation += 1;
         model.epoch += Epoch::from(self.rng.one_in(2));
         let (log, generation) = self.handle(partition);
@@ -330,7 +340,8 @@ impl Driver {
     fn recreate(&mut self, partition: usize) {
         self.submit([Effect::Delete { log: self.handle(partition).0, removal: Removal::unchecked() }]);
         let model = &mut self.logs[partition];
-        (model.synced, model.next_end) = (0, Some(0));
+        model.synced = 0;
+        model.next_end = Some(0);
         self.open(partition);
         self.drain();
     }
@@ -340,7 +351,8 @@ impl Driver {
         self.append_bulk(COMPACTED);
         self.append_bulk(COMPACTED);
         self.wait_for(COMPACTED, |model| model.synced == model.records.len());
-        let ((log, generation), upto) = (self.handle(COMPACTED), self.logs[COMPACTED].synced as Offset);
+        let (log, generation) = self.handle(COMPACTED);
+        let upto = self.logs[COMPACTED].synced as Offset;
         self.submit([Effect::Retain {
             log,
             generation,
@@ -397,7 +409,8 @@ impl Driver {
     }
 
     fn cut_power(&mut self) {
-        let (loses_all, rng) = (self.rng.one_in(4), &mut self.rng);
+        let loses_all = self.rng.one_in(4);
+        let rng = &mut self.rng;
         self.disks = self.disks.each_ref().map(|disk| disk.power_cut(&mut || if loses_all { 0 } else { rng.bits() }));
     }
 

@@ -116,7 +116,8 @@ fn without_compat_exports(code: &str) -> String {
 
 /// Whether a chain of imports leads from one module to another.
 fn reaches(imports: &BTreeSet<(String, String)>, from: &str, to: &str) -> bool {
-    let (mut seen, mut pending) = (BTreeSet::new(), vec![from]);
+    let mut seen = BTreeSet::new();
+    let mut pending = vec![from];
     while let Some(module) = pending.pop() {
         if seen.insert(module) {
             pending.extend(imports.iter().filter(|import| import.0 == module).map(|import| import.1.as_str()));
@@ -128,7 +129,8 @@ fn reaches(imports: &BTreeSet<(String, String)>, from: &str, to: &str) -> bool {
 /// The rules that the files of a crate break.
 fn violations(rules: &Layered, layers: &BTreeMap<String, u32>, files: &[File]) -> Vec<String> {
     let source = rules.source;
-    let (mut wrong, mut within_layers) = (Vec::new(), BTreeSet::new());
+    let mut wrong = Vec::new();
+    let mut within_layers = BTreeSet::new();
     for File { path, text } in files.iter().filter(|file| file.path.starts_with(source)) {
         let module = module(source, path);
         if module == Some(COMPAT) {

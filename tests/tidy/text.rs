@@ -37,7 +37,8 @@ fn find(marks: &[String]) -> Vec<String> {
 fn has_word(line: &str, mark: &str) -> bool {
     let edge = |c: Option<char>| !c.is_some_and(|c| c.is_alphanumeric() || c == '_');
     line.match_indices(mark).any(|(at, _)| {
-        let (before, after) = (&line[..at], &line[at + mark.len()..]);
+        let before = &line[..at];
+        let after = &line[at + mark.len()..];
         edge(before.chars().next_back()) && (!mark.ends_with(char::is_alphanumeric) || edge(after.chars().next()))
     })
 }

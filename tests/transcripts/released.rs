@@ -79,7 +79,8 @@ impl Program {
         RequestHeader { api_key: M::KEY, api_version: version, correlation_id: 7, client_id: None }
             .encode(&mut frame, false);
         request.write(&mut frame, version);
-        let (peer, mut effects) = (Peer { listener: 0, host: "h".to_owned() }, Vec::new());
+        let peer = Peer { listener: 0, host: "h".to_owned() };
+        let mut effects = Vec::new();
         self.node.step(
             NOW,
             Input::Frame { conn: ConnId(1), slot: self.slot, peer: &peer, bytes: frame.as_bytes() },

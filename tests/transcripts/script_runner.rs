@@ -179,7 +179,8 @@ impl ScriptRunner {
         let partition = FetchPartition { fetch_offset: from, partition_max_bytes: 1000, ..Default::default() };
         let topic = FetchTopic { topic: topic.into(), partitions: vec![partition], ..Default::default() };
         let topics = if topic.topic == "-" { Vec::new() } else { vec![topic] };
-        let (session_id, session_epoch) = (if epoch > 0 { self.session } else { 0 }, epoch);
+        let session_id = if epoch > 0 { self.session } else { 0 };
+        let session_epoch = epoch;
         let request =
             FetchRequest { max_wait_ms: wait, min_bytes: 1, session_id, session_epoch, topics, ..Default::default() };
         self.request(11, &request);
@@ -196,7 +197,8 @@ impl ScriptRunner {
 
     fn complete(&mut self, verb: &str, topic: &str, end: Offset) {
         let (&log, told) = self.logs.iter().find(|(_, told)| told.name == format!("{topic}-0")).expect("no such log");
-        let (generation, known_end) = (told.generation, told.end);
+        let generation = told.generation;
+        let known_end = told.end;
         let fault = StorageError::new("no luck".to_owned());
         match verb {
             "appended" => {

@@ -136,7 +136,8 @@ fn refused_pushes_are_not_forwarded_and_a_stale_client_may_ask_again_at_once() {
 #[test]
 fn an_instance_belongs_to_its_connection_which_keeps_only_one() {
     let (mut world, conn) = start(&[1], COLLECTOR);
-    let (request, other) = (subscribe(&mut world, conn), world.connect(1));
+    let request = subscribe(&mut world, conn);
+    let other = world.connect(1);
     push(&mut world, other, &PushTelemetryRequest { terminating: true, ..request.clone() }, ErrorCode::None);
     push(&mut world, conn, &request, ErrorCode::None);
     get(&mut world, conn, Uuid::ZERO);
@@ -147,7 +148,8 @@ fn an_instance_belongs_to_its_connection_which_keeps_only_one() {
 fn any_broker_accepts_a_subscription_id_and_identifies_the_client() {
     let (mut world, conn) = start(&[1, 2, 3], COLLECTOR);
     configure(&mut world, "s", &[("metrics", "a,b")]);
-    let (request, other) = (subscribe(&mut world, conn), world.connect(2));
+    let request = subscribe(&mut world, conn);
+    let other = world.connect(2);
     world.set_fact(2, other, ConnectionFact::CertificateUser("alice"));
     push(&mut world, other, &request, ErrorCode::None);
     let pushed = world.take_telemetry(2).remove(0);

@@ -133,7 +133,8 @@ fn status(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let missing = |name: &String| {
         let keys = (0..kafka.cluster.topics.get(name)?.partitions.len() as i32).map(|index| (name.clone(), index));
         keys.map(|key| {
-            let (log, end) = (logs.get(&key)?, ends.get(&key)?.as_ref().ok()?.0);
+            let log = logs.get(&key)?;
+            let end = ends.get(&key)?.as_ref().ok()?.0;
             Some((end - log.remote_end.unwrap_or(0).max(log.start)).max(0))
         })
         .sum()
@@ -162,7 +163,8 @@ fn verify(ui: &mut Ui, ctx: &Ctx, args: &VerifyArgs) -> Result<(), Failure> {
     if backups.is_empty() {
         return Err(Failure::new("BACKUP_NOT_FOUND", "this cluster has no backup yet").hint("see `kq backup status`"));
     }
-    let (mut gaps, mut partitions) = (Vec::new(), Vec::new());
+    let mut gaps = Vec::new();
+    let mut partitions = Vec::new();
     for backup in backups {
         let findings = inspect_backup(&mut kafka, backup.id)?;
         if findings.point_at.is_none() {

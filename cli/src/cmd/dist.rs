@@ -128,7 +128,8 @@ fn copy_cluster_files(ui: &mut Ui, ctx: &Ctx, args: &Args, options: &Options) ->
         false => ClusterFiles::with_release(cluster, args.release.as_deref(), args.dir.as_deref())?,
     };
     args.revision.check(ui, cluster, &args.hosts)?;
-    let (nodes, resumes) = (args.hosts.nodes(cluster)?, ctx.resumes.as_deref());
+    let nodes = args.hosts.nodes(cluster)?;
+    let resumes = ctx.resumes.as_deref();
     let steps = vec![(STEP.to_owned(), nodes.iter().map(|node| node.host.clone()).collect())];
     let intent = Intent { cluster, title: &files.title(), steps, resume_args: &[] };
     let record = if args.dry_run { None } else { Some(Record::open(intent, resumes)?) };
@@ -155,7 +156,8 @@ fn report(ui: &mut Ui, args: &Args, Copied { sources, rows, mut failures }: Copi
         outcome.warnings.iter().for_each(|warning| ui.warn(format!("{host}: {warning}")));
     }
     for source in sources.iter().filter(|source| !source.special.is_empty()) {
-        let (first, count) = (source.special[0].display(), source.special.len());
+        let first = source.special[0].display();
+        let count = source.special.len();
         ui.warn(format!("skipped {count} special files (pipes, sockets, devices), such as {first}"));
     }
     if args.delete && !sources.iter().all(|source| source.complete) {

@@ -75,8 +75,10 @@ pub fn schema(args: &Args) -> OutputSchema {
 }
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    let (own, platform) = (Home::find(args.dir.as_deref()), args.target.clone().unwrap_or_else(target));
-    let (home, is_native) = (own.for_target(&platform), platform == target());
+    let own = Home::find(args.dir.as_deref());
+    let platform = args.target.clone().unwrap_or_else(target);
+    let home = own.for_target(&platform);
+    let is_native = platform == target();
     if args.list {
         return list_remote(ui, args.mirror.as_deref(), &home, &platform);
     }

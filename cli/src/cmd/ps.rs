@@ -61,7 +61,8 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
             _ => Ok(seen),
         }
     });
-    let (mut rows, mut failures) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut failures = Vec::new();
     for (target, answer) in targets.iter().zip(answers) {
         let row = |daemon| Row { host: target.host.clone(), daemon };
         match answer {

@@ -141,8 +141,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let consumer = ShareConsumer::join(kafka.settings(), &args.group, &args.topic, Attempts::OnlyReleases, &stop)?;
     drop(kafka);
     ui.note(format!("Pushing {} to {} as a member of {}", args.topic, endpoint.origin(), args.group));
-    let (ending, mut totals) =
-        (push::Ending { stop: &stop, attempts_max: None, idle_timeout: None }, push::Totals::default());
+    let ending = push::Ending { stop: &stop, attempts_max: None, idle_timeout: None };
+    let mut totals = push::Totals::default();
     let result =
         push::run(ui, (&consumer, &mut group, &args.topic), (&endpoint, &mut decoder), limits, &ending, &mut totals);
     ui.note(format!("Delivered {} records and rejected {}", totals.accepted, totals.rejected));

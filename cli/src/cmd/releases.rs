@@ -91,7 +91,8 @@ pub fn remote_schema() -> OutputSchema {
 /// # Errors
 /// If the repository cannot be read.
 pub fn list_remote(ui: &mut Ui, repository: Option<&str>, home: &Home, target: &str) -> Result<(), Failure> {
-    let (offers, installed) = (Repository::find(repository)?.offers(target)?, home.installed()?);
+    let offers = Repository::find(repository)?.offers(target)?;
+    let installed = home.installed()?;
     let row = |offer: Offer| Remote { installed: installed.contains(&offer.version), offer };
     ui.rows(REMOTE, &offers.into_iter().map(row).collect::<Vec<_>>())
 }

@@ -348,7 +348,8 @@ fn describe_plan(ui: &Ui, plan: &[Outcome], cluster: Option<&Backup>, options: &
             Some(newest) => format!("{} offset(s) up to {}", outcome.offsets(), format_time(newest)),
             None => format!("{} offset(s)", outcome.offsets()),
         };
-        let (partitions, method) = (topic.partitions, method(outcome));
+        let partitions = topic.partitions;
+        let method = method(outcome);
         ui.note(format!("restore topic {name} ({method}): {partitions} partition(s), {records}"));
         outcome.warnings.iter().for_each(|warning| ui.warn(format!("topic {name}: {warning}")));
         if outcome.offsets() == 0 {

@@ -13,7 +13,9 @@ use std::ffi::OsString;
 pub fn expand(root: &Command, words: &[OsString]) -> Vec<OsString> {
     let connection = TimeoutArgs::augment_args(ConnectArgs::augment_args(Command::new("connection")));
     let (program, mut rest) = words.split_at(words.len().min(1));
-    let (mut command, mut path, mut flags) = (root, Vec::new(), Vec::new());
+    let mut command = root;
+    let mut path = Vec::new();
+    let mut flags = Vec::new();
     while let Some(word) = rest.first().filter(|_| command.is_subcommand_required_set()) {
         if let Some(flag) = Flag::first(&connection, rest) {
             flags.extend_from_slice(flag.words);
@@ -23,7 +25,8 @@ pub fn expand(root: &Command, words: &[OsString]) -> Vec<OsString> {
             command = root;
         } else if let Some(subcommand) = command.find_subcommand(word) {
             path.push(word.clone());
-            (command, rest) = (subcommand, &rest[1..]);
+            command = subcommand;
+            rest = &rest[1..];
         } else {
             // With the flags last, clap reports this word, or shows the help that it asks for.
             return [program, path.as_slice(), rest, flags.as_slice()].concat();

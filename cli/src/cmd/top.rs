@@ -70,7 +70,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     args.ssh.resolve()?;
     let options = ConnectOptions { ssh: args.ssh, ..ConnectOptions::default() };
     let gauges = topology.map_or_else(Gauges::none, |topology| Gauges::start(&topology, interval, options));
-    let (mut sampler, readings) = (Sampler::new(kafka), gauges.clone());
+    let mut sampler = Sampler::new(kafka);
+    let readings = gauges.clone();
     let mut sample = move || -> Result<Sample, Failure> {
         let mut sample = sampler.sample()?;
         sample.brokers.iter_mut().for_each(|broker| broker.gauges = readings.get(broker.id));

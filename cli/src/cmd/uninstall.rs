@@ -23,7 +23,8 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
-    let (home, version) = (Home::find(args.dir.as_deref()), args.version.parse::<Version>()?);
+    let home = Home::find(args.dir.as_deref());
+    let version = args.version.parse::<Version>()?;
     let homes = home.targets_with(&version)?;
     if args.change.dry_run {
         homes.iter().for_each(|home| ui.note(format!("would remove {}", home.release(&version).display())));

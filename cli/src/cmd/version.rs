@@ -34,7 +34,8 @@ pub fn schema() -> OutputSchema {
 
 pub fn run(ui: &mut Ui) -> Result<(), Failure> {
     let version = env!("CARGO_PKG_VERSION");
-    let (os, arch) = (std::env::consts::OS, std::env::consts::ARCH);
+    let os = std::env::consts::OS;
+    let arch = std::env::consts::ARCH;
     let speaks = kq::api::TABLE.len();
     match ui.format() {
         Format::Json | Format::Yaml => {

@@ -36,7 +36,9 @@ impl Gauges {
         let gauges = Gauges::none();
         for node in topology.nodes.iter().filter(|node| node.is(Role::Broker)) {
             gauges.readings().insert(node.id, HostReading::Pending);
-            let (own, topology, node) = (gauges.clone(), topology.clone(), node.clone());
+            let own = gauges.clone();
+            let topology = topology.clone();
+            let node = node.clone();
             std::thread::spawn(move || {
                 loop {
                     let _ = own.poll_host(&topology, &node, interval, options);
@@ -60,7 +62,8 @@ impl Gauges {
         let mut before: (Instant, Counts) = (Instant::now(), agent.call(&question)?);
         loop {
             std::thread::sleep(interval);
-            let (at, now) = (Instant::now(), agent.call(&question)?);
+            let at = Instant::now();
+            let now = agent.call(&question)?;
             let (earlier, then) = before;
             let seconds = (at - earlier).as_secs_f64();
             // Counters reset to 0 when a broker restarts.

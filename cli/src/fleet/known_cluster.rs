@@ -107,7 +107,8 @@ impl KnownCluster {
         if owners.is_empty() || owners.iter().any(|known| known.shared_hosts(topology) > 0) {
             return Ok(());
         }
-        let (path, hosts) = (topology.path.display(), owners[0].addresses.join(", "));
+        let path = topology.path.display();
+        let hosts = owners[0].addresses.join(", ");
         let message = format!("profile {profile} is the cluster on {hosts}, but its file {path} lists other hosts");
         Err(Failure::refusal("OTHER_CLUSTER", message).hint(
             "get that cluster's file with `kq cluster pull HOST --topology FILE`; if the hosts have new addresses, use \

@@ -201,7 +201,8 @@ fn decide<'a>(
         let is_running = survey.hosts.iter().any(|host| host.state == Unknown) && has_controller();
         (is_running, !is_running && !survey.has_quorum())
     };
-    let (reachable, foreign) = (survey.nodes(|host| host.state != Unknown), survey.nodes(|host| host.state == Foreign));
+    let reachable = survey.nodes(|host| host.state != Unknown);
+    let foreign = survey.nodes(|host| host.state == Foreign);
     if is_lost {
         require_readable(survey)?;
         let first = choose_first(survey, source)?;
@@ -253,7 +254,8 @@ fn choose_first<'a>(survey: &Survey<'a>, source: &'a Node) -> Result<&'a Node, F
 }
 
 fn warn_of_rebuild(reporter: &dyn Reporter, survey: &Survey<'_>, source: &Node, copy: &MetadataCopy) {
-    let (host, time) = (&source.host, format_time(copy.written_ms));
+    let host = &source.host;
+    let time = format_time(copy.written_ms);
     reporter.warn(&format!(
         "{host} has the latest metadata left: any change to topics, settings, users or ACLs after {time} is lost"
     ));
@@ -297,7 +299,8 @@ fn choose_release(
     let current = survey.hosts.iter().filter(|host| host.state == Current);
     let active = current.filter_map(|host| host.data.as_ref().ok()?.service.release.as_ref()?.parse::<Version>().ok());
     let named = topology.version.as_ref().and_then(|version| version.parse::<Version>().ok());
-    let (own, minimum) = (Version::own(), RELEASE_MIN.parse::<Version>()?);
+    let own = Version::own();
+    let minimum = RELEASE_MIN.parse::<Version>()?;
     let Some(deployed) = active.max().or(named) else { return Ok(own) };
     if deployed >= minimum || (actions.first.is_none() && actions.dropping.is_empty()) {
         return Ok(deployed);
@@ -318,7 +321,8 @@ fn stop_and_deploy(
     version: Version,
     options: &RecoverOptions<'_>,
 ) -> Result<Plan, Failure> {
-    let (joining, stopping) = (node_ids(&actions.joining), node_ids(&actions.stopping));
+    let joining = node_ids(&actions.joining);
+    let stopping = node_ids(&actions.stopping);
     let is_deployed_to = |host: &SurveyedHost<'_>| {
         stopping.contains(&host.node.id) || (joining.contains(&host.node.id) && !host.is_running())
     };
@@ -352,7 +356,8 @@ fn change_metadata(mut plan: Plan, actions: &Actions<'_>, copy: &MetadataCopy, o
     let mut survivors = vec![actions.first.map_or(voter, |first| first.id)];
     survivors.extend(&dropping);
     if let Some(first) = actions.first {
-        let (source, connect) = (actions.source.clone(), options.hosts.connect_options());
+        let source = actions.source.clone();
+        let connect = options.hosts.connect_options();
         plan = plan.one(first.id, RebuildQuorum { survivors: survivors.clone(), source, connect });
     }
     plan.on(&dropping, DropMetadata { survivors })

@@ -29,14 +29,17 @@ pub fn plan(
     step: RotationStep,
     within: Duration,
 ) -> Result<Plan, Failure> {
-    let (own, next) = (security.secrets.trust()?, security.secrets.next_authority()?);
+    let own = security.secrets.trust()?;
+    let next = security.secrets.next_authority()?;
     if next.is_none() && step == RotationStep::Reissue {
         return Err(too_early(format!("{} has no new CA", security.secrets.0.display()), "trust"));
     }
     // Without a rotation, `drop` has nothing left to do but to confirm that the hosts trust this machine's CA.
     let next = next.unwrap_or_else(|| own.clone());
     let rotation = || Rotation { security: security.clone(), step, known: own.union(&next), next: next.clone() };
-    let (name, first, serve) = (&topology.name, nodes[0].id, || ServeCertificate { within });
+    let name = &topology.name;
+    let first = nodes[0].id;
+    let serve = || ServeCertificate { within };
     let begin = |title: String| Plan::new(title, topology, nodes).all(CheckHost(rotation()));
     Ok(match step {
         RotationStep::Trust => begin(format!("make cluster {name} trust a new CA"))
@@ -74,7 +77,8 @@ impl Step for CheckHost {
     }
 
     fn done(&self, host: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
-        let (Rotation { security, step, known, next }, status) = (&self.0, inspect(host)?);
+        let Rotation { security, step, known, next } = &self.0;
+        let status = inspect(host)?;
         let trusted = trusted(&status);
         let has_dropped = security.secrets.is_rotating() && trusted == *next;
         if trusted.is_empty() {
@@ -131,7 +135,8 @@ impl Step for UpdateHost {
     }
 
     fn done(&self, host: &mut HostContext<'_>) -> Result<Option<String>, Failure> {
-        let (Rotation { security, step, next, .. }, status) = (&self.0, inspect(host)?);
+        let Rotation { security, step, next, .. } = &self.0;
+        let status = inspect(host)?;
         let is_done = match step {
             RotationStep::Trust => {
                 security.secrets.next_authority()?.is_some_and(|next| trusted(&status).includes(&next))

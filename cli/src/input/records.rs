@@ -174,7 +174,8 @@ impl Source {
         // The parser skips empty lines and the LF of a CRLF, so strip them from the start of the row.
         while matches!(self.delimiter, Delimiter::CsvRow(_)) && length > 0 && matches!(self.buffer[from], b'\n' | b'\r')
         {
-            (from, length) = (from + 1, length - 1);
+            from += 1;
+            length -= 1;
         }
         if matches!(self.delimiter, Delimiter::Line) && gap > 0 && length > 0 && self.buffer[from + length - 1] == b'\r'
         {
@@ -265,7 +266,8 @@ impl Source {
 
 /// Feeds new bytes to the parser, and returns the position of the line end that completes a row.
 fn csv_end(parser: &mut csv_core::Reader, bytes: &[u8]) -> Option<usize> {
-    let (mut at, mut discarded) = (0, [0; 256]);
+    let mut at = 0;
+    let mut discarded = [0; 256];
     // The parser would treat empty input as end of file.
     while at < bytes.len() {
         let (result, read, _) = parser.read_field(&bytes[at..], &mut discarded);

@@ -114,7 +114,9 @@ impl<'a> Index<'a> {
     fn verify_times(&self, log_path: &Path) -> Result<Vec<String>, Failure> {
         let mut batches = Batches::open(log_path, u64::MAX)?;
         let mut found = batches.next();
-        let (mut missing, mut wrong, mut unordered) = (Vec::new(), Vec::new(), Vec::new());
+        let mut missing = Vec::new();
+        let mut wrong = Vec::new();
+        let mut unordered = Vec::new();
         let mut before = -1;
         for &(timestamp, offset) in &self.entries {
             while found.as_ref().is_some_and(|(_, header, _)| header.last_offset() < offset) {

@@ -75,7 +75,9 @@ fn base64_of(bytes: &[u8]) -> Value {
 
 fn parse(value: &[u8]) -> Result<Value, WireError> {
     let mut r = Reader::new(value);
-    let (_frame, kind, version) = (r.uvarint()?, r.uvarint()?, r.uvarint()?);
+    let _frame = r.uvarint()?;
+    let kind = r.uvarint()?;
+    let version = r.uvarint()?;
     if kind == SECURITY_RECORD as u32 {
         return own_record("SECURITY_RECORD", r.take(r.remaining())?, version as i16);
     }
@@ -150,7 +152,8 @@ fn fields(r: &mut Reader<'_>, info: &StructInfo, version: i16) -> Result<Value, 
         object.insert(camel(field.name), value_of(r, field.ty, field.inner, version)?);
     }
     for _ in 0..r.uvarint()? {
-        let (tag, length) = (r.uvarint()?, r.uvarint()? as usize);
+        let tag = r.uvarint()?;
+        let length = r.uvarint()? as usize;
         let mut inside = Reader::new(r.take(length)?);
         if let Some(field) = fields.iter().find(|field| field.tag == Some(tag) && has(field)) {
             object.insert(camel(field.name), value_of(&mut inside, field.ty, field.inner, version)?);

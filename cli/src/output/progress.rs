@@ -124,7 +124,8 @@ impl Reporter for LoggedProgress<'_> {
         if std::io::stderr().is_terminal() || !self.0.prints_notices() {
             return Reporter::progress(self.0, what, total);
         }
-        let (what, last) = (what.to_owned(), Mutex::new(Instant::now()));
+        let what = what.to_owned();
+        let last = Mutex::new(Instant::now());
         Box::new(move |done| {
             let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
             if last.elapsed() >= LINE_INTERVAL {

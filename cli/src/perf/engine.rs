@@ -142,7 +142,8 @@ impl Engine {
             let until = if more { now } else { next_tick };
             self.wait(&mut events, until, load.due())?;
             for event in events.drain(..) {
-                let (connection, flags) = (event.data.u64() as usize, event.flags);
+                let connection = event.data.u64() as usize;
+                let flags = event.flags;
                 if flags.contains(epoll::EventFlags::OUT) {
                     self.peers[connection].full = false;
                     self.flush(load, connection);
@@ -298,13 +299,15 @@ impl Input {
     /// Free space for the next read. It is never empty.
     fn free_space(&mut self) -> &mut [u8] {
         if self.start == self.end {
-            (self.start, self.end) = (0, 0);
+            self.start = 0;
+            self.end = 0;
         }
         let have = self.end - self.start;
         let needed = self.wanted.max(READ_BYTES).min(have + GROW_BYTES_MAX).max(have + 1);
         if self.bytes.len() - self.start < needed {
             self.bytes.copy_within(self.start..self.end, 0);
-            (self.start, self.end) = (0, have);
+            self.start = 0;
+            self.end = have;
             if self.bytes.len() < needed {
                 self.bytes.resize(needed, 0);
             }

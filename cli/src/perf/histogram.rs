@@ -123,7 +123,8 @@ mod tests {
     #[test]
     fn every_latency_is_kept_within_one_percent() {
         for ns in [0, 1, 63, 64, 65, 127, 128, 129, 1_000, 65_535, 65_536, 123_456_789, u64::MAX / 3, u64::MAX] {
-            let (mut histogram, mut slowest) = (Histogram::default(), Histogram::default());
+            let mut histogram = Histogram::default();
+            let mut slowest = Histogram::default();
             histogram.add(Duration::from_nanos(ns), 3);
             slowest.add(Duration::MAX, 1);
             histogram.merge(&slowest);

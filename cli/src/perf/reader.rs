@@ -132,7 +132,9 @@ impl ConsumeLoad {
             return Err(Failure::from_error_code(code, what(cursor.next), None));
         }
         let bytes = data.records.as_ref().map_or(&[][..], |records| records.bytes());
-        let (mut records, mut size, mut next) = (0, 0, cursor.next);
+        let mut records = 0;
+        let mut size = 0;
+        let mut next = cursor.next;
         let damaged = |offset: i64, error| Failure::new("CORRUPT_MESSAGE", what(offset)).because(error);
         // The last batch may be truncated, in which case it is fetched again.
         for found in batches(bytes) {
@@ -166,13 +168,15 @@ impl ConsumeLoad {
         if !code.is_none() {
             return Err(Failure::from_error_code(code, format!("topic {}", self.plan.topic), None));
         }
-        let (mut records, mut bytes) = (0, 0);
+        let mut records = 0;
+        let mut bytes = 0;
         let state = &mut self.connections[connection];
         for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
             let cursor = state.cursors.iter_mut().find(|cursor| cursor.partition == data.partition_index);
             let Some(cursor) = cursor else { continue };
             let (more_records, more_bytes) = ConsumeLoad::count(&self.plan, cursor, data)?;
-            (records, bytes) = (records + more_records, bytes + more_bytes);
+            records += more_records;
+            bytes += more_bytes;
             if cursor.next >= cursor.end && self.plan.at_end == AtEnd::Restart {
                 cursor.next = cursor.start;
             }
@@ -258,7 +262,8 @@ impl Load for ConsumeLoad {
 
     fn lost(&mut self, connection: usize, why: Failure) {
         let state = &mut self.connections[connection];
-        (state.alive, state.sent_at) = (false, None);
+        state.alive = false;
+        state.sent_at = None;
         self.fail(why);
     }
 
@@ -346,7 +351,8 @@ mod tests {
     #[test]
     fn whole_batches_are_counted_to_the_end() {
         let mut reading = reading(u64::MAX, Verify::Checksums, AtEnd::Stop);
-        let (one, two) = (batch(0), batch(2));
+        let one = batch(0);
+        let two = batch(2);
         let cut = [one.as_slice(), &two[..two.len() - 1]].concat();
         assert_eq!(round(&mut reading, 1, ErrorCode::None, &cut), Some(0));
         assert_eq!(round(&mut reading, 2, ErrorCode::None, &two), Some(2));

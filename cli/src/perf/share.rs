@@ -202,7 +202,8 @@ impl<'a> ShareLoad<'a> {
         }
         self.totals.batch_bytes += data.records.as_ref().map_or(0, |records| records.bytes().len());
         for range in &data.acquired_records {
-            let (first_offset, last_offset) = (range.first_offset, range.last_offset);
+            let first_offset = range.first_offset;
+            let last_offset = range.last_offset;
             let invalid = |reason: &str| {
                 Failure::new("LOAD", format!("group {group}: offsets {first_offset} to {last_offset} {reason}"))
             };
@@ -279,7 +280,8 @@ impl Load for ShareLoad<'_> {
 
     fn answered(&mut self, now: Instant, connection: usize, frame: &[u8]) -> Result<(), Failure> {
         let consumer = &mut self.consumers[connection];
-        let (epoch, latency) = (consumer.epoch, now.saturating_duration_since(consumer.sent_at));
+        let epoch = consumer.epoch;
+        let latency = now.saturating_duration_since(consumer.sent_at);
         let accepted: i64 = consumer.acquired.drain(..).map(|batch| batch.last_offset - batch.first_offset + 1).sum();
         let response = decode::<ShareFetch>(frame, VERSION, epoch.max(0))?;
         let code = ErrorCode::from_code(response.error_code);

@@ -140,7 +140,8 @@ impl Consumed {
     /// The figures of Kafka's `ConsumerPerformance`: the totals, and the rates since `before`. The `elapsed` time
     /// includes the `rebalance`.
     pub fn columns(self, before: Consumed, elapsed: Duration, rebalance: Duration) -> String {
-        let (mb, records) = ((self.bytes - before.bytes) as f64 / MB, (self.records - before.records) as f64);
+        let mb = (self.bytes - before.bytes) as f64 / MB;
+        let records = (self.records - before.records) as f64;
         let fetch = elapsed.saturating_sub(rebalance);
         let [seconds, fetch_seconds] = [elapsed, fetch].map(|time| time.as_secs_f64().max(1e-9));
         format!(
@@ -220,7 +221,8 @@ mod tests {
 
     #[test]
     fn consumer_rates_cover_the_interval_and_fetch_rates_exclude_the_rebalance() {
-        let (before, total) = (Consumed { records: 10, bytes: 1 << 20 }, Consumed { records: 50, bytes: 9 << 20 });
+        let before = Consumed { records: 10, bytes: 1 << 20 };
+        let total = Consumed { records: 50, bytes: 9 << 20 };
         let columns = total.columns(before, Duration::from_secs(4), Duration::from_secs(3));
         assert_eq!(columns, "9.0000, 2.0000, 50, 10.0000, 3000, 1000, 8.0000, 40.0000");
         assert_eq!(consumer_time(CONSUMER_TIME_FORMAT, 951_782_400_000), "2000-02-29 00:00:00:000");

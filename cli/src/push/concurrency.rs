@@ -41,7 +41,8 @@ impl ConcurrencyLimit {
         } else if started_at >= self.decreased_at {
             self.successes += 1;
             if self.limit < self.threshold || self.successes >= self.limit {
-                (self.limit, self.successes) = ((self.limit + 1).min(self.max), 0);
+                self.limit = (self.limit + 1).min(self.max);
+                self.successes = 0;
             }
         }
     }
@@ -53,7 +54,9 @@ impl ConcurrencyLimit {
     fn decrease(&mut self, limit: usize, started_at: Instant, now: Instant) {
         if started_at >= self.decreased_at {
             self.limit = limit.max(1);
-            (self.threshold, self.successes, self.decreased_at) = (self.limit, 0, now);
+            self.threshold = self.limit;
+            self.successes = 0;
+            self.decreased_at = now;
         }
     }
 }
@@ -65,7 +68,8 @@ mod tests {
     /// The limits of 40 rounds of requests, whose latency in milliseconds depends on their number.
     fn rounds(limit: &mut ConcurrencyLimit, now: &mut Instant, latency_ms: fn(u64) -> u64) -> Vec<usize> {
         let round = |_| {
-            let (started_at, requests) = (*now, limit.get());
+            let started_at = *now;
+            let requests = limit.get();
             *now += Duration::from_millis(latency_ms(requests as u64));
             (0..requests).for_each(|_| limit.succeeded(started_at, *now));
             requests

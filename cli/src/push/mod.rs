@@ -87,7 +87,8 @@ pub fn run(
     ending: &Ending<'_>,
     totals: &mut Totals,
 ) -> Result<(), Failure> {
-    let (scheduler, active_at) = (Scheduler::new(limits, Instant::now()), Instant::now());
+    let scheduler = Scheduler::new(limits, Instant::now());
+    let active_at = Instant::now();
     let mut pusher =
         Pusher { reporter, consumer, group, topic, scheduler, totals, active_at, warned_at: None, is_paused: false };
     pusher.check_order();
@@ -142,7 +143,8 @@ fn decode(
     record: &ShareRecord<'_>,
     stop: &AtomicBool,
 ) -> Option<Decoded> {
-    let (topic, mut warned_at) = (record.data.topic, None::<Instant>);
+    let topic = record.data.topic;
+    let mut warned_at = None::<Instant>;
     while !stop.load(Ordering::Relaxed) {
         match decoder.decode(reporter, topic, record.data.record) {
             Ok(decoded) => return Some(decoded),

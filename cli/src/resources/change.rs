@@ -36,7 +36,8 @@ impl Change {
         name: impl ToString,
         at: Option<&Location>,
     ) -> Change {
-        let (name, at) = (name.to_string(), at.cloned());
+        let name = name.to_string();
+        let at = at.cloned();
         Change { phase, step, action, kind, name, fields: Vec::new(), notes: Vec::new(), deletes_records: false, at }
     }
 

@@ -107,11 +107,13 @@ fn access(
     covers: &dyn Fn(Kind) -> bool,
     is_selected: &dyn Fn(&str) -> bool,
 ) -> Result<String, Failure> {
-    let (mut tables, mut other_quotas) = (Tables::new(), String::new());
+    let mut tables = Tables::new();
+    let mut other_quotas = String::new();
     let is_plain = |name: &str| !name.is_empty() && !name.starts_with("User:");
     for (name, credentials) in if covers(Kind::User) { snapshot::users(kafka)? } else { BTreeMap::new() } {
         let mut lines = format!("mechanisms = {}\n", list(credentials.keys().map(|mechanism| mechanism.name())));
-        let (fewest, most) = (credentials.values().min(), credentials.values().max());
+        let fewest = credentials.values().min();
+        let most = credentials.values().max();
         lines.extend(
             most.filter(|count| fewest == most && **count != ITERATIONS_MIN).map(|it| format!("iterations = {it}\n")),
         );
@@ -162,7 +164,8 @@ fn quotas(prefix: &str, limits: &Limits) -> String {
 fn acls(acls: &[&Acl]) -> String {
     let mut entries: BTreeMap<(ResourceKind, String, String), Vec<String>> = BTreeMap::new();
     for acl in acls {
-        let (is_cluster, is_prefixed) = (acl.kind == ResourceKind::Cluster, acl.pattern == PatternType::Prefixed);
+        let is_cluster = acl.kind == ResourceKind::Cluster;
+        let is_prefixed = acl.pattern == PatternType::Prefixed;
         let mut resource = if is_cluster { "true".to_owned() } else { string(&acl.name) };
         resource.extend(is_prefixed.then_some(", prefixed = true"));
         let mut rest = if acl.host == WILDCARD { String::new() } else { format!(", host = {}", string(&acl.host)) };
@@ -181,7 +184,8 @@ fn acls(acls: &[&Acl]) -> String {
 }
 
 fn schema_settings(registry: &Registry, subject: Option<&str>) -> Result<String, Failure> {
-    let (config, mut lines) = (registry.config(subject)?, String::new());
+    let config = registry.config(subject)?;
+    let mut lines = String::new();
     if !config.is_inherited {
         let level = Some(config.compatibility.to_lowercase()).filter(|level| !level.is_empty());
         lines.extend(level.map(|level| format!("compatibility = {}\n", string(&level))));

@@ -27,7 +27,8 @@ pub fn read(
     plan: &Plan,
     directory: Option<&Path>,
 ) -> Result<Passwords, Vec<Failure>> {
-    let (mut passwords, mut failures) = (Passwords::new(), Vec::new());
+    let mut passwords = Passwords::new();
+    let mut failures = Vec::new();
     for change in plan.changes.iter().filter(|change| matches!(change.step, Step::SetCredentials(_))) {
         let (user, at) = &declared.users[&change.name];
         match read_one(&change.name, user.password.as_ref(), directory) {
@@ -49,7 +50,8 @@ pub fn find_changed(
     directory: Option<&Path>,
     warnings: &mut Vec<String>,
 ) -> BTreeSet<String> {
-    let (mut passwords, mut unread) = (Passwords::new(), Vec::new());
+    let mut passwords = Passwords::new();
+    let mut unread = Vec::new();
     for (name, (user, _)) in declared.users.iter().filter(|(name, _)| existing.contains_key(*name)) {
         let has_login = user.mechanisms.as_ref().is_some_and(|mechanisms| !mechanisms.is_empty());
         if user.password.is_some() || (has_login && directory.is_some_and(|directory| directory.join(name).exists())) {

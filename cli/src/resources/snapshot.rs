@@ -110,7 +110,8 @@ pub fn topics(kafka: &mut Kafka, is_selected: impl Fn(&str) -> bool) -> Result<B
     let mut topics = BTreeMap::new();
     for (name, settings) in settings(kafka, ResourceKind::Topic, &names)? {
         let live = kafka.topic(&name)?;
-        let (id, partitions) = (live.id, live.partitions.len() as i32);
+        let id = live.id;
+        let partitions = live.partitions.len() as i32;
         let isrs = live.partitions.iter().map(|it| (it.leader.map_or(0, |_| it.isr.len()), it.replicas.len()));
         let smallest_isr = isrs.filter(|(isr, replicas)| isr < replicas).map(|(isr, _)| isr).min();
         let mut topic = Topic { id, partitions, factors: BTreeSet::new(), is_resizing: false, smallest_isr, settings };

@@ -133,7 +133,8 @@ fn run(ui: &mut Ui, signals: &Signals, options: &Options) -> Result<(), Failure>
     let mut test = Test { options, signals, started: Instant::now(), rebalance: None, total: Consumed::default() };
     let mut member = test.subscribe(ui, &mut kafka)?;
     let result = member.as_mut().map_or(Ok(()), |member| test.consume(ui, &mut kafka, member));
-    let (elapsed, ended_ms) = (test.started.elapsed(), now_ms());
+    let elapsed = test.started.elapsed();
+    let ended_ms = now_ms();
     if let Some(Err(failure)) = member.map(|mut member| member.close(&mut kafka, true)) {
         ui.error(&failure);
     }
@@ -205,9 +206,12 @@ impl Test<'_> {
     /// Reads until the number of records or the timeout is reached.
     fn consume(&mut self, ui: &mut Ui, kafka: &mut Kafka, member: &mut GroupConsumer) -> Result<(), Failure> {
         let options = self.options;
-        let (records, timeout) = (options.records(), Duration::from_millis(options.timeout));
+        let records = options.records();
+        let timeout = Duration::from_millis(options.timeout);
         let interval = Duration::from_millis(options.reporting_interval);
-        let (mut active_at, mut reported_at, mut reported) = (self.started, self.started, Consumed::default());
+        let mut active_at = self.started;
+        let mut reported_at = self.started;
+        let mut reported = Consumed::default();
         while self.total.records < records && active_at.elapsed() <= timeout && !self.signals.received() {
             let before = self.total.records;
             let total = &mut self.total;
@@ -238,7 +242,8 @@ impl Test<'_> {
                 let columns = self.total.columns(reported, now - reported_at, rebalance);
                 print(ui, &format!("{}, 0, {columns}", options.time(now_ms())))?;
                 ui.flush()?;
-                (reported_at, reported) = (now, self.total);
+                reported_at = now;
+                reported = self.total;
             }
         }
         Ok(())

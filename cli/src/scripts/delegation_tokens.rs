@@ -122,7 +122,8 @@ fn change(
 fn print_table(ui: &mut Ui, tokens: &[Token]) -> Result<(), Failure> {
     let rows = tokens.iter().map(|token| {
         let [issued, expiry, max] = [token.issued_at, token.expires_at, token.renewable_until].map(date);
-        let (owner, requester) = (token.owner.clone(), token.requester.clone());
+        let owner = token.owner.clone();
+        let requester = token.requester.clone();
         [token.id.clone(), token.password(), owner, requester, list(&token.renewers), issued, expiry, max]
     });
     for row in std::iter::once(HEADINGS.map(str::to_owned)).chain(rows) {

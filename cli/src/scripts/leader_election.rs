@@ -80,7 +80,9 @@ fn run(ui: &mut Ui, options: &Options) -> Result<(), Failure> {
     };
     let (results, pending) = elect(&mut kafka, kind, &partitions)?;
     warn_of_pending(&*ui, &pending);
-    let (mut elected, mut unneeded, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+    let mut elected = Vec::new();
+    let mut unneeded = Vec::new();
+    let mut errors = Vec::new();
     for partition in hash_order(results.keys().cloned()) {
         match &results[&partition] {
             Ok(()) if pending.contains(&partition) => {}

@@ -103,7 +103,9 @@ fn detach(args: &[OsString], log_dir: &Path) -> Result<(), Failure> {
     command.arg0(NAME).args([NEW_SESSION, "--quiet", "--ready"]).args(args);
     command.stdin(Stdio::null()).stderr(stdout.try_clone().map_err(failed)?).stdout(stdout);
     let mut child = command.spawn().map_err(failed)?;
-    let (began, mut reader, mut bytes) = (Instant::now(), reader.take(OUTPUT_BYTES_MAX), Vec::new());
+    let began = Instant::now();
+    let mut reader = reader.take(OUTPUT_BYTES_MAX);
+    let mut bytes = Vec::new();
     while began.elapsed() < STARTUP_WAIT {
         let status = child.try_wait().map_err(failed)?;
         reader.read_to_end(&mut bytes).map_err(failed)?;

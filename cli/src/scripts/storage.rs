@@ -195,7 +195,8 @@ impl FormatOptions {
 
 /// Prints the state of the log directories and returns the exit code.
 fn info(settings: &BrokerSettings) -> u8 {
-    let (mut found, mut problems) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut problems = Vec::new();
     let mut first: Option<MetaProperties> = None;
     let mut dirs = storage_dirs(settings);
     dirs.sort();

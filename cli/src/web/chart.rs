@@ -33,7 +33,8 @@ impl Chart {
         let top = ceiling(points.iter().map(|point| point.1).fold(0.0, f64::max));
         let x = |point: &(f64, f64)| SIZE * (1.0 - point.0 / (minutes * 60.0));
         let y = |point: &(f64, f64)| SIZE * (1.0 - point.1 / top);
-        let (mut line, mut area) = (String::new(), String::new());
+        let mut line = String::new();
+        let mut area = String::new();
         for run in points.chunk_by(|older, newer| older.0 - newer.0 <= GAP_SECONDS_MAX) {
             let corners: Vec<String> = run.iter().map(|point| format!("{:.0} {:.0}", x(point), y(point))).collect();
             let corners = corners.join("L");

@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn a_history_is_bounded_and_ends_with_the_latest_lag() {
-        let (start, mut points) = (Instant::now(), Points::new());
+        let start = Instant::now();
+        let mut points = Points::new();
         let mut add = |seconds: u32| {
             push(&mut points, start + Duration::from_secs(seconds.into()), seconds.into());
             points.iter().map(|point| point.1).collect::<Vec<_>>()

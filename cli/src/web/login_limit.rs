@@ -49,7 +49,8 @@ mod tests {
             [["192.0.2.1", "::ffff:192.0.2.1", "::ffff:192.0.2.2"], ["2001:db8::1", "2001:db8::2", "2001:db8:0:1::1"]]
         {
             let [client, same, other] = addresses.map(|text| text.parse::<IpAddr>().unwrap());
-            let (mut limit, start) = (LoginLimit::default(), Instant::now());
+            let mut limit = LoginLimit::default();
+            let start = Instant::now();
             for now in [start, start + WINDOW] {
                 for _ in 0..FAILURES_MAX {
                     assert_eq!(limit.wait(client, now), None);

@@ -71,7 +71,8 @@ pub fn paginate_by<T>(request: &Request, items: &mut Vec<T>, size: usize) -> Res
     let total = items.len();
     let pages = total.div_ceil(size).max(1);
     let page = request.number::<usize>("page")?.unwrap_or(1).clamp(1, pages);
-    let (start, end) = ((page - 1) * size, total.min(page * size));
+    let start = (page - 1) * size;
+    let end = total.min(page * size);
     items.truncate(end);
     items.drain(..start);
     Ok(Pager {

@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn repeats_and_excess_messages_are_counted() {
-        let (limit, start) = (LogLimit::new(), Instant::now());
+        let limit = LogLimit::new();
+        let start = Instant::now();
         assert_eq!(["a", "a", "a", "b"].map(|message| limit.admit(start, message)), [Some(0), None, None, Some(2)]);
         let admitted = (0..100).filter_map(|n| limit.admit(start, &n.to_string())).count();
         assert_eq!(admitted, MESSAGES_MAX - 2);

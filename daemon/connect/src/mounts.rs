@@ -35,9 +35,11 @@ fn deepest(path: &Path, mounts: &str) -> Option<Mount> {
     let mount = |line: &str| {
         let (left, right) = line.split_once(" - ")?;
         let mut fields = left.split(' ').skip(3).map(|field| field.replace("\\040", " "));
-        let (root, point) = (fields.next()?, PathBuf::from(fields.next()?));
+        let root = fields.next()?;
+        let point = PathBuf::from(fields.next()?);
         let mut words = right.split(' ').map(str::to_owned);
-        let (kind, source) = (words.next()?, words.next()?);
+        let kind = words.next()?;
+        let source = words.next()?;
         path.starts_with(&point).then_some(Mount { point, kind, root, source })
     };
     mounts.lines().filter_map(mount).max_by_key(|mount| mount.point.components().count())

@@ -92,7 +92,8 @@ mod tests {
     #[test]
     fn a_header_overrides_the_prefix_and_only_a_header_holds_a_guid() {
         let id = |bytes: &[u8], header: Option<&[u8]>| Framed::parse(bytes, header).map(|framed| framed.id);
-        let (prefixed, guid) = ([0u8, 0, 0, 1, 2, 7], [1u8; 17]);
+        let prefixed = [0u8, 0, 0, 1, 2, 7];
+        let guid = [1u8; 17];
         assert_eq!(id(&prefixed, None), Some(SchemaId::Id(258)));
         assert_eq!(id(&prefixed, Some(guid.as_slice())), Some(SchemaId::Guid(Guid([1; 16]))));
         assert_eq!(id(&guid, None), None);

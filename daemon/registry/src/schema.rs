@@ -79,7 +79,8 @@ impl Schema {
         let references = references.ok_or_else(|| {
             Error::invalid_schema("`references` must be a list of objects with a name, a subject and a version")
         })?;
-        let (metadata, rule_set) = (take("metadata").map(Box::new), take("ruleSet").map(Box::new));
+        let metadata = take("metadata").map(Box::new);
+        let rule_set = take("ruleSet").map(Box::new);
         Ok(Schema { schema_type, text, references, metadata, rule_set })
     }
 

@@ -103,7 +103,8 @@ impl Admin {
             Ok(principal) => principal,
             Err(refusal) => return Some(refusal.respond(format!("{}\n", refusal.message()))),
         };
-        let (host, right) = (client.ip.to_string(), (Operation::Describe, ResourceKind::Cluster, CLUSTER_NAME));
+        let host = client.ip.to_string();
+        let right = (Operation::Describe, ResourceKind::Cluster, CLUSTER_NAME);
         let check = move |node: &mut dyn LocalNode| node.authorize((&principal, &host), right, Some("HTTP"));
         let page = match self.event_loop.ask(check).await {
             Ok(Some(true)) => return None,

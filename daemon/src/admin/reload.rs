@@ -44,7 +44,8 @@ impl ConfigReader {
             return;
         }
         self.in_progress += 1;
-        let (options, tls) = (self.options.clone(), Arc::clone(&self.tls));
+        let options = self.options.clone();
+        let tls = Arc::clone(&self.tls);
         self.thread.run(move || {
             let settings = read(&options).and_then(|settings| {
                 let problems = tls.reload();
@@ -76,7 +77,8 @@ fn read(options: &Options) -> Result<Box<BrokerSettings>, Vec<String>> {
 /// Logs a successful reload and builds its response. Values are left out, because they may be secrets.
 pub fn report(reload: &Reload) -> HttpResponse {
     let list = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-    let (applied, restart_required) = (list(&reload.applied), list(&reload.restart_required));
+    let applied = list(&reload.applied);
+    let restart_required = list(&reload.restart_required);
     tracing::info!("reloaded the configuration; applied: {applied}; restart required: {restart_required}");
     let body = json!({ "applied": reload.applied, "restart_required": reload.restart_required });
     ("200 OK", "application/json", format!("{body}\n"))

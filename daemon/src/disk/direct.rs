@@ -11,8 +11,8 @@ const BLOCK_BYTES: usize = 4096;
 /// Fills `buffer` from `position`, up to the end of the file. Returns `None` if direct I/O is unavailable.
 pub(super) fn read(fd: BorrowedFd<'_>, buffer: &mut [u8], position: u64) -> Result<Option<usize>, Errno> {
     // The flag would affect every user of the descriptor, and the file may have been renamed.
-    let (path, flags) =
-        (format!("/proc/self/fd/{}", fd.as_raw_fd()), OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC);
+    let path = format!("/proc/self/fd/{}", fd.as_raw_fd());
+    let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
     let Ok(file) = rustix::fs::open(path.as_str(), flags, Mode::empty()) else { return Ok(None) };
     let skipped = (position % BLOCK_BYTES as u64) as usize;
     let len = (skipped + buffer.len()).next_multiple_of(BLOCK_BYTES);

@@ -105,7 +105,8 @@ impl FileCache {
     fn next_candidate(&self) -> Option<Arc<Handle>> {
         let mut state = lock(&self.state);
         let (id, handle) = state.open.range(state.cursor..).next().or_else(|| state.open.first_key_value())?;
-        let (cursor, handle) = (id + 1, handle.upgrade());
+        let cursor = id + 1;
+        let handle = handle.upgrade();
         state.cursor = cursor;
         handle
     }
@@ -125,7 +126,8 @@ mod tests {
     const CAPACITY: usize = 8;
 
     fn disk() -> (TempDir, Arc<FileCache>, RealDisk) {
-        let (dir, cache) = (tempfile::tempdir().unwrap(), FileCache::new(CAPACITY));
+        let dir = tempfile::tempdir().unwrap();
+        let cache = FileCache::new(CAPACITY);
         let disk = RealDisk::open_with_cache(dir.path(), Arc::clone(&cache)).unwrap();
         (dir, cache, disk)
     }
@@ -188,7 +190,8 @@ mod tests {
             std::fs::write(dir.path().join("other"), "other").unwrap();
             std::fs::rename(dir.path().join("other"), dir.path().join(name)).unwrap();
         };
-        let (open, closed) = (create(&disk, "open"), create(&disk, "closed"));
+        let open = create(&disk, "open");
+        let closed = create(&disk, "closed");
         replace("open");
         close_all(&cache);
         replace("closed");
@@ -197,7 +200,8 @@ mod tests {
 
     #[test]
     fn a_stalled_reaper_holds_a_limited_number_of_descriptors() {
-        let (cache, reaper) = (FileCache::new(4 * CLOSING_DIVISOR), ThreadPool::new("reaper", 1));
+        let cache = FileCache::new(4 * CLOSING_DIVISOR);
+        let reaper = ThreadPool::new("reaper", 1);
         let (resume, stalled) = std::sync::mpsc::channel();
         reaper.run(move || stalled.recv().unwrap());
         let file = Arc::new(tempfile::tempfile().unwrap());

@@ -17,7 +17,8 @@ const OVERLAP_ROUNDS: u32 = 32;
 
 pub(super) fn run(jobs: &Receiver<Job<RealDisk>>, mailbox: &Sender<StorageResult>) {
     super::progress::mark_flusher_thread();
-    let (mut waiting, mut overlap_rounds) = (None, 0_u32);
+    let mut waiting = None;
+    let mut overlap_rounds = 0_u32;
     while let Some(first) = waiting.take().or_else(|| jobs.recv().ok()) {
         let started = Instant::now();
         let result = Box::new(jobs.try_iter().fold(first, Job::merge).run());

@@ -78,7 +78,8 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Directory {
     pub fn new(path: PathBuf, fd: OwnedFd, cache: Arc<FileCache>, trusts_syncfs: bool) -> Directory {
-        let (reaper, writeback) = (ThreadPool::new("kqd-reap", 1), Writeback::new(trusts_syncfs));
+        let reaper = ThreadPool::new("kqd-reap", 1);
+        let writeback = Writeback::new(trusts_syncfs);
         let progress = Progress::new(fstat(&fd).ok().map(|stat| stat.st_dev), &path);
         Directory {
             path,
@@ -166,7 +167,8 @@ impl Directory {
     /// The handles of the file at `path`, or of the files in that directory.
     fn handles_at(&self, path: &str) -> Vec<Arc<Handle>> {
         // `0` is the character after `/`.
-        let (start, end): (Arc<str>, Arc<str>) = (path.into(), format!("{path}0").into());
+        let start: Arc<str> = path.into();
+        let end: Arc<str> = format!("{path}0").into();
         let handles = lock(&self.handles);
         let found = handles.range((start, 0)..(end, 0)).filter(|((other, _), _)| strip_path(other, path).is_some());
         found.filter_map(|(_, handle)| handle.upgrade()).collect()
@@ -178,7 +180,8 @@ impl Handle {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         dir.cache.make_room();
         let file = File::from(dir.open(path, OFlags::RDWR | flags, operation)?);
-        let (id, relative) = (NEXT_ID.fetch_add(1, Ordering::Relaxed), Arc::<str>::from(path));
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        let relative = Arc::<str>::from(path);
         let handle = Arc::new(Handle {
             path: dir.path.join(path),
             id,

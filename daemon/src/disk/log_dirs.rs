@@ -148,7 +148,8 @@ pub fn open_all(
     cluster_id: impl FnOnce(StoredCluster, NewId<'_>) -> Result<Uuid, String>,
     mut new_id: impl FnMut() -> Result<Uuid, String>,
 ) -> Result<LogDirs, String> {
-    let (mut dirs, mut unusable) = (Vec::new(), Vec::new());
+    let mut dirs = Vec::new();
+    let mut unusable = Vec::new();
     let paths = metadata_dir::storage_dirs(settings);
     let is_separate = !settings.log_dirs.contains(&paths[0]);
     if is_separate {
@@ -334,7 +335,8 @@ fn stored_cluster_id(
     let mut ids = formatted.filter(|(dir, id)| !is_outdated(dir, id)).map(|(dir, id)| (&dir.path, id));
     let Some((path, id)) = ids.next() else { return Ok(None) };
     if let Some((other_path, other)) = ids.find(|(_, other)| *other != id) {
-        let (path, other_path) = (path.display(), other_path.display());
+        let path = path.display();
+        let other_path = other_path.display();
         return Err(format!(
             "the log directories {path} and {other_path} belong to different clusters ({id} and {other})"
         ));

@@ -20,7 +20,8 @@ pub(super) struct Contents {
 
 impl Contents {
     pub fn of(dirs: &[LockedDir]) -> Result<Contents, String> {
-        let (mut contents, metadata) = (Contents::default(), metadata_dir_name());
+        let mut contents = Contents::default();
+        let metadata = metadata_dir_name();
         for dir in dirs {
             let names = dir.disk.list("").map_err(|error| error.what)?;
             let is_partition = |name: &String| {
@@ -47,7 +48,8 @@ pub(super) fn check_change(
     contents: Contents,
     is_complete: bool,
 ) -> Result<(), String> {
-    let (cluster, node) = (&settings.cluster, settings.node_id);
+    let cluster = &settings.cluster;
+    let node = settings.node_id;
     // A dedicated controller never has partitions, and no other node may have the metadata of a sole voter.
     let can_fetch_metadata = cluster.zookeeper.is_some() || (cluster.roles.broker && cluster.founders(node) != [node]);
     if is_complete && !contents.has_partitions && (can_fetch_metadata || !contents.has_metadata_log) {
@@ -82,6 +84,7 @@ pub(super) fn change(
         disk.rename(&metadata, &format!("{metadata}.{}.old", meta.directory_id))?;
         disk.sync_dir("")?;
     }
-    (meta.node_id, meta.directory_id) = (settings.node_id, directory_id);
+    meta.node_id = settings.node_id;
+    meta.directory_id = directory_id;
     meta.write(disk)
 }

@@ -67,8 +67,10 @@ pub(super) fn prefetch(fd: BorrowedFd<'_>, position: u64, len: u64) {
 /// The number of pages of a non-empty byte range that `cachestat` finds.
 #[allow(unsafe_code, reason = "rustix has no cachestat")]
 fn cached_pages(fd: BorrowedFd<'_>, position: u64, len: u64) -> Option<u64> {
-    let (range, mut counts) = ([position, len], [0u64; 5]);
-    let (fd, flags): (libc::c_long, libc::c_long) = (fd.as_raw_fd().into(), 0);
+    let range = [position, len];
+    let mut counts = [0u64; 5];
+    let fd: libc::c_long = fd.as_raw_fd().into();
+    let flags: libc::c_long = 0;
     // SAFETY: the arrays have the layouts of `struct cachestat_range` and `struct cachestat`, and outlive the call.
     let result = unsafe { libc::syscall(SYS_CACHESTAT, fd, range.as_ptr(), counts.as_mut_ptr(), flags) };
     (result == 0).then_some(counts[0])
@@ -78,7 +80,8 @@ fn cached_pages(fd: BorrowedFd<'_>, position: u64, len: u64) -> Option<u64> {
 #[allow(unsafe_code, reason = "rustix has no mincore")]
 fn are_resident(fd: BorrowedFd<'_>, pages: Range<u64>, page_bytes: u64) -> bool {
     let mut states = vec![0u8; (pages.end - pages.start) as usize];
-    let (len, offset) = (states.len() * page_bytes as usize, (pages.start * page_bytes) as libc::off_t);
+    let len = states.len() * page_bytes as usize;
+    let offset = (pages.start * page_bytes) as libc::off_t;
     // SAFETY: the mapping is new, is never accessed, and is removed here. `states` has a byte for each of its pages.
     let result = unsafe {
         let map = libc::mmap(std::ptr::null_mut(), len, libc::PROT_NONE, libc::MAP_SHARED, fd.as_raw_fd(), offset);

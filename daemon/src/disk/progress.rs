@@ -76,7 +76,8 @@ pub fn start_watchdog(disks: Vec<RealDisk>, timeout: Duration, on_hang: impl FnO
     let (guard, ended) = channel::<()>();
     let watch = move || {
         let total = || disks.iter().map(Disk::flush_progress).sum::<u64>();
-        let (mut seen, mut idle_checks) = (total(), 0);
+        let mut seen = total();
+        let mut idle_checks = 0;
         while idle_checks < WATCHDOG_CHECKS {
             if ended.recv_timeout(timeout / WATCHDOG_CHECKS) != Err(RecvTimeoutError::Timeout) {
                 return;

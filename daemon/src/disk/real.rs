@@ -370,7 +370,10 @@ mod tests {
 
     #[test]
     fn syncfs_is_trusted_on_known_file_systems_of_recent_kernels() {
-        let (ext4, fuse, nfs, overlay) = (0xef53, 0x6573_5546, 0x6969, 0x794c_7630);
+        let ext4 = 0xef53;
+        let fuse = 0x6573_5546;
+        let nfs = 0x6969;
+        let overlay = 0x794c_7630;
         assert!(["5.17.0", "5.19-rc1", "6.1.0-13-amd64"].iter().all(|release| is_syncfs_reliable(ext4, release)));
         assert!(!["5.15.0-91-generic", "4.18.0-553.el8_10", "", "x"].iter().any(|r| is_syncfs_reliable(ext4, r)));
         assert!(![fuse, nfs, overlay].iter().any(|magic| is_syncfs_reliable(*magic, "6.1.0")));
@@ -390,7 +393,8 @@ mod tests {
 
     #[test]
     fn a_sync_learns_the_error_of_a_concurrent_one() {
-        let (guard, inside) = (kq::log::SyncGuard::default(), std::sync::Barrier::new(2));
+        let guard = kq::log::SyncGuard::default();
+        let inside = std::sync::Barrier::new(2);
         let slow_failure = || {
             inside.wait();
             std::thread::sleep(std::time::Duration::from_millis(50));

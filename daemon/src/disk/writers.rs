@@ -68,7 +68,9 @@ impl<W: Write> Writers<W> {
             is_draining: false,
             has_panicked: false,
         });
-        let (threads_max, work, drained) = (threads_max.max(1), Condvar::new(), Condvar::new());
+        let threads_max = threads_max.max(1);
+        let work = Condvar::new();
+        let drained = Condvar::new();
         Writers(Arc::new(Shared { name, threads_max, mailbox, state, work, drained }))
     }
 
@@ -123,7 +125,8 @@ impl<W: Write> Shared<W> {
     #[cold]
     fn spawn_failed(&self) {
         let mut state = lock(&self.state);
-        (state.threads, state.is_waking) = (state.threads - 1, false);
+        state.threads -= 1;
+        state.is_waking = false;
         if state.threads == 0 {
             let jobs = std::mem::take(&mut state.jobs);
             state.queued_bytes = 0;
@@ -136,10 +139,12 @@ impl<W: Write> Shared<W> {
         let mut results = Vec::new();
         let mut state = lock(&self.state);
         state.is_waking = false;
-        let (mut seen, mut is_expired) = (state.started, false);
+        let mut seen = state.started;
+        let mut is_expired = false;
         loop {
             if let Some(job) = state.jobs.pop_front() {
-                let (bytes, is_exposed) = (job.bytes(), !state.has_standby);
+                let bytes = job.bytes();
+                let is_exposed = !state.has_standby;
                 let needs_help = !state.jobs.is_empty() && (is_exposed || state.queued_bytes >= PARALLEL_BYTES_MIN);
                 if is_exposed || bytes >= PARALLEL_BYTES_MIN {
                     results.append(&mut state.results);
@@ -220,7 +225,8 @@ mod tests {
 
     /// Waits for `count` results, and sorts them.
     fn receive(mailbox: &Mailbox<u32>, count: usize) -> Vec<u32> {
-        let (mut all, mut more) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut more = Vec::new();
         let mut poller = Poller::new().unwrap();
         mailbox.register(&poller.epoll(), 0).unwrap();
         while all.len() < count {

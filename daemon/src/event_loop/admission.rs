@@ -143,7 +143,8 @@ impl EventLoop {
         let Some(mut link) = executor.network.take_inline(id) else { return Ok(()) };
         let session = Session::accept(&executor.tls, listener, Arc::clone(&link.out.socket), ip.to_string())?;
         link.out.transport = Transport::Tls(Box::new(session));
-        (client.admission, link.admission) = (Admission::Handshake, Admission::Handshake);
+        client.admission = Admission::Handshake;
+        link.admission = Admission::Handshake;
         executor.network.add(link);
         Ok(())
     }

@@ -233,7 +233,8 @@ impl EffectExecutor {
     /// Passes the sources' responses to the core, which appends fetched batches without a copy.
     pub fn step_sources(&mut self, node: &mut Engine) {
         for SourceResult { id, response } in std::mem::take(&mut self.sources.results) {
-            let (mut pass, mut effects) = (Pass::default(), self.effect_buffer());
+            let mut pass = Pass::default();
+            let mut effects = self.effect_buffer();
             let event = match &response {
                 Ok(None) => SourceEvent::Progress,
                 Ok(Some((buffer, check))) => {
@@ -304,7 +305,8 @@ impl EffectExecutor {
             file.prefetch(position, length);
             // Reading the range reports an I/O error, which sendfile would confuse with a failed socket.
             let mut buffer = vec![0; 256 * 1024];
-            let (mut at, end) = (position, position + length);
+            let mut at = position;
+            let end = position + length;
             let mut failure = None;
             while at < end {
                 let wanted = usize::try_from(end - at).unwrap_or(buffer.len()).min(buffer.len());

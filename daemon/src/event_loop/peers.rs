@@ -46,7 +46,8 @@ impl EventLoop {
     /// Passes responses to the core from their read buffer, so fetched batches are appended without a copy.
     pub(super) fn step_responses(&mut self, frames: &Frames) {
         let EventLoop { node, executor, .. } = self;
-        let (now, mut effects) = (executor.now, executor.effect_buffer());
+        let now = executor.now;
+        let mut effects = executor.effect_buffer();
         let timer = StepTimer::start();
         for frame in &frames.frames {
             let bytes = frames.bytes(frame);

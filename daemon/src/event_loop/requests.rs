@@ -135,7 +135,8 @@ impl EventLoop {
             return;
         }
         let mut stage = std::mem::take(&mut self.stage);
-        let (node, now) = (&mut self.node, self.executor.now);
+        let node = &mut self.node;
+        let now = self.executor.now;
         self.staged_requests = 0;
         let mut effects = self.executor.effect_buffer();
         let mut pass = Pass::default();
@@ -149,7 +150,9 @@ impl EventLoop {
             }
             pass.share(&frames.buffer);
             for (slot, frame) in (frames.first_slot..).zip(&frames.frames) {
-                let (conn, peer, bytes) = (frames.conn, &**peer, frames.bytes(frame));
+                let conn = frames.conn;
+                let peer = &**peer;
+                let bytes = frames.bytes(frame);
                 let started = is_measured.then(Instant::now);
                 let summary = if let Check::Produce(summary) = frame.check { Some(summary) } else { None };
                 node.step(now, Input::Frame { conn, slot, peer, bytes, summary }, &mut effects);

@@ -57,7 +57,8 @@ impl EventLoop {
         else {
             return;
         };
-        let (samples, disk_space) = (scrape.into_samples(), scrapes.disk_space.clone());
+        let samples = scrape.into_samples();
+        let disk_space = scrapes.disk_space.clone();
         let mailbox = executor.mailbox.clone();
         scrapes.encoder.run(move || {
             // Without a completion, no further scrape would start.

@@ -81,10 +81,8 @@ mod tests {
             StepTimer { began_at: 0, lap_at: 0, requests: 2, slowest: Some((90, &peer, frame)) }
                 .message(now, "requests")
         };
-        let (metadata, start) = (
-            b"\0\x03\0\x01\0\0\0\0\0\x03app",
-            "slow event loop step ms=101 input=requests requests=2 slowest_ms=90 host=10.0.0.7",
-        );
+        let metadata = b"\0\x03\0\x01\0\0\0\0\0\x03app";
+        let start = "slow event loop step ms=101 input=requests requests=2 slowest_ms=90 host=10.0.0.7";
         assert_eq!(message(metadata, 100), None);
         assert_eq!(message(metadata, 101).unwrap(), format!("{start} api=Metadata client_id=app"));
         assert_eq!(message(b"\0Alice12\0\x02secret", 101).unwrap(), start);

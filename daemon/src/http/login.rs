@@ -180,7 +180,10 @@ impl Authenticator {
         scheme: &'static str,
         reason: &str,
     ) -> Result<Principal, Refusal> {
-        let (user, host, port, reason) = (user.to_owned(), client.ip.to_string(), self.port, reason.to_owned());
+        let user = user.to_owned();
+        let host = client.ip.to_string();
+        let port = self.port;
+        let reason = reason.to_owned();
         self.event_loop.ask(move |node| node.record_failed_login(&user, &host, port, scheme, &reason)).await?;
         tokio::time::sleep(self.failure_delay).await;
         Err(Refusal::Failed)

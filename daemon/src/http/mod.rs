@@ -187,10 +187,12 @@ impl Shared {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let (router, activity) = (self.router.clone(), Arc::clone(activity));
+        let router = self.router.clone();
+        let activity = Arc::clone(activity);
         let service = service_fn(move |mut request: hyper::Request<Incoming>| {
             request.extensions_mut().insert(client.clone());
-            let (response, activity) = (router.call(request), Arc::clone(&activity));
+            let response = router.call(request);
+            let activity = Arc::clone(&activity);
             async move {
                 activity.set(true);
                 let response = response.await;

@@ -18,7 +18,8 @@ pub(super) struct Line<'a> {
 impl Line<'_> {
     /// The line with its line break. In text, control characters in the message become spaces. JSON escapes them.
     pub fn format(self, is_json: bool) -> String {
-        let (timestamp, level) = (timestamp(self.time_ms), level_name(self.level));
+        let timestamp = timestamp(self.time_ms);
+        let level = level_name(self.level);
         if !is_json {
             return format!("{timestamp} {level:5} {}\n", printable(self.message));
         }

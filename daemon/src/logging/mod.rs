@@ -76,7 +76,8 @@ fn count(level: Level) {
 /// Sends the events and panics of this process to `logger`.
 pub(crate) fn install(mut logger: Logger) -> io::Result<()> {
     LEVEL.store(logger.level.unwrap_or(Level::Info) as u8, Ordering::Relaxed);
-    let (is_json, mut outputs) = (logger.is_json, Outputs { file: None, stderr: None });
+    let is_json = logger.is_json;
+    let mut outputs = Outputs { file: None, stderr: None };
     if logger.stderr {
         outputs.stderr = Some(Queue::start("kqd-stderr", move |line| write_stderr(line, is_json))?);
     }

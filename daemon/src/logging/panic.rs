@@ -50,7 +50,8 @@ mod tests {
     #[test]
     fn a_panic_is_one_line_in_the_file() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, mut logger) = (dir.path().join("server.log"), Logger::new());
+        let path = dir.path().join("server.log");
+        let mut logger = Logger::new();
         logger.open(&path, u64::MAX, 0).unwrap();
         install(logger).unwrap();
         let thread = std::thread::Builder::new().name("kqd-test".into());

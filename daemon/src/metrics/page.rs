@@ -141,7 +141,8 @@ impl Value {
             Value::Number(number) if *number == (*number as i64) as f64 => encoder.encode_gauge(&(*number as i64)),
             Value::Number(number) => encoder.encode_gauge(number),
             Value::Histogram(histogram) => {
-                let (sum, buckets) = (histogram.sum_seconds(), histogram.buckets());
+                let sum = histogram.sum_seconds();
+                let buckets = histogram.buckets();
                 encoder.encode_histogram::<NoLabelSet>(sum, histogram.count(), &buckets, None)
             }
         }
@@ -212,7 +213,8 @@ mod tests {
 
     #[test]
     fn bucket_bounds_are_short_decimals() {
-        let (mut page, mut histogram) = (Page::default(), Histogram::default());
+        let mut page = Page::default();
+        let mut histogram = Histogram::default();
         histogram.record(150);
         page.histogram("h", "H.").add_histogram(&[], &histogram);
         let text = page.encode();

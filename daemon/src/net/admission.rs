@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn the_busiest_address_loses_its_oldest_connection() {
-        let (client, flood) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
+        let client = IpAddr::from([192, 0, 2, 1]);
+        let flood = IpAddr::from([192, 0, 2, 2]);
         let mut pending = PendingConnections::default();
         assert_eq!(pending.insert(0, client, ConnId(0)), None);
         assert!((1..CONNECTIONS_MAX as u64).all(|id| pending.insert(0, flood, ConnId(id)).is_none()));
@@ -140,7 +141,8 @@ mod tests {
 
     #[test]
     fn a_leak_does_not_displace_another_address() {
-        let (broker, leak) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
+        let broker = IpAddr::from([192, 0, 2, 1]);
+        let leak = IpAddr::from([192, 0, 2, 2]);
         let mut excess = ByAddress::default();
         assert_eq!(excess.insert(broker, ConnId(0), 4), None);
         for id in 1..100 {

@@ -129,7 +129,8 @@ impl ClientConnections {
     /// Forgets a connection. Returns false if it was already closed.
     pub fn remove(&mut self, id: ConnId) -> bool {
         let Some(link) = self.get(id) else { return false };
-        let (ip, listener) = (link.ip, link.peer.listener);
+        let ip = link.ip;
+        let listener = link.peer.listener;
         if let Some(excess) = self.excess.get_mut(&listener) {
             excess.remove(ip, id);
         }

@@ -105,7 +105,8 @@ impl Inbound {
 
     /// Like [`Inbound::read`], for a TLS connection. `bytes_max` counts encrypted bytes, and the result plaintext.
     pub fn read_tls(&mut self, session: &mut Session, buffers: &BufferPool, bytes_max: usize) -> (usize, ReadEnd) {
-        let (before, mut encrypted) = (self.buffer.len(), 0);
+        let before = self.buffer.len();
+        let mut encrypted = 0;
         let end = loop {
             if !self.ensure_capacity(buffers) {
                 break ReadEnd::MemoryThrottled;
@@ -236,7 +237,8 @@ impl Inbound {
         if self.buffer.capacity() == 0 {
             self.buffer = buffers.get(self.initial_bytes());
         }
-        let (frame, length) = (self.frame_bytes(), self.buffer.len());
+        let frame = self.frame_bytes();
+        let length = self.buffer.len();
         // A length prefix is believed if it comes from a node, or if the last frame was about as large.
         let believed = if self.account.budget.is_none() { SPARE_BYTES_MAX } else { 0 }.max(2 * self.last_frame_bytes);
         let grows_at_once = frame > self.buffer.capacity() && frame <= believed;
@@ -350,7 +352,8 @@ mod tests {
     #[test]
     fn a_large_frame_grows_with_its_bytes_and_is_handed_over_without_a_copy() {
         let mut link = Link::new(&MemoryBudget::new(-1));
-        let (mut theirs, sent) = (link.theirs.try_clone().unwrap(), frame(3_000_000));
+        let mut theirs = link.theirs.try_clone().unwrap();
+        let sent = frame(3_000_000);
         let sender = std::thread::spawn(move || theirs.write_all(&sent).unwrap());
         while link.inbound.next(4_000_000) == NextFrame::Partial {
             link.read();
@@ -365,8 +368,10 @@ mod tests {
 
     #[test]
     fn a_large_frame_waits_until_earlier_ones_are_dropped() {
-        let (frame, budget) = (frame(200_000), MemoryBudget::new(150_000));
-        let (mut first, mut second) = (Link::new(&budget), Link::new(&budget));
+        let frame = frame(200_000);
+        let budget = MemoryBudget::new(150_000);
+        let mut first = Link::new(&budget);
+        let mut second = Link::new(&budget);
         assert_eq!(first.receive(&frame[..100_000]), (100_000, ReadEnd::Drained));
 
         // The first frame exceeded the budget, so the second is read only up to the initial buffer size.

@@ -207,14 +207,16 @@ impl Network {
             _ => threads_max(&self.settings, self.cores),
         };
         let running = || self.threads.iter().enumerate().filter(|(_, thread)| thread.kind == kind).take(limit);
-        let (count, least) = (running().count(), running().map(|(at, thread)| (thread.connections, at)).min());
+        let count = running().count();
+        let least = running().map(|(at, thread)| (thread.connections, at)).min();
         if count < limit && least.is_none_or(|(connections, _)| connections > 0) {
             let name = match kind {
                 Kind::Established => format!("kqd-net-{count}"),
                 Kind::ClientHandshakes => "kqd-handshake".to_owned(),
                 Kind::PeerHandshakes => "kqd-peer-tls".to_owned(),
             };
-            let (settings, budget) = (Arc::clone(&self.settings), Arc::clone(&self.budget));
+            let settings = Arc::clone(&self.settings);
+            let budget = Arc::clone(&self.budget);
             match ProcessorThread::start(name, settings, budget, self.mailbox.clone()) {
                 Ok(handle) => {
                     self.threads.push(Thread { kind, handle, connections: 0 });

@@ -27,8 +27,10 @@ struct Server {
 /// A node that has a certificate for `host` and trusts its issuer: its settings, its contexts, and the configuration of
 /// its listener.
 pub fn trusting_node(host: &str) -> (BrokerSettings, Contexts, Arc<ServerConfig>) {
-    let (ca_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
-    let (mut ca, mut own) = (CertificateParams::default(), CertificateParams::new(vec![host.to_owned()]).unwrap());
+    let ca_key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate().unwrap();
+    let mut ca = CertificateParams::default();
+    let mut own = CertificateParams::new(vec![host.to_owned()]).unwrap();
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     ca.distinguished_name.push(DnType::CommonName, "ca");
     own.distinguished_name.push(DnType::CommonName, "node");
@@ -109,7 +111,8 @@ fn a_session_carries_files_and_sends_everything_before_it_closes() {
     assert_eq!(server.session().client_subject(), Ok(Some("CN=node".into())));
 
     // The response is larger than the socket buffers, and the client starts reading only when they are full.
-    let (dir, bytes) = (tempfile::tempdir().unwrap(), (0..=250).collect::<Vec<u8>>().repeat(32 * 1024));
+    let dir = tempfile::tempdir().unwrap();
+    let bytes = (0..=250).collect::<Vec<u8>>().repeat(32 * 1024);
     let file = RealDisk::open_root(dir.path()).unwrap().create("segment").unwrap();
     file.write_at(&[&bytes], 0).unwrap();
     let file = Part::File(FilePart { file, position: 1, left: bytes.len() as u64 - 1, warm_to: u64::MAX - 1 });

@@ -29,7 +29,8 @@ impl Acls {
         names: Vec<String>,
         audit_as: Option<&'static str>,
     ) -> Result<Vec<bool>, Error> {
-        let (principal, host) = (self.principal.clone(), self.host.clone());
+        let principal = self.principal.clone();
+        let host = self.host.clone();
         let check = move |node: &mut dyn LocalNode| {
             let one = |name: &String| node.authorize((&principal, &host), (operation, kind, name), audit_as);
             names.iter().map(one).collect::<Option<Vec<bool>>>()

@@ -134,7 +134,8 @@ impl Service {
     async fn answer(&self, parts: Parts, body: Body, principal: Principal, host: String) -> Result<Bytes, Error> {
         let too_slow = |_| Error::new(408, format!("The request's body took more than {} s.", BODY_TIME_MAX.as_secs()));
         let (body, _memory) = timeout(BODY_TIME_MAX, self.read_body(body)).await.map_err(too_slow)??;
-        let (method, uri) = (parts.method.clone(), parts.uri.clone());
+        let method = parts.method.clone();
+        let uri = parts.uri.clone();
         let operation = match body.len() {
             0..=SMALL_BODY_BYTES_MAX => parse(&parts, &body)?,
             _ => self.compute(move || parse(&parts, &body)).await?,

@@ -83,7 +83,8 @@ impl Store {
     pub fn start(settings: TopicSettings, event_loop: LoopHandle) -> io::Result<Store> {
         let (jobs, queue) = mpsc::channel();
         let store = Store { jobs, status: Arc::default() };
-        let (status, runtime) = (Arc::clone(&store.status), kq_connect::tasks::runtime()?);
+        let status = Arc::clone(&store.status);
+        let runtime = kq_connect::tasks::runtime()?;
         spawn_blocking(move || {
             let topic = Topic::new(settings, event_loop, runtime);
             Follower { topic, status, replay: Replay::default(), attempt: None, reached_at: Instant::now() }
@@ -173,7 +174,8 @@ impl Follower {
                     Err(RecvTimeoutError::Disconnected) => return,
                 };
             // The readers that are waiting share one round trip, which begins after they have asked.
-            let (mut readers, mut writers) = (Vec::new(), Vec::new());
+            let mut readers = Vec::new();
+            let mut writers = Vec::new();
             for job in std::iter::once(first).chain(queue.try_iter()) {
                 match job {
                     Job::CatchUp(reply) => readers.push(reply),
@@ -237,7 +239,8 @@ impl Follower {
         // A new leader's log is checked even if it has nothing new.
         let is_new = |replay: &Replay| replay.epochs.is_some_and(|(_, leader_epoch)| leader_epoch != leader.epoch);
         while self.replay.position.offset != end || is_new(&self.replay) {
-            let (before, was_new) = (self.replay.position, is_new(&self.replay));
+            let before = self.replay.position;
+            let was_new = is_new(&self.replay);
             self.fetch(&leader, 0)?;
             if self.replay.position.offset >= end {
                 break;

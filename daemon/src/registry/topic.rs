@@ -124,7 +124,8 @@ impl Topic {
 
     /// The leader according to this broker's metadata, or `None` if that has no such topic.
     pub fn find_leader(&mut self) -> Result<Option<Leader>, Failure> {
-        let (name, own) = (self.settings.name.clone(), self.settings.own_address.clone());
+        let name = self.settings.name.clone();
+        let own = self.settings.own_address.clone();
         let topics = Some(vec![MetadataRequestTopic { name: Some(name.as_str().into()), ..Default::default() }]);
         let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
         let mut cluster = Cluster::default();
@@ -137,7 +138,8 @@ impl Topic {
         let address =
             if broker.id == self.settings.broker.node_id { own.clone() } else { (broker.host.clone(), broker.port) };
         self.links.retain(|to, _| *to == own || *to == address);
-        let (epoch, partitions) = (topic.partitions[0].leader_epoch, topic.partitions.len());
+        let epoch = topic.partitions[0].leader_epoch;
+        let partitions = topic.partitions.len();
         Ok(Some(Leader { topic_id: topic.id, epoch, address, partitions }))
     }
 
@@ -280,7 +282,8 @@ impl Topic {
 
     /// Appends the records as one batch if the log ends at `offset`. Either way, it then has a batch at that offset.
     pub fn append(&mut self, leader: &Leader, offset: Offset, records: &[Record]) -> Result<(), Failure> {
-        let (mut batch, now) = (Builder::new(Codec::None, None), wall_us() / 1000);
+        let mut batch = Builder::new(Codec::None, None);
+        let now = wall_us() / 1000;
         records.iter().for_each(|record| batch.push(now, Some(&record.key), record.value.as_deref(), &[]));
         batch.set_position(offset, -1);
         let partition_data =

@@ -156,7 +156,8 @@ impl Cache {
 
     /// Finds a chunk, or starts its download if `admission` allows that and a slot is available.
     fn chunk(self: &Arc<Self>, key: &str, object_bytes: u64, index: u64, admission: Admission) -> Option<Arc<Chunk>> {
-        let (id, start) = ((key.to_owned(), index), index * self.chunk_bytes);
+        let id = (key.to_owned(), index);
+        let start = index * self.chunk_bytes;
         let mut state = self.lock();
         if start >= object_bytes || state.bypassed_until.is_some_and(|until| Instant::now() < until) {
             return None;
@@ -173,7 +174,8 @@ impl Cache {
                 let slot = state.free_slot()?;
                 let range = start..object_bytes.min(start + self.chunk_bytes);
                 let chunk = Arc::new(Chunk { id: id.clone(), range, slot, stored: OnceCell::new() });
-                let (cache, wanted) = (Arc::clone(self), Arc::clone(&chunk));
+                let cache = Arc::clone(self);
+                let wanted = Arc::clone(&chunk);
                 state.downloads += 1;
                 tokio::spawn(async move { drop(cache.load(&wanted).await) });
                 chunk
@@ -198,12 +200,14 @@ impl Cache {
         range: &Range<u64>,
     ) -> StoreResult<Option<Vec<u8>>> {
         let mut bytes = vec![0; (range.end - range.start) as usize];
-        let (mut gaps, mut next) = (Vec::new(), range.start);
+        let mut gaps = Vec::new();
+        let mut next = range.start;
         for chunk in chunks {
             if !self.load(chunk).await? {
                 return Ok(None);
             }
-            let (start, end) = (range.start.max(chunk.range.start), range.end.min(chunk.range.end));
+            let start = range.start.max(chunk.range.start);
+            let end = range.end.min(chunk.range.end);
             gaps.push(next..start);
             next = end;
             let part = &mut bytes[(start - range.start) as usize..(end - range.start) as usize];
@@ -239,7 +243,8 @@ impl Cache {
 
     async fn download(self: &Arc<Self>, chunk: &Arc<Chunk>) -> StoreResult<bool> {
         let bytes = self.client.read(&chunk.id.0, chunk.range.clone()).await?;
-        let (cache, chunk) = (Arc::clone(self), Arc::clone(chunk));
+        let cache = Arc::clone(self);
+        let chunk = Arc::clone(chunk);
         let write = move || cache.file()?.write_all_at(&bytes, chunk.slot * cache.chunk_bytes);
         let written = tokio::task::spawn_blocking(write).await.unwrap_or_else(|error| Err(error.into()));
         Ok(written.inspect_err(|error| self.bypass(error)).is_ok())
@@ -260,7 +265,8 @@ impl Cache {
 
     fn bypass(&self, error: &io::Error) {
         self.lock().bypassed_until = Some(Instant::now() + BYPASS);
-        let (dir, seconds) = (self.dir.display(), BYPASS.as_secs());
+        let dir = self.dir.display();
+        let seconds = BYPASS.as_secs();
         let message = format!(
             "remote reads bypass the cache in {dir} for {seconds} s: {error} (hint: check remote.log.cache.dir and its \
              free space)"

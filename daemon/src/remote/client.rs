@@ -126,8 +126,11 @@ fn build(settings: &StoreSettings) -> Result<Box<dyn ObjectStore>, String> {
         max_retries: RETRIES_MAX,
         retry_timeout: Duration::from_millis(settings.request_timeout_ms.unsigned_abs()),
     };
-    let (bucket, key_id, secret) = (settings.bucket.as_str(), &settings.access_key_id, &settings.secret_access_key);
-    let (region, endpoint) = (&settings.region, endpoint(settings)?);
+    let bucket = settings.bucket.as_str();
+    let key_id = &settings.access_key_id;
+    let secret = &settings.secret_access_key;
+    let region = &settings.region;
+    let endpoint = endpoint(settings)?;
     // The library panics on a request that it cannot encode.
     if region.as_ref().is_some_and(|region| !region.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')) {
         return Err("remote.log.storage.region must consist of letters, digits and hyphens".to_owned());

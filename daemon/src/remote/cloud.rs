@@ -84,7 +84,8 @@ impl ObjectStore for CloudStore {
     }
 
     fn upload<'a>(&'a self, key: &'a str) -> Box<dyn Upload + 'a> {
-        let (client, part_bytes) = (&*self.client, self.part_bytes);
+        let client = &*self.client;
+        let part_bytes = self.part_bytes;
         Box::new(CloudUpload { client, key, part_bytes, part: Vec::new(), multipart: None, in_flight: JoinSet::new() })
     }
 
@@ -166,7 +167,8 @@ impl CloudUpload<'_> {
         let mut multipart = match self.multipart.take() {
             Some(multipart) => multipart,
             None => {
-                let (path, attributes) = (self.client.path(self.key)?, self.client.segment_attributes.clone());
+                let path = self.client.path(self.key)?;
+                let attributes = self.client.segment_attributes.clone();
                 self.client.store.put_multipart_opts(&path, attributes.into()).await.map_err(|e| self.failed(&e))?
             }
         };
@@ -194,7 +196,8 @@ impl CloudUpload<'_> {
         let written = match &mut self.multipart {
             Some(multipart) => multipart.complete().await,
             None => {
-                let (path, attributes) = (self.client.path(self.key)?, self.client.segment_attributes.clone());
+                let path = self.client.path(self.key)?;
+                let attributes = self.client.segment_attributes.clone();
                 self.client.store.put_opts(&path, part, attributes.into()).await
             }
         };

@@ -142,7 +142,8 @@ fn read_keys(path: &str) -> Result<AwsCredential, String> {
         entry.map(|entry| entry.value.trim().to_owned()).filter(|value| !value.is_empty())
     };
     let require = |name: &str| find(name).ok_or_else(|| failed(&format!("it has no {name}")));
-    let (key_id, secret_key) = (require("aws.access.key.id")?, require("aws.secret.access.key")?);
+    let key_id = require("aws.access.key.id")?;
+    let secret_key = require("aws.secret.access.key")?;
     let token = find("aws.session.token");
     // The library panics on a header that it cannot encode.
     if !token.iter().chain([&key_id]).all(|value| value.bytes().all(|byte| byte.is_ascii_graphic())) {

@@ -184,7 +184,8 @@ impl ObjectStore for DirectoryStore {
 
     fn list<'a>(&'a self, prefix: &'a str) -> StoreFuture<'a, Vec<String>> {
         Box::pin(async move {
-            let (mut keys, mut prefixes) = (Vec::new(), vec![prefix.to_owned()]);
+            let mut keys = Vec::new();
+            let mut prefixes = vec![prefix.to_owned()];
             while let Some(prefix) = prefixes.pop() {
                 for (name, is_dir) in self.request("list", &prefix, entries)? {
                     match is_dir {
@@ -228,7 +229,8 @@ impl DirectoryUpload<'_> {
 impl Upload for DirectoryUpload<'_> {
     fn write(&mut self, bytes: Vec<u8>) -> StoreFuture<'_, ()> {
         Box::pin(async move {
-            let (store, key) = (self.store, self.key);
+            let store = self.store;
+            let key = self.key;
             store.request("upload", key, |_| {
                 let file = self.take_file()?;
                 self.file.insert(file).write_all(&bytes)
@@ -238,7 +240,8 @@ impl Upload for DirectoryUpload<'_> {
 
     fn finish(&mut self) -> StoreFuture<'_, ()> {
         Box::pin(async move {
-            let (store, key) = (self.store, self.key);
+            let store = self.store;
+            let key = self.key;
             store.request("upload", key, |path| store.commit(self.take_file()?, path, &PutMode::Overwrite)).map(drop)
         })
     }

@@ -66,7 +66,8 @@ impl RemoteWorkers {
     /// The store's settings are wrong, or it cannot fence a deposed leader.
     pub fn start(settings: &BrokerSettings, mailbox: Sender<JobOutcome>) -> Result<Option<RemoteWorkers>, String> {
         let Some(remote) = RemoteSettings::of(settings) else { return Ok(None) };
-        let (backend, url) = (Backend::open(&remote.store)?, remote.store.url());
+        let backend = Backend::open(&remote.store)?;
+        let url = remote.store.url();
         match backend.check(START_WAIT) {
             Ok(()) => tracing::info!("the remote store is {url}"),
             Err(error @ CheckError::CannotFence(_)) => return Err(error.describe(&url)),
@@ -76,7 +77,8 @@ impl RemoteWorkers {
     }
 
     pub fn run(&self, job: RemoteJob) {
-        let (backend, mailbox) = (self.backend.clone(), self.mailbox.clone());
+        let backend = self.backend.clone();
+        let mailbox = self.mailbox.clone();
         self.threads.run(move || {
             let name = job.name();
             let result = catch_unwind(AssertUnwindSafe(|| backend.runtime.block_on(job.run(backend.store()))));
@@ -118,7 +120,8 @@ impl Backend {
 
     /// Checks the store on another thread, which may continue after `wait`: a hung file system cannot be interrupted.
     fn check(&self, wait: Duration) -> Result<(), CheckError> {
-        let (backend, (sender, receiver)) = (self.clone(), mpsc::channel());
+        let backend = self.clone();
+        let (sender, receiver) = mpsc::channel();
         let check = move || {
             let _ = sender.send(match &backend.store {
                 AnyStore::Cloud(store) => backend.runtime.block_on(store.check_once()),

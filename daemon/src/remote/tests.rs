@@ -49,8 +49,10 @@ fn directory(root: &Path) -> DirectoryStore {
 fn cloud(cache_dir: &Path, slots: u64, read_ahead_chunks: u64) -> (CloudStore, Arc<InMemory>) {
     let mut settings = settings(&format!("{S3}remote.log.storage.endpoint=http://127.0.0.1:1"));
     settings.cache_dir = cache_dir.display().to_string();
-    (settings.part_bytes, settings.chunk_bytes) = (256, CHUNK);
-    (settings.cache_bytes, settings.read_ahead_bytes) = (slots * CHUNK, read_ahead_chunks * CHUNK);
+    settings.part_bytes = 256;
+    settings.chunk_bytes = CHUNK;
+    settings.cache_bytes = slots * CHUNK;
+    settings.read_ahead_bytes = read_ahead_chunks * CHUNK;
     let bucket = Arc::new(InMemory::new());
     (CloudStore::new(Client::over(Box::new(Arc::clone(&bucket)), &settings), &settings), bucket)
 }
@@ -81,7 +83,8 @@ fn serve(respond: impl Fn(&str) -> (&'static str, String) + Send + 'static) -> S
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            let (mut reader, mut head) = (BufReader::new(&stream), String::new());
+            let mut reader = BufReader::new(&stream);
+            let mut head = String::new();
             while reader.read_line(&mut head).unwrap() > 2 {}
             let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
             let mut request_body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
@@ -101,7 +104,8 @@ fn not_found(code: &str) -> (&'static str, String) {
 #[test]
 fn both_stores_upload_list_and_delete() {
     let dir = tempfile::tempdir().unwrap();
-    let (in_directory, in_cloud) = (directory(&dir.path().join("new/store")), cloud(dir.path(), 4, 0).0);
+    let in_directory = directory(&dir.path().join("new/store"));
+    let in_cloud = cloud(dir.path(), 4, 0).0;
     let stores: [&dyn ObjectStore; 2] = [&in_directory, &in_cloud];
     for store in stores {
         // Around the size of a part.
@@ -158,7 +162,8 @@ fn one_of_several_writers_to_a_directory_wins() {
     let dir = tempfile::tempdir().unwrap();
     let stores = [0, 1, 2, 3].map(|_| directory(dir.path()));
     stores.iter().for_each(|store| assert_eq!(kind(block_on(store.get("t/m"))), Some(StoreErrorKind::NotFound)));
-    let (mut mode, barrier) = (PutMode::Create, Barrier::new(stores.len()));
+    let mut mode = PutMode::Create;
+    let barrier = Barrier::new(stores.len());
     for round in 0..10 {
         let write = |writer: usize| {
             barrier.wait();
@@ -181,7 +186,8 @@ fn one_of_several_writers_to_a_directory_wins() {
 #[test]
 fn a_lost_directory_is_an_outage() {
     let dir = tempfile::tempdir().unwrap();
-    let (root, away) = (dir.path().join("store"), dir.path().join("away"));
+    let root = dir.path().join("store");
+    let away = dir.path().join("away");
     let store = directory(&root);
     upload(&store, "t/a", b"1");
     std::fs::rename(&root, &away).unwrap();
@@ -394,7 +400,8 @@ fn record() -> (String, std::sync::mpsc::Receiver<String>) {
 
 #[test]
 fn a_credentials_file_is_reloaded_and_a_broken_one_keeps_the_keys() {
-    let (file, (endpoint, heads)) = (tempfile::NamedTempFile::new().unwrap(), record());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let (endpoint, heads) = record();
     let path = file.path().to_str().unwrap();
     let keys = |id: &str| format!("\u{feff}rsm.config.storage.aws.access.key.id={id}\r\naws.secret.access.key=s\r\n");
     std::fs::write(path, keys("old")).unwrap();
@@ -433,7 +440,8 @@ fn a_credentials_provider_selects_its_identity_or_is_refused() {
 
 #[test]
 fn azures_variable_applies_unless_the_settings_name_an_account() {
-    let (bare, (endpoint, heads)) = (settings("remote.log.storage.url=az://bucket"), record());
+    let bare = settings("remote.log.storage.url=az://bucket");
+    let (endpoint, heads) = record();
     let named =
         with_azure_variable(&bare, &format!("AccountName=acme;AccountKey=a2V5;BlobEndpoint={endpoint}")).unwrap();
     assert_eq!((named.endpoint.as_ref(), named.secret_access_key.as_deref()), (Some(&endpoint), Some("a2V5")));

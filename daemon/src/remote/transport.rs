@@ -46,7 +46,8 @@ fn sent_requests(operation: &str) -> Option<u64> {
 }
 
 fn count(request: &HttpRequest) {
-    let (method, uri) = (request.method(), request.uri());
+    let method = request.method();
+    let uri = request.uri();
     let is_batch = uri.query().is_some_and(|query| query.starts_with("delete") || query.contains("comp=batch"));
     let index = match uri.path().ends_with("segment") {
         _ if method == Method::DELETE || is_batch => 2,
@@ -109,7 +110,8 @@ impl Transport {
         if !self.settings.adds_md5 || request.method() != Method::PUT {
             return Ok(request);
         }
-        let (mut body, mut digest) = (request.body().clone(), md5::Context::new());
+        let mut body = request.body().clone();
+        let mut digest = md5::Context::new();
         while let Some(frame) = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
             digest.consume(frame?.into_data().unwrap_or_default());
             // Other services share this thread.

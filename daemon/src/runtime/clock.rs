@@ -69,7 +69,8 @@ impl Clock {
             return None;
         }
         self.warned_at = Some(self.last);
-        let (seconds, side) = (drift_us.abs() / 1_000_000, if drift_us < 0 { "behind" } else { "ahead of" });
+        let seconds = drift_us.abs() / 1_000_000;
+        let side = if drift_us < 0 { "behind" } else { "ahead of" };
         Some(format!(
             "the system clock was changed and is {seconds} s {side} the clock for timeouts, which follows gradually \
              (hint: check NTP; a restart aligns the clocks)"
@@ -123,7 +124,8 @@ mod tests {
 
     #[test]
     fn record_age_uses_the_earlier_clock_until_a_forward_jump_has_persisted() {
-        let (hour_us, hour) = (3_600_000_000, Duration::from_secs(3_600));
+        let hour_us = 3_600_000_000;
+        let hour = Duration::from_secs(3_600);
         let mut clock = Clock { last: hour, now_us: 30 * hour_us, wall_us: 0, ahead_since: None, warned_at: None };
         let mut pass = |elapsed: Duration, wall_us: i64| {
             clock.last += elapsed;

@@ -132,7 +132,8 @@ mod tests {
 
     #[test]
     fn only_a_sleeping_receiver_is_woken() {
-        let (mailbox, mut poller) = (Mailbox::new().unwrap(), Poller::new().unwrap());
+        let mailbox = Mailbox::new().unwrap();
+        let mut poller = Poller::new().unwrap();
         mailbox.register(&poller.epoll(), 7).unwrap();
         let mut wakeups = || poller.wait(Some(0)).unwrap().count();
         for _ in 0..300 {
@@ -161,7 +162,8 @@ mod tests {
     #[test]
     fn senders_of_different_messages_share_one_order() {
         let mailbox = Mailbox::<Result<u32, char>>::new().unwrap();
-        let (numbers, letters) = (mailbox.sender(Ok), mailbox.sender(Err));
+        let numbers = mailbox.sender(Ok);
+        let letters = mailbox.sender(Err);
         numbers.post_all(1..3);
         letters.post('a');
         numbers.post(3);

@@ -187,7 +187,8 @@ mod tests {
 
     #[test]
     fn one_borrowed_thread_keeps_the_order_and_delays_no_other_pool() {
-        let (pool, other) = (ThreadPool::on_runtime(1), ThreadPool::on_runtime(1));
+        let pool = ThreadPool::on_runtime(1);
+        let other = ThreadPool::on_runtime(1);
         for _ in 0..3 {
             let (opener, gate) = std::sync::mpsc::channel::<()>();
             let (sender, results) = std::sync::mpsc::channel::<u32>();

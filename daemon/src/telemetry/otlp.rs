@@ -33,10 +33,12 @@ const FIXED_32: u32 = 5;
 pub fn with_attributes(metrics: &[u8], attributes: &[(&str, String)], max_bytes: usize) -> Result<Vec<u8>, String> {
     let added: Vec<u8> = attributes.iter().flat_map(|(name, value)| attribute(name, value)).collect();
     let mut merged: Vec<Vec<u8>> = Vec::new();
-    let (mut previous, mut bytes) = (None, 0);
+    let mut previous = None;
+    let mut bytes = 0;
     for entry in fields(metrics, RESOURCE_METRICS) {
         let entry = entry?;
-        let (resource, schema_url) = (last_field(entry, RESOURCE)?, last_field(entry, SCHEMA_URL)?);
+        let resource = last_field(entry, RESOURCE)?;
+        let schema_url = last_field(entry, SCHEMA_URL)?;
         let mut part = Vec::new();
         if previous.replace((resource, schema_url)) != Some((resource, schema_url)) {
             let mut kept = attributes_except(resource, attributes)?;
@@ -61,7 +63,8 @@ pub fn with_attributes(metrics: &[u8], attributes: &[(&str, String)], max_bytes:
 pub fn partial_success(response: &[u8]) -> Option<(u32, String)> {
     let partial = last_field(response, PARTIAL_SUCCESS).ok()?;
     let message = String::from_utf8_lossy(last_field(partial, ERROR_MESSAGE).ok()?).into_owned();
-    let (mut reader, mut rejected) = (Reader::new(partial), 0);
+    let mut reader = Reader::new(partial);
+    let mut rejected = 0;
     while let Ok(tag) = reader.uvarint() {
         if (tag >> 3, tag & 7) == (REJECTED_DATA_POINTS, VARINT) {
             rejected = reader.uvarint().ok()?;
@@ -150,7 +153,9 @@ mod tests {
 
     #[test]
     fn attributes_replace_the_clients_and_equal_resources_are_merged() {
-        let (group, claimed, actual) = (("group_id", "g"), ("principal", "User:admin"), ("principal", "User:alice"));
+        let group = ("group_id", "g");
+        let claimed = ("principal", "User:admin");
+        let actual = ("principal", "User:alice");
         let unknown_varint = vec![0x48, 0x80, 0x01];
         let pushed = [entry(&[group], &["a"]), unknown_varint, entry(&[group], &["b"]), entry(&[claimed], &["c"])];
         let expected = [entry(&[group, actual], &["a", "b"]), entry(&[actual], &["c"])];

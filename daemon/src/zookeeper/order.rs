@@ -33,7 +33,8 @@ mod tests {
 
     #[test]
     fn an_early_response_does_not_overtake() {
-        let ((first, first_response), (second, second_response)) = (oneshot::channel::<u8>(), oneshot::channel::<u8>());
+        let (first, first_response) = oneshot::channel::<u8>();
+        let (second, second_response) = oneshot::channel::<u8>();
         let mut responses = FuturesUnordered::new();
         responses.push(after_earlier_responses(first_response.boxed()));
         assert!(responses.next().now_or_never().is_none());

@@ -104,7 +104,8 @@ fn tls_options(settings: &TlsSettings) -> Result<TlsOptions, String> {
             PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
             _ => "PRIVATE KEY",
         };
-        let (chain, key) = (certificates_pem(&chain), pem(label, key.secret_der()));
+        let chain = certificates_pem(&chain);
+        let key = pem(label, key.secret_der());
         options = options.with_pem_identity(&chain, &key).map_err(|error| error.to_string())?;
     }
     Ok(if settings.verify_hostname { options } else { without_hostname_verification(options) })

@@ -99,7 +99,8 @@ fn changes(
     stored: &StateResults,
 ) -> BTreeMap<TopicPartition, (Offset, Vec<StateBatch>)> {
     let none = ShareState { start_offset: -1, ..ShareState::default() };
-    let (image, mut changes) = (&broker.state.image, BTreeMap::new());
+    let image = &broker.state.image;
+    let mut changes = BTreeMap::new();
     for (key, position) in positions {
         // The topic may have stopped during the read.
         if image.topic_by_id(key.0).is_some_and(|topic| image.is_mirrored(&topic.name)) {

@@ -11,7 +11,8 @@ pub(super) struct Denied<R>(Vec<(usize, R)>);
 impl<R> Denied<R> {
     /// Removes the items for which `denial` returns a response entry.
     pub fn remove<T>(items: &mut Vec<T>, mut denial: impl FnMut(&T) -> Option<R>) -> Denied<R> {
-        let (mut entries, mut allowed) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut allowed = 0;
         items.retain(|item| match denial(item) {
             Some(entry) => {
                 entries.push((allowed, entry));
@@ -47,7 +48,8 @@ impl<R> Denied<R> {
 
     /// Inserts the entries among the handler's results, in the order of the request.
     pub fn restore(self, results: &mut Vec<R>) {
-        let (mut handled, mut taken) = (std::mem::take(results).into_iter(), 0);
+        let mut handled = std::mem::take(results).into_iter();
+        let mut taken = 0;
         for (position, entry) in self.0 {
             results.extend(handled.by_ref().take(position - taken));
             results.push(entry);

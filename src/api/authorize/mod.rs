@@ -81,7 +81,8 @@ pub(super) fn check<A: Authorize>(
     request: &mut A::Request<'_>,
     out: &mut Vec<Effect<'_>>,
 ) -> Result<bool, String> {
-    let (to, listener) = (cx.to, cx.peer.listener);
+    let to = cx.to;
+    let listener = cx.peer.listener;
     let caller = broker.security.caller(to.conn, to.slot, cx.peer);
     let access = Access::new(&broker.state, &caller).for_request(A::NAME, listener);
     let verdict = match needs_authorization(broker, cx, A::KEY, &access, &caller)? {
@@ -112,7 +113,8 @@ pub(super) fn check<A: Authorize>(
         }
     }
     if let Some(amendment) = amendment {
-        let (api, version) = (A::NAME, to.version);
+        let api = A::NAME;
+        let version = to.version;
         let pending = PendingAmendment { amendment, caller, api, version, listener, request_bytes };
         broker.security.amendments.insert(to.conn, to.slot, pending)?;
     }
@@ -182,12 +184,14 @@ pub(super) fn check_quorum_traffic(broker: &Broker, frame: Frame<'_>, api: &'sta
     if access.allows_cluster(Operation::ClusterAction) {
         return Ok(());
     }
-    let (principal, host) = (Quoted(caller.principal.as_str()), &caller.host);
+    let principal = Quoted(caller.principal.as_str());
+    let host = &caller.host;
     Err(format!("{principal} at {host} may not send {api} (hint: if it is a node, add it to super.users)"))
 }
 
 fn not_loaded(caller: &Caller) -> String {
-    let (principal, host) = (Quoted(caller.principal.as_str()), &caller.host);
+    let principal = Quoted(caller.principal.as_str());
+    let host = &caller.host;
     format!(
         "{principal} at {host} is not served until the ACLs are loaded (hint: if it is a node, add it to super.users)"
     )

@@ -121,7 +121,8 @@ fn deny_offsets(
 impl Authorize for AlterShareGroupOffsets {
     fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
         if !access.allows(Read, Group, &request.group_id) {
-            let (error_code, error_message) = (GROUP_DENIED.code(), message(GROUP_DENIED));
+            let error_code = GROUP_DENIED.code();
+            let error_message = message(GROUP_DENIED);
             return Verdict::Refuse(AlterShareGroupOffsetsResponse { error_code, error_message, ..Default::default() });
         }
         let denied = Denied::remove(&mut request.topics, |topic| {
@@ -194,7 +195,8 @@ impl Authorize for ImportShareState {
 impl Authorize for DeleteShareGroupOffsets {
     fn authorize<'a>(access: &Access<'_>, _: i16, request: &mut Self::Request<'a>) -> Verdict<Self::Response<'a>> {
         if !access.allows(Delete, Group, &request.group_id) {
-            let (error_code, error_message) = (GROUP_DENIED.code(), message(GROUP_DENIED));
+            let error_code = GROUP_DENIED.code();
+            let error_message = message(GROUP_DENIED);
             return Verdict::Refuse(DeleteShareGroupOffsetsResponse {
                 error_code,
                 error_message,

@@ -56,7 +56,9 @@ impl Authorize for CreateTopics {
                 if topic.error_code == 0 && !access.permits(DescribeConfigs, Topic, &topic.name) {
                     // The partition count and the replication factor count as configs (KIP-525).
                     topic.topic_config_error_code = TOPIC_DENIED.code();
-                    (topic.num_partitions, topic.replication_factor, topic.configs) = (-1, -1, Some(Vec::new()));
+                    topic.num_partitions = -1;
+                    topic.replication_factor = -1;
+                    topic.configs = Some(Vec::new());
                 }
             }
             denied.restore(&mut response.topics);

@@ -82,7 +82,8 @@ pub(super) fn handle(
     request: EraseRecordsRequest<'_>,
     out: &mut Vec<Effect<'_>>,
 ) {
-    let (to, topic) = (cx.to, &*request.topic);
+    let to = cx.to;
+    let topic = &*request.topic;
     let dirs = broker.replicas.dirs();
     let result = match request.step {
         LIST_AT_CONTROLLER => return list::at_controller(broker, topic, request.deleted_id, to, out),

@@ -105,7 +105,8 @@ fn serve(broker: &mut Broker, wanted: FollowerFetchRequest, out: &mut Vec<Effect
     for (position, synced) in std::mem::take(&mut fetch.request.positions) {
         match leader_for(broker, fetch.request.node, &position) {
             Ok(leader) => {
-                let (log, is_prefix) = (leader.log, is_prefix_of_leader(leader, &position));
+                let log = leader.log;
+                let is_prefix = is_prefix_of_leader(leader, &position);
                 broker.fetch.followers.set_position(fetch.request.node, log, position, synced);
                 broker.fetch.windows.on_progress(&broker.state, fetch.request.node, log, Some(position.offset), synced);
                 if is_prefix {
@@ -241,7 +242,8 @@ impl Delayed<QueryResult> for LocatingFetch {
 type Located = Vec<Result<Option<crate::types::FileRange>, crate::event::StorageError>>;
 
 fn fill(broker: &Broker, fetch: &mut DelayedFollowerFetch, part_indexes: &[usize], found: Located) {
-    let (mut total, max) = (0u64, u64::from(fetch.request.max_bytes));
+    let mut total = 0u64;
+    let max = u64::from(fetch.request.max_bytes);
     for (part_index, found) in part_indexes.iter().zip(found) {
         let part = &mut fetch.parts[*part_index];
         match found {
@@ -266,7 +268,8 @@ fn check(broker: &Broker, node: NodeId, position: &FetchPosition) -> (PartitionD
         Ok(leader) => leader,
         Err(code) => return (error_partition(position, code), None),
     };
-    (data.high_watermark, data.log_start_offset) = (leader.high_watermark(), leader.log_start());
+    data.high_watermark = leader.high_watermark();
+    data.log_start_offset = leader.log_start();
     data.last_stable_offset = leader.last_stable_offset();
     if let Some((epoch, end_offset)) = diverging_epoch(leader, position) {
         data.diverging_epoch = EpochEndOffset { epoch, end_offset };

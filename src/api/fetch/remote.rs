@@ -43,7 +43,9 @@ pub(super) fn fill(
         return Some(fetch);
     }
     // The limit is divided in the order of the partitions, so local and remote ones take turns.
-    let (mut reads, mut left, mut is_first) = (Vec::new(), fetch.max_bytes, true);
+    let mut reads = Vec::new();
+    let mut left = fetch.max_bytes;
+    let mut is_first = true;
     for (index, plan) in plans.iter().enumerate() {
         let Some(read) = plan.remote.or(plan.read) else { continue };
         let read = Read { max_bytes: read.max_bytes.min(left), at_least_one: is_first, ..read };
@@ -54,7 +56,8 @@ pub(super) fn fill(
                 fetch.remote.insert(index, Err(ReadFailure::RetryAt(fetch.deadline)));
             }
         }
-        (left, is_first) = (left - read.max_bytes, false);
+        left -= read.max_bytes;
+        is_first = false;
     }
     if !reads.is_empty() {
         let indexes = reads.iter().map(|(index, _)| *index).collect();

@@ -50,8 +50,12 @@ pub(super) fn reply(broker: &mut Broker, node: NodeId, bytes: &[u8], out: &mut V
 /// `calls` is not empty, and its commands are of one kind.
 fn encode(correlation_id: i32, calls: &[&StateCall]) -> Vec<u8> {
     let group_id = Str::Borrowed(&*calls[0].key.group);
-    let (mut initializes, mut reads, mut writes) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut deletes, mut summaries, mut logs) = (Vec::new(), Vec::new(), Vec::new());
+    let mut initializes = Vec::new();
+    let mut reads = Vec::new();
+    let mut writes = Vec::new();
+    let mut deletes = Vec::new();
+    let mut summaries = Vec::new();
+    let mut logs = Vec::new();
     for call in calls {
         let SharePartitionKey { topic_id, partition, .. } = call.key;
         let command = match &call.command {
@@ -188,7 +192,8 @@ fn read_state(entry: &read::PartitionResult<'_>) -> Result<ShareState, String> {
         let state = RecordState::from_code(delivery_state).ok_or_else(unknown)?;
         batches.push(StateBatch { first_offset, last_offset, state, delivery_count });
     }
-    let (state_epoch, start_offset) = (entry.state_epoch, entry.start_offset);
+    let state_epoch = entry.state_epoch;
+    let start_offset = entry.start_offset;
     Ok(ShareState { state_epoch, leader_epoch: -1, start_offset, delivery_complete_count: -1, batches })
 }
 
@@ -241,7 +246,8 @@ mod tests {
         }
         assert_eq!(requests, [vec![0, 0], vec![1], vec![2]]);
 
-        let (ok, moved) = (ErrorCode::None, ErrorCode::NotCoordinator);
+        let ok = ErrorCode::None;
+        let moved = ErrorCode::NotCoordinator;
         let results = match_results(&queue, 2, &deleted(1, &[(0, ok), (0, moved)]));
         assert_eq!(results, Ok(vec![Ok(ShareState::default()), Err(ShareError::from(moved))]));
         for bad in [deleted(1, &[(0, ok)]), deleted(1, &[(0, ok), (1, ok)]), deleted(2, &[(0, ok), (0, ok)])] {

@@ -70,7 +70,8 @@ mod tests {
     fn the_frame_equals_that_of_the_declared_response() {
         let (first, last) = ProduceResponse::VERSIONS;
         for length in [0, 1, INLINE_NAME_BYTES_MAX, INLINE_NAME_BYTES_MAX + 1, 249] {
-            let (name, topic_id) = ("t".repeat(length), Uuid([7; 16]));
+            let name = "t".repeat(length);
+            let topic_id = Uuid([7; 16]);
             let partition = PartitionProduceResponse { index: 3, base_offset: 42, ..Default::default() };
             let partition_responses = vec![partition.clone()];
             let responses = vec![TopicProduceResponse { name: name.as_str().into(), topic_id, partition_responses }];

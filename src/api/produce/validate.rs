@@ -76,7 +76,9 @@ pub(super) fn validate_and_append<'a>(
         // The client has disconnected, and may have sent later records on another connection.
         return broker.connections.release(to.conn, to.slot, out);
     }
-    let (mut positions, mut validator, mut copied) = (Vec::new(), LogValidator::default(), 0);
+    let mut positions = Vec::new();
+    let mut validator = LogValidator::default();
+    let mut copied = 0;
     let mut budget = INLINE_BYTES_MAX;
     for (t, topic) in request.topic_data.iter().enumerate() {
         let id = checks.topic_of(broker, to.version, t, topic);

@@ -43,12 +43,15 @@ pub(super) fn verify<'a>(
     mut checks: Checks,
     out: &mut Vec<Effect<'a>>,
 ) -> Option<(ProduceRequest<'a>, Checks)> {
-    let (to, protocol) = (sender.to, protocol(sender.to.version));
+    let to = sender.to;
+    let protocol = protocol(sender.to.version);
     let Some(transactional_id) = request.transactional_id.as_ref().filter(|_| mixed_producers(&request).is_none())
     else {
         return Some((request, checks));
     };
-    let (mut guards, mut partitions, mut writer) = (Vec::new(), Vec::new(), None);
+    let mut guards = Vec::new();
+    let mut partitions = Vec::new();
+    let mut writer = None;
     for (t, topic) in request.topic_data.iter().enumerate() {
         let Ok(id) = checks.topic_of(broker, to.version, t, topic) else { continue };
         for (p, data) in

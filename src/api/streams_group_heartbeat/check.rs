@@ -40,7 +40,8 @@ pub(in crate::api) fn check_topic_names(topology: &Topology<'_>) -> Result<(), S
 
 fn check_fields(request: &StreamsGroupHeartbeatRequest<'_>) -> Result<(), &'static str> {
     let is_blank = |text: &str| text.trim().is_empty();
-    let (epoch, joins) = (request.member_epoch, request.member_epoch == JOIN_EPOCH);
+    let epoch = request.member_epoch;
+    let joins = request.member_epoch == JOIN_EPOCH;
     let lists = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
     let [no_active, no_standby, no_warmup] = lists.map(|list| list.as_ref().is_some_and(Vec::is_empty));
     let lists_sent = lists.into_iter().flatten().count();
@@ -95,7 +96,8 @@ fn check_subtopologies(topology: &Topology<'_>) -> Result<(), String> {
             return Err(format!("Two subtopologies have the id {id}."));
         }
         if let Some(topic) = subtopology.state_changelog_topics.iter().find(|topic| topic.partitions != 0) {
-            let (name, count) = (&topic.name, topic.partitions);
+            let name = &topic.name;
+            let count = topic.partitions;
             return Err(format!(
                 "Changelog topic {name} must have an undefined partition count, but it is set to {count}."
             ));
@@ -146,9 +148,19 @@ mod tests {
             error(|r| r.active_tasks = None),
             error(|r| r.standby_tasks = Some(vec![TaskIds::default()])),
             error(|r| r.member_epoch = 1),
-            error(|r| (r.member_epoch, r.topology, r.warmup_tasks) = (1, None, None)),
-            error(|r| (r.member_epoch, r.topology) = (-2, None)),
-            error(|r| (r.member_epoch, r.topology) = (-3, None)),
+            error(|r| {
+                r.member_epoch = 1;
+                r.topology = None;
+                r.warmup_tasks = None;
+            }),
+            error(|r| {
+                r.member_epoch = -2;
+                r.topology = None;
+            }),
+            error(|r| {
+                r.member_epoch = -3;
+                r.topology = None;
+            }),
             error(|r| parts(r)[0].source_topic_regex.push("in.*".into())),
             error(|r| r.task_offsets = Some(vec![TaskOffset::default(); TASKS_MAX + 1])),
         ];
@@ -160,7 +172,14 @@ mod tests {
         assert_eq!(error(|r| r.instance_id = Some("i".into())), None);
         assert_eq!(error(|r| r.task_offsets = Some(vec![TaskOffset::default()])), None);
         let warmup = Some(vec![TaskIds::default()]);
-        assert_eq!(error(|r| (r.member_epoch, r.topology, r.warmup_tasks) = (1, None, warmup)), None);
+        assert_eq!(
+            error(|r| {
+                r.member_epoch = 1;
+                r.topology = None;
+                r.warmup_tasks = warmup;
+            }),
+            None
+        );
     }
 
     #[test]

@@ -62,7 +62,8 @@ pub(super) struct Source {
 pub(super) fn source_of(image: &Image, replicas: &ReplicaManager, log: LogId) -> Option<Source> {
     let name = &replicas.hosted(log).filter(|hosted| hosted.leader().is_ok())?.name;
     let (topic, offsets) = RestoredTopic::copying(image, name.topic_id, name.partition)?;
-    let (target, cut) = ((name.topic_id, image.backup_id()?), RestoredTopic::cut(image, name.topic_id, name.partition));
+    let target = (name.topic_id, image.backup_id()?);
+    let cut = RestoredTopic::cut(image, name.topic_id, name.partition);
     Some(Source {
         topic,
         partition: name.partition,
@@ -219,8 +220,10 @@ impl PartitionCopy {
             let message = "the remote store is not known to be this cluster's";
             return back_off(cx, &source.name, &Refusal::new(ErrorCode::KafkaStorageError, message));
         }
-        let (name, wanted) = (source.name.clone(), end.max(source.offsets.start));
-        let (manifest, cache) = (self.manifest.take(), self.cache.clone());
+        let name = source.name.clone();
+        let wanted = end.max(source.offsets.start);
+        let manifest = self.manifest.take();
+        let cache = self.cache.clone();
         let work = move |store: Store| read(store, source, end, manifest, cache);
         cx.run_remote(Pool::Copy, "read restored records", work, resume(log, Outcome::Read));
         Phase::Reading { name, end, wanted }
@@ -247,7 +250,8 @@ fn report_expired(cx: &mut Cx<'_, '_>, name: &str, offsets: Range<Offset>) {
 fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Option<Phase> {
     let source = source_of(cx.image, parts.replicas, log)?;
     let leader = parts.replicas.leader_at(log, -1).expect("this node leads the log");
-    let (start, end) = (source.offsets.start, leader.end());
+    let start = source.offsets.start;
+    let end = leader.end();
     let has_start = leader.log_start() >= start;
     match (!has_start && start <= leader.high_watermark(), leader.is_tiered()) {
         (true, true) => parts.remote.delete_records(cx.now, log, start),
@@ -260,7 +264,8 @@ fn advance(cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, log: LogId) -> Option<Pha
     if end >= source.offsets.end && has_start {
         return None;
     }
-    let (wait, deadline) = (std::iter::once((log, WaitFor::Committed(end))), cx.now + COMMIT_WAIT_MS);
+    let wait = std::iter::once((log, WaitFor::Committed(end)));
+    let deadline = cx.now + COMMIT_WAIT_MS;
     parts.replicas.delay_until_all(cx, wait, deadline, resume(log, Outcome::Committed));
     Some(Phase::Committing(source, end))
 }
@@ -355,7 +360,8 @@ async fn skip(
     open: &[Marker],
     offsets: Range<Offset>,
 ) -> StoreResult<Vec<Vec<u8>>> {
-    let (mut batches, last) = (Vec::new(), offsets.start - 1);
+    let mut batches = Vec::new();
+    let last = offsets.start - 1;
     let before =
         if open.is_empty() || manifest.is_rolled_back(last) { None } else { log.read_or_gap(last, 1).await?.ok() };
     for (marker, _) in open.iter().zip(offsets.clone()) {
@@ -419,7 +425,8 @@ fn slice(bytes: &[u8], offsets: &Range<Offset>) -> Result<Option<Vec<u8>>, Recor
         let record = record?;
         if (next..offsets.end).contains(&record.offset) {
             next = record.offset + 1;
-            let (delta, headers) = ((record.offset - offsets.start) as i32, record.headers.collect::<Vec<_>>());
+            let delta = (record.offset - offsets.start) as i32;
+            let headers = record.headers.collect::<Vec<_>>();
             builder.push_at(delta, record.timestamp, record.key, record.value, &headers);
         }
     }

@@ -20,7 +20,9 @@ impl GracePeriods {
         passed_ms: Millis,
         grace_ms: Millis,
     ) -> (GracePeriods, Vec<MetadataRecord>, Vec<TopicBackup>) {
-        let (mut after, mut records, mut expired) = (GracePeriods::default(), Vec::new(), Vec::new());
+        let mut after = GracePeriods::default();
+        let mut records = Vec::new();
+        let mut expired = Vec::new();
         for (period, recorded) in image.grace_periods() {
             let deleted = if let GracePeriod::Deletion(id) = period { TopicBackup::find(image, id) } else { None };
             let mut unrecorded = self.0.get(&period).map_or(0, |before| before + passed_ms);

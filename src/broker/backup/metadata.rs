@@ -181,7 +181,8 @@ impl MetadataUploader {
 
     pub fn begin_upload(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>) {
         self.synced_at = cx.status.is_controller.then_some(self.synced_at.unwrap_or(cx.now));
-        (self.began_at, self.waiter) = (cx.now, self.next_waiter.take());
+        self.began_at = cx.now;
+        self.waiter = self.next_waiter.take();
         if self.waiter.is_some() {
             // The object may have vanished since it was written.
             self.written.mode = None;
@@ -307,7 +308,8 @@ impl MetadataUploader {
 
     fn write(&mut self, cx: &mut Cx<'_, '_>, id: Uuid, mode: PutMode, now: Millis) -> Phase {
         let Written { mut records, source, .. } = std::mem::take(&mut self.written);
-        let (writes, cluster_id) = (cx.image.backup_writes().unwrap_or(0), cx.state.cluster_id.clone());
+        let writes = cx.image.backup_writes().unwrap_or(0);
+        let cluster_id = cx.state.cluster_id.clone();
         let write = move |store: Store| async move {
             records.push(set(BackupField::Writes(Some(writes))));
             let bytes = seal(MAGIC, |w| {

@@ -254,7 +254,8 @@ impl Backups {
 
     /// Reports the age of the bucket's copy of the metadata and of the group offsets, if this node uploads them.
     pub fn collect_metrics(&self, now: Millis, sink: &mut dyn Sink) {
-        let (metadata_synced_at, offsets_synced_at) = (self.metadata.synced_at(), self.offsets.synced_at());
+        let metadata_synced_at = self.metadata.synced_at();
+        let offsets_synced_at = self.offsets.synced_at();
         let point_at = self.points.age_ms(now).map(|age_ms| now - age_ms);
         for (kind, synced_at) in [("metadata", metadata_synced_at), ("offsets", offsets_synced_at), ("point", point_at)]
         {

@@ -261,7 +261,8 @@ fn read_shard(cx: &Cx<'_, '_>, parts: &Parts<'_>, (kind, index): Shard) -> Optio
     if kind == Kind::Share {
         let (_, shard) = parts.share_coordinator.loaded_shards(index).next().filter(|(found, _)| *found == index)?;
         for (key, state) in shard.states_from("").filter(|(_, state)| state.start_offset >= 0) {
-            let (group, offset) = (key.group.to_string(), state.start_offset);
+            let group = key.group.to_string();
+            let offset = state.start_offset;
             let metadata = to_text(&state.batches, STATES_BYTES_MAX);
             offsets.push(GroupOffset { group, topic_id: key.topic_id, partition: key.partition, offset, metadata });
         }
@@ -285,7 +286,8 @@ fn read_shard(cx: &Cx<'_, '_>, parts: &Parts<'_>, (kind, index): Shard) -> Optio
 
 /// The committed offsets and the share groups' start offsets of this broker, unless a shard is loading.
 pub(super) fn read_all(cx: &Cx<'_, '_>, parts: &Parts<'_>) -> Option<(Vec<GroupOffset>, Vec<GroupOffset>)> {
-    let (mut committed, mut share) = (Vec::new(), Vec::new());
+    let mut committed = Vec::new();
+    let mut share = Vec::new();
     for (_, hosted) in parts.replicas.all_hosted().filter(|(_, hosted)| hosted.leader().is_ok()) {
         let (kind, all) = match hosted.name.topic.as_str() {
             OFFSETS_TOPIC => (Kind::Committed, &mut committed),
@@ -353,7 +355,8 @@ async fn at_points(
     for one in all.committed.iter_mut().chain(&mut all.share) {
         if let Some(restored) = origins.get(&one.topic_id).and_then(|origin| origin.offsets.get(one.partition as usize))
         {
-            (one.offset, one.metadata) = (restored.start, String::new());
+            one.offset = restored.start;
+            one.metadata = String::new();
         }
     }
     let numbers: BTreeSet<i64> =

@@ -76,9 +76,10 @@ async fn read_partition(
             format!("cluster {} is deleting the records of partition {}", manifest.cluster_id, manifest.partition);
         return Err(StoreError::new(StoreErrorKind::Fenced, message));
     }
-    let (live_start, manifest) =
-        (manifest.start, if is_copy { with_grace_copies(store, &manifest).await? } else { manifest });
-    let (log, mut end) = (RemoteLog::new(store.clone(), Arc::new(manifest.clone()), Cache::default()), manifest.end);
+    let live_start = manifest.start;
+    let manifest = if is_copy { with_grace_copies(store, &manifest).await? } else { manifest };
+    let log = RemoteLog::new(store.clone(), Arc::new(manifest.clone()), Cache::default());
+    let mut end = manifest.end;
     if let Some(until) = until.filter(|until| *until < manifest.max_timestamp()) {
         end = log.find_time(until + 1, end).await?.map_or(end, |(offset, _)| offset.max(manifest.start));
     }

@@ -137,13 +137,15 @@ impl Purger {
 
     fn pause(&mut self, now: Millis, parts: &Parts<'_>) -> Phase {
         let settings = parts.settings();
-        (self.interval_ms, self.grace_ms) = (settings.task_interval_ms, settings.delete_grace_ms);
+        self.interval_ms = settings.task_interval_ms;
+        self.grace_ms = settings.delete_grace_ms;
         Phase::Paused(now.saturating_add(self.interval_ms.max(1)))
     }
 
     fn check_next(&mut self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, metadata: &MetadataUploader) -> Phase {
         let Some((id, origin)) = self.copies.pop_front() else { return self.count_time(cx, parts, metadata) };
-        let (backup, offsets) = (cx.image.backup_id().unwrap_or_default(), origin.offsets);
+        let backup = cx.image.backup_id().unwrap_or_default();
+        let offsets = origin.offsets;
         let check = move |store: Store| check_copy(store, backup, id, offsets);
         cx.run_remote(Pool::Metadata, "check a restored topic", check, resume(Outcome::Checked));
         Phase::CheckingCopy(id)

@@ -209,7 +209,8 @@ impl Restorer {
 
     /// Finds the restore point. An unfinished restore keeps its own, although a running cluster may have added others.
     fn choose_point(&self, cx: &mut Cx<'_, '_>, parts: &mut Parts<'_>, topics: Box<Topics>) -> Phase {
-        let (backup, request) = (&topics.backup, &self.request);
+        let backup = &topics.backup;
+        let request = &self.request;
         // After a rollback to release 0.3.0, the points are outdated.
         if backup.is_own || request.topics.is_empty() || backup.image.backup_writes().is_none() {
             return self.restore_topics(cx, parts, topics);

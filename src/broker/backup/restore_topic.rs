@@ -126,7 +126,8 @@ impl TopicRestorer {
         let Some(mut source) = source else {
             return self.refuse(Refusal::new(ErrorCode::UnknownTopicId, "The backup has no such topic."));
         };
-        let (now, own_defaults) = (cx.state.wall_time(), cx.image.retention_defaults(cx.settings));
+        let now = cx.state.wall_time();
+        let own_defaults = cx.image.retention_defaults(cx.settings);
         if !backup.is_own && backup.image.backup_writes().is_none() {
             // Release 0.3.0 recorded the defaults of the controller, which may be shorter than the brokers' were.
             keep_longer(
@@ -134,7 +135,8 @@ impl TopicRestorer {
                 &own_defaults.into_iter().filter(|(name, _)| name != declared!(Topic, "cleanup.policy")).collect_map(),
             );
         }
-        let (read_source, backup_id) = (source.clone(), request.backup_id);
+        let read_source = source.clone();
+        let backup_id = request.backup_id;
         let is_renamed = request.topics[index].new_name.as_ref().is_some_and(|name| *name != source.name);
         let is_copy = request.copy || until.is_some() || is_renamed;
         let read = move |store: Store| read_topic(store, backup_id, read_source, until, is_copy, now);
@@ -164,7 +166,8 @@ impl TopicRestorer {
                 if scope.request.validate_only {
                     return Ok(Phase::Idle);
                 }
-                let (id, is_in_place) = (restore.origin.source, self.plan.is_in_place);
+                let id = restore.origin.source;
+                let is_in_place = self.plan.is_in_place;
                 if !is_in_place && !self.plan.takes_over {
                     return Ok(self.create(cx, parts, scope, *restore));
                 }
@@ -194,7 +197,8 @@ impl TopicRestorer {
         found: Vec<Found>,
     ) -> Result<Phase, Refusal> {
         let Scope { request, backup, point, index, .. } = scope;
-        let (topic, plan) = (&request.topics[index], &mut self.plan);
+        let topic = &request.topics[index];
+        let plan = &mut self.plan;
         let id = topic.id;
         let until = request.end.until();
         let name = topic.new_name.clone().unwrap_or_else(|| source.name.clone());
@@ -217,7 +221,8 @@ impl TopicRestorer {
                 plan.warnings
                     .push(format!("it lacks {newer} newer offset(s), unless you delete it and restore it again"));
             }
-            (plan.was_restored, plan.is_in_place) = (true, origin.is_in_place);
+            plan.was_restored = true;
+            plan.is_in_place = origin.is_in_place;
             plan.replication_factor = replication_factor;
             if !request.validate_only {
                 plan.partitions.iter_mut().zip(origin.offsets).for_each(|(part, offsets)| part.offsets = offsets);
@@ -245,7 +250,8 @@ impl TopicRestorer {
         let is_intact = plan.partitions.iter().all(|part| part.gaps.is_empty());
         let is_in_place =
             !is_copy && is_intact && source.is_tiered && found.iter().flatten().all(|(manifest, _)| manifest.is_tiered);
-        (plan.is_in_place, plan.takes_over) = (is_in_place, is_foreign && !is_copy);
+        plan.is_in_place = is_in_place;
+        plan.takes_over = is_foreign && !is_copy;
         let method = match (is_in_place, is_copy) {
             (true, _) => RestoreMethod::InPlace(vec![0; found.len()]),
             (false, true) => RestoreMethod::Copy,
@@ -259,7 +265,8 @@ impl TopicRestorer {
         let versions = manifests.map(|(index, manifest)| (index, manifest.version)).collect_map();
         let origin = RestoredTopic { source: id, until, point, versions, ..RestoredTopic::default() };
         let restore = Restore { source, name, origin, method, cuts, next_producer_id: backup.image.next_producer_id() };
-        let (checked, validate_only) = (restore.clone(), request.validate_only);
+        let checked = restore.clone();
+        let validate_only = request.validate_only;
         parts.metadata.submit_decision(
             cx,
             move |controller| {
@@ -386,7 +393,8 @@ async fn take_over_partition(
             (Manifest { is_tiered: writer.is_in_place, ..empty }, PutMode::Create)
         }
     };
-    (manifest.cluster_id, manifest.writer) = (writer.cluster_id.clone(), writer.nonce);
+    manifest.cluster_id = writer.cluster_id.clone();
+    manifest.writer = writer.nonce;
     manifest.leader_epoch = manifest.leader_epoch.saturating_add(1);
     manifest.version += 1;
     manifest.validate(&key)?;

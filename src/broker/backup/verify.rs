@@ -82,7 +82,8 @@ pub(super) async fn check_partition(
     partition: Partition,
     from: Option<Offset>,
 ) -> StoreResult<Findings> {
-    let (mut findings, mut gaps) = (Findings::default(), Vec::new());
+    let mut findings = Findings::default();
+    let mut gaps = Vec::new();
     let mut found = load_or_rebuild(&store, topic, partition).await?;
     if lacks_manifest(found.as_ref()) {
         let uploaded = stored::uploaded(&store, backup, None).await?;

@@ -176,7 +176,8 @@ impl Clients {
 
     pub fn refuse(&mut self, now: Millis, conn: ConnId, user: &str, reason: &str) {
         let Some(client) = self.by_conn.get(&conn) else { return };
-        let (client_id, software) = (client.client_id.clone().unwrap_or_default(), client.software.clone());
+        let client_id = client.client_id.clone().unwrap_or_default();
+        let software = client.software.clone();
         let reason = shorten(reason, REASON_CHARS_MAX).into();
         self.refusals.record(now, Refusal { ip: client.ip, user: kept(user), client_id, software, reason });
     }
@@ -246,7 +247,8 @@ mod tests {
 
     #[test]
     fn the_topics_of_a_connection_are_limited_and_expire() {
-        let (mut clients, conn) = (Clients::default(), ConnId(7));
+        let mut clients = Clients::default();
+        let conn = ConnId(7);
         let topic = |number: usize| Uuid((number as u128).to_be_bytes());
         clients.connected(0, conn, IpAddr::from([127, 0, 0, 1]));
         for number in 0..2 * CONNECTION_TOPICS_MAX {

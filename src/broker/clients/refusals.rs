@@ -33,7 +33,8 @@ impl Refusals {
         let of_host = self.by_host.entry(refusal.ip).or_default();
         let (count, at) = of_host.entry(Arc::clone(&refusal)).or_insert((0, now));
         self.by_time.remove(&(*at, Arc::clone(&refusal)));
-        (*count, *at) = (*count + 1, now);
+        *count += 1;
+        *at = now;
         self.by_time.insert((now, refusal));
         let oldest = match of_host.len() > REFUSALS_PER_HOST_MAX {
             true => of_host.iter().map(|(refusal, (_, at))| (*at, refusal)).min().map(|(at, it)| (at, Arc::clone(it))),

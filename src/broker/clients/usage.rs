@@ -48,7 +48,8 @@ impl UsageReporter {
 
     /// Notes a use. Returns whether it should be reported without waiting for the next regular heartbeat.
     pub fn note(&mut self, state: &NodeState, topic: TopicId) -> bool {
-        let (now, image) = (state.now, &state.image);
+        let now = state.now;
+        let image = &state.image;
         if self.used_at.insert(topic, now).is_none() && self.used_at.len() > 2 * image.topic_count() {
             self.used_at.retain(|id, _| image.topic_by_id(*id).is_some());
         }

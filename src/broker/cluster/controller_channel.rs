@@ -328,7 +328,8 @@ impl ControllerChannel {
     pub fn poll_controller_requests(&mut self, cx: &Cx<'_, '_>) -> Option<NodeId> {
         let controller = cx.status.controller;
         if self.controller != controller {
-            (self.controller, self.not_before) = (controller, 0);
+            self.controller = controller;
+            self.not_before = 0;
         }
         if self.not_before <= cx.now {
             self.not_before = 0;

@@ -195,8 +195,8 @@ impl BrokerLifecycle {
         if !waits || self.epoch < 0 {
             return self.finish_shutdown(cx, node);
         }
-        let (until, response_deadline) =
-            (cx.now.saturating_add(SHUTDOWN_TIMEOUT_MS), cx.now.saturating_add(SHUTDOWN_RESPONSE_TIMEOUT_MS));
+        let until = cx.now.saturating_add(SHUTDOWN_TIMEOUT_MS);
+        let response_deadline = cx.now.saturating_add(SHUTDOWN_RESPONSE_TIMEOUT_MS);
         self.shutdown = ShutdownState::MovingLeaders { until, response_deadline };
         self.due = cx.now;
     }
@@ -325,7 +325,8 @@ impl BrokerLifecycle {
 
     /// Makes the next request due, so that the controller learns of a reload.
     pub fn on_reload(&mut self, now: Millis) {
-        (self.due, self.has_just_registered) = (self.due.min(now), false);
+        self.due = self.due.min(now);
+        self.has_just_registered = false;
     }
 
     /// This process's registration with its current broker epoch, once replayed.
@@ -394,7 +395,8 @@ impl BrokerLifecycle {
                 .chain(self.has_lost_usage.then(|| (LOST_USAGE_FEATURE.to_owned(), 1, 1)))
                 .collect(),
         };
-        (self.request_in_flight, self.has_just_registered) = (true, true);
+        self.request_in_flight = true;
+        self.has_just_registered = true;
         let deadline = cx.now.saturating_add(cx.settings.cluster.broker_session_timeout_ms.max(1));
         cx.send_to_controller_until(deadline, Command::RegisterBroker(registration), ControllerCall::Registration);
     }
@@ -405,7 +407,8 @@ impl BrokerLifecycle {
         self.request_in_flight = false;
         match reply {
             Some(Reply::Registered { epoch }) => {
-                (self.epoch, self.has_lost_usage) = (epoch, false);
+                self.epoch = epoch;
+                self.has_lost_usage = false;
                 self.unfence_requested = false;
                 // A running broker sends a heartbeat immediately. A starting one does so once it has replayed the
                 // registration.
@@ -451,7 +454,8 @@ impl BrokerLifecycle {
             offline_dirs: node.replicas.dirs().failed(),
             log_ends: node.replicas.log_ends(cx),
         };
-        (self.request_in_flight, self.expedite) = (true, false);
+        self.request_in_flight = true;
+        self.expedite = false;
         self.has_reported_log_ends = !heartbeat.log_ends.is_empty();
         let deadline = cx.now.saturating_add(cx.settings.cluster.broker_session_timeout_ms.max(1));
         cx.send_to_controller_until(
@@ -474,7 +478,8 @@ impl BrokerLifecycle {
             matches!(reply, Some(Reply::Heartbeat { .. })) && node.metadata.is_zookeeper_unresponsive(cx);
         match reply {
             Some(Reply::Heartbeat { fenced, should_shutdown, .. }) => {
-                (self.contact_at, self.is_fenced) = (Some(cx.now), fenced);
+                self.contact_at = Some(cx.now);
+                self.is_fenced = fenced;
                 if requested_shutdown && should_shutdown {
                     return self.finish_shutdown(cx, node);
                 }
@@ -484,8 +489,8 @@ impl BrokerLifecycle {
                     if requested_shutdown && self.redirect_until.is_none() && !self.committers.is_empty() {
                         let wait_ms = REDIRECT_MS_MAX.min(cx.settings.cluster.broker_session_timeout_ms / 3);
                         self.redirect_until = Some(cx.now.saturating_add(wait_ms));
-                        (*until, *response_deadline) =
-                            (until.saturating_add(wait_ms), response_deadline.saturating_add(wait_ms));
+                        *until = until.saturating_add(wait_ms);
+                        *response_deadline = response_deadline.saturating_add(wait_ms);
                     }
                     stops = true;
                 }
@@ -512,7 +517,9 @@ impl BrokerLifecycle {
                 let message = format!("registering this broker again: {}", refusal.message);
                 cx.log(Level::Warn, message);
 
-                (self.previous_epoch, self.epoch, self.due) = (self.epoch, -1, cx.now);
+                self.previous_epoch = self.epoch;
+                self.epoch = -1;
+                self.due = cx.now;
             }
             Some(Reply::Refused(refusal)) => {
                 let message = format!("the controller rejected a heartbeat: {}", refusal.message);

@@ -157,7 +157,8 @@ impl MetadataCache<'_> {
             found.reasons.push("the controller has fenced this broker".to_owned());
         }
         if found.out_of_sync.count > 0 {
-            let (behind, all) = (found.out_of_sync.count, found.replicas);
+            let behind = found.out_of_sync.count;
+            let all = found.replicas;
             found.reasons.push(format!("{behind} of {all} partitions are not in sync on this broker"));
         }
         found

@@ -44,7 +44,8 @@ impl EndOffsetWaiters {
         partitions: Vec<TopicPartition>,
         operation: Callback<PartitionEnds>,
     ) {
-        let (mut local, mut remote) = (PartitionEnds::new(), Vec::new());
+        let mut local = PartitionEnds::new();
+        let mut remote = Vec::new();
         for (topic, partition) in partitions {
             let leader = cx.image.partition(topic, partition).map_or(-1, |known| known.leader);
             if let Some(led) = replicas.find(topic, partition).and_then(|log| replicas.leader_at(log, -1).ok()) {

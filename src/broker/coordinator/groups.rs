@@ -166,7 +166,8 @@ impl Topics for VisibleTopics<'_> {
 
 impl GroupCoordinator {
     pub fn new(seed: [u64; 2]) -> Self {
-        let (runtime, overrides) = (CoordinatorRuntime::default(), GroupOverrides::new());
+        let runtime = CoordinatorRuntime::default();
+        let overrides = GroupOverrides::new();
         GroupCoordinator { runtime, expire_at: None, seed, topics_version: 0, overrides, rebalances: 0 }
     }
 
@@ -538,7 +539,8 @@ impl GroupCoordinator {
         producer: Option<TxnProducer>,
         decide: impl FnOnce(&mut group::Shard, &group::Cx<'_>) -> GroupOutcome,
     ) {
-        let (state, fresh) = (cx.state, random_uuid(&mut self.seed));
+        let state = cx.state;
+        let fresh = random_uuid(&mut self.seed);
         self.runtime.write_as(cx, replicas, partition, producer, |shard, record_bytes_max| {
             let group_cx = group::Cx {
                 now: state.now,

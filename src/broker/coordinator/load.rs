@@ -48,7 +48,9 @@ impl<S: Shard> CoordinatorRuntime<S> {
             return false;
         };
         self.last_load_id += 1;
-        let (id, next, end) = (self.last_load_id, leader.start(), leader.end());
+        let id = self.last_load_id;
+        let next = leader.start();
+        let end = leader.end();
         let load = Load { id, next, end, is_reading: false, retry_at: None, backoff_ms: 0 };
         self.partitions.insert(partition, ShardState::new(log, load));
         self.by_log.insert(log, partition);
@@ -73,12 +75,15 @@ impl<S: Shard> CoordinatorRuntime<S> {
         let Ok(leader) = replicas.leader_at(state.log, -1) else { return };
         if load.next < leader.start() {
             // The deleted records may have undone some that are already replayed.
-            (state.shard, load.next) = (S::default(), leader.start());
+            state.shard = S::default();
+            load.next = leader.start();
         }
         let mut upto = leader.high_watermark().min(load.end);
         for range in replicas.hosted(state.log).into_iter().flat_map(|hosted| hosted.integrity.damaged_ranges()) {
             if range.contains(&load.next) && !is_replicated(cx, S::TOPIC, partition) {
-                let (topic, first, last) = (S::TOPIC, load.next, range.end - 1);
+                let topic = S::TOPIC;
+                let first = load.next;
+                let last = range.end - 1;
                 cx.log(Level::Warn, format!("{topic}-{partition}: skipped the damaged offsets {first} to {last}"));
                 load.next = range.end;
             } else if range.end > load.next {
@@ -126,7 +131,8 @@ impl<S: Shard> CoordinatorRuntime<S> {
                 // Compaction may have left no batches in the remaining range.
                 load.next = loaded.end.unwrap_or(read.upto);
                 if let Some(first) = loaded.first {
-                    let (topic, skipped) = (S::TOPIC, loaded.skipped);
+                    let topic = S::TOPIC;
+                    let skipped = loaded.skipped;
                     let message =
                         format!("{topic}-{partition}: skipped {skipped} unreadable records, the first one {first}");
                     cx.log(Level::Warn, message);
@@ -138,7 +144,8 @@ impl<S: Shard> CoordinatorRuntime<S> {
                 load.backoff_ms = LOAD_BACKOFF.next_ms(load.backoff_ms);
                 load.retry_at = Some(cx.now.saturating_add(load.backoff_ms));
                 self.retry_at = [self.retry_at, load.retry_at].into_iter().flatten().min();
-                let (topic, backoff_ms) = (S::TOPIC, load.backoff_ms);
+                let topic = S::TOPIC;
+                let backoff_ms = load.backoff_ms;
                 let message = format!(
                     "cannot load {topic}-{partition}: {reason}; its coordinator is unavailable, retrying in {backoff_ms} ms"
                 );
@@ -158,7 +165,8 @@ impl<S: Shard> CoordinatorRuntime<S> {
                 && load.retry_at.take_if(|at| *at <= cx.now).is_some()
                 && let Ok(leader) = replicas.leader_at(state.log, -1)
             {
-                (state.shard, load.next) = (S::default(), leader.start());
+                state.shard = S::default();
+                load.next = leader.start();
                 restarted.push(*partition);
             }
         }

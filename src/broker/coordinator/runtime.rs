@@ -113,7 +113,8 @@ impl<S: Shard> ShardState<S> {
     /// The number of records for the next batch. The records of one operation must be written atomically, so an
     /// operation is split only if it is too large for any batch.
     fn count_for_batch(&self, max_bytes: usize) -> usize {
-        let (mut bytes, mut complete_records) = (0, 0);
+        let mut bytes = 0;
+        let mut complete_records = 0;
         for (index, QueuedRecord { key, value, ends_operation: ends }) in self.queued.iter().enumerate() {
             bytes += Builder::size_of(Some(key), value.as_deref(), &[]);
             if bytes > max_bytes && index > 0 {

@@ -160,7 +160,8 @@ mod tests {
     fn only_lasting_refusals_end_the_connection() {
         let mut contact = LeaderContact::default();
         let mut check = |has_refusal| {
-            (contact.has_response, contact.has_refusal) = (true, has_refusal);
+            contact.has_response = true;
+            contact.has_refusal = has_refusal;
             contact.check(Some(1), true)
         };
         assert!((0..20).all(|n| !check(n % 5 > 0)) && !check(false));

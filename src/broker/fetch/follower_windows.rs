@@ -48,7 +48,8 @@ impl FollowerWindows {
     pub fn budget(&mut self, state: &NodeState, node: NodeId, max_bytes: u32) -> u64 {
         let follower = self.by_node.get_or_insert_default(node);
         // The follower may have left the partition.
-        let (expired_at, mut expired) = (state.now - state.tuning.period_ms, 0);
+        let expired_at = state.now - state.tuning.period_ms;
+        let mut expired = 0;
         follower.sent.retain(|_, sent| {
             expired += sent.extract_if(.., |it| it.at < expired_at).map(|it| it.bytes).sum::<u64>();
             !sent.is_empty()

@@ -291,14 +291,16 @@ impl ReplicaFetcher {
         if let Some(next) = state.sent.front_mut() {
             next.at = now;
         }
-        (state.persist_deadline, state.awaits_syncs) = (now.saturating_add(PERSIST_WAIT_MS), false);
+        state.persist_deadline = now.saturating_add(PERSIST_WAIT_MS);
+        state.awaits_syncs = false;
         Some(sent)
     }
 
     /// Shortens the wait for the data of the response that was just taken, if there is little of it.
     pub(crate) fn note_response_size(&mut self, now: Millis, node: NodeId, bytes: usize) {
         if let Some(state) = self.leaders.get_mut(node).filter(|_| bytes < SMALL_RESPONSE_BYTES) {
-            (state.persist_deadline, state.awaits_syncs) = (now.saturating_add(SHORT_PERSIST_WAIT_MS), true);
+            state.persist_deadline = now.saturating_add(SHORT_PERSIST_WAIT_MS);
+            state.awaits_syncs = true;
         }
     }
 
@@ -348,7 +350,8 @@ impl ReplicaFetcher {
         part: &FetchPart,
         ends: bool,
     ) {
-        let (log, key) = (part.log, (part.topic, part.partition));
+        let log = part.log;
+        let key = (part.topic, part.partition);
         if let Some(state) = self.leaders.get_mut(node) {
             match state.positions.get_mut(&key).filter(|_| !ends) {
                 Some(sent_part) => sent_part.position.offset = -1,
@@ -413,7 +416,8 @@ impl ReplicaFetcher {
         peers: &PeerAddresses,
         node: NodeId,
     ) -> Option<FetchParts> {
-        let (broker_epoch, reachable) = (cx.status.broker_epoch, peers.has_address(node, Channel::Fetch));
+        let broker_epoch = cx.status.broker_epoch;
+        let reachable = peers.has_address(node, Channel::Fetch);
         let replica = &cx.settings.cluster.replica;
         let state = self.leaders.get_mut(node)?;
         // Clear expired deadlines.
@@ -491,7 +495,9 @@ impl ReplicaFetcher {
             if sent_part
                 .is_none_or(|sent_part| (sent_part.position, sent_part.broker_epoch) != (position, broker_epoch))
             {
-                let ((topic, partition), generation, request_seq) = (key, hosted.generation, state.request_seq);
+                let (topic, partition) = key;
+                let generation = hosted.generation;
+                let request_seq = state.request_seq;
                 let log = *log;
                 parts.push(FetchPart {
                     log,

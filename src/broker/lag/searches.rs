@@ -193,7 +193,8 @@ fn without_record(retention_ratio: f64) -> LagTime {
 fn begin(cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, token: u64, search: &Search) -> Result<Begun, ErrorCode> {
     let at = &search.position;
     let log = replicas.find(at.topic, at.partition).ok_or(ErrorCode::NotLeaderOrFollower)?;
-    let (leader, hosted) = (replicas.leader_at(log, -1)?, replicas.hosted(log).expect("a leader is hosted"));
+    let leader = replicas.leader_at(log, -1)?;
+    let hosted = replicas.hosted(log).expect("a leader is hosted");
     if !leader.knows_high_watermark() {
         return Err(ErrorCode::OffsetNotAvailable);
     }
@@ -207,7 +208,8 @@ fn begin(cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, token: u64, search: &Se
 
     let settings = &hosted.settings;
     let limit = |value: i64| if settings.delete { value } else { -1 };
-    let (retention_ms, retention_bytes) = (limit(settings.retention_ms), limit(settings.retention_bytes));
+    let retention_ms = limit(settings.retention_ms);
+    let retention_bytes = limit(settings.retention_bytes);
     let scale = Scale { delay_ms, retention_ms, retention_bytes, ratio_min };
     if offsets.start < leader.start() {
         let found = hosted.remote.manifest.as_deref().and_then(|manifest| bucket::estimate(manifest, offsets.start));

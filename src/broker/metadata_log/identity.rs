@@ -57,7 +57,8 @@ impl MetadataLog {
 
     /// Compares the recorded cluster id with this node's. Returns it if it replaces the placeholder.
     pub fn check_cluster_id(&mut self, cx: &mut Cx<'_, '_>) -> Option<Uuid> {
-        let (recorded, own) = (cx.image.cluster_id()?, cluster_id(cx));
+        let recorded = cx.image.cluster_id()?;
+        let own = cluster_id(cx);
         if std::mem::take(&mut self.identity.is_placeholder) {
             self.set_quorum_cluster_id(cx, recorded);
             return Some(recorded);

@@ -518,7 +518,8 @@ impl MetadataLog {
         if !due || cx.now < self.snapshot_not_before || self.snapshot.is_some() || !self.backlog.is_empty() {
             return;
         }
-        let (index, image) = (self.applied, cx.image);
+        let index = self.applied;
+        let image = cx.image;
         let Some(log) = self.log.as_mut().filter(|log| log.applied() >= index) else { return };
         let written = log.compact(cx.now, index, || match image.snapshot() {
             records if records.is_empty() => Vec::new(),
@@ -549,7 +550,8 @@ impl MetadataLog {
         };
         match decoded {
             Ok((index, committed)) => {
-                (self.applied, self.is_applying) = (index, true);
+                self.applied = index;
+                self.is_applying = true;
                 Some(committed)
             }
             Err(e) => {

@@ -86,7 +86,8 @@ impl MetadataLog {
         };
         let session = self.observers.sessions.values_mut().find(due)?;
         let to = session.requests.pop_front()?;
-        let (mut messages, mut bytes) = (Vec::new(), 0);
+        let mut messages = Vec::new();
+        let mut bytes = 0;
         while let Some(next) = session.messages.pop_front() {
             bytes += next.len();
             if !messages.is_empty() && bytes > RESPONSE_BYTES_MAX {
@@ -101,7 +102,9 @@ impl MetadataLog {
     /// The next request that this node sends as an observer: destination, own peer id and messages.
     pub fn next_observer_request(&mut self, peers: &PeerAddresses) -> Option<(NodeId, Peer, Vec<Vec<u8>>)> {
         let Some(MetaLog::Quorum(quorum)) = &self.log else { return None };
-        let (peer, votes, leader) = (quorum.peer(), quorum.votes(), quorum.leader());
+        let peer = quorum.peer();
+        let votes = quorum.votes();
+        let leader = quorum.leader();
         let observers = &mut self.observers;
         while let Some((node, messages)) = observers.outbox.pop_first() {
             if peers.has_address(node, Channel::Observe) {

@@ -44,7 +44,8 @@ impl MetadataLog {
         if self.is_controller_active() && !is_full {
             self.controller.record_shortened_starts(id, epoch, &report.shortened_starts);
             self.controller.on_offers(id, epoch, std::mem::take(&mut report.offers));
-            let (changes, ends) = (std::mem::take(&mut report.commit_sets), std::mem::take(&mut report.final_ends));
+            let changes = std::mem::take(&mut report.commit_sets);
+            let ends = std::mem::take(&mut report.final_ends);
             self.controller.set_voter_support(self.voter_support(cx));
             self.controller.on_commit_sets(id, epoch, changes, ends);
             self.controller.record_usage(cx.now, &used_topics);

@@ -167,8 +167,9 @@ impl MetadataLog {
     }
 
     fn append_zookeeper_marker(&mut self, cx: &mut Cx<'_, '_>) {
-        let (generation, base_offset, batch) =
-            (self.generation, self.end, Cow::Owned(quorum::zookeeper_marker(cx.now)));
+        let generation = self.generation;
+        let base_offset = self.end;
+        let batch = Cow::Owned(quorum::zookeeper_marker(cx.now));
         self.end += 1;
         self.writing.push_back((self.end, 0));
         cx.out.push(Effect::Append { log: META_LOG, generation, base_offset, epoch: 0, batch });
@@ -184,7 +185,8 @@ impl MetadataLog {
         } else {
             self.bytes += write.batch.len() as i64;
         }
-        let (generation, batch) = (self.generation, Cow::Owned(write.batch));
+        let generation = self.generation;
+        let batch = Cow::Owned(write.batch);
         cx.out.push(Effect::Append { log: META_LOG, generation, base_offset, epoch: 0, batch });
     }
 

@@ -62,7 +62,8 @@ impl MetadataLog {
             let reason = format!("{} (hint: {})", discontinuity.cause(), discontinuity.hint());
             return cx.out.push(Effect::Fatal { reason });
         }
-        let (loaded, broken) = (backend.is_loaded(), backend.broken().map(str::to_owned));
+        let loaded = backend.is_loaded();
+        let broken = backend.broken().map(str::to_owned);
         if let Some(reason) = broken {
             let message = format!("cannot read the metadata in ZooKeeper: {reason}");
             return match cx.status.startup {

@@ -55,7 +55,8 @@ impl Counters {
 
     pub fn count_throttled(&mut self, api: &'static str, delay_ms: Millis) {
         let (requests, total_ms) = self.throttled.entry(api).or_default();
-        (*requests, *total_ms) = (*requests + 1, total_ms.saturating_add(delay_ms));
+        *requests += 1;
+        *total_ms = total_ms.saturating_add(delay_ms);
     }
 
     pub(super) fn collect(&self, slice: &mut Slice<'_>) {

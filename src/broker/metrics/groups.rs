@@ -196,7 +196,8 @@ impl GroupScan {
             }
             self.lags.push(Lag { group: group.clone(), topic: topic.id, records: Some(0) });
         }
-        let (lag, node) = (self.lags.len() - 1, sources.state.node);
+        let lag = self.lags.len() - 1;
+        let node = sources.state.node;
         let hosted = sources.replicas.find(topic.id, partition).and_then(|log| sources.replicas.hosted(log));
         let (start, end) = hosted.and_then(|hosted| local_range(node, known, hosted)).unzip();
         let committed = committed.or(start).unwrap_or(0);

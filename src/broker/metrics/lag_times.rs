@@ -47,7 +47,8 @@ impl LagTimeScan {
     /// Adds the stored share-partitions, so that a share group has a series without consumers too. Returns whether
     /// all are added.
     pub fn scan_share_states(&mut self, sources: &mut Sources<'_>, slice: &mut Slice<'_>) -> bool {
-        let ((first, mut first_key), coordinator) = (std::mem::take(&mut self.next_share), sources.share_coordinator);
+        let (first, mut first_key) = std::mem::take(&mut self.next_share);
+        let coordinator = sources.share_coordinator;
         for (partition, shard) in coordinator.loaded_shards(first) {
             for (key, state) in shard.states_at(first_key.take().filter(|_| partition == first)) {
                 if slice.is_full() {

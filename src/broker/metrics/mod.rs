@@ -110,7 +110,8 @@ impl Slice<'_> {
 impl MetricsCursor {
     /// Collects one slice. Returns when the next one is due, or `None` once the scrape is complete.
     pub(super) fn collect(&mut self, sources: &mut Sources<'_>, sink: &mut dyn Sink) -> Option<Millis> {
-        let (now, slice) = (sources.state.now, &mut Slice { sink, work: 0 });
+        let now = sources.state.now;
+        let slice = &mut Slice { sink, work: 0 };
         while !slice.is_full() {
             self.phase = match self.phase {
                 Phase::Start => {
@@ -160,7 +161,8 @@ impl MetricsCursor {
 
 /// Collects the metrics that need no scan.
 fn collect_totals(sources: &Sources<'_>, slice: &mut Slice<'_>) {
-    let (state, is_controller) = (sources.state, sources.is_controller);
+    let state = sources.state;
+    let is_controller = sources.is_controller;
     let brokers = |fenced: bool| state.image.brokers().filter(|b| is_controller && b.fenced == fenced).count() as u64;
     let (bytes_in, bytes_out) = sources.replicas.replication_bytes();
     let (failed_logins, denials) = state.audit.borrow().failure_counts();

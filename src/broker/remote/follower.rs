@@ -33,7 +33,8 @@ impl RemoteLogManager {
         let hosted = replicas.hosted(log).expect(IS_HOSTED);
         let tracked = self.partitions.get(&log).expect(IS_TRACKED);
         let follower = follower_of(hosted);
-        let (term, leader_start) = (tracked.term, tracked.leader_local_start);
+        let term = tracked.term;
+        let leader_start = tracked.leader_local_start;
         let is_empty = follower.start() == follower.end();
         let task = FollowerTask {
             topic_id: hosted.name.topic_id,
@@ -46,7 +47,8 @@ impl RemoteLogManager {
             epochs: follower.epochs().entries().to_vec(),
         };
         if follower.end() < leader_start {
-            let (cache, skips_uploaded) = (self.limited_cache(), is_empty && settings.starts_at_last_tiered_offset);
+            let cache = self.limited_cache();
+            let skips_uploaded = is_empty && settings.starts_at_last_tiered_offset;
             let work = move |store: Store| async move { task.seed(store, cache, leader_start, skips_uploaded).await };
             let operation =
                 remote_call(move |manager, cx, replicas, seed| manager.on_seed(cx, replicas, (log, term), seed));

@@ -122,7 +122,8 @@ impl RemoteLogManager {
     }
 
     pub(super) fn check_health(&mut self, cx: &mut Cx<'_, '_>, settings: &RemoteSettings) {
-        let (health, interval_ms) = (&mut self.health, settings.task_interval_ms);
+        let health = &mut self.health;
+        let interval_ms = settings.task_interval_ms;
         let slow_ms = interval_ms.clamp(SLOW_MS_MIN, SLOW_MS_MAX);
         health.damage.take_if(|(until, _)| *until <= cx.now);
         match health.probe {
@@ -139,7 +140,8 @@ impl RemoteLogManager {
         if stored.is_none() {
             health.identity = Identity::Assumed;
         }
-        let (expected, url) = (stored.filter(|_| health.identity != Identity::Confirmed), settings.store.url());
+        let expected = stored.filter(|_| health.identity != Identity::Confirmed);
+        let url = settings.store.url();
         let work = move |store: Store| async move {
             match expected {
                 Some(id) => has_metadata(&store, id).await.map(Some),

@@ -116,7 +116,8 @@ impl LeaderState {
             self.complete_at = manifest.complete_at;
         }
         self.goal = self.goal.filter(|(offset, _)| manifest.end < *offset);
-        (self.claim, self.manifest) = (Some(claim), Some(manifest));
+        self.claim = Some(claim);
+        self.manifest = Some(manifest);
     }
 }
 
@@ -157,7 +158,9 @@ impl RemoteLogManager {
 
     /// Uploads a leader's records below `end` at once, if it backs them up. Returns what they still wait for.
     pub fn flush(&mut self, cx: &Cx<'_, '_>, hosted: &HostedReplica, log: LogId, end: Offset) -> Option<&'static str> {
-        let (tracked, leader, remote) = (self.partitions.get_mut(&log)?, hosted.leader().ok()?, hosted.remote.settings);
+        let tracked = self.partitions.get_mut(&log)?;
+        let leader = hosted.leader().ok()?;
+        let remote = hosted.remote.settings;
         // A diverged partition reports its own error, and must not hold back the others.
         let is_settled =
             tracked.leader.manifest.as_ref().is_some_and(|known| known.end >= end || known.diverged_at > 0);
@@ -193,7 +196,8 @@ impl RemoteLogManager {
         if hosted.is_truncating() {
             return self.run_truncation(cx, replicas, log);
         }
-        let (manifest, is_complete) = (&claim.manifest, state.is_complete(leader));
+        let manifest = &claim.manifest;
+        let is_complete = state.is_complete(leader);
         // An earlier leader's clock may have been ahead.
         let now = cx.state.clocks().0;
         state.complete_at = if is_complete { now } else { state.complete_at.min(now) };
@@ -229,7 +233,9 @@ impl RemoteLogManager {
     fn claim(&mut self, cx: &mut Cx<'_, '_>, hosted: &HostedReplica, log: LogId) {
         let tracked = self.partitions.get(&log).expect(IS_TRACKED);
         let replica = view(hosted).expect("a replica with a role is open");
-        let (term, role, known) = (tracked.term, tracked.role, tracked.leader.manifest.as_ref());
+        let term = tracked.term;
+        let role = tracked.role;
+        let known = tracked.leader.manifest.as_ref();
         let local_epochs = match replica {
             ReplicaView::Leader(leader) => leader.epochs(),
             ReplicaView::Follower(follower) => follower.epochs(),
@@ -253,8 +259,10 @@ impl RemoteLogManager {
             local_end: if known.is_some() { replica.end() } else { tracked.leader.first_end.max(replica.start()) },
             local_epochs: local_epochs.entries().to_vec(),
         };
-        let (cache, known_end) = (self.limited_cache(), known.map_or(0, |manifest| manifest.end));
-        let (known, is_truncating) = (known.cloned(), hosted.is_truncating());
+        let cache = self.limited_cache();
+        let known_end = known.map_or(0, |manifest| manifest.end);
+        let known = known.cloned();
+        let is_truncating = hosted.is_truncating();
         let work = move |store: Store, local: Snapshot| async move {
             let result = match is_truncating {
                 true => request.run_for_truncation(Store::clone(&store), cache).await,
@@ -320,12 +328,15 @@ impl RemoteLogManager {
             return self.run_truncation(cx, replicas, log);
         }
         let tracked = self.partitions.get_mut(&log).expect(IS_TRACKED);
-        let (remote, state, now) = (hosted.remote.settings, &mut tracked.leader, cx.state.clocks().0);
+        let remote = hosted.remote.settings;
+        let state = &mut tracked.leader;
+        let now = cx.state.clocks().0;
         state.truncation = None;
         let claim = state.claim.take().expect("a leader's task follows a claim");
         let leader = hosted.leader().expect("a leader that serves does so until its term ends");
         let mode = Mode::of(&remote).expect("a replica with a role uses the store");
-        let (manifest, last_stable) = (&claim.manifest, leader.last_stable_offset());
+        let manifest = &claim.manifest;
+        let last_stable = leader.last_stable_offset();
         // One interval passes until the next task, and one is left for the upload.
         let overdue_at = state.complete_at.saturating_add(settings.backup_max_age_ms) - 2 * interval_ms(settings);
         if remote.is_backed_up && now >= overdue_at && manifest.end < last_stable {
@@ -384,9 +395,10 @@ impl RemoteLogManager {
             skips_damage: tracked.failures >= DAMAGE_RETRIES_MAX,
             safeguards,
         };
-        let (shortest, erases) =
-            (hosted.remote.shortest_retention, state.erases && (is_upload || mode != Mode::Backup));
-        let (term, generation) = (tracked.term, tracked.role.generation);
+        let shortest = hosted.remote.shortest_retention;
+        let erases = state.erases && (is_upload || mode != Mode::Backup);
+        let term = tracked.term;
+        let generation = tracked.role.generation;
         if stable < last_stable && (task.is_overdue || mode == Mode::Tiered) {
             replicas.sync_for_upload(cx, log);
         }
@@ -450,7 +462,8 @@ impl RemoteLogManager {
                 interval_ms(&settings)
             };
             state.suspect.take_if(|_| audit.is_ok());
-            (state.audit_at, state.loss) = (cx.now.saturating_add(delay_ms), audit.err());
+            state.audit_at = cx.now.saturating_add(delay_ms);
+            state.loss = audit.err();
         } else if result.as_ref().is_err_and(|error| error.is_lost_object() || error.kind == StoreErrorKind::Conflict) {
             state.audit_at = cx.now;
         }
@@ -553,15 +566,18 @@ fn end_transactions(
 /// A change of the ISR does that too, but a sole replica never makes one.
 fn end_recovery(cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, log: LogId) {
     let hosted = replicas.hosted(log).expect(IS_HOSTED);
-    let (topic, partition) = (hosted.name.topic_id, hosted.name.partition);
+    let topic = hosted.name.topic_id;
+    let partition = hosted.name.partition;
     if hosted.remote.settings.is_tiered
         && let (Some(known), Ok(leader)) = (cx.image.partition(topic, partition), hosted.leader())
         && known.recovering
         && known.isr == [cx.node]
         && leader.proposed().is_none()
     {
-        let (broker, epoch) = (cx.node, cx.status.broker_epoch);
-        let (leader_epoch, partition_epoch) = (leader.epoch, known.partition_epoch);
+        let broker = cx.node;
+        let epoch = cx.status.broker_epoch;
+        let leader_epoch = leader.epoch;
+        let partition_epoch = known.partition_epoch;
         let isr = vec![(broker, epoch)];
         let parts = vec![IsrChange { topic, partition, leader_epoch, partition_epoch, isr, recovering: false }];
         cx.send_to_controller(Command::AlterPartition { broker, epoch, parts }, ControllerCall::Notification);

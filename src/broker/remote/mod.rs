@@ -103,7 +103,8 @@ struct Tracked {
 
 impl Role {
     fn of(hosted: &HostedReplica) -> Option<Role> {
-        let (mode, generation) = (Mode::of(&hosted.remote.settings)?, hosted.generation);
+        let mode = Mode::of(&hosted.remote.settings)?;
+        let generation = hosted.generation;
         match &hosted.state {
             State::Online(leader) => Some(Role { generation, epoch: leader.epoch, is_leader: true }),
             State::Following(follower) if mode == Mode::Tiered => {
@@ -165,7 +166,8 @@ impl RemoteLogManager {
     pub(crate) fn check_invariants(&self, replicas: &ReplicaManager) {
         let is_idle = self.partitions.is_empty() && self.running_uploads == 0 && self.pending_reads == 0;
         assert!(self.settings.is_some() || is_idle, "{HAS_STORE}");
-        let (mut due, mut failing) = (0, 0);
+        let mut due = 0;
+        let mut failing = 0;
         for (log, tracked) in &self.partitions {
             assert_eq!(replicas.hosted(*log).and_then(Role::of), Some(tracked.role), "a new role starts a new term");
             if let Phase::Due(at) = tracked.phase {
@@ -261,7 +263,8 @@ impl RemoteLogManager {
         let (Some(hosted), Some(role)) = (hosted, role) else { return };
         self.last_term += 1;
         let leader = LeaderState::new(cx, hosted, &settings);
-        let (term, phase) = (self.last_term, Phase::Running { again: false });
+        let term = self.last_term;
+        let phase = Phase::Running { again: false };
         let tracked = Tracked { term, role, phase, is_queued: false, failures: 0, leader, leader_local_start: 0 };
         self.partitions.insert(log, tracked);
         // Readers wait for a tiered leader's claim. All other tasks are spread over the interval.

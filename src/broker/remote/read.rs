@@ -61,9 +61,11 @@ impl RemoteLogManager {
             return cx.complete(operation, Err(ReadFailure::RetryAt(free_at)));
         }
         let Read { log, offset, upto, max_bytes, at_least_one, .. } = read;
-        let (cache, read_ahead_bytes) = (self.limited_cache(), settings.store.read_ahead_bytes);
+        let cache = self.limited_cache();
+        let read_ahead_bytes = settings.store.read_ahead_bytes;
         let max_bytes = max_bytes.min(u32::try_from(settings.fetch_bytes_per_second).unwrap_or(u32::MAX));
-        let (upto, deadline) = (upto.min(leader.start()), cx.now.saturating_add(settings.fetch_max_wait_ms));
+        let upto = upto.min(leader.start());
+        let deadline = cx.now.saturating_add(settings.fetch_max_wait_ms);
         let work = move |store: Store| async move {
             let remote = RemoteLog::new(store, manifest, cache).with_read_ahead(read_ahead_bytes);
             let found = remote.read(offset, upto, max_bytes, at_least_one).await?;

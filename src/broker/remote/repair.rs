@@ -24,7 +24,9 @@ impl RemoteLogManager {
         if self.is_paused {
             return cx.complete(operation, Err(ErrorCode::KafkaStorageError));
         }
-        let (topic_id, partition, cache) = (name.topic_id, name.partition, self.limited_cache());
+        let topic_id = name.topic_id;
+        let partition = name.partition;
+        let cache = self.limited_cache();
         let owner = cx.image.manifest_owner(&cx.state.cluster_id);
         let work = move |store: Store| async move {
             let is_usable = |found: &Manifest| {

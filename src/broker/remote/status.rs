@@ -53,7 +53,8 @@ impl RemoteLogManager {
         let now = state.clocks().0;
         let summarize = |(log, tracked): (&LogId, &Tracked)| {
             let hosted = replicas.hosted(*log).filter(|_| tracked.role.is_leader)?;
-            let (state, remote) = (&tracked.leader, &hosted.remote.settings);
+            let state = &tracked.leader;
+            let remote = &hosted.remote.settings;
             let uploads = Mode::of(remote) != Some(Mode::Purge) && !(remote.is_tiered && remote.is_copy_disabled);
             let is_behind = hosted.leader().is_ok_and(|leader| !state.is_complete(leader));
             let is_aging = uploads && remote.is_backed_up && is_behind;

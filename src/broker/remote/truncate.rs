@@ -58,7 +58,8 @@ impl RemoteLogManager {
         let Some(Truncation::Wanted(to)) = tracked.leader.truncation else {
             return self.end_task(cx, replicas, log, Ok(false));
         };
-        let (term, claim) = (tracked.term, tracked.leader.claim.take().expect("a leader's task follows a claim"));
+        let term = tracked.term;
+        let claim = tracked.leader.claim.take().expect("a leader's task follows a claim");
         let leader = hosted.leader().expect("a leader that serves does so until its term ends");
         let open = leader.producers().iter().filter_map(|producer| Some((producer.id, producer.txn_first_offset?)));
         let task = TruncationTask {

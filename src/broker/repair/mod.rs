@@ -170,7 +170,8 @@ impl Repairs {
     /// Accepts the loss of exactly this range, provided that every source was tried.
     pub fn give_up(&mut self, now: Millis, log: LogId, range: &DamagedRange) {
         if let Some(entry) = self.entry(log, range).filter(|entry| entry.state.can_be_given_up()) {
-            (entry.is_loss_accepted, entry.state) = (true, RangeState::Repairing);
+            entry.is_loss_accepted = true;
+            entry.state = RangeState::Repairing;
             self.schedule(log, now);
         }
     }
@@ -208,7 +209,8 @@ impl Repairs {
             };
             self.resolve(cx, replicas, log, range.clone(), state);
         }
-        let (mut entries, mut has_new) = (Vec::new(), false);
+        let mut entries = Vec::new();
+        let mut has_new = false;
         for range in ranges {
             let found = match former.entries.iter().find(|entry| overlaps(range, &entry.range)) {
                 Some(known) if known.range == *range => {
@@ -223,7 +225,9 @@ impl Repairs {
                 }
             };
             let has_loss = former.entries.iter().any(|entry| entry.has_loss && overlaps(range, &entry.range));
-            let (range, state, tried) = (range.clone(), RangeState::Repairing, BTreeMap::new());
+            let range = range.clone();
+            let state = RangeState::Repairing;
+            let tried = BTreeMap::new();
             entries.push(Entry { range, found, found_at: cx.now, state, tried, is_loss_accepted: false, has_loss });
         }
         if !entries.is_empty() {

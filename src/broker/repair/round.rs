@@ -77,7 +77,8 @@ impl Repairs {
             others.into_iter().map(Source::Replica).chain(has_bucket.then_some(Source::Bucket)).collect();
         let task = self.tasks.get_mut(&log).expect("only a task is due");
         for entry in &mut task.entries {
-            let (range, generation) = (entry.range.clone(), hosted.generation);
+            let range = entry.range.clone();
+            let generation = hosted.generation;
             let untried = sources.iter().copied().find(|source| !entry.tried.contains_key(source));
             if let Some(source) = untried.or_else(|| entry.placeholder_source()) {
                 let is_last_resort = untried.is_none();
@@ -176,7 +177,8 @@ impl Repairs {
             _ => return self.end_round(cx, replicas, log, true),
         }
         for entry in self.tasks.get_mut(&log).into_iter().flat_map(|task| &mut task.entries) {
-            (entry.state, entry.found_at) = (RangeState::Repairing, cx.now);
+            entry.state = RangeState::Repairing;
+            entry.found_at = cx.now;
         }
         self.schedule(log, cx.now.saturating_add(cx.settings.cluster.broker_heartbeat_interval_ms.max(1)));
     }
@@ -245,7 +247,8 @@ mod tests {
     #[test]
     fn only_intact_batches_of_the_local_history_are_used() {
         let epochs = Epochs::new(vec![(1, 0), (3, 5)]);
-        let (same, other) = (filler(0, 4, 1), filler(5, 9, 2));
+        let same = filler(0, 4, 1);
+        let other = filler(5, 9, 2);
         assert_eq!(same_history_bytes(&[&same[..], &other[..]].concat(), &epochs), Ok(same.len()));
         assert_eq!(same_history_bytes(&other, &epochs), Err(Outcome::Mismatch));
         assert_eq!(same_history_bytes(&same[..20], &epochs), Err(Outcome::Unavailable));

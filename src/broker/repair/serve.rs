@@ -164,7 +164,8 @@ impl Repairs {
         let Some((view, _)) = hosted.and_then(HostedReplica::open_replica) else {
             return cx.complete(operation, Err(ErrorCode::NotLeaderOrFollower));
         };
-        let (log, offsets) = (view.log(), call.offsets.start..call.offsets.end.min(view.appended()));
+        let log = view.log();
+        let offsets = call.offsets.start..call.offsets.end.min(view.appended());
         let result = match call.action {
             Action::ApproveRecopy => {
                 self.approve_recopy(cx, replicas, log, call.caller).and_then(RecopyAnswer::into_reply)

@@ -80,7 +80,9 @@ impl Repairs {
         let node = state.node;
         let problems = self.tasks.iter().filter_map(|(log, task)| {
             let worst = task.entries.iter().rev().max_by_key(|entry| entry.state as i8)?;
-            let (name, first, last) = (log_name(replicas, *log), worst.range.start, worst.range.end - 1);
+            let name = log_name(replicas, *log);
+            let first = worst.range.start;
+            let last = worst.range.end - 1;
             let more = match task.entries.len() {
                 1 => String::new(),
                 count => format!(" ({count} ranges in all)"),

@@ -59,7 +59,8 @@ impl ReplicaManager {
     pub fn append_internal(&mut self, cx: &mut Cx<'_, '_>, log: LogId, batch: Vec<u8>) -> Result<Offset, ErrorCode> {
         let header = BatchHeader::peek(&batch).expect("the broker builds valid batches");
         let hosted = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let (topic, size) = (hosted.name.topic_id, batch.len());
+        let topic = hosted.name.topic_id;
+        let size = batch.len();
         let leader = hosted.leader_mut()?;
         let accepted = leader.accept_internal(cx.now, &header, &batch);
         let end = append(cx, leader, accepted, &header, batch.into()).end;
@@ -121,7 +122,8 @@ impl ReplicaManager {
         if let Some(bytes) = &batch {
             hosted.record_pre_leadership_batch(now, bytes);
         }
-        let (is_restoring, is_full) = (is_being_restored(cx.image, hosted), lacks_space(cx, hosted));
+        let is_restoring = is_being_restored(cx.image, hosted);
+        let is_full = lacks_space(cx, hosted);
         let leader = hosted.leader_mut()?;
         if is_restoring || is_full || (acks == -1 && leader.is_under_min_isr()) {
             if let Some(bytes) = &batch {
@@ -172,7 +174,8 @@ impl ReplicaManager {
         {
             return Err(code.into());
         }
-        let (topic, size) = (hosted.name.topic_id, bytes.len());
+        let topic = hosted.name.topic_id;
+        let size = bytes.len();
         let leader = hosted.leader_mut()?;
         let accepted = leader.accept(now, &header)?;
         let mut info = append(cx, leader, accepted, &header, bytes);
@@ -229,7 +232,8 @@ pub(super) fn append<'a>(
     header: &BatchHeader,
     batch: Cow<'a, [u8]>,
 ) -> AppendInfo {
-    let (log, generation) = (leader.log, leader.generation);
+    let log = leader.log;
+    let generation = leader.generation;
     let (base_offset, end, timestamp) = match accepted {
         Accepted::Duplicate { base, end, timestamp } => (Some(base), end, timestamp),
         Accepted::Past { end } => (None, end, -1),
@@ -302,7 +306,10 @@ fn prepare<'a>(
 ) -> Result<(Cow<'a, [u8]>, BatchHeader), BatchRejection> {
     match validation {
         Ok(None) => {}
-        Ok(Some(other)) => (header, bytes) = (BatchHeader::peek(&other)?, other.into()),
+        Ok(Some(other)) => {
+            header = BatchHeader::peek(&other)?;
+            bytes = other.into();
+        }
         // Clients retry CORRUPT_MESSAGE, but the checksum was valid, so a retry would send the same bytes.
         Err(ValidationError::Unreadable(error)) if error.code() == ErrorCode::CorruptMessage => {
             return Err(BatchRejection::new(ErrorCode::InvalidRecord, error.to_string()));

@@ -66,7 +66,9 @@ impl ReplicaManager {
             return;
         }
         let checks = &mut self.compaction;
-        let (mut requests, mut removed, mut resume_at) = (0, Vec::new(), None);
+        let mut requests = 0;
+        let mut removed = Vec::new();
+        let mut resume_at = None;
         for (visits, (&log, requested)) in checks.logs.range_mut(LogId(checks.cursor)..).enumerate() {
             if visits == VISITS_PER_STEP || requests == REQUESTS_PER_STEP {
                 resume_at = Some(log.0);

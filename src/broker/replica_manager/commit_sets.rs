@@ -81,7 +81,9 @@ impl ReplicaManager {
     /// Returns `None` unless it proposes a change.
     fn review_commit_set(&mut self, cx: &mut Cx<'_, '_>, log: LogId) -> Option<()> {
         let hosted = self.hosted(log).filter(|hosted| hosted.leader().is_ok())?;
-        let (topic, partition, known) = (hosted.name.topic_id, hosted.name.partition, partition_of(cx.state, hosted)?);
+        let topic = hosted.name.topic_id;
+        let partition = hosted.name.partition;
+        let known = partition_of(cx.state, hosted)?;
         let commit_set = self.commit_set_of(cx.state, log);
         let leader = self.expect_hosted_mut(log).leader_mut().ok()?;
         leader.set_commit_set(commit_set.clone());

@@ -79,7 +79,8 @@ impl ReplicaManager {
     pub(super) fn on_damaged_replica_rejected(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         let Some(hosted) = self.hosted_mut(log) else { return };
         if hosted.integrity.return_refused() == Some(REJECTIONS_BEFORE_ERROR) {
-            let (topic, partition) = (&hosted.name.topic, hosted.name.partition);
+            let topic = &hosted.name.topic;
+            let partition = hosted.name.partition;
             let message = format!(
                 "{topic}-{partition} has no leader: the local replica is damaged and is waiting for another replica \
                  (hint: if none returns, `kq topic elect-leaders {topic} -p {partition} --type unclean` continues \

@@ -39,7 +39,8 @@ impl ReplicaManager {
         deadline: Millis,
         operation: Callback<Vec<PartitionStatus>>,
     ) {
-        let (parts, open) = (cx.purgatory.open_parts(waits.len()), waits.len());
+        let parts = cx.purgatory.open_parts(waits.len());
+        let open = waits.len();
         let token = cx.purgatory.put(Waiting::Partitions { parts, open, operation }, Some(deadline));
         for (index, (log, wait)) in waits.enumerate() {
             let Some(hosted) = self.hosted_mut(log) else { continue };
@@ -89,7 +90,8 @@ impl ReplicaManager {
     pub(super) fn on_leader_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, moved: Moved) {
         let Some(hosted) = self.hosted(log) else { return };
         let Ok(leader) = hosted.leader() else { return };
-        let (appended, high_watermark) = (leader.appended(), leader.high_watermark());
+        let appended = leader.appended();
+        let high_watermark = leader.high_watermark();
         if moved.sync {
             cx.out.push(Effect::Sync { log, generation: hosted.generation });
         }

@@ -38,7 +38,8 @@ impl ReplicaManager {
             self.replication.follower_throttle.charge(cx.now, rate, response.batches.len() as u64);
         }
         let State::Following(follower) = &mut hosted.state else { return };
-        let (epoch, known) = (follower.epoch, follower.high_watermark());
+        let epoch = follower.epoch;
+        let known = follower.high_watermark();
         let is_accepted = response.error == ErrorCode::None && response.diverging.is_none();
         let ends_loss = hosted.integrity.is_emptied() && is_accepted && position.offset == follower.end();
         let has_start = response.start >= 0 && position.epoch == epoch;

@@ -61,7 +61,8 @@ impl ReplicaManager {
         }
         let own = &mut self.replication.healing_throttle;
         if own.rate != rate {
-            (own.throttle, own.rate) = (RateLimiter::default(), rate);
+            own.throttle = RateLimiter::default();
+            own.rate = rate;
         }
         let bytes = own.backlog_bytes(log, copied, response.high_watermark, response.batches.len() as u64);
         own.throttle.charge(cx.now, rate, bytes);
@@ -70,7 +71,8 @@ impl ReplicaManager {
 
 /// `None` unless self-healing is copying this replica.
 fn healing_rate(cx: &Cx<'_, '_>, hosted: &HostedReplica) -> Option<i64> {
-    let (topic, index) = (hosted.name.topic_id, hosted.name.partition);
+    let topic = hosted.name.topic_id;
+    let index = hosted.name.partition;
     let is_copying =
         cx.image.healing_move(topic, index)?.to == cx.node && !cx.image.partition(topic, index)?.isr.contains(&cx.node);
     is_copying.then(|| i64::try_from(cx.state.internal.healing.copy_bytes_per_second).unwrap_or(i64::MAX))

@@ -89,7 +89,8 @@ impl ReplicaManager {
 
     pub(crate) fn on_point_complete(&mut self, now: Millis, log: LogId) {
         if let Some(holds) = self.hosted_mut(log).map(|hosted| &mut hosted.remote.holds) {
-            (holds.complete, holds.deletion_until) = (holds.latest, Some(now + DELETION_HOLD_MS_MAX));
+            holds.complete = holds.latest;
+            holds.deletion_until = Some(now + DELETION_HOLD_MS_MAX);
         }
     }
 

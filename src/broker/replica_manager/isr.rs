@@ -86,9 +86,11 @@ impl ReplicaManager {
     /// The ISR changes to propose. Each stays pending until its result is passed to [`ReplicaManager::on_isr_change_result`],
     /// so the caller must send it or report a failure.
     fn isr_changes(&mut self, cx: &mut Cx<'_, '_>, followers: &FollowerFetchSessions) -> Vec<(LogId, IsrChange)> {
-        let (due, mut freed) = (std::mem::take(&mut self.proposals.due), Vec::new());
+        let due = std::mem::take(&mut self.proposals.due);
+        let mut freed = Vec::new();
         let lag_max_ms = cx.settings.cluster.replica.lag_time_max_ms;
-        let (image, hosted) = (cx.image, &mut self.hosted);
+        let image = cx.image;
+        let hosted = &mut self.hosted;
         let change = |log: LogId| {
             let hosted = hosted.get_mut(log.0 as usize)?.as_mut()?;
             let known = image.partition(hosted.name.topic_id, hosted.name.partition)?;
@@ -183,7 +185,8 @@ impl ReplicaManager {
         if proposed.is_empty() {
             return;
         }
-        let (node, own_epoch) = (cx.node, cx.status.broker_epoch);
+        let node = cx.node;
+        let own_epoch = cx.status.broker_epoch;
         let part = |(log, change): &(LogId, IsrChange)| {
             let name = &self.hosted(*log)?.name;
             // A leader does not know its own broker epoch.

@@ -82,7 +82,9 @@ impl ReplicaManager {
             .insert(log, (follower.epoch, Report::Pending))
             .is_none_or(|(epoch, _)| epoch != follower.epoch)
         {
-            let (name, leader, last) = (hosted.name.dir_name(), follower.leader, follower.high_watermark() - 1);
+            let name = hosted.name.dir_name();
+            let leader = follower.leader;
+            let last = follower.high_watermark() - 1;
             cx.log(Level::Error, format!("{name}: its leader {leader} lacks the committed offsets {from} to {last}; asking for another election"));
         }
         self.pause_follower(

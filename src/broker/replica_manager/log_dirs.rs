@@ -258,7 +258,8 @@ impl ReplicaManager {
             self.dirs.unreported.clear();
             return;
         }
-        (self.dirs.request_in_flight, self.dirs.not_before) = (true, 0);
+        self.dirs.request_in_flight = true;
+        self.dirs.not_before = 0;
         self.dirs.last_reported = logs.last().map_or(0, |log| log.0);
         let reported: Vec<Uuid> = replicas.iter().map(|assignment| assignment.directory).collect();
         let command = Command::AssignDirectories { broker: cx.node, epoch: cx.status.broker_epoch, replicas };

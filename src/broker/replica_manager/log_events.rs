@@ -41,7 +41,8 @@ impl ReplicaManager {
         let part = match result {
             Ok(mut opened) => {
                 if hosted.kept_producers.take().is_some_and(|kept| opened.producers.restore_newer(*kept)) {
-                    let (offset, bytes) = (opened.end, opened.producers.encode());
+                    let offset = opened.end;
+                    let bytes = opened.producers.encode();
                     cx.out.push(Effect::SaveProducers { log, generation, offset, bytes });
                 }
                 opened.producers.expect_first(&std::mem::take(&mut hosted.rejected_producers));
@@ -304,7 +305,8 @@ impl ReplicaManager {
                 State::Opening | State::Offline(_) => continue,
             };
             if end > start {
-                let (generation, bytes) = (hosted.generation, producers.encode());
+                let generation = hosted.generation;
+                let bytes = producers.encode();
                 cx.out.push(Effect::SaveProducers { log, generation, offset: end, bytes });
             }
         }
@@ -331,7 +333,8 @@ impl ReplicaManager {
     pub(super) fn request_open(&self, cx: &mut Cx<'_, '_>, log: LogId, generation: u32) {
         let Some(hosted) = self.hosted(log) else { return };
         let config = hosted.log_config(cx.settings.producer_id_expiration_ms);
-        let (name, dir) = (hosted.name.clone(), hosted.dir);
+        let name = hosted.name.clone();
+        let dir = hosted.dir;
         cx.out.push(Effect::Open {
             log,
             generation,
@@ -361,7 +364,8 @@ impl ReplicaManager {
         self.generations += 1;
         let generation = self.generations;
         if let Some(hosted) = self.hosted_mut(log) {
-            (hosted.generation, hosted.state) = (generation, State::Opening);
+            hosted.generation = generation;
+            hosted.state = State::Opening;
         }
         self.request_open(cx, log, generation);
     }

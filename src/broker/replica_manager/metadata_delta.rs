@@ -132,7 +132,8 @@ impl ReplicaManager {
     /// Removes a local replica and its files, after reassignment or topic deletion.
     fn remove_replica(&mut self, cx: &mut Cx<'_, '_>, log: LogId, code: ErrorCode) {
         let Some(hosted) = self.hosted_mut(log) else { return };
-        let (id, index) = (hosted.name.topic_id, hosted.name.partition as usize);
+        let id = hosted.name.topic_id;
+        let index = hosted.name.partition as usize;
         let last_epoch = hosted.open_replica().map_or(-1, |(_, epochs)| epochs.latest());
         let replica = FormerReplica {
             topic: id,
@@ -251,10 +252,12 @@ impl ReplicaManager {
         self.close_flow(cx.state, log);
         let commit_set = self.commit_set_of(cx.state, log);
         let hosted = self.expect_hosted(log);
-        let (generation, durability) = (hosted.generation, hosted.durability());
+        let generation = hosted.generation;
+        let durability = hosted.durability();
         let known = if hosted.high_watermark >= 0 { hosted.high_watermark } else { opened.high_watermark };
         let (assignment, leader, leads) = self.role_of(cx, hosted);
-        let (epoch, backoff_until) = (assignment.leader_epoch, hosted.backoff_until);
+        let epoch = assignment.leader_epoch;
+        let backoff_until = hosted.backoff_until;
         let is_held = self.expect_hosted_mut(log).hold_for_remote_store(cx, leads == ShouldLead::Yes);
         let state = match if is_held { ShouldLead::AfterRemoteCheck } else { leads } {
             ShouldLead::Yes => {
@@ -285,8 +288,10 @@ impl ReplicaManager {
         self.accept_loss_if_elected(cx, log);
         let Some(hosted) = self.hosted(log) else { return };
         let (assignment, leader, leads) = self.role_of(cx, hosted);
-        let (epoch, registered) = (assignment.leader_epoch, self.replication.registered);
-        let (earlier, commit_set) = (hosted.role_epoch(), self.commit_set_of(cx.state, log));
+        let epoch = assignment.leader_epoch;
+        let registered = self.replication.registered;
+        let earlier = hosted.role_epoch();
+        let commit_set = self.commit_set_of(cx.state, log);
         let hosted = self.expect_hosted_mut(log);
         if assignment.isr.contains(&cx.node) {
             hosted.in_sync_epoch = epoch;
@@ -349,11 +354,13 @@ impl ReplicaManager {
             if hosted.settings == settings && hosted.internal == internal {
                 continue;
             }
-            let (old, new) = (Retention::of(&hosted.settings), Retention::of(&settings));
+            let old = Retention::of(&hosted.settings);
+            let new = Retention::of(&settings);
             if new.is_shorter_than(old) {
                 hosted.remote.shortest_retention = Some(new.shortest(hosted.remote.shortest_retention));
             }
-            (hosted.settings, hosted.internal) = (settings.clone(), internal);
+            hosted.settings = settings.clone();
+            hosted.internal = internal;
             self.reconfigure_remote(cx, log, internal.remote);
             self.commit_sets.due.insert(log);
             let hosted = self.expect_hosted_mut(log);

@@ -100,7 +100,8 @@ impl ReplicaManager {
         if !(leader.high_watermark()..leader.appended()).contains(&to) || leader.epochs().of(to) != leader.epoch {
             return;
         }
-        let (name, last) = (self.expect_hosted(log).name.dir_name(), leader.end() - 1);
+        let name = self.expect_hosted(log).name.dir_name();
+        let last = leader.end() - 1;
         let message = format!("{name}: damage blocks replication; discarding the uncommitted offsets {to} to {last}");
         cx.log(Level::Error, message);
         let generation = self.prepare_reopen(log);

@@ -121,7 +121,8 @@ impl ReplicaManager {
         let is_needed = cx.image.partition(hosted.name.topic_id, hosted.name.partition).is_some_and(|known| {
             known.isr.contains(&cx.node) && known.isr.len() <= effective_min_isr(&hosted.settings, Some(known))
         });
-        let (healing, space) = (&cx.state.internal.healing, full_dir(cx, hosted).and_then(|health| health.space));
+        let healing = &cx.state.internal.healing;
+        let space = full_dir(cx, hosted).and_then(|health| health.space);
         if is_needed && space.is_some_and(|space| !healing.is_reserve_low(space.total_bytes, space.usable_bytes)) {
             return response;
         }

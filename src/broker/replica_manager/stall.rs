@@ -66,7 +66,8 @@ impl ReplicaManager {
             && health.stalled_since.is_some_and(|since| cx.now - since < cx.settings.cluster.replica.lag_time_max_ms)
             && !(health.has_metadata && holds_up_metadata)
             && self.are_syncs_spared(cx.state, dir);
-        let (path, timeout_ms) = (&health.path, cx.state.internal.healing.stall_timeout_ms);
+        let path = &health.path;
+        let timeout_ms = cx.state.internal.healing.stall_timeout_ms;
         if is_tolerated {
             health.stalled_since = None;
             if self.tolerated_stalls.insert(dir) {
@@ -114,7 +115,9 @@ impl ReplicaManager {
 
     /// The early warning of a backlog that approaches a limit.
     pub(crate) fn backlog_warning(&self, state: &NodeState, dir: usize, path: &str) -> Option<Problem> {
-        let (backlog, tuning, node) = (self.backlog(dir)?, &state.tuning, state.node);
+        let backlog = self.backlog(dir)?;
+        let tuning = &state.tuning;
+        let node = state.node;
         if backlog.age_ms(state.now) < tuning.lasting_ms && backlog.bytes() < tuning.backlog_bytes_max / 2 {
             return None;
         }
@@ -152,7 +155,8 @@ impl ReplicaManager {
 
     pub(super) fn set_suspension(&mut self, cx: &mut Cx<'_, '_>, log: LogId, suspension: Suspension) {
         let hosted = self.expect_hosted_mut(log);
-        let (was_suspended, leads) = (hosted.is_suspended(), hosted.leader().is_ok());
+        let was_suspended = hosted.is_suspended();
+        let leads = hosted.leader().is_ok();
         hosted.suspension = suspension;
         match (was_suspended, hosted.is_suspended()) {
             (false, true) if leads => self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower),

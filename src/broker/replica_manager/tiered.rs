@@ -99,7 +99,8 @@ impl ReplicaManager {
     pub(crate) fn release_leader(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
         let Some(hosted) = self.hosted_mut(log).filter(|hosted| hosted.remote.is_held) else { return };
         let State::Following(follower) = &mut hosted.state else { return };
-        (hosted.remote.checked_epoch, hosted.remote.is_damaged) = (Some(follower.epoch), false);
+        hosted.remote.checked_epoch = Some(follower.epoch);
+        hosted.remote.is_damaged = false;
         // It has only waited in this epoch, so it takes over as it would have from the one before.
         follower.epoch -= 1;
         self.change_role(cx, log);

@@ -31,7 +31,8 @@ impl ReplicaManager {
         let (Truncation::From(to) | Truncation::All(to)) = truncation;
         let hosted = self.expect_hosted(log);
         let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
-        let (name, first_offset) = (&hosted.name, to.max(follower.start()));
+        let name = &hosted.name;
+        let first_offset = to.max(follower.start());
 
         let known = cx.image.partition(name.topic_id, name.partition);
         let is_member = known.is_some_and(|known| known.isr.contains(&cx.node) || known.elr.contains(&cx.node));
@@ -144,11 +145,14 @@ impl ReplicaManager {
     /// Closes a follower for a truncation, and returns the log's new generation.
     pub(super) fn begin_truncation(&mut self, cx: &Cx<'_, '_>, log: LogId, truncation: Truncation) -> u32 {
         self.generations += 1;
-        let (generation, expire_ms) = (self.generations, cx.settings.producer_id_expiration_ms);
+        let generation = self.generations;
+        let expire_ms = cx.settings.producer_id_expiration_ms;
         let hosted = self.expect_hosted_mut(log);
         let State::Following(follower) = &hosted.state else { unreachable!("the role was checked") };
         let name = hosted.name.dir_name();
-        let (start, end, leader) = (follower.start(), follower.end(), follower.leader);
+        let start = follower.start();
+        let end = follower.end();
+        let leader = follower.leader;
         let high_watermark = follower.high_watermark();
         let (retained_end, to, reason) = match truncation {
             Truncation::From(to) => (to, to, "it diverges from the leader's log"),

@@ -126,7 +126,9 @@ impl<'a> Access<'a> {
 
     fn record_denial(&self, operation: Operation, kind: ResourceKind, name: &str) {
         self.denials.set(self.denials.get() + 1);
-        let (operation, kind, name) = (operation.name(), kind.name(), Quoted(name));
+        let operation = operation.name();
+        let kind = kind.name();
+        let name = Quoted(name);
         let line = || format!("audit: denied {} operation={operation} resource={kind} name={name}", self.origin());
         self.state.audit.borrow_mut().denials.record(self.state.now, line);
     }

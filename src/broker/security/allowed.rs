@@ -61,7 +61,8 @@ mod tests {
     #[test]
     fn only_the_same_request_is_found() {
         let caller = |user: &str, host: &str| Caller { principal: Principal::user(user), host: host.to_owned() };
-        let (write, topic) = (Operation::Write, ResourceKind::Topic);
+        let write = Operation::Write;
+        let topic = ResourceKind::Topic;
         let mut cache = AllowedCache::default();
         cache.insert(&caller("Aa", "Aa"), write, topic, "Aa");
         assert!(cache.contains(&caller("Aa", "Aa"), write, topic, "Aa"));

@@ -54,7 +54,9 @@ impl AuditLog {
     }
 
     pub fn record_failed_login(&mut self, now: Millis, user: &str, host: &str, listener: &str, how: &str, why: &str) {
-        let (user, how, why) = (Quoted(user), Quoted(how), Quoted(why));
+        let user = Quoted(user);
+        let how = Quoted(how);
+        let why = Quoted(why);
         let line =
             || format!("audit: failed_login user={user} host={host} listener={listener} mechanism={how} reason={why}");
         self.logins.record(now, line);
@@ -119,10 +121,12 @@ impl Entries {
 
     fn end_window(&mut self) {
         if self.suppressed > 0 {
-            let (kind, count) = (self.kind, self.suppressed);
+            let kind = self.kind;
+            let count = self.suppressed;
             self.pending.push(format!("audit: suppressed {kind}={count} window_ms={WINDOW_MS}"));
         }
-        (self.count, self.suppressed) = (0, 0);
+        self.count = 0;
+        self.suppressed = 0;
         if let Some(logged) = &mut self.logged {
             logged.clear();
         }

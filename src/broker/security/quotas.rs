@@ -251,7 +251,9 @@ impl Quotas {
     /// Counts a new connection, unless it exceeds the rate of its address, its listener or the broker (KIP-612). In
     /// that case the result is the time after which to ask again.
     pub(crate) fn connection_delay_ms(&mut self, state: &NodeState, listener: usize, ip: IpAddr) -> Option<Millis> {
-        let (now, settings, ip) = (state.now, &state.settings, ip.to_canonical());
+        let now = state.now;
+        let settings = &state.settings;
+        let ip = ip.to_canonical();
         if settings.is_controller_listener(listener) {
             return None;
         }

@@ -50,7 +50,8 @@ impl Attempt<'_> {
 
     /// Writes a failure to the audit log.
     pub fn record_failure(&self, mechanism: &str, failure: &Failure) {
-        let (user, host) = (failure.user.as_deref().unwrap_or_default(), &self.peer.host);
+        let user = failure.user.as_deref().unwrap_or_default();
+        let host = &self.peer.host;
         let mut audit = self.state.audit.borrow_mut();
         audit.record_failed_login(self.state.now, user, host, self.listener_name(), mechanism, &failure.reason);
         audit.failed_login = Some((user.to_owned(), format!("{mechanism:.20} login failed: {}", failure.reason)));
@@ -273,7 +274,8 @@ impl Sessions {
         else {
             return Err("Authentication failed: no SASL exchange is in progress".to_owned());
         };
-        let (mechanism, is_recorded) = (server.mechanism(), server.pending_failure().is_some());
+        let mechanism = server.mechanism();
+        let is_recorded = server.pending_failure().is_some();
         let uses_delegation_token = server.uses_delegation_token();
         let users = ListenerUsers {
             attempt,

@@ -22,7 +22,8 @@ pub(super) struct TokenCredentials(RefCell<BTreeMap<(String, Mechanism), ScramCr
 impl TokenCredentials {
     /// `None` unless the token is valid. `salt` is used if the credential has to be derived.
     pub fn get(&self, state: &NodeState, id: &str, mechanism: Mechanism, salt: &[u8]) -> Option<ScramCredential> {
-        let (token, settings) = (valid_token(state, id)?, state.internal.tokens.as_ref()?);
+        let token = valid_token(state, id)?;
+        let settings = state.internal.tokens.as_ref()?;
         let mut credentials = self.0.borrow_mut();
         if credentials.len() >= CREDENTIALS_MAX {
             let stored: BTreeSet<String> = DelegationToken::all(&state.image).map(|token| token.id).collect();

@@ -332,8 +332,10 @@ impl ShareCoordinator {
     /// Activates loaded shards, and runs the periodic snapshots and pruning.
     pub fn tick(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager) {
         self.runtime.retry_loads(cx, replicas);
-        let (image, settings) = (cx.image, &cx.settings.share);
-        let (cold_ms, prune_ms) = (settings.cold_snapshot_interval_ms, settings.prune_interval_ms);
+        let image = cx.image;
+        let settings = &cx.settings.share;
+        let cold_ms = settings.cold_snapshot_interval_ms;
+        let prune_ms = settings.prune_interval_ms;
         // Until the broker is ready its image may lack topics, whose state would then be deleted.
         if cx.status.is_ready() {
             for partition in self.runtime.take_loaded() {

@@ -431,7 +431,8 @@ impl TxnCoordinator {
         partition: Partition,
         decide: impl FnOnce(&mut txn::Shard, &mut txn::Cx<'_>) -> Outcome,
     ) {
-        let (state, producer_ids) = (cx.state, &mut self.producer_ids);
+        let state = cx.state;
+        let producer_ids = &mut self.producer_ids;
         self.runtime.write(cx, replicas, partition, |shard, record_bytes_max| {
             let mut txn_cx = txn::Cx {
                 now: state.now,

@@ -98,7 +98,8 @@ impl MarkerSender {
                 ErrorCode::None => {}
                 // A later coordinator has ended the transaction. This one is deposed, and can commit nothing more.
                 ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced => {
-                    let (id, (topic, index)) = (delivery.markers.transactional_id.escape_debug(), &partition);
+                    let id = delivery.markers.transactional_id.escape_debug();
+                    let (topic, index) = &partition;
                     cx.log(Level::Warn, format!("{topic}-{index} refused the marker of transactional id {id}: {code}"));
                 }
                 _ if Flaw::MarkerNotRetried.is_planted() => {}
@@ -134,7 +135,8 @@ fn send(cx: &mut Cx<'_, '_>, peers: &mut TxnPeers, mut delivery: MarkerDelivery)
     for (destination, partitions) in by_destination {
         let part = delivery.for_partitions(partitions);
         let write = part.to_write();
-        let (count, operation): (_, Callback<Vec<ErrorCode>>) = (write.partitions.len(), Box::new(part));
+        let count = write.partitions.len();
+        let operation: Callback<Vec<ErrorCode>> = Box::new(part);
         match destination {
             Destination::Deleted => cx.complete(operation, vec![ErrorCode::None; count]),
             Destination::NoLeader => cx.complete(operation, vec![ErrorCode::LeaderNotAvailable; count]),

@@ -63,7 +63,8 @@ impl TxnPeers {
 
     /// The channels to reset.
     pub fn stalled(&self, cx: &Cx<'_, '_>, has_address: impl Fn(NodeId, Channel) -> bool) -> Vec<(NodeId, Channel)> {
-        let (verify, markers) = (Channel::Verify, Channel::Markers);
+        let verify = Channel::Verify;
+        let markers = Channel::Markers;
         let verifying = self.verifications.stalled(cx, |node| has_address(node, verify));
         let marking = self.markers.stalled(cx, |node| has_address(node, markers));
         verifying

@@ -467,7 +467,8 @@ fn dynamic_values_take_effect_and_the_rest_is_refused() {
 /// A stored value that a later version rejects is skipped alone, even if only the combined settings reveal the error.
 #[test]
 fn only_invalid_dynamic_values_are_skipped() {
-    let (settings, none) = (BrokerSettings::default(), BTreeMap::new());
+    let settings = BrokerSettings::default();
+    let none = BTreeMap::new();
     let map = |all: &[(&str, &str)]| -> BTreeMap<String, String> {
         all.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     };

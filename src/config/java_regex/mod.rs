@@ -173,7 +173,10 @@ impl<'a> Parser<'a> {
                 Some('m') => self.flags.multiline = is_on,
                 Some('s') => self.flags.dot_all = is_on,
                 Some('u') => self.flags.unicode_case = is_on,
-                Some('U') => (self.flags.unicode_classes, self.flags.unicode_case) = (is_on, is_on),
+                Some('U') => {
+                    self.flags.unicode_classes = is_on;
+                    self.flags.unicode_case = is_on;
+                }
                 Some('x') => self.flags.comments = is_on,
                 _ => return Err("unknown flag".to_owned()),
             }

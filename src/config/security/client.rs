@@ -157,8 +157,9 @@ fn client_and_options(lookup: &Lookup<'_>) -> Result<(ClientSecurity, EndpointOp
 }
 
 fn tls_settings(lookup: &Lookup<'_>) -> Result<TlsSettings, ConfigError> {
-    let (key, chain, revoked) =
-        (declared!(Client, "ssl.key.location"), declared!(Client, "ssl.certificate.location"), "ssl.crl.location");
+    let key = declared!(Client, "ssl.key.location");
+    let chain = declared!(Client, "ssl.certificate.location");
+    let revoked = "ssl.crl.location";
     if let Some(path) = lookup.optional(revoked) {
         return Err(ConfigError::invalid(revoked, path, "kq does not check certificate revocation"));
     }
@@ -166,7 +167,8 @@ fn tls_settings(lookup: &Lookup<'_>) -> Result<TlsSettings, ConfigError> {
     match (lookup.optional(key), lookup.optional(chain)) {
         (None, None) => Ok(settings),
         (Some(key_path), Some(chain_path)) if settings.keystore.is_none() => {
-            let (key_path, chain_path) = (key_path.to_owned(), chain_path.to_owned());
+            let key_path = key_path.to_owned();
+            let chain_path = chain_path.to_owned();
             let keystore = KeyStore::PemFiles {
                 key_path,
                 chain_path,

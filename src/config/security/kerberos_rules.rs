@@ -99,7 +99,8 @@ fn parse_rule(text: &str) -> Result<MappingRule, String> {
     let (components, format) = head.split_once(':').ok_or(MALFORMED)?;
     let components: usize = components.parse().map_err(|_| MALFORMED)?;
     let format = parse_format(format, components).ok_or("has a $ that refers to no component")?;
-    let (mut filter, mut substitution) = (None, None);
+    let mut filter = None;
+    let mut substitution = None;
     if let Some((pattern, after)) = rest.strip_prefix('(').and_then(|text| text.split_once(')')) {
         filter = Some(compile_whole(pattern).map_err(unusable)?);
         rest = after;

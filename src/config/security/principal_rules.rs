@@ -160,7 +160,9 @@ pub(super) fn parse_replacement(text: &str, pattern: &Regex) -> Option<Vec<Repla
 /// Java's `String.replaceAll`, which Kafka applies once the whole subject matches. Unlike Rust's, it also replaces an
 /// empty match that directly follows another match, and existing ACLs depend on the resulting names.
 pub(super) fn replace_all(pattern: &Regex, subject: &str, replacement: &[ReplacementPart]) -> String {
-    let (mut name, mut copied, mut from) = (String::new(), 0, 0);
+    let mut name = String::new();
+    let mut copied = 0;
+    let mut from = 0;
     while let Some(groups) = pattern.captures_at(subject, from)
         && let Some(found) = groups.get(0)
     {

@@ -86,7 +86,8 @@ pub(super) fn credentials(lookup: &Lookup<'_>, mechanism: Mechanism) -> Result<C
         return Err(lookup.missing(message.to_owned()).hint("use the mechanism SCRAM-SHA-256 or SCRAM-SHA-512"));
     }
     let (username, password) = chosen.and_then(login).ok_or_else(|| {
-        let (key, name) = (lookup.specific_key(JAAS_CONFIG), mechanism.name());
+        let key = lookup.specific_key(JAAS_CONFIG);
+        let name = mechanism.name();
         let error = lookup.missing(format!("No user name and password are configured for logging in with {name}"));
         error.hint(format!("set {key}={own} required username=\"...\" password=\"...\";"))
     })?;

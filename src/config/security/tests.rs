@@ -108,7 +108,8 @@ fn prefixed_settings_win_and_plain_client_auth_is_for_ssl_listeners() {
 
 #[test]
 fn inline_pem_gets_its_line_breaks_back() {
-    let (line, long) = ("A".repeat(64), "A".repeat(66));
+    let line = "A".repeat(64);
+    let long = "A".repeat(66);
     let security = load(&format!(
         "listeners=SSL://:1\nssl.keystore.type=PEM\nssl.keystore.key=-----BEGIN K----- \\\n hunter2 -----END K-----\n\
          ssl.keystore.certificate.chain=-----BEGIN C-----{long}-----END C----------BEGIN C-----B B-----END C-----"
@@ -229,7 +230,8 @@ fn a_changed_secret_needs_a_restart() {
 
 #[test]
 fn a_request_sets_no_file_and_no_secret() {
-    let (file, none) = (try_load(SSL).unwrap().0, BTreeMap::new());
+    let file = try_load(SSL).unwrap().0;
+    let none = BTreeMap::new();
     let one = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
     let location = "listener.name.ssl.ssl.keystore.location";
     for key in ["ssl.keystore.location", "listener.name.ssl.ssl.keystore.password"] {

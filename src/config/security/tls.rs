@@ -69,10 +69,11 @@ pub(super) fn client(lookup: &Lookup<'_>) -> Result<TlsSettings, ConfigError> {
 fn keystore(lookup: &Lookup<'_>) -> Result<Option<KeyStore>, ConfigError> {
     let location = declared!(Broker, "ssl.keystore.location");
     let store_password = declared!(Broker, "ssl.keystore.password");
-    let (key, chain) = (pem(lookup, KEY)?, pem(lookup, CHAIN)?);
+    let key = pem(lookup, KEY)?;
+    let chain = pem(lookup, CHAIN)?;
     let is_pem = is_pem_type(lookup, declared!(Broker, "ssl.keystore.type"))? || key.is_some();
-    let (mut password, mut key_password) =
-        (lookup.secret(store_password), lookup.secret(declared!(Broker, "ssl.key.password")));
+    let mut password = lookup.secret(store_password);
+    let mut key_password = lookup.secret(declared!(Broker, "ssl.key.password"));
     if is_pem && lookup.is_for_zookeeper() {
         // ZooKeeper has one password setting, which it uses for the key of a PEM file.
         key_password = password.take();
@@ -128,7 +129,8 @@ fn pem(lookup: &Lookup<'_>, name: &str) -> Result<Option<String>, ConfigError> {
 /// Fails if a certificate's first line is damaged, because that certificate would be lost.
 fn restore_line_breaks(text: &str) -> Option<String> {
     let text = text.replace(char::is_whitespace, " ");
-    let (mut rest, mut pem) = (text.as_str(), String::new());
+    let mut rest = text.as_str();
+    let mut pem = String::new();
     while let Some((_, block)) = rest.split_once("-----BEGIN ") {
         let (label, block) = block.split_once("-----")?;
         let footer = format!("-----END {label}-----");

@@ -14,7 +14,9 @@ pub(super) const SERVICE_NAME: &str = declared!(Broker, "zookeeper.sasl.client.u
 pub(super) const SERVER_PRINCIPAL: &str = declared!(Broker, "zookeeper.server.principal");
 
 pub(super) fn read(lookup: &Lookup<'_>) -> Result<ZooKeeperSecurity, ConfigError> {
-    let (tls, digest, set_acl) = (tls_settings(lookup)?, digest(lookup)?, lookup.boolean(SET_ACL)?);
+    let tls = tls_settings(lookup)?;
+    let digest = digest(lookup)?;
+    let set_acl = lookup.boolean(SET_ACL)?;
     let has_certificate = tls.as_ref().is_some_and(|tls| tls.keystore.is_some());
     let has_kerberos = kerberos_login(lookup)?.is_some();
     if set_acl && digest.is_none() && !has_kerberos && !has_certificate {

@@ -250,7 +250,8 @@ impl ClassicGroup {
             // During a load, the member may come from an earlier snapshot, which this one overrides.
             let member = if agrees { member } else { fresh() };
             let assignment = m.assignment.to_vec();
-            let (rebalance_timeout_ms, session_timeout_ms) = (timeout, m.session_timeout);
+            let rebalance_timeout_ms = timeout;
+            let session_timeout_ms = m.session_timeout;
             let is_outdated = false;
             self.insert(id, Member { assignment, is_outdated, rebalance_timeout_ms, session_timeout_ms, ..member });
         }

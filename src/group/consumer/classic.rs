@@ -57,7 +57,8 @@ impl ConsumerGroup {
         let may_require_id =
             is_unknown && !subscription.as_ref().is_ok_and(|subscription| !subscription.owned_partitions.is_empty());
         if request.needs_member_id && may_require_id && request.instance_id.is_none() {
-            (reply.code, reply.generation) = (ErrorCode::MemberIdRequired, -1);
+            reply.code = ErrorCode::MemberIdRequired;
+            reply.generation = -1;
             reply.protocol = Some(String::new());
             return Ok(self.decided(cx, Vec::new(), &[], Answer::plain(reply)));
         }
@@ -166,7 +167,8 @@ impl ConsumerGroup {
         let assignment = assignment_bytes(&without_epochs(&member.assigned), cx.topics, version);
         let session = Timer::Session(i64::from(classic.session_timeout_ms));
         let timers = [(id.clone(), Timer::NoSync), (id, session)];
-        let (protocol_type, protocol) = (request.protocol_type.clone(), request.protocol.clone());
+        let protocol_type = request.protocol_type.clone();
+        let protocol = request.protocol.clone();
         let reply = GroupReply::Sync(Synced { protocol_type, protocol, assignment });
         Ok(self.decided(cx, Vec::new(), &timers, Answer::plain(reply)))
     }
@@ -187,7 +189,8 @@ impl ConsumerGroup {
             _ => false,
         };
         let has_target = member.epoch < self.state.target_epoch;
-        let (id, rebalance_timeout_ms) = (member.id.clone(), member.rebalance_timeout_ms);
+        let id = member.id.clone();
+        let rebalance_timeout_ms = member.rebalance_timeout_ms;
         // Kafka leaves the last two checks to consumer protocol members, but the group may have none.
         if has_target || must_reconcile || self.needs_target(cx) || self.is_metadata_stale(cx) {
             error = ErrorCode::RebalanceInProgress;
@@ -255,8 +258,9 @@ impl ConsumerGroup {
     }
 
     fn classic_member(&self, identity: &Identity) -> Result<&Member, Refusal> {
-        let (id, instance_id, generation) =
-            (&*identity.member_id, identity.instance_id.as_deref(), identity.generation);
+        let id = &*identity.member_id;
+        let instance_id = identity.instance_id.as_deref();
+        let generation = identity.generation;
         let member = match instance_id {
             None => find(&self.state, &self.id, id)?,
             Some(instance) => {

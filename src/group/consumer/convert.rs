@@ -78,7 +78,8 @@ pub fn upgrade(cx: &Cx<'_>, group_id: &str, group: &ClassicGroup) -> Result<Vec<
     }
     for (at, revoking) in claims.pending_revocations() {
         let (member, _) = &mut members[at];
-        (member.state, member.revoking) = (MemberState::UnrevokedPartitions, with_epoch(&revoking, generation));
+        member.state = MemberState::UnrevokedPartitions;
+        member.revoking = with_epoch(&revoking, generation);
     }
     let mut records = Vec::with_capacity(members.len() * 3 + 2);
     records.extend(members.iter().map(|(m, _)| Record::Member(m.id.clone(), Some(Box::new(m.clone())))));
@@ -152,7 +153,8 @@ pub(super) fn classic_group(cx: &Cx<'_>, id: &str, generation: Epoch, members: &
         let metadata = member.classic.as_ref()?;
         let chosen = metadata.protocols.iter().find(|(name, _)| *name == protocol).or(metadata.protocols.first());
         let version = chosen.map_or(0, |(_, metadata)| version_of(metadata));
-        let (client_id, client_host) = (member.client_id.clone(), member.client_host.clone());
+        let client_id = member.client_id.clone();
+        let client_host = member.client_host.clone();
         let mut of =
             classic::Member::new(client_id, client_host, metadata.session_timeout_ms, member.rebalance_timeout_ms);
         of.instance_id.clone_from(&member.instance_id);

@@ -208,7 +208,8 @@ fn set_if_present(field: &mut Option<String>, requested: &Option<String>) {
 
 /// A response may be lost, so the previous epoch is accepted if the member owns only partitions assigned to it.
 fn check_epoch(member: &Member, request: &Heartbeat) -> Result<(), Refusal> {
-    let (received, known) = (request.member_epoch, member.epoch);
+    let received = request.member_epoch;
+    let known = member.epoch;
     let owns_only_assigned = || {
         let is_assigned = |owned: &Partitions| {
             owned.iter().all(|(topic, of)| {

@@ -97,7 +97,9 @@ pub struct ConsumerGroup {
 impl ConsumerGroup {
     /// Creates an empty group.
     pub fn new(id: &str) -> ConsumerGroup {
-        let (state, seen, deadlines) = (State::default(), SeenVersions::default(), Deadlines::default());
+        let state = State::default();
+        let seen = SeenVersions::default();
+        let deadlines = Deadlines::default();
         ConsumerGroup { id: id.to_owned(), state, seen, deadlines, empty_since: None, rebalance: None }
     }
 
@@ -199,7 +201,8 @@ impl ConsumerGroup {
         if self.seen.metadata != Some(cx.topics.version())
             || !members().all(|member| state.is_subscription_shared(member, ids.len()))
         {
-            let (mut names, mut regexes) = (state.names.clone(), state.regexes.clone());
+            let mut names = state.names.clone();
+            let mut regexes = state.regexes.clone();
             for member in members() {
                 sub_all(&mut names, &member.topic_names);
                 member.regex().into_iter().for_each(|regex| sub(&mut regexes, regex));

@@ -63,7 +63,8 @@ impl ConsumerGroup {
             return Err(Refusal::new(ErrorCode::UnsupportedVersion, text));
         }
         if commit.epoch > member.epoch {
-            let (received, known) = (commit.epoch, member.epoch);
+            let received = commit.epoch;
+            let known = member.epoch;
             return Err(match is_classic {
                 true => Refusal::new(
                     ErrorCode::IllegalGeneration,

@@ -71,7 +71,8 @@ impl Reconcile<'_> {
         let is_target = |topic: TopicId, partition: Partition| {
             self.topics.contains(&topic) && self.target.get(&topic).is_some_and(|of| of.contains(&partition))
         };
-        let (mut kept, mut revoking) = (Held::new(), Held::new());
+        let mut kept = Held::new();
+        let mut revoking = Held::new();
         for (topic, partitions) in &member.assigned {
             for (partition, epoch) in partitions {
                 let side = if is_target(*topic, *partition) { &mut kept } else { &mut revoking };
@@ -81,7 +82,8 @@ impl Reconcile<'_> {
         let mut next = member.clone();
         if !revoking.is_empty() && self.still_owns(&revoking) {
             next.enter(member.epoch);
-            (next.assigned, next.revoking) = (kept, revoking);
+            next.assigned = kept;
+            next.revoking = revoking;
             next.state = MemberState::UnrevokedPartitions;
             return next;
         }
@@ -99,7 +101,8 @@ impl Reconcile<'_> {
             }
         }
         next.enter(self.target_epoch);
-        (next.assigned, next.revoking) = (kept, Held::new());
+        next.assigned = kept;
+        next.revoking = Held::new();
         next.state = if waits { MemberState::UnreleasedPartitions } else { MemberState::Stable };
         next
     }
@@ -142,7 +145,8 @@ mod tests {
     impl Case {
         fn new(state: MemberState, assigned: Held, revoking: Held) -> Case {
             let member = Member { state, epoch: 10, previous_epoch: 9, assigned, revoking, ..Member::new("m") };
-            let (topics, taken) = ([T, U].into(), Vec::new());
+            let topics = [T, U].into();
+            let taken = Vec::new();
             Case { member, epoch: 11, target: Partitions::new(), topics, changed: false, owned: None, taken }
         }
         fn run(&self) -> Member {
@@ -176,9 +180,11 @@ mod tests {
     #[test]
     fn a_member_waits_for_unreleased_partitions() {
         let mut case = Case::new(Stable, Held::new(), Held::new());
-        (case.target, case.taken) = (parts(&[(T, 0), (T, 1)]), vec![(T, 1)]);
+        case.target = parts(&[(T, 0), (T, 1)]);
+        case.taken = vec![(T, 1)];
         case.check(UnreleasedPartitions, 11, held(&[(T, 0, 11)]), Held::new());
-        (case.member, case.taken) = (case.run(), vec![]);
+        case.member = case.run();
+        case.taken = vec![];
         case.check(Stable, 11, held(&[(T, 0, 11), (T, 1, 11)]), Held::new());
     }
 
@@ -199,34 +205,40 @@ mod tests {
     #[test]
     fn revoked_partition_can_be_reassigned_to_the_same_member() {
         let mut case = Case::new(UnrevokedPartitions, Held::new(), held(&[(T, 0, 3)]));
-        (case.target, case.owned) = (parts(&[(T, 0)]), Some(Partitions::new()));
+        case.target = parts(&[(T, 0)]);
+        case.owned = Some(Partitions::new());
         case.check(Stable, 11, held(&[(T, 0, 11)]), Held::new());
     }
 
     #[test]
     fn a_waiting_member_revokes_partitions_outside_its_target() {
         let mut case = Case::new(UnreleasedPartitions, held(&[(T, 0, 3)]), Held::new());
-        (case.target, case.owned) = (parts(&[(U, 0)]), Some(parts(&[(T, 0)])));
+        case.target = parts(&[(U, 0)]);
+        case.owned = Some(parts(&[(T, 0)]));
         case.check(UnrevokedPartitions, 10, Held::new(), held(&[(T, 0, 3)]));
     }
 
     #[test]
     fn an_unsubscribed_topic_is_revoked_immediately() {
         let mut case = Case::new(Stable, held(&[(T, 0, 3), (U, 0, 3)]), Held::new());
-        (case.epoch, case.topics, case.changed) = (10, [U].into(), true);
+        case.epoch = 10;
+        case.topics = [U].into();
+        case.changed = true;
         case.check(UnrevokedPartitions, 10, held(&[(U, 0, 3)]), held(&[(T, 0, 3)]));
         case.owned = Some(parts(&[(U, 0)]));
         case.check(Stable, 10, held(&[(U, 0, 3)]), Held::new());
         // An outdated target does not reassign the topic.
         let mut case = Case::new(Stable, Held::new(), Held::new());
-        (case.target, case.topics) = (parts(&[(T, 0)]), [U].into());
+        case.target = parts(&[(T, 0)]);
+        case.topics = [U].into();
         case.check(Stable, 11, Held::new(), Held::new());
     }
 
     #[test]
     fn unknown_state_requires_a_rejoin() {
         let mut case = Case::new(Unknown, held(&[(T, 0, 3)]), Held::new());
-        (case.target, case.owned) = (parts(&[(T, 0)]), Some(Partitions::new()));
+        case.target = parts(&[(T, 0)]);
+        case.owned = Some(Partitions::new());
         case.check(Stable, 11, held(&[(T, 0, 3)]), Held::new());
         let empty = Partitions::new();
         let reconcile = Reconcile {

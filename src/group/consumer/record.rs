@@ -264,7 +264,8 @@ impl Record {
                 put(16, &ConsumerGroupRegularExpressionKey { group_id, regular_expression: regex.into() }),
                 value.as_ref().map(|resolved| {
                     let topics = resolved.topics.iter().map(Str::from).collect();
-                    let (version, timestamp) = (resolved.version, resolved.timestamp);
+                    let version = resolved.version;
+                    let timestamp = resolved.timestamp;
                     put(0, &ConsumerGroupRegularExpressionValue { topics, version, timestamp })
                 }),
             ),

@@ -61,7 +61,10 @@ impl State {
     /// Applies one record. Tolerates duplicates and any order that compaction can produce.
     pub fn replay(&mut self, record: &Record) {
         match record {
-            Record::Epoch(Some((epoch, hash))) => (self.epoch, self.metadata_hash) = (*epoch, *hash),
+            Record::Epoch(Some((epoch, hash))) => {
+                self.epoch = *epoch;
+                self.metadata_hash = *hash;
+            }
             Record::Epoch(None) => *self = State::default(),
             Record::PartitionMetadata(exists) => self.has_partition_metadata = *exists,
             Record::Member(id, Some(recorded)) => self.change(id, |member| {
@@ -85,13 +88,15 @@ impl State {
                 self.targets.remove(id);
             }
             Record::Current(id, Some(current)) => self.change_assignment(id, |member| {
-                (member.epoch, member.previous_epoch, member.state) =
-                    (current.epoch, current.previous_epoch, current.state);
+                member.epoch = current.epoch;
+                member.previous_epoch = current.previous_epoch;
+                member.state = current.state;
                 member.assigned = current.assigned.clone();
                 member.revoking = current.revoking.clone();
             }),
             Record::Current(id, None) if self.members.contains_key(id) => self.change_assignment(id, |member| {
-                (member.epoch, member.previous_epoch) = (-1, -1);
+                member.epoch = -1;
+                member.previous_epoch = -1;
                 member.assigned.clear();
                 member.revoking.clear();
             }),

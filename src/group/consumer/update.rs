@@ -134,7 +134,8 @@ impl<'a> MemberUpdate<'a> {
         if regexes.is_empty() || !self.is_time_to_resolve(unresolved) {
             return Ok(());
         }
-        let (version, now) = (self.cx.topics.version(), self.cx.now);
+        let version = self.cx.topics.version();
+        let now = self.cx.now;
         let is_same_metadata = self.seen.patterns.is_some_and(|(seen, _)| seen == version);
         let refresh = i64::from(self.cx.settings.consumer.regex_refresh_interval_ms);
         let is_old = self.seen.patterns.is_none_or(|(_, at)| now >= at + refresh);
@@ -193,7 +194,8 @@ impl<'a> MemberUpdate<'a> {
         {
             return self.state.metadata_hash;
         }
-        let (mut names, mut regexes) = (self.state.names.clone(), self.state.regexes.clone());
+        let mut names = self.state.names.clone();
+        let mut regexes = self.state.regexes.clone();
         sub_all(&mut names, &self.base.topic_names);
         add_all(&mut names, &self.member.topic_names);
         self.base.regex().into_iter().for_each(|regex| sub(&mut regexes, regex));

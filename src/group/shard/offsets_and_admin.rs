@@ -188,7 +188,8 @@ pub(super) fn offset_records(
                 continue;
             }
             codes.push(ErrorCode::None);
-            let (group, topic_name) = (id.to_owned().into(), topic.name.clone().into());
+            let group = id.to_owned().into();
+            let topic_name = topic.name.clone().into();
             let key = OffsetCommitKey { group, topic: topic_name, partition };
             // The record version with an expiry time has no leader epoch or topic id.
             let (leader_epoch, topic_id) =

@@ -59,7 +59,8 @@ impl Shard {
     /// Restarts the timeouts of all members of streams groups, after a load or a pause. `timeout_ms` gives the session
     /// timeout of a group.
     pub(crate) fn begin_streams_sessions(&mut self, now: Millis, timeout_ms: &dyn Fn(&str) -> Millis) -> GroupOutcome {
-        let (mut all, mut ids) = (GroupOutcome::default(), Vec::new());
+        let mut all = GroupOutcome::default();
+        let mut ids = Vec::new();
         for (id, group) in &mut self.groups {
             if let Group::Streams(group) = group {
                 group.begin_sessions(now, timeout_ms(id));

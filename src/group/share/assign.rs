@@ -46,7 +46,8 @@ fn spread(
     let sharing = subscribers.len().div_ceil(partitions.len());
     let total = sharing * partitions.len();
     // Every member gets `quota` partitions, and `extras` members get one more.
-    let (quota, mut extras) = (total / subscribers.len(), total % subscribers.len());
+    let quota = total / subscribers.len();
+    let mut extras = total % subscribers.len();
     let topics: BTreeSet<TopicId> = partitions.iter().map(|(topic, _)| *topic).collect();
     let mut vacancies: BTreeMap<TopicPartition, usize> = partitions.into_iter().map(|key| (key, sharing)).collect_map();
     // Ordered by the count from this call, then by the count from earlier topics, which evens out the extras.
@@ -59,7 +60,8 @@ fn spread(
                 let Some(vacant) = vacancies.get_mut(&(*topic, *partition)) else { continue };
                 if *vacant > 0 && (load < quota || (load == quota && extras > 0)) {
                     extras -= usize::from(load == quota);
-                    (*vacant, load) = (*vacant - 1, load + 1);
+                    *vacant -= 1;
+                    load += 1;
                     targets[member].entry(*topic).or_default().insert(*partition);
                 }
             }

@@ -159,7 +159,8 @@ impl ShareGroup {
         if request.member_epoch == JOIN_EPOCH {
             return Ok(());
         }
-        let (received, current) = (request.member_epoch, &self.member(&request.member_id)?.current);
+        let received = request.member_epoch;
+        let current = &self.member(&request.member_id)?.current;
         if received == current.epoch || received == current.previous_epoch {
             return Ok(());
         }
@@ -262,7 +263,8 @@ impl ShareGroup {
         let mut assigned = self.targets.get(id).cloned().unwrap_or_default();
         assigned
             .retain(|topic, _| cx.topics.name_of(*topic).is_some_and(|name| subscription.topic_names.contains(name)));
-        let (epoch, is_changed) = (self.assignment_epoch, assigned != current.assigned);
+        let epoch = self.assignment_epoch;
+        let is_changed = assigned != current.assigned;
         if is_changed || epoch != current.epoch {
             let previous_epoch = if epoch == current.epoch { current.previous_epoch } else { current.epoch };
             self.write(Record::Current(id.to_owned(), Some(Current { epoch, previous_epoch, assigned })));

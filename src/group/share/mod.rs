@@ -132,7 +132,9 @@ impl ShareGroup {
                 }
             }
             Record::State(value) => {
-                (self.state, self.is_target_checked, self.uninitialized) = (value.unwrap_or_default(), false, None)
+                self.state = value.unwrap_or_default();
+                self.is_target_checked = false;
+                self.uninitialized = None;
             }
         }
     }
@@ -202,7 +204,8 @@ impl ShareGroup {
         let before = self.subscribed.len();
         change(&mut self.subscribed, &subscription.topic_names);
         if self.subscribed.len() != before {
-            (self.cached_hash, self.uninitialized) = (None, None);
+            self.cached_hash = None;
+            self.uninitialized = None;
         }
     }
 

@@ -118,7 +118,8 @@ impl ShareGroup {
         results: &[(TopicPartition, ErrorCode)],
     ) -> Result<(), Refusal> {
         let mut state = self.state.clone();
-        let (mut is_superseded, mut is_fenced) = (false, false);
+        let mut is_superseded = false;
+        let mut is_fenced = false;
         for &(key, code) in results {
             let Some(attempt) = self.attempts.get_mut(&key).filter(|attempt| attempt.state_epoch == state_epoch) else {
                 is_superseded = true;
@@ -156,7 +157,8 @@ impl ShareGroup {
         if cx.now < self.deleting_until {
             return Err(self.concurrent_change());
         }
-        let (mut state, mut partitions) = (self.state.clone(), Partitions::new());
+        let mut state = self.state.clone();
+        let mut partitions = Partitions::new();
         for &topic in self.state.names.keys().filter(|topic| topics.is_none_or(|topics| topics.contains(*topic))) {
             // The record does not list the partitions of a deleting topic, so each attempt covers them all.
             partitions.insert(topic, all_partitions(cx, topic));
@@ -237,7 +239,8 @@ impl ShareGroup {
         start_offsets: BTreeMap<TopicPartition, Offset>,
         retry_ms: Millis,
     ) -> Initialization {
-        let (mut state, state_epoch) = (self.state.clone(), self.epoch);
+        let mut state = self.state.clone();
+        let state_epoch = self.epoch;
         let mut extends_topic = false;
         for &(topic, partition) in start_offsets.keys() {
             let attempt = Attempt { state_epoch, retry_at: cx.now.saturating_add(retry_ms), mirrored: None };

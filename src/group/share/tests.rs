@@ -53,7 +53,8 @@ struct Coordinator {
 
 impl Coordinator {
     fn new(partitions: i32) -> Coordinator {
-        let (shard, broker) = (Shard::default(), BrokerSettings::default());
+        let shard = Shard::default();
+        let broker = BrokerSettings::default();
         Coordinator { shard, broker, topic: OneTopic(partitions), now: 1_000_000, log: Vec::new() }
     }
 

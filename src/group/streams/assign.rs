@@ -162,7 +162,8 @@ impl Loads {
     }
 
     fn add(&mut self, placement: &mut Placement, role: Role, member: usize) {
-        let (tasks, process) = (&mut self.tasks[member], &mut self.processes[self.process_of[member]]);
+        let tasks = &mut self.tasks[member];
+        let process = &mut self.processes[self.process_of[member]];
         self.ranks.remove(&process.rank());
         process.members.remove(&(tasks.len(), member));
         tasks.insert((role, placement.task.clone()));

@@ -53,7 +53,9 @@ impl StreamsGroup {
 
     /// The number of tasks by state. An active task is pending until the member in its target has got it.
     pub fn task_counts(&self) -> [(&'static str, usize); 3] {
-        let (mut active, mut standby, mut pending) = (0, 0, 0);
+        let mut active = 0;
+        let mut standby = 0;
+        let mut pending = 0;
         for (id, Member { current, .. }) in &self.members {
             let count = current.assigned.keys().filter(|(role, _)| *role == Role::Active).count();
             active += count;
@@ -103,7 +105,8 @@ impl StreamsGroup {
         let endpoints = self.members.values().filter_map(|member| {
             let user_endpoint = member.metadata.user_endpoint.clone()?;
             let [active, standby, _] = to_lists(member.current.assigned.keys());
-            let (active_partitions, standby_partitions) = (partitions(&inputs, &active), partitions(&inputs, &standby));
+            let active_partitions = partitions(&inputs, &active);
+            let standby_partitions = partitions(&inputs, &standby);
             Some(EndpointToPartitions { user_endpoint, active_partitions, standby_partitions })
         });
         endpoints.collect()

@@ -121,7 +121,8 @@ impl StreamsGroup {
 
     fn check_size(&self, cx: &Cx<'_>, name: &str, record: Record) -> Result<Record, Refusal> {
         let (key, value) = record.encode(&self.id);
-        let (bytes, limit) = (key.len() + value.map_or(0, |value| value.len()), cx.record_bytes_max);
+        let bytes = key.len() + value.map_or(0, |value| value.len());
+        let limit = cx.record_bytes_max;
         if bytes <= limit {
             return Ok(record);
         }

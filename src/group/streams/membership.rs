@@ -131,10 +131,12 @@ impl StreamsGroup {
 
     /// Handles a heartbeat with a negative epoch. With -2, a static member keeps its tasks until its session expires.
     pub(super) fn leave(&mut self, cx: &Cx<'_>, request: &Heartbeat) -> Result<HeartbeatReply, Refusal> {
-        let (id, mut current) = (&request.member_id, self.sender(request)?.current.clone());
+        let id = &request.member_id;
+        let mut current = self.sender(request)?.current.clone();
         self.note_shutdown(request);
         if request.member_epoch == STATIC_LEAVE_EPOCH {
-            (current.epoch, current.state) = (STATIC_LEAVE_EPOCH, MemberState::Stable);
+            current.epoch = STATIC_LEAVE_EPOCH;
+            current.state = MemberState::Stable;
             current.revoking = TaskEpochs::new();
             // The successor holds these tasks from its first epoch on.
             current.assigned.values_mut().for_each(|epoch| *epoch = JOIN_EPOCH);
@@ -186,7 +188,8 @@ impl StreamsGroup {
 
 /// A member that has missed a response may send its previous epoch, if it owns no task that it has lost since.
 fn check_epoch(current: &Current, request: &Heartbeat) -> Result<(), Refusal> {
-    let (received, known) = (request.member_epoch, current.epoch);
+    let received = request.member_epoch;
+    let known = current.epoch;
     let is_subset =
         || request.owned.as_ref().is_some_and(|owned| owned.iter().all(|task| current.assigned.contains_key(task)));
     if received == known || (received < known && received == current.previous_epoch && is_subset()) {

@@ -115,7 +115,8 @@ impl StreamsGroup {
             Record::Epoch(value) => self.epoch = value.unwrap_or_default(),
             Record::Topology(value) => {
                 self.readers = value.as_ref().map(topology::readers).unwrap_or_default();
-                (self.topology, self.configured) = (value, None);
+                self.topology = value;
+                self.configured = None;
             }
             Record::Member(id, Some(metadata)) => self.set_metadata(&id, *metadata),
             Record::Member(id, None) => {
@@ -167,7 +168,8 @@ impl StreamsGroup {
     /// Starts the next group epoch, with the other fields of `inputs`.
     fn bump_epoch(&mut self, written_at: Millis, inputs: GroupEpoch, cause: Cause) {
         self.write(Record::Epoch(Some(GroupEpoch { number: self.epoch.number.saturating_add(1), ..inputs })));
-        (self.rebalance, self.epoch_written_at) = (Some(cause), Some(written_at));
+        self.rebalance = Some(cause);
+        self.epoch_written_at = Some(written_at);
     }
 
     fn set_metadata(&mut self, id: &MemberId, metadata: MemberMetadata) {

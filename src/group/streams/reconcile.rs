@@ -36,7 +36,8 @@ impl StreamsGroup {
             MemberState::UnrevokedTasks => current.epoch.saturating_add(1),
             MemberState::Stable | MemberState::UnreleasedTasks => current.epoch,
         };
-        let (previous_epoch, no_tasks) = (current.epoch, Tasks::new());
+        let previous_epoch = current.epoch;
+        let no_tasks = Tasks::new();
         // A member that has joined since the last assignment has no target.
         let target = self.targets.get(id).unwrap_or(&no_tasks);
         // A standby that is to become active keeps restoring until then.

@@ -102,7 +102,8 @@ fn derive(cx: &Cx<'_>, subtopologies: &[Subtopology<'static>]) -> Result<Configu
     let mut tasks: BTreeMap<Arc<str>, TaskRange> = BTreeMap::new();
     let mut missing: BTreeMap<&str, TopicInfo<'static>> = BTreeMap::new();
     for subtopology in subtopologies {
-        let (id, changelogs) = (&*subtopology.subtopology_id, &subtopology.state_changelog_topics);
+        let id = &*subtopology.subtopology_id;
+        let changelogs = &subtopology.state_changelog_topics;
         let count = subtopology.inputs().into_iter().map(|name| count_of(topics, &counts, name)).max();
         let count = count.ok_or_else(|| Problem::Invalid(format!("Subtopology {id} has no source topics.")))?;
         tasks.insert(Arc::from(id), TaskRange { count, is_stateful: !changelogs.is_empty() });

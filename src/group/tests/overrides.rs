@@ -32,7 +32,8 @@ impl Fixture {
     }
 
     fn at<T>(&mut self, now: Millis, action: impl FnOnce(&mut Shard, &Cx<'_>) -> T) -> T {
-        let (settings, own) = (&self.broker.groups, &self.overrides);
+        let settings = &self.broker.groups;
+        let own = &self.overrides;
         let cx = Cx {
             now,
             written_at: now,

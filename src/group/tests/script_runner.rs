@@ -95,7 +95,8 @@ impl ScriptRunner {
                     shard.remove_topic(words.0[0], id)
                 }),
                 "end" => {
-                    let (producer_id, commit) = (words.number("txn", -1).into(), words.0.contains(&"commit"));
+                    let producer_id = words.number("txn", -1).into();
+                    let commit = words.0.contains(&"commit");
                     self.shard.end_transaction(producer_id, commit);
                     self.log.push(marker(producer_id, commit));
                 }

@@ -142,7 +142,8 @@ fn an_emptied_marker_leaves_nothing_pending() {
 fn the_newest_offset_decides_whether_its_topic_is_deleted() {
     let settings = settings();
     let cx = &context(&settings);
-    let (deleted, current) = (Uuid([9; 16]), TwoTopics.id_of("t").expect("a topic"));
+    let deleted = Uuid([9; 16]);
+    let current = TwoTopics.id_of("t").expect("a topic");
     let mut shard = Shard::default();
     shard.execute(cx, 1, "g", GroupCommand::Commit(commit(deleted, 1)));
     shard.execute(cx, 2, "g", GroupCommand::CommitTransactional(1, commit(current, 2)));

@@ -180,7 +180,8 @@ mod tests {
         let mut hashes: Vec<(u32, u64)> = (0..300_000).map(|i| (map.hash(&key(i)), i)).collect();
         hashes.sort_unstable();
         let pair = hashes.windows(2).find(|pair| pair[0].0 == pair[1].0).expect("about ten pairs collide");
-        let (first, second) = (key(pair[0].1), key(pair[1].1));
+        let first = key(pair[0].1);
+        let second = key(pair[1].1);
         map.insert(&first, 1);
         assert_eq!(map.get(&second), None);
         map.insert(&second, 2);
@@ -215,7 +216,8 @@ mod tests {
 
     #[test]
     fn memory_stays_within_the_limit() {
-        let (limit, mut offset): (usize, Offset) = (1 << 20, 0);
+        let limit: usize = 1 << 20;
+        let mut offset: Offset = 0;
         let mut map = KeyMap::new(limit, 1);
         while map.has_capacity_for(1) {
             map.insert(&offset.to_be_bytes(), offset);

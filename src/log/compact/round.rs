@@ -257,7 +257,9 @@ impl<D: Disk> Round<D> {
             self.start_copy();
             return Ok(());
         };
-        let (file, size, end) = (source.file(), u64::from(source.size), source.end);
+        let file = source.file();
+        let size = u64::from(source.size);
+        let end = source.end;
         self.scanned_to = self.scanned_to.max(source.base);
         let maps_keys = self.phase == Phase::Map && end > self.plan.cleaned_to;
         let read_bytes = if maps_keys { self.read_bytes(limit) } else { HEADER_SCAN_BYTES };
@@ -292,13 +294,15 @@ impl<D: Disk> Round<D> {
         if maps_keys {
             self.result.cleaned_to = end;
         }
-        (self.source, self.position) = (self.source + 1, 0);
+        self.source += 1;
+        self.position = 0;
         Ok(())
     }
 
     fn fail_if_damaged(&self, is_damaged: impl FnOnce() -> bool) -> DiskResult<()> {
         if self.plan.fails_at_damage && is_damaged() {
-            let (dir, base) = (&self.plan.dir, self.plan.sources[self.source].base);
+            let dir = &self.plan.dir;
+            let base = self.plan.sources[self.source].base;
             let what = format!("log {dir}: cannot compact segment {base}, which is damaged");
             return Err(DiskError { kind: DiskErrorKind::Damaged, what });
         }
@@ -310,7 +314,8 @@ impl<D: Disk> Round<D> {
         let decoded = match decode(batch, DECODED_BYTES_MAX) {
             Ok(decoded) => decoded,
             Err(why) => {
-                let (dir, offset) = (&self.plan.dir, head.base_offset);
+                let dir = &self.plan.dir;
+                let offset = head.base_offset;
                 return self.result.notes.push(format!("{dir}: cannot compact the batch at offset {offset}: {why}"));
             }
         };
@@ -336,7 +341,9 @@ impl<D: Disk> Round<D> {
         self.result.removed_aborts.sort_unstable();
         let mapped_to = self.result.cleaned_to;
         self.plan.sources.retain(|source| source.base < mapped_to);
-        (self.phase, self.source, self.position) = (Phase::Copy, 0, 0);
+        self.phase = Phase::Copy;
+        self.source = 0;
+        self.position = 0;
     }
 
     /// Whether this data batch belongs to an aborted transaction.
@@ -390,14 +397,16 @@ impl<D: Disk> Round<D> {
             let covers = self.plan.sources[group.first..=group.last].iter().map(|source| source.base).collect();
             self.result.outputs.push(Output { covers, segment: writer.finish(&self.plan)? });
         }
-        (self.source, self.position) = (self.source + 1, 0);
+        self.source += 1;
+        self.position = 0;
         Ok(())
     }
 
     /// Returns whether the current source has no more batches.
     fn copy_batches(&mut self, group: &mut Group<D>, limit: u64) -> DiskResult<bool> {
         let source = &self.plan.sources[self.source];
-        let (file, size) = (source.file(), u64::from(source.size));
+        let file = source.file();
+        let size = u64::from(source.size);
         let mut scanner = BatchScanner::new(&file, self.position, size, self.read_bytes(limit));
         while let Some((at, head)) = scanner.next()? {
             self.position = scanner.position();
@@ -429,7 +438,8 @@ impl<D: Disk> Round<D> {
             } else if kept != FilterResult::Whole && bytes != batch {
                 // The segment needs a copy after all. Start it from the beginning; this batch is then counted again.
                 group.writer = Some(SegmentWriter::create(&self.plan, &self.plan.sources[self.source])?);
-                (group.unchanged_bytes, self.position) = (at, 0);
+                group.unchanged_bytes = at;
+                self.position = 0;
                 (self.result.records_kept, self.result.records_dropped) = counts;
                 return Ok(false);
             }
@@ -468,7 +478,8 @@ impl<D: Disk> Round<D> {
             self.result.records_dropped += check(batch)?.count as u64;
             return Ok(FilterResult::Nothing);
         }
-        let (plan, keys) = (&self.plan, &self.keys);
+        let plan = &self.plan;
+        let keys = &self.keys;
         let decoded = decode(batch, DECODED_BYTES_MAX)?;
         let horizon = decoded.header.delete_horizon();
         // Beyond the mapped range no record is superseded, and older values of a tombstone's key may still exist.

@@ -172,7 +172,8 @@ impl<D: Disk> Log<D> {
     /// once they have succeeded.
     pub(crate) fn defer_swap(&mut self) -> Option<(PendingSwap, DeferredIo<D>)> {
         let swap = self.swap.as_ref()?;
-        let (steps, outcome) = (Arc::clone(&swap.steps), Arc::new(OnceLock::new()));
+        let steps = Arc::clone(&swap.steps);
+        let outcome = Arc::new(OnceLock::new());
         let pending = PendingSwap { end: swap.end, outcome: Arc::clone(&outcome) };
         let io = self.defer(move |disk: &D, dir: &str| {
             match run_steps(&steps, disk, dir) {

@@ -75,14 +75,17 @@ impl<D: Disk> Log<D> {
         let mut verifier = self.verifier(i, epochs, step.bytes, step.bypasses_cache)?;
         let mut indexes = Indexes::Unchecked;
         if let Some(cursor) = step.cursor {
-            (verifier.at, indexes) = (cursor.at, cursor.indexes);
+            verifier.at = cursor.at;
+            indexes = cursor.indexes;
         } else {
             self.seek(i, &mut verifier, step.offsets.start)?;
             if verifier.at.position == 0 {
                 indexes = Indexes::Matched(0, 0);
             }
         }
-        let (from, mut heads, mut marks) = (verifier.at.position, Vec::new(), Vec::new());
+        let from = verifier.at.position;
+        let mut heads = Vec::new();
+        let mut marks = Vec::new();
         while let Some(part) = verifier.next_part()? {
             let mut size = 0;
             match part {
@@ -98,7 +101,8 @@ impl<D: Disk> Log<D> {
                 break;
             }
         }
-        let (at, end) = (verifier.at, verifier.end);
+        let at = verifier.at;
+        let end = verifier.end;
         let is_at_end = (at.position >= end.position && !verifier.must_reach_end) || at.offset >= end.offset;
         if let Indexes::Matched(offsets, times) = indexes {
             indexes = match marks.is_empty() && self.segments[i].indexed {
@@ -128,7 +132,8 @@ impl<D: Disk> Log<D> {
         let open = |ext: &str| segment.open_file(&self.disk, &self.dir, ext);
         let offset_entries = segment.offsets.entries(|| open(INDEX), offsets, heads.len())?;
         let time_entries = segment.times.entries(|| open(TIME_INDEX), times, heads.len())?;
-        let (mut by_offset, mut by_time) = (0, 0);
+        let mut by_offset = 0;
+        let mut by_time = 0;
         for (position, head) in heads {
             let relative = head.last_offset - segment.base;
             let entry = offset_entries.get(by_offset).map(read_offset_entry);
@@ -136,7 +141,8 @@ impl<D: Disk> Log<D> {
             let entry = time_entries.get(by_time).map(read_time_entry);
             by_time += usize::from(entry == Some((head.max_timestamp, relative)));
         }
-        let (offsets, times) = (offsets + by_offset as u32, times + by_time as u32);
+        let offsets = offsets + by_offset as u32;
+        let times = times + by_time as u32;
         let is_bad = is_at_end && (offsets, times) != (segment.offsets.len(), segment.times.len());
         Ok(if is_bad { Indexes::Bad } else { Indexes::Matched(offsets, times) })
     }
@@ -228,7 +234,8 @@ impl<D: Disk> Log<D> {
         chunk_bytes: u64,
         bypasses_cache: bool,
     ) -> DiskResult<Verifier<'a, D::File>> {
-        let (segment, size) = (self.segments[i].base, u64::from(self.segments[i].size));
+        let segment = self.segments[i].base;
+        let size = u64::from(self.segments[i].size);
         // An open file may have lost its name. Only a snapshot looks, and its result is dropped if the segment has left the log.
         let may_be_lost = self.is_snapshot && self.damage.is_kept && i + 1 < self.segments.len();
         let file = match may_be_lost {
@@ -240,7 +247,8 @@ impl<D: Disk> Log<D> {
             file => Some(file?),
         };
         let buffer = FileBuffer::new(file, size, chunk_bytes, bypasses_cache);
-        let (at, end) = (Boundary::new(0, segment), Boundary::new(size, self.segment_end(i)));
+        let at = Boundary::new(0, segment);
+        let end = Boundary::new(size, self.segment_end(i));
         let must_reach_end = self.must_reach_next_segment(i);
         Ok(Verifier { buffer, segment, at, end, must_reach_end, marks: self.marks_of(segment), epochs })
     }
@@ -256,7 +264,8 @@ impl<D: Disk> Log<D> {
             segment.offsets.last_where(open, |entry| segment.base + i64::from(read_offset_entry(entry).0) < offset);
         let Ok(Some(entry)) = entry else { return Ok(()) };
         let (relative, position) = read_offset_entry(&entry);
-        let (position, end) = (u64::from(position), verifier.end);
+        let position = u64::from(position);
+        let end = verifier.end;
         if let Some(head) = verifier.intact(Boundary::new(position, segment.base), end)?
             && head.last_offset == segment.base + i64::from(relative)
             && head.last_offset < offset

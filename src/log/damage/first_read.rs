@@ -42,7 +42,8 @@ impl VerifiedRanges {
 impl<D: Disk> Log<D> {
     /// Verifies `bytes` of segment `i` of a snapshot, which begin at or before the batch of `read`. Blocks.
     pub(in crate::log) fn verify_ahead(&mut self, i: usize, read: &Read, bytes: Range<u64>) -> DiskResult<()> {
-        let (base, size) = (self.segments[i].base, u64::from(self.segments[i].size));
+        let base = self.segments[i].base;
+        let size = u64::from(self.segments[i].size);
         let file = self.segment_file(base)?;
         let known = self.read_positions.verified.end(base, bytes.start);
         let from =
@@ -51,8 +52,8 @@ impl<D: Disk> Log<D> {
         if !self.damage.is_kept {
             return Ok(());
         }
-        let (mut walk, mut is_intact) =
-            (BatchScanner::new(&file, from, size, SCAN_BYTES).skipping(self.marks_of(base)), true);
+        let mut walk = BatchScanner::new(&file, from, size, SCAN_BYTES).skipping(self.marks_of(base));
+        let mut is_intact = true;
         while is_intact && walk.position() < bytes.end {
             is_intact = match walk.next()? {
                 Some((at, head)) => walk.batch(at, &head)?.is_some_and(|batch| check(batch).is_ok()),
@@ -78,7 +79,8 @@ impl<D: Disk> Log<D> {
             if checked.cursor.is_none() || checked.next <= step.offsets.start {
                 return Ok(());
             }
-            (step.offsets.start, step.cursor) = (checked.next, checked.cursor);
+            step.offsets.start = checked.next;
+            step.cursor = checked.cursor;
         }
     }
 

@@ -61,7 +61,8 @@ impl<D: Disk> Log<D> {
         // Another copy may be compacted differently, and no bytes are left that could show it.
         let is_unknown = mark.bytes.is_empty() && self.config.compact && offsets.start < self.cleaned_to;
         let may_grow = is_cut && mark.bytes.end == u64::from(self.segments[i].size);
-        let (epochs, tail) = (self.batch_epochs(), self.unsynced_tail());
+        let epochs = self.batch_epochs();
+        let tail = self.unsynced_tail();
         let io = self.defer(move |disk: &D, dir: &str| {
             let result = open_or_create(disk, &segment_path(dir, mark.segment, LOG)).and_then(|file| {
                 let mended = match &mend {
@@ -106,7 +107,8 @@ impl<D: Disk> Log<D> {
             damage.marks.remove(at);
         } else {
             let left = &mut damage.marks[at];
-            (left.bytes, left.offsets.start) = (position..position.max(mark.bytes.end), offset);
+            left.bytes = position..position.max(mark.bytes.end);
+            left.offsets.start = offset;
         }
         damage.mended.extend(is_moving.then_some(mark.segment));
         damage.is_due = true;
@@ -135,7 +137,8 @@ fn repair<F: DiskFile>(
     is_compacted: bool,
     may_grow: bool,
 ) -> Mended {
-    let (mut offered, mut next) = (Vec::new(), mark.offsets.start);
+    let mut offered = Vec::new();
+    let mut next = mark.offsets.start;
     for (header, bytes) in batch::batches(bytes).map_while(Result::ok) {
         // Another epoch at the same offset means other records.
         let has_epoch = epoch_at(epochs, header.base_offset).is_none_or(|epoch| epoch == header.leader_epoch);
@@ -198,7 +201,8 @@ fn reaches_end(mark: &Mark, batches: &[Batch<'_>]) -> bool {
 
 /// The position and the offset after `batches`, if they fill the mark or leave space for another batch.
 fn end_of(mark: &Mark, batches: &[Batch<'_>]) -> Option<(u64, Offset)> {
-    let (position, offset) = (mark.bytes.start + size_of_all(batches), batches.last()?.0.next_offset());
+    let position = mark.bytes.start + size_of_all(batches);
+    let offset = batches.last()?.0.next_offset();
     let leaves_space = position + HEADER_BYTES as u64 <= mark.bytes.end && offset < mark.offsets.end;
     (position == mark.bytes.end || leaves_space).then_some((position, offset))
 }
@@ -227,7 +231,8 @@ fn recognized<'a>(mut local: &[u8], offered: &[Batch<'a>]) -> Vec<Batch<'a>> {
 
 /// Saves the marked bytes, and replaces them with batches of the same size and offsets that consumers skip.
 fn give_up<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &Mark, epochs: &[(Epoch, Offset)]) -> Mended {
-    let (size, Range { start, end }) = (mark.bytes.end - mark.bytes.start, mark.offsets.clone());
+    let size = mark.bytes.end - mark.bytes.start;
+    let Range { start, end } = mark.offsets.clone();
     if (size < PADDING_BYTES_MIN && size != HEADER_BYTES as u64) || end - start > i64::from(i32::MAX) {
         let what = format!("no batch fits into the {size} damaged bytes (hint: kq topic trim, up to offset {end})");
         return Err(DiskError { kind: DiskErrorKind::Damaged, what });
@@ -235,7 +240,8 @@ fn give_up<D: Disk>(disk: &D, dir: &str, file: &D::File, mark: &Mark, epochs: &[
     save_bytes(disk, dir, file, mark)?;
     let count = size.div_ceil(CHUNK_BYTES).min((end - start) as u64);
     for n in 0..count {
-        let (position, base) = (mark.bytes.start + n * (size / count), start + n as i64);
+        let position = mark.bytes.start + n * (size / count);
+        let base = start + n as i64;
         let (bytes, last) = if n + 1 == count { (mark.bytes.end - position, end - 1) } else { (size / count, base) };
         let epoch = epoch_at(epochs, base).or(epochs.first().map(|(epoch, _)| *epoch)).unwrap_or(0);
         file.write_at(&[&padding(base, last, epoch, bytes as usize)], position).map_err(confined)?;

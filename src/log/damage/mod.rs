@@ -92,7 +92,8 @@ impl<D: Disk> Log<D> {
             return false;
         }
         marks.insert(at, mark);
-        (self.damage.is_due, self.damage.is_new) = (true, true);
+        self.damage.is_due = true;
+        self.damage.is_new = true;
         // They may come from a damaged header.
         self.read_positions.clear();
         true
@@ -100,7 +101,8 @@ impl<D: Disk> Log<D> {
 
     /// Drops the marks of deleted segments, and those that end after `end`.
     pub(super) fn prune_marks(&mut self, end: Offset) {
-        let (first, count) = (self.segments[0].base, self.damage.marks.len());
+        let first = self.segments[0].base;
+        let count = self.damage.marks.len();
         self.damage.marks.retain(|mark| mark.segment >= first && mark.offsets.end <= end);
         self.damage.is_due |= self.damage.marks.len() < count;
     }
@@ -130,7 +132,8 @@ impl<D: Disk> Log<D> {
         recovery_point: Offset,
     ) -> DiskResult<()> {
         let bytes = read_optional(&self.disk, &format!("{}/{MARKS_FILE}", self.dir), MARKS_FILE_BYTES_MAX)?;
-        (self.damage.is_kept, self.damage.is_due) = (true, bytes.is_some());
+        self.damage.is_kept = true;
+        self.damage.is_due = bytes.is_some();
         let mut stored = Vec::new();
         for line in String::from_utf8_lossy(&bytes.unwrap_or_default()).lines() {
             let numbers: Vec<Offset> = line.split(' ').filter_map(|word| word.parse().ok()).collect();
@@ -197,7 +200,8 @@ impl<D: Disk> Log<D> {
         let mut end = None;
         while let Some(mark) = self.mark_at(segment.base, u64::from(segment.size)).filter(|mark| mark.offsets.end <= to)
         {
-            (segment.size, end) = (mark.bytes.end as u32, Some(mark.offsets.end));
+            segment.size = mark.bytes.end as u32;
+            end = Some(mark.offsets.end);
             if mark.bytes.is_empty() {
                 break;
             }

@@ -58,7 +58,8 @@ impl<F: DiskFile> FileBuffer<F> {
         if position < self.start || position + len > self.start + self.bytes.len() as u64 {
             // The next header is needed with every batch.
             let wanted = self.chunk_bytes.max(len + HEADER).min(self.size.saturating_sub(position)).max(len);
-            (self.start, self.bytes) = (position, vec![0; wanted as usize]);
+            self.start = position;
+            self.bytes = vec![0; wanted as usize];
             if let Some(file) = &self.file {
                 read_around_damage(
                     file,
@@ -110,7 +111,8 @@ pub(in crate::log) fn visit_intact<F: DiskFile>(
     mut visit: impl FnMut(u64, &BatchSummary, &[u8]) -> bool,
 ) -> DiskResult<(u64, u64)> {
     let buffer = FileBuffer::new(Some(file.clone()), bytes.end, SCAN_BYTES as u64, false);
-    let (at, end) = (Boundary::new(bytes.start, 0), Boundary::new(bytes.end, Offset::MAX));
+    let at = Boundary::new(bytes.start, 0);
+    let end = Boundary::new(bytes.end, Offset::MAX);
     let mut verifier = Verifier { buffer, segment: 0, at, end, must_reach_end: false, marks: Vec::new(), epochs: &[] };
     let mut damaged_bytes = 0;
     while let Some(part) = verifier.next_part()? {
@@ -146,11 +148,13 @@ impl<F: DiskFile> Verifier<'_, F> {
                 continue;
             }
             self.at = self.next_intact(from, limit)?;
-            let (bytes, offsets) = (from.position..self.at.position, from.offset..self.at.offset);
+            let bytes = from.position..self.at.position;
+            let offsets = from.offset..self.at.offset;
             return Ok(Some(Part::Damage(Mark { segment: self.segment, bytes, offsets })));
         }
         if self.must_reach_end && self.at.offset < self.end.offset {
-            let (size, offsets) = (self.end.position, self.at.offset..self.end.offset);
+            let size = self.end.position;
+            let offsets = self.at.offset..self.end.offset;
             self.at = self.end;
             return Ok(Some(Part::Damage(Mark { segment: self.segment, bytes: size..size, offsets })));
         }

@@ -115,7 +115,9 @@ fn skip_empty_reads_pass_empty_batches() {
     }
     model.sync().unwrap();
     compact(&mut model).unwrap();
-    let (upto, mut offset, mut seen) = (model.log.end(), 0, 0);
+    let upto = model.log.end();
+    let mut offset = 0;
+    let mut seen = 0;
     assert!(decode(&read(&mut model.log, 0, upto, 1).unwrap(), 1 << 20).unwrap().into_iter().next().is_none());
     while offset < upto {
         let read = Read { log: LogId(0), offset, upto, max_bytes: 1, at_least_one: true, skip_empty: true };
@@ -124,7 +126,8 @@ fn skip_empty_reads_pass_empty_batches() {
         assert_eq!(bytes.len(), range.len as usize);
         let records = decode(&bytes, 1 << 20).unwrap();
         let last = records.into_iter().last().expect("a record").unwrap().offset;
-        (offset, seen) = (last + 1, seen + 1);
+        offset = last + 1;
+        seen += 1;
     }
     assert!((2..100).contains(&seen), "{seen}");
 }
@@ -132,11 +135,13 @@ fn skip_empty_reads_pass_empty_batches() {
 /// Each partial round frees space for the next.
 #[test]
 fn compaction_succeeds_on_a_nearly_full_disk() {
-    let (mut model, mut chance) = (Model::new(config()), Rng(1));
+    let mut model = Model::new(config());
+    let mut chance = Rng(1);
     append_some(&mut model, &mut chance, 300);
     model.sync().unwrap();
     let used = |model: &Model| model.disk.image().values().map(Vec::len).sum::<usize>() as u64;
-    let (before, expected) = (used(&model), latest_in_model(&model));
+    let before = used(&model);
+    let expected = latest_in_model(&model);
     model.disk.set_capacity(Some(before + 1500));
     let mut parts = 0;
     while let Some(plan) = model.log.compaction_plan(model.now, model.log.recovery_point()).unwrap() {
@@ -156,7 +161,8 @@ fn rule_21_a_crash_at_any_step_of_the_swap_is_harmless() {
             let mut model = Model::new(config());
             append_some(&mut model, &mut chance, 60);
             model.sync().unwrap();
-            let (end, expected) = (model.log.end(), latest_in_model(&model));
+            let end = model.log.end();
+            let expected = latest_in_model(&model);
             model.disk.freeze_at_change(n);
             let crashed = compact(&mut model).is_err();
             for cut in 0..3 {

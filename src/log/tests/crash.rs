@@ -43,7 +43,8 @@ impl Workload {
             0..10 => self.append()?,
             10..15 => self.acked = self.model.sync()?,
             15 => {
-                let (end, bytes) = (self.model.log.end(), self.producers.encode());
+                let end = self.model.log.end();
+                let bytes = self.producers.encode();
                 self.model.log.save_producers(end, &bytes)?;
             }
             16 => self.model.log.save_epochs(vec![(7, 0)]),
@@ -109,7 +110,8 @@ impl Workload {
     /// Opens the log after a crash and compares it with the model.
     fn recover(&mut self, disk: MemoryDisk) {
         let offset = |file| read_offsets(&disk, file).unwrap().get(&("topic".into(), 0)).copied().unwrap_or(0);
-        let (recovery_point, log_start) = (offset(RECOVERY_POINTS), offset(LOG_STARTS));
+        let recovery_point = offset(RECOVERY_POINTS);
+        let log_start = offset(LOG_STARTS);
         let found = self.model.reopen(disk, Opening { clean: false, recovery_point, log_start });
         assert!(!found.damaged, "{:?}", found.notes);
         assert!(found.end >= self.acked, "acknowledged up to {}, but recovered only up to {}", self.acked, found.end);

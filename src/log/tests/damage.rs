@@ -103,7 +103,8 @@ fn a_flipped_bit_in_a_base_offset_is_detected() {
 #[test]
 fn a_log_that_ends_below_its_recovery_point_is_reported() {
     let mut model = four_segments();
-    let (base, end) = (model.log.segments().last().unwrap().0, model.log.end());
+    let base = model.log.segments().last().unwrap().0;
+    let end = model.log.end();
     assert!(model.disk.tamper(&log_file(&model, 3), |file| file[100] ^= 4));
     let found = model.reopen(model.disk.kill(), Opening { recovery_point: end, ..scan() });
     assert!(found.damaged && found.end >= base && found.end < end, "{} of {end}: {:?}", found.end, found.notes);
@@ -116,7 +117,8 @@ fn a_log_that_ends_below_its_recovery_point_is_reported() {
 #[test]
 fn below_the_recovery_point_nothing_is_scanned() {
     let mut model = four_segments();
-    let (end, last) = (model.log.end(), model.log.segments().last().unwrap());
+    let end = model.log.end();
+    let last = model.log.segments().last().unwrap();
     assert!(model.disk.tamper(&log_file(&model, 1), |file| file[100] ^= 4));
     let found = model.reopen(model.disk.kill(), Opening { recovery_point: end, ..scan() });
     assert_eq!((found.end, found.dropped_segments), (end, 0));
@@ -149,7 +151,8 @@ fn rule_19_missing_short_or_corrupt_indexes_are_rebuilt() {
             for which in 0..2 {
                 for (case, damage) in damages {
                     let mut model = four_segments();
-                    let (end, newest) = (model.log.end(), model.now);
+                    let end = model.log.end();
+                    let newest = model.now;
                     model.restart();
                     assert!(model.disk.tamper(&index_files(&model, segment)[which], damage));
                     let opening = Opening { clean, recovery_point: end, log_start: 0 };
@@ -173,12 +176,14 @@ fn rule_19_missing_short_or_corrupt_indexes_are_rebuilt() {
 fn an_index_that_a_snapshot_rebuilds_is_written_only_if_the_segment_is_unchanged() {
     for is_rewritten in [false, true] {
         let mut model = four_segments();
-        let (end, newest) = (model.log.end(), model.now);
+        let end = model.log.end();
+        let newest = model.now;
         model.restart();
         let [index, _] = index_files(&model, 0);
         assert!(model.disk.take_away(&index));
         model.log.segments[0].indexed = false;
-        let (mut snapshot, changes) = (model.log.read_snapshot(0), model.disk.changes());
+        let mut snapshot = model.log.read_snapshot(0);
+        let changes = model.disk.changes();
         assert_eq!(snapshot.max_timestamp(end).unwrap(), Some((end - 1, newest)));
         assert_eq!(model.disk.changes(), changes, "a snapshot does not write");
         if is_rewritten {
@@ -296,7 +301,8 @@ fn rule_17_a_partition_directory_records_its_topic_id() {
     assert!(exists(&model.disk, &name()).unwrap());
     assert_eq!(crate::log::parse_dir_name("a-b-12"), Some(("a-b", 12)));
     assert_eq!(crate::log::parse_dir_name("a-01"), None);
-    let (disk, deleted) = (model.disk.clone(), model.log.delete().unwrap());
+    let disk = model.disk.clone();
+    let deleted = model.log.delete().unwrap();
     assert_eq!(deleted, "topic-0.19659105f0384b9a86d7241b0a04f9b2-delete");
     assert!(crate::log::is_deleted_dir(&deleted) && crate::log::parse_dir_name(&deleted).is_none());
     assert!(!exists(&disk, &name()).unwrap());

@@ -49,7 +49,8 @@ pub(super) struct Model {
 
 impl Model {
     pub(super) fn new(config: LogConfig) -> Model {
-        let (disk, config) = (MemoryDisk::new(), Arc::new(config));
+        let disk = MemoryDisk::new();
+        let config = Arc::new(config);
         let log = Log::create(disk.clone(), &name(), config.clone(), 0).unwrap();
         Model { disk, log, config, now: 0, batches: Vec::new() }
     }
@@ -97,7 +98,8 @@ impl Model {
 
     /// Closes and reopens the log, as in a clean restart.
     pub(super) fn restart(&mut self) -> Recovered {
-        let (start, recovery_point) = (self.log.start(), self.log.end());
+        let start = self.log.start();
+        let recovery_point = self.log.end();
         let fresh = MemoryDisk::new();
         let config = self.config.clone();
         let other = Log::create(fresh, &name(), config, 0).unwrap();

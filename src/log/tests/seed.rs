@@ -15,7 +15,8 @@ fn a_crash_at_any_step_leaves_the_new_start_only_with_its_producers_and_epochs()
     let seed = LogSeed { start: 100, epochs: vec![(8, 0)], producers: producers.encode() };
     const POWER_CUTS: u64 = 8;
     for attempt in POWER_CUTS.. {
-        let (changes, mut chance) = (attempt / POWER_CUTS, Rng::new(attempt));
+        let changes = attempt / POWER_CUTS;
+        let mut chance = Rng::new(attempt);
         let mut model = Model::new(small());
         model.append(&vec![batch_of(&[(5, None, Some("v"))]); 40]).unwrap();
         model.log.save_epochs(vec![(7, 0)]);

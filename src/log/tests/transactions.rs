@@ -111,7 +111,8 @@ impl Replica {
     fn consume(&mut self) -> Vec<Offset> {
         let stable = self.producers.last_stable_offset(self.model.log.end());
         let mut aborted = self.producers.aborted(self.model.log.start(), stable).into_iter().peekable();
-        let (mut skipped, mut offsets) = (BTreeSet::new(), Vec::new());
+        let mut skipped = BTreeSet::new();
+        let mut offsets = Vec::new();
         let content = self.model.log.read_all().unwrap();
         for (header, batch) in batches(&content).flatten().take_while(|(header, _)| header.base_offset < stable) {
             while let Some((id, _)) = aborted.next_if(|(_, first)| *first <= header.last_offset()) {
@@ -254,7 +255,8 @@ fn a_snapshot_does_not_reopen_a_transaction_whose_marker_was_deleted() {
 
 #[test]
 fn indexes_move_with_their_log() {
-    let (mut replica, target) = (overlapping(), MemoryDisk::new());
+    let mut replica = overlapping();
+    let target = MemoryDisk::new();
     let mut copy = Transfer::begin(replica.model.disk.clone(), target.clone(), &name()).unwrap();
     copy.catch_up().unwrap();
     replica.append(&[data(5, 0, "a"), abort(5, 0)]).unwrap();
@@ -294,13 +296,15 @@ fn random_step(replica: &mut Replica, recovery_point: &mut Offset, chance: &mut 
 #[test]
 fn a_power_cut_at_any_time_loses_no_abort_and_invents_none() {
     for seed in 0..100 {
-        let (mut replica, mut chance) = (Replica::with(&[]), Rng(seed));
+        let mut replica = Replica::with(&[]);
+        let mut chance = Rng(seed);
         for _ in 0..5 {
             let mut recovery_point = replica.model.log.end();
             replica.model.disk.freeze_at_change(1 + chance.below(120));
             while random_step(&mut replica, &mut recovery_point, &mut chance).is_ok() {}
             replica.power_cut(recovery_point, &mut chance);
-            let (mut open, mut aborted) = (BTreeMap::new(), Vec::new());
+            let mut open = BTreeMap::new();
+            let mut aborted = Vec::new();
             for (offset, batch) in &replica.model.batches {
                 let id = BatchHeader::peek(batch).unwrap().producer_id;
                 let first = *open.entry(id).or_insert(*offset);
@@ -336,7 +340,8 @@ fn abort_between_commits() -> Replica {
 #[test]
 fn an_aborted_value_replaces_nothing_and_its_marker_outlives_it() {
     let mut replica = abort_between_commits();
-    let (with_marker, without_marker) = ([0, 1, 3, 4, 5].as_slice(), [0, 1, 4, 5].as_slice());
+    let with_marker = [0, 1, 3, 4, 5].as_slice();
+    let without_marker = [0, 1, 4, 5].as_slice();
     for (now, tombstones, stored, is_listed) in [
         (0, Tombstones::Expire, with_marker, true),
         (5000, Tombstones::Expire, with_marker, false),

@@ -83,7 +83,8 @@ impl FollowerWorkload {
     }
 
     fn cut(&mut self) -> DiskResult<()> {
-        let (start, end) = (self.model.log.start(), self.model.log.end());
+        let start = self.model.log.start();
+        let end = self.model.log.end();
         let all = self.chance.below(12) == 0;
         let to = start + self.chance.below((end - start + 1) as u64) as i64;
         let cut =
@@ -135,7 +136,8 @@ impl FollowerWorkload {
         // A batch that spans the truncation offset is removed whole.
         let batch_ends = self.model.batches.iter().map(|(_, bytes)| BatchHeader::peek(bytes).unwrap().next_offset());
         let kept = batch_ends.filter(|next| *next <= kept).max().unwrap_or(0);
-        let (start, end) = (found.start, found.end);
+        let start = found.start;
+        let end = found.end;
         self.model.batches.retain(|(base, _)| *base >= start && *base < end);
         self.model.check(&mut self.chance);
         if truncating_to == Some(0) {

@@ -156,7 +156,8 @@ impl MetadataRecord {
                  have been written by a newer kqd)"
             )));
         }
-        let (body, version) = (&bytes[r.position()..], version as i16);
+        let body = &bytes[r.position()..];
+        let version = version as i16;
         Ok(match key {
             0 => MetadataRecord::RegisterBroker(owned(RegisterBrokerRecord::read(body, version).map_err(bad)?)),
             1 => MetadataRecord::UnregisterBroker(UnregisterBrokerRecord::read(body, version).map_err(bad)?),

@@ -55,7 +55,9 @@ impl SecurityChange {
 
     /// `None` if this version does not understand the record.
     pub(crate) fn decode(record: &ConfigRecord<'_>) -> Option<SecurityChange> {
-        let (resource, name, value) = (record.resource_name.to_string(), &*record.name, record.value.as_deref());
+        let resource = record.resource_name.to_string();
+        let name = &*record.name;
+        let value = record.value.as_deref();
         Some(match record.resource_type {
             ACL if value.is_some() => SecurityChange::AddAcl(decode_acl(resource, name)?),
             ACL => SecurityChange::RemoveAcl(decode_acl(resource, name)?),

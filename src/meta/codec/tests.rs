@@ -120,7 +120,8 @@ fn a_batch_round_trips() {
 #[test]
 fn every_stored_field_is_typed_and_keeps_its_bytes() {
     assert!(CODES.iter().all(|table| STORED.iter().any(|row| row.0 == table.0)), "every table has an example");
-    let (typed, image) = (reread(&stored_records()), image_of(&stored_records()));
+    let typed = reread(&stored_records());
+    let image = image_of(&stored_records());
     for record in &typed {
         assert!(!format!("{record:?}").contains("Unknown"), "{record:?}");
     }
@@ -145,7 +146,8 @@ fn an_incomplete_row_is_hidden_and_survives_a_snapshot() {
 #[test]
 fn only_changes_are_written_and_a_row_vanishes_with_its_last_field() {
     let promotion = Some(Promotion { is_whole: true, syncs_groups: false });
-    let (mut image, first) = (Image::default(), Mirror { promotion, ..Mirror::default() });
+    let mut image = Image::default();
+    let first = Mirror { promotion, ..Mirror::default() };
     let second = Mirror { state: State::Stopped, ..Mirror::default() };
     for (mirror, fields) in [
         (first, "created.at=0|promotion=records|promotion.whole=|promotions=0|state=mirroring"),

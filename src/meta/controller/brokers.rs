@@ -128,7 +128,8 @@ impl Controller {
             // This process was paused, possibly along with the others, so their heartbeats may still be unread.
             for session in self.sessions.values_mut() {
                 let fence_at = session.reconnect_deadline.map(|_| now.saturating_add(RECONNECT_GRACE_MS));
-                (session.last_contact, session.reconnect_deadline) = (now, fence_at);
+                session.last_contact = now;
+                session.reconnect_deadline = fence_at;
             }
             return;
         }
@@ -265,7 +266,9 @@ impl Controller {
             session.serving_since = now;
         }
         let is_first = !std::mem::replace(&mut session.confirmed, true);
-        (session.last_contact, session.reconnect_deadline, session.is_refusing) = (now, None, false);
+        session.last_contact = now;
+        session.reconnect_deadline = None;
+        session.is_refusing = false;
         session.caught_up = session.caught_up.max(caught_up);
         let session = *session;
         if is_first {
@@ -352,7 +355,8 @@ impl Controller {
     /// Ends the ISR membership that a crashed replica has kept, once the leader turns out to be alive. The replica proves
     /// its log by catching up.
     fn remove_crashed_follower(&mut self, id: NodeId) -> Vec<MetadataRecord> {
-        let (ends, leaders) = (self.elections.log_ends(id).cloned().unwrap_or_default(), self.available_brokers(id));
+        let ends = self.elections.log_ends(id).cloned().unwrap_or_default();
+        let leaders = self.available_brokers(id);
         let is_crashed_follower = |topic: &TopicImage, index: Partition, p: &PartitionImage| {
             p.isr.contains(&id) && leaders.contains(&p.leader) && ends.contains_key(&(topic.id, index))
         };

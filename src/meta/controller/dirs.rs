@@ -49,7 +49,8 @@ impl Controller {
             |p: &PartitionImage| (p.leader == id || p.isr.contains(&id)) && failed.contains(&p.directory(id));
         let leave = |change: &mut PartitionChangeBuilder<'_>, _: &ReplicationPolicy| leave_isr(change, id);
         records.extend(elect::change_without(self, &|_, _, p| is_in_failed_dir(p), leave, None, Some(id)));
-        let (count, moved) = (failed.len(), records.len() - 1);
+        let count = failed.len();
+        let moved = records.len() - 1;
         self.log(
             Level::Warn,
             format!("broker {id} reported log directory failures (directories: {count}, offline replicas: {moved})"),
@@ -89,7 +90,8 @@ impl Controller {
         if !known.replicas.contains(&id) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let (before, name) = (known.directory(id), topic.name.clone());
+        let before = known.directory(id);
+        let name = topic.name.clone();
         if before == assignment.directory {
             return Ok(Vec::new());
         }

@@ -22,7 +22,8 @@ impl Controller {
                 [self.forget_oldest_deletions(), history.replace(topic.topic_id, &deleted)].concat()
             }
             MetadataRecord::PartitionChange(change) if change.leader >= 0 || change.replicas.is_some() => {
-                let (id, index) = (change.topic_id, change.partition_id);
+                let id = change.topic_id;
+                let index = change.partition_id;
                 let Some(before) = self.state.partition(id, index) else { return Vec::new() };
                 let mut after = before.clone();
                 after.replay(change);

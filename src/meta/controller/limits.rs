@@ -34,7 +34,8 @@ impl ReplicaBudget {
     /// # Errors
     /// POLICY_VIOLATION if a broker would exceed its limit. Nothing is reserved in that case.
     pub fn reserve(&mut self, controller: &Controller, new: &[Placement]) -> Result<(), Refusal> {
-        let (each, state) = (controller.settings.max_partitions_per_log_dir, &controller.state);
+        let each = controller.settings.max_partitions_per_log_dir;
+        let state = &controller.state;
         let each = usize::try_from(each).unwrap_or(usize::MAX);
         let mut wanted: BTreeMap<NodeId, usize> = BTreeMap::new();
         for id in new.iter().flat_map(|(replicas, _)| replicas) {
@@ -61,7 +62,8 @@ impl Controller {
     /// stored with each one and group names are arbitrary.
     pub(super) fn check_config_size(&self, changes: &[ConfigChange]) -> Option<Refusal> {
         let size = |of: &str, name: &str, value: &str| of.len() + name.len() + value.len();
-        let (mut all, mut new) = (0, 0);
+        let mut all = 0;
+        let mut new = 0;
         for change in changes {
             for (name, value) in &change.values {
                 let bytes = size(&change.name, name, value.as_deref().unwrap_or_default());

@@ -24,7 +24,8 @@ impl Controller {
         wall_clock: Millis,
         change: MirrorChange,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
-        let (image, name) = (&self.state, change.name.as_str());
+        let image = &self.state;
+        let name = change.name.as_str();
         let stored = image.mirror(name);
         if change.action == MirrorAction::Create {
             return self.create_mirror(wall_clock, stored, &change);
@@ -200,7 +201,9 @@ fn resume(
             row.state = State::Mirroring;
         }
         if row.first_failure().is_some() {
-            (row.attempt, row.attempt_at, row.failure) = (row.attempt.wrapping_add(1), at, None);
+            row.attempt = row.attempt.wrapping_add(1);
+            row.attempt_at = at;
+            row.failure = None;
             row.failures.clear();
         }
     }
@@ -276,7 +279,8 @@ fn fail_over(mirror: &mut Mirror, topics: &mut Topics, chosen: &[usize], is_whol
 
 /// Ends a promotion, and lets its topics mirror on.
 pub(super) fn cancel_promotion(mirror: &mut Mirror, topics: &mut Topics, why: &str) {
-    (mirror.promotion, mirror.refusal) = (None, Some(why.to_owned()));
+    mirror.promotion = None;
+    mirror.refusal = Some(why.to_owned());
     for (_, row) in topics.iter_mut().filter(|(_, row)| row.state == State::Promoting) {
         row.state = State::Mirroring;
         row.ends.clear();

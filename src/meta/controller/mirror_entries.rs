@@ -71,7 +71,10 @@ impl Controller {
         // If the changes take several decisions, no user has a right in between that they have neither before nor after.
         updates.sort_by_cached_key(Update::widens_access);
         let mut row = self.state.tables().mirrored_acls.get_or_default(name).clone();
-        let (mut security, mut configs, mut bytes, mut is_done) = (Vec::new(), Vec::new(), 0, true);
+        let mut security = Vec::new();
+        let mut configs = Vec::new();
+        let mut bytes = 0;
+        let mut is_done = true;
         let mut last_user: Option<String> = None;
         for (count, Update { key, is_written, value, base, becomes_own }) in updates.into_iter().enumerate() {
             // Only one of a user's credentials may have the base that shows a revocation, so they change together.

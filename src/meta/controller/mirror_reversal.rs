@@ -23,7 +23,8 @@ impl Controller {
         stored: Option<Mirror>,
         change: &MirrorChange,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
-        let (image, name) = (&self.state, change.name.as_str());
+        let image = &self.state;
+        let name = change.name.as_str();
         self.check_brokers_reverse()?;
         let is_new = stored.as_ref().is_none_or(|stored| stored.state == State::Stopped);
         let mut mirror = match stored {
@@ -146,7 +147,8 @@ impl Controller {
                 row.is_replacing = row.is_copied_afresh;
                 row.replaced_at = (!row.is_copied_afresh && offsets != row.ends).then_some(at);
             }
-            (row.state, row.ends) = (State::Truncating, offsets);
+            row.state = State::Truncating;
+            row.ends = offsets;
             // A log that is kept has been behind since the source's cutover, if the plan has recorded that time.
             if row.is_copied_afresh {
                 row.attempt_at = at;

@@ -90,7 +90,8 @@ impl Controller {
             }
             SwitchStep::Abort => {
                 return Ok(self.decide_mirror_rows(name, |mirror, topics| {
-                    (mirror.is_switch_aborted, mirror.switch_command) = (true, None);
+                    mirror.is_switch_aborted = true;
+                    mirror.switch_command = None;
                     if mirror.promotion.is_some() {
                         cancel_promotion(mirror, topics, "the switch was aborted");
                     }
@@ -129,15 +130,19 @@ impl Controller {
         Beginning { command, is_goal, left, rebuilt_source }: Beginning,
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         if mirror.switch_epoch.replace(epoch) != Some(epoch) {
-            (mirror.switch_command, mirror.is_switch_goal, mirror.is_switch_aborted) = (Some(command), is_goal, false);
+            mirror.switch_command = Some(command);
+            mirror.is_switch_goal = is_goal;
+            mirror.is_switch_aborted = false;
         }
         if let Some(source) = rebuilt_source {
             if mirror.state != State::Stopped {
                 return Err(refuse("The mirror has not stopped. Fail it over first.".to_owned()));
             }
             // A backup's rights are older than those here, and a merge would bring back revoked ones.
-            (mirror.wants_merge, mirror.is_merged) = (true, true);
-            (mirror.source_cluster, mirror.is_source_rebuilt) = (Some(source), true);
+            mirror.wants_merge = true;
+            mirror.is_merged = true;
+            mirror.source_cluster = Some(source);
+            mirror.is_source_rebuilt = true;
         }
         let was_primary = std::mem::replace(&mut mirror.is_primary, left.is_some());
         let rows = &self.state.tables().mirrored_acls;

@@ -46,7 +46,8 @@ impl Controller {
             UsableBroker { id: broker.id, rack: broker.rack.clone(), active: broker.is_active(), capacity, load }
         };
         let open = self.state.brokers().filter(|broker| !is_fully_cordoned(&self.state, broker));
-        let (mut brokers, total): (Vec<UsableBroker>, _) = (open.map(usable).collect(), self.state.brokers().count());
+        let mut brokers: Vec<UsableBroker> = open.map(usable).collect();
+        let total = self.state.brokers().count();
         if brokers.len() < factor.min(total) {
             return Err(format!("{} of {total} broker(s) have only cordoned log directories.", total - brokers.len()));
         }

@@ -26,7 +26,8 @@ impl Controller {
         let mut seen: BTreeSet<(String, Partition)> = BTreeSet::new();
         let mut budget = ReplicaBudget::default();
         for wanted in partitions {
-            let (topic, partition) = (wanted.topic.clone(), wanted.partition);
+            let topic = wanted.topic.clone();
+            let partition = wanted.partition;
             let result = if seen.insert((topic.clone(), partition)) {
                 self.reassign_one(wanted, factor_change, Some(&mut budget)).map(|changes| records.extend(changes))
             } else {

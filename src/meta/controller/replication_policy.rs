@@ -87,8 +87,8 @@ impl Controller {
     /// The replication policy of a topic.
     pub(super) fn replication_policy(&self, topic: &str) -> ReplicationPolicy {
         let settings = self.topic_settings(topic);
-        let (own, all) =
-            (self.state.overrides(ResourceType::Topic, topic), self.state.overrides(ResourceType::Broker, ""));
+        let own = self.state.overrides(ResourceType::Topic, topic);
+        let all = self.state.overrides(ResourceType::Broker, "");
         let by_file = |names: &[&str]| !names.iter().any(|name| own.contains_key(*name) || all.contains_key(*name));
         let in_sync = |broker: &BrokerImage| Some((broker.id, static_min_isr(broker)?));
         let static_min_isr =

@@ -129,10 +129,13 @@ impl Controller {
     pub(super) fn decide_security(&self, changes: Vec<SecurityChange>) -> Result<Vec<MetadataRecord>, Refusal> {
         let refuse = |message: String| Err(Refusal::new(ErrorCode::PolicyViolation, message));
         let stored = self.state.security();
-        let (mut entries, mut key_bytes, mut change_bytes) = (stored.entries, stored.key_bytes, 0);
+        let mut entries = stored.entries;
+        let mut key_bytes = stored.key_bytes;
+        let mut change_bytes = 0;
         let mut records = Vec::new();
         for change in changes {
-            let (record, exists) = (change.encode(), stored.contains(&change));
+            let record = change.encode();
+            let exists = stored.contains(&change);
             let is_redundant = match change {
                 SecurityChange::AddAcl(_) => exists,
                 _ => !exists && record.value.is_none(),

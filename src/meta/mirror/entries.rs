@@ -247,7 +247,9 @@ impl Image {
             }
             EntryKind::User => {
                 for ((user, mechanism), credential) in &self.security().credentials {
-                    let (user, mechanism, credential) = (user.clone(), *mechanism, Some(credential.clone()));
+                    let user = user.clone();
+                    let mechanism = *mechanism;
+                    let credential = Some(credential.clone());
                     entries.extend(entry_of(SecurityChange::Credential { user, mechanism, credential }));
                 }
             }

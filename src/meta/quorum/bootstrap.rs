@@ -158,7 +158,8 @@ impl Quorum {
 
     fn form_cluster_if_ready(&mut self, now: Millis) {
         let Some(bootstrap) = &mut self.bootstrap else { return };
-        let (present, all) = (bootstrap.others.len() + 1, self.config.founders.len());
+        let present = bootstrap.others.len() + 1;
+        let all = self.config.founders.len();
         if present == all {
             return self.form_cluster();
         }
@@ -205,7 +206,8 @@ impl Quorum {
         };
         let voters: Vec<Voter> = self.config.founders.iter().map(voter).collect();
         // The Raft log may hold an earlier attempt under a different peer id.
-        (self.peer, self.base_unwritten) = (initial_peer_id(self.config.node), true);
+        self.peer = initial_peer_id(self.config.node);
+        self.base_unwritten = true;
         let base = Base { voters: voters.clone(), ..Base::default() };
         let formed = others.values().map(|known| &known.voters).find(|voters| !voters.is_empty());
         let hard = HardState { term: initial_term(shared_seed(formed.unwrap_or(&voters))), ..HardState::default() };

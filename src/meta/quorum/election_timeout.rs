@@ -39,7 +39,9 @@ impl Quorum {
         let raft = &self.node.raft;
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgHeartbeatResponse);
-        (message.from, message.to, message.term) = (self.peer, raft.leader_id, raft.term);
+        message.from = self.peer;
+        message.to = raft.leader_id;
+        message.term = raft.term;
         message.commit = raft.raft_log.committed;
         let bytes = self.codec.raft(&message);
         self.send(message.to, bytes);

@@ -61,7 +61,8 @@ impl Quorum {
     /// Sets the cluster id, and the placeholder that initial voters use until they learn it. They may be the same.
     pub(crate) fn set_cluster_id(&mut self, id: Uuid, placeholder: Option<Uuid>, is_placeholder: bool) {
         self.codec = Codec::new(id);
-        (self.placeholder_id, self.has_placeholder_id) = (placeholder, is_placeholder);
+        self.placeholder_id = placeholder;
+        self.has_placeholder_id = is_placeholder;
     }
 
     /// Whether a message whose sender uses `codec` is meant for this cluster.
@@ -89,7 +90,8 @@ impl Quorum {
         self.apply_withdrawal(message);
 
         let raft = &mut self.node.raft;
-        let (own, other) = (formation_of(raft.term), formation_of(message.term));
+        let own = formation_of(raft.term);
+        let other = formation_of(message.term);
         if own == other {
             return Ok(true);
         }

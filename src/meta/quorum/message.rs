@@ -173,7 +173,8 @@ impl Codec {
     pub fn decode(self, bytes: &[u8]) -> Result<QuorumMessage, BadMessage> {
         let bad = |e: WireError| BadMessage::new(e.to_string());
         let mut r = Reader::new(bytes);
-        let (kind, cluster) = (r.i8().map_err(bad)?, r.i64().map_err(bad)?);
+        let kind = r.i8().map_err(bad)?;
+        let cluster = r.i64().map_err(bad)?;
         if cluster != self.cluster {
             return Err(BadMessage::new(
                 "the message is from another cluster (hint: controller.quorum.voters or \
@@ -211,12 +212,16 @@ fn put_position(w: &mut Writer, position: ChunkPosition) {
 }
 
 fn take_position(r: &mut Reader<'_>) -> Result<ChunkPosition, WireError> {
-    let (from, index, position) = (r.i64()? as u64, r.i64()? as u64, r.i64()?);
+    let from = r.i64()? as u64;
+    let index = r.i64()? as u64;
+    let position = r.i64()?;
     Ok(ChunkPosition { from, index, position: usize::try_from(position).unwrap_or(usize::MAX) })
 }
 
 fn take_hello(r: &mut Reader<'_>) -> Result<Hello, WireError> {
-    let (peer, directory, address) = (r.i64()? as u64, take_uuid(r)?, take_address(r)?);
+    let peer = r.i64()? as u64;
+    let directory = take_uuid(r)?;
+    let address = take_address(r)?;
     let joins = r.i8()? != 0;
     r.finish()?;
     Ok(Hello { peer, directory, address, auto_join: joins })
@@ -224,8 +229,11 @@ fn take_hello(r: &mut Reader<'_>) -> Result<Hello, WireError> {
 
 fn take_hello_response(r: &mut Reader<'_>) -> Result<HelloResponse, WireError> {
     let to = r.i64()? as u64;
-    let (peer, directory, address) = (r.i64()? as u64, take_uuid(r)?, take_address(r)?);
-    let (empty, voters) = (r.i8()? != 0, voters::take(r)?);
+    let peer = r.i64()? as u64;
+    let directory = take_uuid(r)?;
+    let address = take_address(r)?;
+    let empty = r.i8()? != 0;
+    let voters = voters::take(r)?;
     r.finish()?;
     Ok(HelloResponse { to, peer, directory, address, empty, voters })
 }

@@ -38,7 +38,8 @@ impl Quorum {
             !raft_log.is_empty() && content.peer == 0 && content.base.voters.is_empty() && !content.keyless;
         if lacks_base || content.orphan_index.is_some() {
             // The node continues as after the loss of its disk.
-            (content, config.damaged) = (raft_log::Content::default(), true);
+            content = raft_log::Content::default();
+            config.damaged = true;
         }
         let own = initial_peer_id(config.node);
         let is_new = content.base.voters.is_empty() && !content.keyless;
@@ -156,7 +157,8 @@ impl Quorum {
 
 /// The last committed index and the voters at that index. Everything on a sole voter's disk is committed.
 fn committed_state(content: &raft_log::Content, own_peer: Peer) -> (Index, Vec<Voter>) {
-    let (base, entries) = (&content.base, &content.entries);
+    let base = &content.base;
+    let entries = &content.entries;
     let mut known = (content.hard.commit - base.index) as usize;
     let mut voters = base.voters.clone();
     voters::apply_all(&mut voters, &entries[..known]);

@@ -258,16 +258,22 @@ impl<'a> JournalRecord<'a> {
                 Ok(JournalRecord::Change { index: number()?, term: number()?, data: &value[INDEX_AND_TERM_BYTES..] })
             }
             SNAPSHOT => {
-                let (index, term, data) = (number()?, number()?, &value[INDEX_AND_TERM_BYTES..]);
+                let index = number()?;
+                let term = number()?;
+                let data = &value[INDEX_AND_TERM_BYTES..];
                 Ok(JournalRecord::Snapshot { me: 0, index, term, voters: Vec::new(), data })
             }
             BASE => {
-                let (me, index, term) = (number()?, number()?, number()?);
+                let me = number()?;
+                let index = number()?;
+                let term = number()?;
                 let voters = voters::take(&mut r).map_err(bad)?;
                 Ok(JournalRecord::Snapshot { me, index, term, voters, data: &value[r.position()..] })
             }
             HARD_STATE => {
-                let (term, vote, commit) = (number()?, number()?, number()?);
+                let term = number()?;
+                let vote = number()?;
+                let commit = number()?;
                 let count = r.i32().map_err(bad)?;
                 let voters = (0..count).map(|_| r.i32()).collect::<Result<_, _>>().map_err(bad)?;
                 r.finish().map_err(bad)?;

@@ -55,7 +55,8 @@ impl Quorum {
         let votes = self.voters.iter().any(|voter| voter.peer == peer);
         if self.leads() && peer != self.peer && (votes || self.contacts.len() < OBSERVERS_MAX + VOTERS_MAX) {
             let contact = self.contacts.entry(peer).or_default();
-            (contact.hello, contact.last_contact) = (Some(hello), Some(self.clock));
+            contact.hello = Some(hello);
+            contact.last_contact = Some(self.clock);
             self.maintain_membership();
         }
         // A voter that asks a bootstrap server may not know this node's address.
@@ -181,7 +182,8 @@ impl Quorum {
     fn reset_contacts_on_new_term(&mut self) {
         let term = self.leads().then_some(self.node.raft.term);
         if self.led != term {
-            (self.led, self.led_since) = (term, self.clock);
+            self.led = term;
+            self.led_since = self.clock;
             self.contacts.clear();
         }
     }
@@ -217,7 +219,8 @@ impl Quorum {
         if let Some(own) = self.voters.iter().find(|voter| voter.peer == self.peer)
             && !self.is_own_voter_current()
         {
-            let (directory, address) = (self.config.directory, self.config.address.clone());
+            let directory = self.config.directory;
+            let address = self.config.address.clone();
             return Some(add_voter_change(&Voter { directory, address, ..own.clone() }));
         }
         let hellos = || self.contacts.values().filter_map(|contact| contact.hello.as_ref());
@@ -297,7 +300,8 @@ impl Quorum {
     /// The replication progress of a voter or observer.
     pub(super) fn node_progress(&self, voter: &Voter) -> NodeProgress {
         let raft = &self.node.raft;
-        let (contact, own) = (self.contacts.get(&voter.peer), voter.peer == self.peer);
+        let contact = self.contacts.get(&voter.peer);
+        let own = voter.peer == self.peer;
         let now = (own && self.leads()).then_some(self.clock);
         let end = match raft.prs().get(voter.peer) {
             _ if own => Some(raft.raft_log.persisted),

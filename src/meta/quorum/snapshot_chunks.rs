@@ -58,7 +58,8 @@ impl Quorum {
             return Ok(());
         }
         let same = |one: &IncomingSnapshot| {
-            let (a, b) = (one.message.get_snapshot().get_metadata(), message.get_snapshot().get_metadata());
+            let a = one.message.get_snapshot().get_metadata();
+            let b = message.get_snapshot().get_metadata();
             one.message.from == message.from && one.size == size && (a.index, a.term) == (b.index, b.term)
         };
         let have = match self.incoming.take().filter(same) {
@@ -104,7 +105,8 @@ impl Quorum {
     fn request_next_chunk(&mut self) {
         let Some(incoming) = &mut self.incoming else { return };
         incoming.retry_at = self.clock.saturating_add(self.config.election_ms.max(1));
-        let (to, position) = (incoming.message.from, incoming.next_position(self.peer));
+        let to = incoming.message.from;
+        let position = incoming.next_position(self.peer);
         self.send(to, self.codec.fetch_chunk(position));
     }
 

@@ -162,8 +162,12 @@ struct Group {
 
 impl Group {
     fn new() -> Group {
-        let (nodes, stalled, applied) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let (disconnected, confirmed, notes) = (Vec::new(), Vec::new(), Vec::new());
+        let nodes = BTreeMap::new();
+        let stalled = BTreeMap::new();
+        let applied = BTreeMap::new();
+        let disconnected = Vec::new();
+        let confirmed = Vec::new();
+        let notes = Vec::new();
         Group { now: 0, nodes, disconnected, stalled, applied, confirmed, notes, rejections: None, largest: 0 }
     }
 
@@ -300,7 +304,8 @@ fn stalled_disks_delay_commits_but_cause_no_election() {
 fn a_vote_waits_for_the_disk() {
     let mut group = three();
     group.run(500, |_| false);
-    (group.disconnected, group.stalled) = (vec![1], [(3, 0)].into());
+    group.disconnected = vec![1];
+    group.stalled = [(3, 0)].into();
     assert!(!group.run(2_000, |group| group.quorum(2).leader() == Some(2) || group.quorum(3).leader() == Some(3)));
     for (id, mark) in std::mem::take(&mut group.stalled) {
         group.quorum(id).persisted(mark);
@@ -509,7 +514,8 @@ fn a_vote_is_sent_only_after_it_is_synced() {
 #[test]
 fn invalid_messages_are_rejected_and_change_nothing() {
     let group = three();
-    let (mut q, mut other) = (open(1, &THREE, &group.nodes[&1].1).0, open(2, &THREE, &group.nodes[&2].1).0);
+    let mut q = open(1, &THREE, &group.nodes[&1].1).0;
+    let mut other = open(2, &THREE, &group.nodes[&2].1).0;
     let codec = Codec::new(Uuid::ZERO);
     other.tick(250);
     let ready = other.ready(200).expect("a pre-vote request");
@@ -533,7 +539,9 @@ fn invalid_messages_are_rejected_and_change_nothing() {
     let append = |index, log_term, entries: &[(u64, u64)]| {
         message(&|m| {
             m.msg_type = MessageType::MsgAppend;
-            (m.term, m.index, m.log_term) = (5, index, log_term);
+            m.term = 5;
+            m.index = index;
+            m.log_term = log_term;
             let entry =
                 |(index, term): &(u64, u64)| raft::eraftpb::Entry { index: *index, term: *term, ..Default::default() };
             m.entries = entries.iter().map(entry).collect::<Vec<_>>().into();

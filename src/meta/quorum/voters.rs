@@ -73,7 +73,8 @@ pub(super) fn take(r: &mut Reader<'_>) -> Result<Vec<Voter>, WireError> {
     let count = r.i32()?.max(0) as usize;
     let mut voters = Vec::with_capacity(r.reserve(count, size_of::<Voter>())?);
     for _ in 0..count {
-        let (peer, was) = (r.i64()? as u64, r.i64()? as u64);
+        let peer = r.i64()? as u64;
+        let was = r.i64()? as u64;
         voters.push(Voter { peer, was, directory: take_uuid(r)?, address: take_address(r)? });
     }
     Ok(voters)

@@ -38,7 +38,8 @@ impl ZkMetadataLog {
 
     /// Resigns as controller and stops being a candidate, before this node stops.
     pub fn hand_over(&mut self) {
-        (self.candidacy, self.abstains_until) = (Candidacy::Leaving, None);
+        self.candidacy = Candidacy::Leaving;
+        self.abstains_until = None;
         if let Some(claim) = self.claim.filter(|claim| claim.verified) {
             self.stop_writing();
             let check = ZkOp::Check { path: znodes::EPOCH.to_owned(), version: claim.version };
@@ -55,7 +56,8 @@ impl ZkMetadataLog {
         }
         self.log(Level::Warn, "resigning as controller: no other broker reaches this node (hint: check its listener)");
         self.hand_over();
-        (self.abstained_at, self.abstains_until) = (Some(now), Some(now + wait_ms));
+        self.abstained_at = Some(now);
+        self.abstains_until = Some(now + wait_ms);
         true
     }
 
@@ -161,7 +163,8 @@ impl ZkMetadataLog {
 
     pub(super) fn elected(&mut self) {
         let Some(claim) = &mut self.claim else { return };
-        (claim.verified, claim.caught_up) = (true, None);
+        claim.verified = true;
+        claim.caught_up = None;
         let term = claim.term;
         self.controller = Some(self.config.node);
         self.log(Level::Info, &format!("elected controller in ZooKeeper with epoch {term}"));

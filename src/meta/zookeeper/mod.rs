@@ -273,7 +273,9 @@ impl ZkMetadataLog {
                     self.log(Level::Warn, "resigned as controller: the ZooKeeper session has expired");
                 }
                 self.clear_pending();
-                (self.session, self.controller, self.claim) = (None, None, None);
+                self.session = None;
+                self.controller = None;
+                self.claim = None;
             }
             ZkEvent::Answer { id, result } => {
                 if let Some(purpose) = self.pending.remove(&id) {
@@ -286,7 +288,8 @@ impl ZkMetadataLog {
 
     /// Returns pending work, or `None` if there is none. Requests are returned by [`ZkMetadataLog::take_requests`].
     pub fn ready(&mut self) -> Option<Ready> {
-        let (snapshot, committed) = (self.installed.take(), std::mem::take(&mut self.committed));
+        let snapshot = self.installed.take();
+        let committed = std::mem::take(&mut self.committed);
         let confirmed = std::mem::take(&mut self.confirmed);
         if snapshot.is_none() && committed.is_empty() && confirmed == 0 {
             return None;
@@ -350,7 +353,8 @@ impl ZkMetadataLog {
     /// Marks the controller claim as unverified.
     fn unverify_claim(&mut self) {
         if let Some(claim) = &mut self.claim {
-            (claim.verified, claim.caught_up) = (false, None);
+            claim.verified = false;
+            claim.caught_up = None;
         }
     }
 

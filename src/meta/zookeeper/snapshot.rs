@@ -49,9 +49,11 @@ impl ZkMetadataLog {
         }
         let data = data();
         let chunks = data.chunks(CHUNK_BYTES_MAX);
-        let (chunk_count, first) = (chunks.len() as u32, self.pointer.first.max(1));
+        let chunk_count = chunks.len() as u32;
+        let first = self.pointer.first.max(1);
         let pointer = SnapshotPointer { index, term: claim.term, chunk_count, bytes: data.len() as u64, first };
-        (self.bytes_since, self.chunks_since) = (0, 0);
+        self.bytes_since = 0;
+        self.chunks_since = 0;
         for (number, chunk) in (0..).zip(chunks) {
             let make =
                 ZkOp::Make { path: pointer.chunk_path(number), data: chunk.to_vec(), life: ZkCreateMode::Lasting };
@@ -189,7 +191,8 @@ impl ZkMetadataLog {
         self.advance_position(Position::of_snapshot(self.known));
         self.partial_entry = None;
         self.committed.clear();
-        (self.bytes_since, self.chunks_since) = (0, 0);
+        self.bytes_since = 0;
+        self.chunks_since = 0;
         self.installed = Some(SnapshotData { index: self.known, data });
         self.read_next();
     }

@@ -72,7 +72,8 @@ impl Cluster {
                     "snapshot at index {}",
                     snapshot.index
                 );
-                (node.applied, node.state) = (snapshot.index, snapshot.data);
+                node.applied = snapshot.index;
+                node.state = snapshot.data;
             }
             for entry in ready.committed {
                 assert_eq!(entry.index, node.applied + 1, "an entry was skipped");
@@ -88,7 +89,8 @@ impl Cluster {
             node.ensemble.become_candidate();
         }
         if node.ensemble.wants_snapshot(600) {
-            let (applied, state) = (node.applied, node.state.clone());
+            let applied = node.applied;
+            let state = node.state.clone();
             node.ensemble.compact(applied, || state);
         }
         assert_eq!(node.ensemble.broken(), None);
@@ -137,7 +139,8 @@ impl Cluster {
             }
         };
         let node = &mut self.nodes[at];
-        (node.session, node.disconnected) = (Some(session), false);
+        node.session = Some(session);
+        node.disconnected = false;
         node.ensemble.take_requests();
         let now = self.now;
         node.ensemble.handle_event(now, ZkEvent::Session { id: session });

@@ -17,7 +17,8 @@ const GAPS_MAX: usize = 20;
 
 impl Control {
     pub fn describe(&self, state: &NodeState, plan: &Plan) -> DescribedMirror<'static> {
-        let (now, mirror) = (state.now, &plan.mirror);
+        let now = state.now;
+        let mirror = &plan.mirror;
         let setting = |(name, value): (&String, &String)| MirrorSetting { name: text(name), value: Some(text(value)) };
         let coordinators = self.reports.fresh_brokers(now).filter(|broker| broker.group_sync_age_ms >= 0);
         let is_promoted = |name: &str| plan.topics.get(name).is_some_and(|topic| topic.is_promoted);

@@ -73,10 +73,12 @@ impl Promoter {
         let running = plan.mirror.promotion.map(|_| plan.mirror.promotions);
         if running != self.attempt.as_ref().map(|attempt| attempt.id) {
             source.close(cx, |purpose| purpose == Purpose::Ends);
-            let (now, waiting) = (cx.now, ("reading the source's end offsets".to_owned(), cx.now));
+            let now = cx.now;
+            let waiting = ("reading the source's end offsets".to_owned(), cx.now);
             self.attempt =
                 running.map(|id| Attempt { id, started_at: now, reached_at: now, waiting, ..Attempt::default() });
-            (self.reader, self.read_at) = (None, now);
+            self.reader = None;
+            self.read_at = now;
             if running.is_some() {
                 sync.read_everything();
             }
@@ -100,7 +102,8 @@ impl Promoter {
         match ends {
             Err(why) => attempt.error = Some(why),
             Ok(ends) => {
-                (attempt.reached_at, attempt.error) = (cx.now, None);
+                attempt.reached_at = cx.now;
+                attempt.error = None;
                 let verdict = check_source(attempt, source, plan, promotion, ends)
                     .and_then(|()| check_copy(cx, attempt, (plan, promotion), (reports, sync), source, ends));
                 match verdict {
@@ -115,7 +118,8 @@ impl Promoter {
                 }
             }
         }
-        (self.reader, self.read_at) = (None, cx.now + CHECK_MS);
+        self.reader = None;
+        self.read_at = cx.now + CHECK_MS;
         cx.wake_at(self.read_at);
     }
 
@@ -221,7 +225,9 @@ fn check_copy(
     source: &Source,
     ends: &Ends,
 ) -> Result<Verdict, String> {
-    let (image, mut missing, mut delay) = (cx.image(), 0, None);
+    let image = cx.image();
+    let mut missing = 0;
+    let mut delay = None;
     for (name, topic) in promoting(plan) {
         if let Some(failure) = topic.first_failure() {
             return Err(format!("{name} has failed: {failure}"));
@@ -292,7 +298,8 @@ fn proceed(cx: &mut Cx<'_, '_>, plan: &Plan, ends: &Ends, is_last: bool) {
                 let own = ends.high_watermarks.range((name.clone(), 0)..=(name.clone(), i32::MAX));
                 topic.ends = own.map(|((_, index), end)| (*index, *end)).collect_map();
                 if is_last {
-                    (topic.state, topic.is_promoted) = (State::Stopping, true);
+                    topic.state = State::Stopping;
+                    topic.is_promoted = true;
                     topic.attempt_at = wall_clock;
                 }
             }

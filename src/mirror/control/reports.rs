@@ -144,7 +144,8 @@ impl Reports {
     /// The report of a partition's present leader, made in the topic's present state. A later leader learns of that
     /// state before it learns of its election.
     pub fn current(&self, image: &Image, topic: &MirroredTopic, index: Partition) -> Option<&PartitionReport<'static>> {
-        let (entry, known) = (self.last(topic.id, index)?, image.partition(topic.id, index)?);
+        let entry = self.last(topic.id, index)?;
+        let known = image.partition(topic.id, index)?;
         let is_current = (entry.report.leader_epoch, entry.state, entry.attempt)
             == (known.leader_epoch, topic.state as i8, topic.attempt);
         is_current.then_some(&entry.report)

@@ -58,7 +58,8 @@ pub(super) fn advance(cx: &mut Cx<'_, '_>, plan: &Plan, reports: &Reports) {
                     continue;
                 }
                 if topic.state == State::Truncating {
-                    (topic.state, topic.is_copied_afresh) = (State::Mirroring, false);
+                    topic.state = State::Mirroring;
+                    topic.is_copied_afresh = false;
                     topic.ends.retain(|_, _| topic.is_replacing);
                     topic.source_ends.clear();
                     continue;

@@ -65,12 +65,14 @@ pub(super) struct TopicSync {
 
 impl TopicSync {
     pub fn restart(&mut self) {
-        (self.round, self.next_at) = (None, Millis::MIN);
+        self.round = None;
+        self.next_at = Millis::MIN;
     }
 
     /// Makes the next rounds read the settings of every topic, until one has succeeded.
     pub fn read_everything(&mut self) {
-        (self.wants_everything, self.next_at) = (true, Millis::MIN);
+        self.wants_everything = true;
+        self.next_at = Millis::MIN;
     }
 
     pub fn has_read_everything_since(&self, at: Millis) -> bool {
@@ -86,7 +88,8 @@ impl TopicSync {
     pub fn poll(&mut self, cx: &mut Cx<'_, '_>, source: &mut Source, plan: &Plan) {
         if self.is_merging != plan.mirror.is_merging() {
             source.close(cx, |purpose| purpose == Purpose::Topics);
-            let (is_merging, warnings) = (plan.mirror.is_merging(), std::mem::take(&mut self.warnings));
+            let is_merging = plan.mirror.is_merging();
+            let warnings = std::mem::take(&mut self.warnings);
             *self = TopicSync { is_merging, warnings, synced_at: self.synced_at, ..TopicSync::default() };
             self.restart();
         }
@@ -276,7 +279,9 @@ impl TopicSync {
         let response = reply.read()?;
         let results: BTreeMap<&str, _> =
             response.results.iter().map(|result| (&*result.resource_name, result)).collect_map();
-        let (factor, wall_clock, mut is_read) = (source.settings.replication_factor, cx.wall_clock(), true);
+        let factor = source.settings.replication_factor;
+        let wall_clock = cx.wall_clock();
+        let mut is_read = true;
         for topic in topics {
             let name = topic.name.clone();
             let code = results

@@ -112,7 +112,10 @@ impl Copier {
         plan: &Plan,
         sample: &mut dyn FnMut(&'static Metric, f64),
     ) {
-        let (mut failed, mut lag, mut lag_ms, mut silent_ms) = (0, 0, 0, 0);
+        let mut failed = 0;
+        let mut lag = 0;
+        let mut lag_ms = 0;
+        let mut silent_ms = 0;
         let mut is_known = true;
         for (log, copy) in &self.copies {
             let (Some(topic), Ok(leader)) = (plan.topics.get(&*copy.topic), replicas.leader_at(*log, -1)) else {

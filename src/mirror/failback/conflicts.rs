@@ -15,7 +15,8 @@ pub(super) fn check_stopped_topics(
         let logs = Logs::read(clusters, passive, active, topic)?;
         for index in logs.partitions() {
             if logs.divergence(clusters, index)?.saved() > 0 {
-                let (old, new) = (active.side.name(), passive.side.name());
+                let old = active.side.name();
+                let new = passive.side.name();
                 return Err(Error::Refused(format!(
                     "{topic} has stopped on the {new}, and lacks records that it has on the {old} (hint: leave both as \
                      they are with `kq mirror update {mirror} --exclude-topics` on the standby)"
@@ -46,7 +47,9 @@ pub(super) fn check_partial_copies(active: &Site, found: &[Divergence], options:
     else {
         return Ok(());
     };
-    let (name, new, old) = (&options.name, active.side.name(), active.side.other().name());
+    let name = &options.name;
+    let new = active.side.name();
+    let old = active.side.other().name();
     let otherwise = match active.side {
         Side::Standby => format!("`kq mirror update {name} --exclude-topics` leaves both as they are"),
         Side::Primary => "to keep the standby's, delete the mirror on the primary, and repeat this command".to_owned(),

@@ -50,7 +50,8 @@ pub(super) struct Logs<'s> {
 
 impl<'s> Logs<'s> {
     pub fn read(clusters: &mut impl Clusters, active: &'s Site, passive: &'s Site, topic: &str) -> Result<Self, Error> {
-        let (active_topic, passive_topic) = (active.topic(topic)?, passive.topic(topic)?);
+        let active_topic = active.topic(topic)?;
+        let passive_topic = passive.topic(topic)?;
         let is_compacted = is_compacted(clusters, passive.side, topic)? || is_compacted(clusters, active.side, topic)?;
         Ok(Logs { active, passive, active_topic, passive_topic, is_compacted, is_rolled_back: false })
     }
@@ -86,7 +87,8 @@ impl<'s> Logs<'s> {
     }
 
     pub fn divergence(&self, clusters: &mut impl Clusters, partition: Partition) -> Result<Divergence, Error> {
-        let ((active, passive), topic) = (self.pair(partition), self.passive_topic.name.clone());
+        let (active, passive) = self.pair(partition);
+        let topic = self.passive_topic.name.clone();
         let recorded = |row: Option<&MirroredTopic>, state: &str| {
             row.filter(|row| row.state == state)?.ends.get(&partition).copied()
         };
@@ -106,7 +108,8 @@ impl<'s> Logs<'s> {
         };
         if (partition as usize) < self.active_topic.partitions.len() {
             let theirs = active.offsets(clusters)?;
-            let (low, high) = (own.start.max(theirs.start), end.min(theirs.end).min(cutover.unwrap_or(Offset::MAX)));
+            let low = own.start.max(theirs.start);
+            let high = end.min(theirs.end).min(cutover.unwrap_or(Offset::MAX));
             // The source may have been truncated or recreated, so the cutover counts only if nothing contradicts it.
             let last = if low < high { self.compare(clusters, partition, high - 1)? } else { None };
             let agrees = last.map_or(cutover.is_some(), |(is_same, header)| is_same && header.next_offset() == high);
@@ -130,7 +133,10 @@ impl<'s> Logs<'s> {
         while low < high {
             let middle = low + (high - low) / 2;
             match self.compare(clusters, index, middle)? {
-                Some((true, header)) => (common, low) = (header.next_offset(), header.next_offset().max(middle + 1)),
+                Some((true, header)) => {
+                    common = header.next_offset();
+                    low = header.next_offset().max(middle + 1);
+                }
                 _ => high = middle,
             }
         }
@@ -145,7 +151,8 @@ impl<'s> Logs<'s> {
         offset: Offset,
     ) -> Result<Option<(bool, BatchHeader)>, Error> {
         let (active, passive) = self.pair(index);
-        let (theirs, own) = (active.header_at(clusters, offset)?, passive.header_at(clusters, offset)?);
+        let theirs = active.header_at(clusters, offset)?;
+        let own = passive.header_at(clusters, offset)?;
         let is_there = |header: &BatchHeader| header.base_offset <= offset && header.count > 0;
         Ok((is_there(&own) && is_there(&theirs)).then(|| (is_same_batch(&own, &theirs, self.is_compacted), own)))
     }

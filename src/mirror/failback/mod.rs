@@ -214,7 +214,8 @@ impl Failback {
         let is_routine =
             |topic: &&String| settings.as_ref().is_some_and(|settings| settings.routine_trims.matches(topic));
         plan.routine_topics = self.planned.iter().filter(is_routine).cloned().collect();
-        (plan.truncated, plan.kept_topics) = (Some(passive.side).filter(|_| !self.planned.is_empty()), kept);
+        plan.truncated = Some(passive.side).filter(|_| !self.planned.is_empty());
+        plan.kept_topics = kept;
         Ok(plan)
     }
 
@@ -483,7 +484,8 @@ fn fencing(clusters: &mut impl Clusters, site: &Site) -> Result<String, Error> {
 }
 
 fn awaiting(transactional_id: &str, site: &Site) -> String {
-    let (id, side) = (crate::config::excerpt(transactional_id), site.side.name());
+    let id = crate::config::excerpt(transactional_id);
+    let side = site.side.name();
     format!("waiting for a transaction on the {side} (of {id}; `kq txn abort` ends it)")
 }
 

@@ -130,7 +130,8 @@ impl Log<'_> {
     ) -> Result<(), Error> {
         let mut next = offsets.start;
         while next < offsets.end {
-            let (from, fetched) = (next, self.fetch(clusters, next, FETCH_BYTES, true)?);
+            let from = next;
+            let fetched = self.fetch(clusters, next, FETCH_BYTES, true)?;
             let mut aborted = AbortedBatches::new(&fetched.aborted);
             for found in batch::batches(&fetched.batches) {
                 let (header, bytes) = found

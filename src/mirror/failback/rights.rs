@@ -32,7 +32,8 @@ pub fn retain_copied_groups(settings: &BTreeMap<String, String>, groups: &mut Ve
 
 /// Each topic that moves is fenced in one cluster, and compared in both.
 pub(super) fn check_topics(clusters: &mut impl Clusters, survey: &Survey) -> Result<(), Error> {
-    let (primary, standby) = (&survey.primary, &survey.standby);
+    let primary = &survey.primary;
+    let standby = &survey.standby;
     let mirrored = primary.topics.keys().chain(standby.topics.keys()).cloned();
     let topics = mirrored.chain(survey.own_topics(primary, standby).0).collect();
     [Side::Primary, Side::Standby]
@@ -87,7 +88,8 @@ fn check(
 }
 
 fn refusal(side: Side, topic: &str, operation: Operation) -> Error {
-    let (side, operation) = (side.name(), operation.name());
+    let side = side.name();
+    let operation = operation.name();
     Error::Refused(format!(
         "your login to the {side} lacks {operation} on topic {topic} (hint: grant it, or use another login)"
     ))

@@ -119,7 +119,9 @@ fn open_transactions(
 }
 
 fn prepare_topic(clusters: &mut impl Clusters, logs: &Logs<'_>, topic: &str) -> Result<Topic, Error> {
-    let (site, name, count) = (logs.active, saved_topic(topic), logs.partitions().len());
+    let site = logs.active;
+    let name = saved_topic(topic);
+    let count = logs.partitions().len();
     if site.cluster.topics.contains_key(&name) {
         if requests::is_compacted(clusters, site.side, &name)? {
             return Err(Error::Refused(format!(
@@ -149,7 +151,8 @@ fn prepare_topic(clusters: &mut impl Clusters, logs: &Logs<'_>, topic: &str) -> 
 
 /// The original offset of the last saved record, if it has this origin.
 fn last_saved(clusters: &mut impl Clusters, saved: Log<'_>, origin: &str) -> Result<Option<Offset>, Error> {
-    let (offsets, mut last) = (saved.offsets(clusters)?, None);
+    let offsets = saved.offsets(clusters)?;
+    let mut last = None;
     saved.scan(clusters, offsets.start.max(offsets.end - 1)..offsets.end, |_, header, bytes| {
         each_record(saved, header, bytes, |record| {
             let text =
@@ -167,7 +170,8 @@ fn last_saved(clusters: &mut impl Clusters, saved: Log<'_>, origin: &str) -> Res
 pub(super) fn merge_schemas<C: Clusters>(clusters: &mut C, logs: &Logs<'_>) -> Result<(), Error> {
     let mut latest = 0;
     let mut read = |clusters: &mut C, log: Log<'_>| {
-        let (offsets, mut entries) = (log.offsets(clusters)?, Vec::<Entry>::new());
+        let offsets = log.offsets(clusters)?;
+        let mut entries = Vec::<Entry>::new();
         log.scan(clusters, offsets.clone(), |_, header, bytes| {
             latest = latest.max(header.max_timestamp);
             each_record(log, header, bytes, |record| {
@@ -178,7 +182,8 @@ pub(super) fn merge_schemas<C: Clusters>(clusters: &mut C, logs: &Logs<'_>) -> R
         Ok::<_, Error>((entries, offsets.end))
     };
     let (active, passive) = logs.pair(0);
-    let ((old, _), (current, end)) = (read(clusters, passive)?, read(clusters, active)?);
+    let (old, _) = read(clusters, passive)?;
+    let (current, end) = read(clusters, active)?;
     // A registration in between refuses the append, and the merge is repeated.
     for (at, (key, value)) in (end..).zip(clusters.merge_schemas(&current, &old)) {
         let mut batch = Builder::new(Codec::None, None);

@@ -100,7 +100,8 @@ impl Failback {
         } else {
             return Ok(None);
         };
-        (request.is_primary, request.is_goal) = (side == Side::Primary, side == self.options.goal);
+        request.is_primary = side == Side::Primary;
+        request.is_goal = side == self.options.goal;
         send(clusters, side, &request).map(|()| Some(side))
     }
 
@@ -139,7 +140,8 @@ impl Failback {
         topics: Vec<String>,
     ) -> Result<(), Error> {
         let Some(epoch) = self.epoch else { return Ok(()) };
-        let (name, topics) = (self.options.name.as_str().into(), topics.into_iter().map(Into::into).collect());
+        let name = self.options.name.as_str().into();
+        let topics = topics.into_iter().map(Into::into).collect();
         send(clusters, site.side, &ManageSwitchRequest { name, action, epoch, topics, ..Default::default() })
     }
 }

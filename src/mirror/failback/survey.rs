@@ -176,8 +176,8 @@ pub(super) struct Survey {
 impl Survey {
     pub fn take(clusters: &mut impl Clusters, options: &Options) -> Result<Survey, Error> {
         let name = &options.name;
-        let (mut standby, mut primary) =
-            (Site::read(clusters, Side::Standby, name)?, Site::read(clusters, Side::Primary, name)?);
+        let mut standby = Site::read(clusters, Side::Standby, name)?;
+        let mut primary = Site::read(clusters, Side::Primary, name)?;
         if standby.phase == Phase::Absent {
             return Err(Error::Refused(format!("the standby has no mirror {}", excerpt(name))));
         }
@@ -201,7 +201,8 @@ impl Survey {
         }
         for (site, other) in [(&standby, &primary), (&primary, &standby)] {
             if let Some(source) = site.source_cluster.as_ref().filter(|id| Some(*id) != other.cluster.id.as_ref()) {
-                let (side, other) = (site.side.name(), other.side.name());
+                let side = site.side.name();
+                let other = other.side.name();
                 return Err(Error::Refused(format!(
                     "mirror {name} on the {side} copies cluster {source}, which is not the {other}"
                 )));
@@ -231,7 +232,8 @@ impl Survey {
     /// The cluster that has the latest records, and the one that follows it or is about to.
     pub fn roles(&self, goal: Side) -> Result<(&Site, &Site), Error> {
         use Phase::{Absent, Copying, Reversed, Reversing, Stopped, Stopping};
-        let (primary, standby) = (&self.primary, &self.standby);
+        let primary = &self.primary;
+        let standby = &self.standby;
         let refuse = |why: &str| Err(Error::Refused(why.to_owned()));
         let (active, passive) = match (primary.phase, standby.phase) {
             (Copying, Copying) | (Reversing, Reversing) => {
@@ -322,7 +324,8 @@ fn phase_of(mirror: &DescribedMirror<'_>) -> Phase {
 fn topics_of(mirror: &DescribedMirror<'_>) -> BTreeMap<String, MirroredTopic> {
     let mut topics = BTreeMap::new();
     for topic in &mirror.topics {
-        let (name, is_stopped) = (&topic.name, &*topic.state == "stopped");
+        let name = &topic.name;
+        let is_stopped = &*topic.state == "stopped";
         let paused = (&*topic.state == "paused").then_some("it is paused (hint: `kq mirror resume`)");
         let failure = topic.failure.as_deref().or(paused).filter(|_| !is_stopped).map(|why| format!("{name}: {why}"));
         let mut read = MirroredTopic {

@@ -103,7 +103,8 @@ impl Reader {
         found: &mut Vec<GroupOffsets>,
     ) -> Option<Result<(), String>> {
         // Only a copy needs the offsets of open transactions to be final, and a share group's whole state.
-        let (to, is_copy) = ((self.purpose, node), self.purpose == Purpose::Groups);
+        let to = (self.purpose, node);
+        let is_copy = self.purpose == Purpose::Groups;
         let Remaining { groups, shares } = match groups {
             Some(groups) => groups,
             None => {
@@ -145,7 +146,8 @@ impl Reader {
     ) -> Result<(), String> {
         let response = reply.read()?;
         for described in &response.groups {
-            let (group, mut offsets) = (described.group_id.to_string(), Vec::new());
+            let group = described.group_id.to_string();
+            let mut offsets = Vec::new();
             let mut error = ErrorCode::from_code(described.error_code);
             for topic in &described.topics {
                 for at in &topic.partitions {

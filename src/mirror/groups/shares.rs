@@ -25,7 +25,8 @@ impl Writes {
         if positions.is_empty() {
             return;
         }
-        let (token, name) = (self.token, group.to_owned());
+        let token = self.token;
+        let name = group.to_owned();
         let then = to_mirrors(move |result: Result<(), ErrorCode>| {
             let explain = |code| format!("this cluster refuses share group {} with {code}", excerpt(&name));
             MirrorInput::OffsetsWritten { token, result: result.map_err(explain) }
@@ -63,7 +64,8 @@ impl GroupSync {
                 }
             }
         }
-        let (mut positions, mut is_copied) = (Positions::new(), false);
+        let mut positions = Positions::new();
+        let mut is_copied = false;
         for (place, offset) in starts {
             let Some(topic) = plan.topics.get(&place.0).filter(|topic| plan.copies(topic)) else { continue };
             // A source shows no start offset for an empty partition, whose first records the reset policy would skip.

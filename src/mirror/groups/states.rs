@@ -93,7 +93,8 @@ fn absorb(reply: &Reply<ExportShareState>, states: &mut States) -> Result<(), St
     for part in &response.partitions {
         let batches = str::from_utf8(&part.states).ok().and_then(from_text);
         let batches = batches.ok_or("the source has sent an invalid state of a share-partition")?;
-        let (state_epoch, start_offset) = (part.state_epoch, part.start_offset);
+        let state_epoch = part.state_epoch;
+        let start_offset = part.start_offset;
         let key = (part.topic.to_string(), part.partition_index);
         // A deposed coordinator may answer too.
         if states.get(&key).is_none_or(|known| (known.state_epoch, known.start_offset) <= (state_epoch, start_offset)) {

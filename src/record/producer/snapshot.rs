@@ -136,9 +136,14 @@ impl Producers {
         }
         let mut entries = Vec::with_capacity(count as usize);
         for _ in 0..count {
-            let (id, epoch) = (r.i64()?, r.i16()?);
-            let (last_sequence, last_offset, offset_delta) = (r.i32()?, r.i64()?, r.i32()?);
-            let (last_timestamp, coordinator_epoch, txn) = (r.i64()?, r.i32()?, r.i64()?);
+            let id = r.i64()?;
+            let epoch = r.i16()?;
+            let last_sequence = r.i32()?;
+            let last_offset = r.i64()?;
+            let offset_delta = r.i32()?;
+            let last_timestamp = r.i64()?;
+            let coordinator_epoch = r.i32()?;
+            let txn = r.i64()?;
             if offset_delta < 0 {
                 return Err(RecordError::BadSnapshot("a batch has a negative offset delta"));
             }

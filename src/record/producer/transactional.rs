@@ -28,7 +28,8 @@ impl Producers {
 
     pub(super) fn end_transaction(&mut self, header: &BatchHeader, marker_offset: Offset, commit: bool, now: Millis) {
         let producer = active_producer(&mut self.by_id, header, now);
-        (producer.txn_first_offset, producer.last_marker) = (None, Some((marker_offset, header.producer_epoch)));
+        producer.txn_first_offset = None;
+        producer.last_marker = Some((marker_offset, header.producer_epoch));
         if let Some(transactions) = &mut self.transactions {
             transactions.end(header.producer_id, marker_offset, commit);
         }
@@ -285,7 +286,8 @@ mod tests {
 
     #[test]
     fn a_rejected_batch_opens_no_transaction_and_fences_no_marker() {
-        let (mut rejected, mut producers) = (Producers::new(), Producers::new());
+        let mut rejected = Producers::new();
+        let mut producers = Producers::new();
         rejected.apply_rejected(&header(1, 9, 0, true), 0);
         producers.expect_first(&rejected);
         assert_eq!(producers.check(&header(1, 9, 1, true)), Err(ErrorCode::OutOfOrderSequenceNumber));

@@ -108,7 +108,8 @@ fn an_unclean_leader_restarts_at_the_manifests_end_and_learns_the_open_transacti
         elected.log.restart_with(&seed, 0).unwrap();
         let found = elected.log.reload_state().unwrap();
         assert_eq!((found.start, found.end, &found.epochs[..]), (4, 4, &[(0, 0), (2, 2)][..]));
-        (elected.producers, elected.epochs) = (found.producers, found.epochs);
+        elected.producers = found.producers;
+        elected.epochs = found.epochs;
         let claimed = elected.take_over(true).unwrap();
         let outcomes: Vec<_> = claimed.transactions.iter().map(|txn| (txn.producer_id, txn.is_aborted)).collect();
         assert_eq!((claimed.restart, outcomes), (None, vec![(1, false), (2, true)]));
@@ -147,15 +148,18 @@ fn records_that_a_serving_leader_lacks_are_kept() {
 
 #[test]
 fn a_leader_that_has_used_another_store_deletes_nothing_until_it_is_told_to() {
-    let (bucket, other) = (Rc::default(), Rc::default());
+    let bucket = Rc::default();
+    let other = Rc::default();
     let mut leader = Replica::new(&bucket, 4);
     leader.produce(5);
     leader.run();
-    (leader.bucket, leader.claim) = (other, None);
+    leader.bucket = other;
+    leader.claim = None;
     leader.produce(8);
     leader.run();
     leader.log.trim(8);
-    (leader.bucket, leader.claim) = (Rc::clone(&bucket), None);
+    leader.bucket = Rc::clone(&bucket);
+    leader.claim = None;
     assert_eq!(leader.try_run(&leader.task()).unwrap_err().kind, StoreErrorKind::Local);
     assert_holds(&bucket, 0..4);
     leader.try_run(&LeaderTask { wanted_start: 4, ..leader.task() }).unwrap();

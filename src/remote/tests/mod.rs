@@ -68,7 +68,8 @@ impl Replica {
     }
 
     fn append(&mut self, bytes: &[u8]) {
-        let (base_offset, epoch) = (self.log.end(), self.epoch);
+        let base_offset = self.log.end();
+        let epoch = self.epoch;
         if self.epochs.last().is_none_or(|(last, _)| *last < epoch) {
             self.epochs.push((epoch, base_offset));
         }
@@ -158,7 +159,8 @@ impl Replica {
         if self.claim.is_none() {
             self.take_over(false)?;
         }
-        let (claim, mut progress) = (self.claim.take().unwrap(), Progress::default());
+        let claim = self.claim.take().unwrap();
+        let mut progress = Progress::default();
         self.claim = Some(block_on(task.run(&self.store(), claim, &mut *self.log.export(), &mut progress))?);
         Ok(progress)
     }
@@ -198,7 +200,8 @@ fn offsets_of(bytes: &[u8]) -> Vec<Offset> {
 /// Checks that the bucket has each offset of `expected` once, and no other.
 #[track_caller]
 fn assert_holds(bucket: &Rc<MemoryStore>, expected: std::ops::Range<Offset>) {
-    let (log, mut found) = (remote_log(bucket), Vec::new());
+    let log = remote_log(bucket);
+    let mut found = Vec::new();
     let mut offset = manifest(bucket).start;
     loop {
         found.extend(offsets_of(&block_on(log.read(offset, Offset::MAX, u32::MAX, true)).unwrap().batches));

@@ -21,7 +21,8 @@ fn only_closed_segments_below_the_last_stable_offset_are_uploaded() {
 #[test]
 fn a_leader_that_rolls_elsewhere_continues_at_the_manifests_end_and_counts_each_byte_once() {
     let bucket = Rc::default();
-    let (mut first, mut second) = (Replica::new(&bucket, 4), Replica::new(&bucket, 5));
+    let mut first = Replica::new(&bucket, 4);
+    let mut second = Replica::new(&bucket, 5);
     first.produce(9);
     first.run();
     second.produce(16);
@@ -225,7 +226,8 @@ fn small_fetches_download_each_block_once() {
     leader.run();
     for sizes in [[4_000, 4_000], [60_000, 60_000], [4_000, 140_000]] {
         // One reader for each segment.
-        let (log, mut readers) = (remote_log(&bucket), [0..2000, 2000..4000, 4000..6000_i64]);
+        let log = remote_log(&bucket);
+        let mut readers = [0..2000, 2000..4000, 4000..6000_i64];
         bucket.read_bytes.set(0);
         for max_bytes in sizes.into_iter().cycle().take(50) {
             for unread in &mut readers {

@@ -123,7 +123,9 @@ impl Upload for MemoryUpload<'_> {
     }
 
     fn finish(&mut self) -> StoreFuture<'_, ()> {
-        let (store, key, bytes) = (self.store, self.key, std::mem::take(&mut self.bytes));
+        let store = self.store;
+        let key = self.key;
+        let bytes = std::mem::take(&mut self.bytes);
         store.request(|| {
             store.set(key, bytes);
             Ok(())

@@ -11,7 +11,8 @@ fn truncate(
     local: Range<Offset>,
     open: Vec<(ProducerId, Offset)>,
 ) -> Option<LogSeed> {
-    let (now, local_epochs) = (replica.now, replica.epochs.clone());
+    let now = replica.now;
+    let local_epochs = replica.epochs.clone();
     let task = TruncationTask { to, is_tiered: true, now, producer_expiration_ms: 60_000, local, local_epochs, open };
     let claim = replica.claim.take().unwrap();
     let (claim, seed) = block_on(task.run(&replica.store(), claim)).unwrap();

@@ -15,7 +15,8 @@ const LAG_MS: i64 = 1_000;
 
 /// An assignment with node 1 as the leader.
 fn assignment(leader_epoch: Epoch, partition_epoch: Epoch, replicas: &[NodeId], isr: &[NodeId]) -> Assignment {
-    let (replicas, isr) = (replicas.to_vec(), isr.to_vec());
+    let replicas = replicas.to_vec();
+    let isr = isr.to_vec();
     Assignment { node: 1, leader_epoch, partition_epoch, replicas, isr, min_isr: 1, proposed: None }
 }
 

@@ -73,7 +73,9 @@ mod tests {
 
     #[test]
     fn a_client_that_obeys_the_delay_gets_its_quota() {
-        let (mut rate, mut now, mut sent) = (SampledRate::default(), 0, 0.0);
+        let mut rate = SampledRate::default();
+        let mut now = 0;
+        let mut sent = 0.0;
         while now < 600_000 {
             rate.record(now, WINDOW, 100.0);
             sent += 100.0;

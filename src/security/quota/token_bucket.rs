@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn the_bucket_goes_negative_and_refills_up_to_its_burst() {
-        let (mut bucket, window) = (TokenBucket::default(), QuotaWindow::new(10, 1_000));
+        let mut bucket = TokenBucket::default();
+        let window = QuotaWindow::new(10, 1_000);
         bucket.take(0, 2.0, 20.0);
         assert_eq!(bucket.delay_ms(0, window, 2.0), 0);
         bucket.take(0, 2.0, 10.0);

@@ -75,7 +75,8 @@ pub fn salt(random: &[u8]) -> Vec<u8> {
         let mut remainder = 0;
         for byte in &mut number {
             let value = remainder * 256 + usize::from(*byte);
-            (*byte, remainder) = ((value / 36) as u8, value % 36);
+            *byte = (value / 36) as u8;
+            remainder = value % 36;
         }
         digits.push(DIGITS[remainder]);
     }

@@ -198,7 +198,8 @@ fn an_unknown_user_fails_like_a_wrong_password() {
         assert_eq!(exchange(mechanism, &users, "a,b=ü", "pä=ss,word"), (tokens, Ok("a,b=ü".to_owned())));
         let (known_at, known) = exchange(mechanism, &users, "a,b=ü", "wrong");
         let (unknown_at, unknown) = exchange(mechanism, &users, "absent", "pä=ss,word");
-        let (known, unknown) = (known.unwrap_err(), unknown.unwrap_err());
+        let known = known.unwrap_err();
+        let unknown = unknown.unwrap_err();
         assert_eq!((known_at, unknown_at, known.message), (tokens, tokens, unknown.message));
         assert_eq!((known.reason.as_str(), unknown.reason.as_str()), ("wrong password", "unknown user"));
     }

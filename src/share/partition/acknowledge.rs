@@ -12,7 +12,9 @@ use std::ops::Range;
 pub fn validate_acknowledgements(batches: &[AcknowledgementBatch], renew_allowed: bool) -> Result<(), ShareError> {
     let mut previous_last = -1;
     for batch in batches {
-        let (first, last, types) = (batch.first_offset, batch.last_offset, &batch.types);
+        let first = batch.first_offset;
+        let last = batch.last_offset;
+        let types = &batch.types;
         let problem = if first > last || first <= previous_last {
             "offsets must ascend from 0 and must not overlap"
         } else if types.len() != 1 && types.len() as u64 != last.abs_diff(first) + 1 {
@@ -50,7 +52,8 @@ impl SharePartition {
                 return Err(invalid_state("Renewing acquisition locks is not enabled for the group."));
             }
         }
-        let (write, mut result) = (self.next_write, Acknowledged::default());
+        let write = self.next_write;
+        let mut result = Acknowledged::default();
         for (offsets, kind) in batches.iter().flat_map(|batch| runs(batch, start)) {
             result.counts[kind as usize] += offsets.end.abs_diff(offsets.start);
             if kind != AcknowledgeType::Renew {

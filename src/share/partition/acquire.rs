@@ -126,7 +126,8 @@ impl SharePartition {
 
     /// Returns the number of offsets that were available.
     fn archive(&mut self, offsets: Range<Offset>) -> u64 {
-        let (write, count) = (self.next_write, self.ranges.count(offsets.clone(), Delivery::is_available));
+        let write = self.next_write;
+        let count = self.ranges.count(offsets.clone(), Delivery::is_available);
         self.ranges.update(offsets, |delivery| {
             if delivery.is_available() {
                 delivery.transition(RecordState::Archived, write);
@@ -138,8 +139,8 @@ impl SharePartition {
 
     /// Chooses the offsets that a fetch acquires.
     fn select(&self, limits: AcquireLimits, batches: &[LogBatch], settings: &DeliverySettings) -> Vec<AcquiredRange> {
-        let (max_records, span_end) =
-            (i64::from(limits.max_records).min(self.free_locks(settings)), self.span_end(settings));
+        let max_records = i64::from(limits.max_records).min(self.free_locks(settings));
+        let span_end = self.span_end(settings);
         let whole_batches = limits.mode == AcquireMode::BatchOptimized;
         let first_delivery_end = span_end.saturating_add(if whole_batches { SPAN_EXCESS_OFFSETS_MAX } else { 0 });
         // Unlike the span, the window also ends within a batch.
@@ -176,7 +177,8 @@ impl SharePartition {
                     return selected;
                 }
                 total += count;
-                let (first_offset, last_offset) = (offsets.start, offsets.start + count - 1);
+                let first_offset = offsets.start;
+                let last_offset = offsets.start + count - 1;
                 let delivery_count = delivery.count.saturating_add(1);
                 let may_split = whole_batches && first_offset == batch.first_offset;
                 let continues = |last: &AcquiredRange| {
@@ -205,7 +207,8 @@ struct RedeliveryLimit {
 impl RedeliveryLimit {
     /// From half the delivery limit on, each attempt halves the delivery, and the last attempt has a single record.
     fn of(delivery: &Delivery, settings: &DeliverySettings) -> Option<RedeliveryLimit> {
-        let (count, limit) = (i64::from(delivery.count), i64::from(settings.delivery_count_limit));
+        let count = i64::from(delivery.count);
+        let limit = i64::from(settings.delivery_count_limit);
         let threshold = ((limit + 1) / 2).max(2);
         if count < threshold {
             return None;

@@ -51,7 +51,8 @@ impl SharePartition {
     pub(crate) fn observe_log_end(&mut self, now: Millis, end: Offset) {
         let delay_ms = self.waits.delay_ms;
         let Some(admission) = self.admission.as_mut().filter(|_| delay_ms > 0) else { return };
-        let (log_ends, step_ms) = (&mut admission.log_ends, delay_ms / LOG_ENDS_PER_DELAY + 1);
+        let log_ends = &mut admission.log_ends;
+        let step_ms = delay_ms / LOG_ENDS_PER_DELAY + 1;
         match log_ends.back_mut() {
             Some(last) if last.0 >= end => {}
             Some(last) if last.1 / step_ms == now / step_ms => *last = (end, now),

@@ -197,7 +197,8 @@ impl SharePartition {
     pub fn tick(&mut self, now: Millis, settings: &DeliverySettings) -> u64 {
         self.write_backoff.tick(now);
         self.dead_letter_backoff.tick(now);
-        let (write, mut expired) = (self.next_write, 0);
+        let write = self.next_write;
+        let mut expired = 0;
         self.ranges.update_selected(
             |index| index.due(now),
             |offsets, delivery| {

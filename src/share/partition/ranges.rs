@@ -68,7 +68,9 @@ impl Delivery {
         if self.is_settled() {
             *self = Delivery { state: RecordState::Archived, count: i16::MAX, ..UNDELIVERED.clone() };
         } else if self.lock.is_none() && self.state != RecordState::Available {
-            (self.first_delivery, self.retry_at, self.is_blocked) = (0..0, None, false);
+            self.first_delivery = 0..0;
+            self.retry_at = None;
+            self.is_blocked = false;
         }
     }
 
@@ -211,7 +213,8 @@ impl Ranges {
 
     /// The ranges cut to `offsets`, including the undelivered offsets after the last one.
     pub fn within(&self, offsets: Range<Offset>) -> impl Iterator<Item = (Range<Offset>, &Delivery)> {
-        let (mut from, upto) = (offsets.start.max(self.start), offsets.end);
+        let mut from = offsets.start.max(self.start);
+        let upto = offsets.end;
         let known = self.by_end.range((Bound::Excluded(from), Bound::Unbounded));
         known.map(|(end, delivery)| (*end, delivery)).chain([(Offset::MAX, &UNDELIVERED)]).map_while(
             move |(end, delivery)| {
@@ -232,7 +235,8 @@ impl Ranges {
 
     /// Changes the state of `offsets`, ignoring those below the start offset. Call [`Self::normalize`] afterwards.
     pub fn update(&mut self, offsets: Range<Offset>, mut change: impl FnMut(&mut Delivery)) {
-        let (from, upto) = (offsets.start.max(self.start), offsets.end);
+        let from = offsets.start.max(self.start);
+        let upto = offsets.end;
         if from >= upto {
             return;
         }

@@ -152,7 +152,8 @@ impl SharePartition {
 
     /// `None` unless records may wait. `is_paused` is left to the owner, which has the settings.
     pub(crate) fn waits(&self) -> Option<ShareWaits> {
-        let (index, admission) = (self.ranges.index()?, self.admission.as_deref());
+        let index = self.ranges.index()?;
+        let admission = self.admission.as_deref();
         let due_at = admission.and_then(|admission| admission.due_at);
         Some(ShareWaits {
             backing_off: index.backing_off_count,
@@ -172,12 +173,14 @@ impl SharePartition {
         settings: &DeliverySettings,
     ) -> Option<(Range<Offset>, i64)> {
         let index = self.ranges.index().filter(|_| self.start_offset_stored)?;
-        let (end, wanted) = (end.min(self.window_end(settings)), max_records.min(self.free_locks(settings)));
+        let end = end.min(self.window_end(settings));
+        let wanted = max_records.min(self.free_locks(settings));
         let undelivered = std::iter::once(self.ranges.end().max(start)..Offset::MAX);
         let ready = index.ready.range(start.saturating_add(1)..).map(|(end, first)| start.max(*first)..*end);
         let mut ready = ready.chain(undelivered).peekable();
         let from = ready.peek()?.start;
-        let (mut upto, mut count) = (from, 0);
+        let mut upto = from;
+        let mut count = 0;
         for offsets in ready {
             let taken = (offsets.end.min(end) - offsets.start).min(wanted - count);
             if taken <= 0 || offsets.start - upto > SKIPPED_OFFSETS_MAX {

@@ -31,14 +31,17 @@ impl SharePartition {
     /// Collects the changes that no write carries yet. There may be none: such a write checks that this broker is still
     /// the leader. Each write must be completed with [`Self::complete_write`].
     pub fn start_write(&mut self) -> (WriteId, ShareState) {
-        let (id, summary) = (self.next_write, self.next_summary());
+        let id = self.next_write;
+        let summary = self.next_summary();
         let mut batches: Vec<StateBatch> = Vec::new();
         // The start offset stands for the changes below it.
         for (offsets, delivery) in self.carried_by(id) {
             if offsets.start < summary.start_offset {
                 continue;
             }
-            let (state, delivery_count, last_offset) = (delivery.state, delivery.count, offsets.end - 1);
+            let state = delivery.state;
+            let delivery_count = delivery.count;
+            let last_offset = offsets.end - 1;
             match batches.last_mut() {
                 Some(last)
                     if (last.last_offset + 1, last.state, last.delivery_count)
@@ -121,7 +124,8 @@ impl SharePartition {
 
     /// The summary if the ranges that satisfy `is_complete` are complete.
     pub(super) fn summary(&self, is_complete: impl Fn(&Delivery) -> bool) -> Summary {
-        let (mut start_offset, mut count) = (self.ranges.start(), 0_i64);
+        let mut start_offset = self.ranges.start();
+        let mut count = 0_i64;
         if let Some(index) = self.ranges.index() {
             let front = self.ranges.iter().take_while(|(_, delivery)| is_complete(delivery)).last();
             let start_offset = front.map_or(start_offset, |(offsets, _)| offsets.end);
@@ -166,7 +170,8 @@ impl SharePartition {
             if offset >= from
                 && let Some((offsets, delivery)) = self.ranges.containing(offset)
             {
-                let (state, delivery_count) = (delivery.state, delivery.count);
+                let state = delivery.state;
+                let delivery_count = delivery.count;
                 batches.push(StateBatch {
                     first_offset: offsets.start,
                     last_offset: offsets.end - 1,

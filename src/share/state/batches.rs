@@ -11,7 +11,8 @@ pub(crate) fn combine(stored: &[StateBatch], new: &[StateBatch], start_offset: O
     type Priority = (i16, RecordState, usize);
     let mut boundaries: Vec<(Offset, Priority)> = Vec::with_capacity(2 * (stored.len() + new.len()));
     for (index, batch) in stored.iter().chain(new).enumerate() {
-        let (first, end) = (batch.first_offset.max(start_offset), batch.last_offset.saturating_add(1));
+        let first = batch.first_offset.max(start_offset);
+        let end = batch.last_offset.saturating_add(1);
         if first < end {
             let priority = (batch.delivery_count, batch.state, index);
             boundaries.extend([(first, priority), (end, priority)]);
@@ -60,7 +61,8 @@ pub(crate) fn clip(batches: &[StateBatch], end: Offset) -> Vec<StateBatch> {
 /// The first of some ascending, disjoint batches that fit into `bytes_max`. Each is written as
 /// `GAP,LENGTH,STATE,DELIVERIES;`, where the gap is the distance from the end of the previous one, or from 0.
 pub(crate) fn to_text(batches: &[StateBatch], bytes_max: usize) -> String {
-    let (mut text, mut end) = (String::new(), 0);
+    let mut text = String::new();
+    let mut end = 0;
     for &StateBatch { first_offset, last_offset, state, delivery_count } in batches {
         let next_end = last_offset.saturating_add(1);
         let item = format!("{},{},{},{delivery_count};", first_offset - end, next_end - first_offset, state as i8);

@@ -26,7 +26,8 @@ pub(crate) fn coordinator_key(key: &SharePartitionKey) -> String {
 pub(crate) fn parse_coordinator_key(text: &str) -> Option<SharePartitionKey> {
     let (rest, partition) = text.rsplit_once(':')?;
     let (group, topic_id) = rest.rsplit_once(':').filter(|(group, _)| !group.trim().is_empty())?;
-    let (topic_id, partition) = (Uuid::from_text(topic_id)?, partition.parse().ok()?);
+    let topic_id = Uuid::from_text(topic_id)?;
+    let partition = partition.parse().ok()?;
     Some(SharePartitionKey { group: group.into(), topic_id, partition })
 }
 

@@ -195,7 +195,8 @@ fn decode_value(key_type: i16, value: &[u8]) -> Result<Value, &'static str> {
         delivery_complete_count: value.delivery_complete_count,
         batches: decode_batches(&value.state_batches).ok_or(BAD_VALUE)?,
     };
-    let (created_at, written_at) = (value.create_timestamp, value.write_timestamp);
+    let created_at = value.create_timestamp;
+    let written_at = value.write_timestamp;
     Ok(Value::Snapshot(Snapshot {
         epoch: value.snapshot_epoch,
         created_at,

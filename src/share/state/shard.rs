@@ -143,7 +143,8 @@ impl Shard {
             let replaced = log_epochs.iter().find(|(epoch, start)| has_older(*epoch) && start_of(*epoch) > *start);
             let end = start_of(covered + 1).min(replaced.map_or(Offset::MAX, |(_, start)| *start)).max(0);
             if state.start_offset > end || state.batches.last().is_some_and(|batch| batch.last_offset >= end) {
-                (state.start_offset, state.batches) = (state.start_offset.min(end), clip(&state.batches, end));
+                state.start_offset = state.start_offset.min(end);
+                state.batches = clip(&state.batches, end);
                 state.delivery_complete_count = count_final(&state.batches);
             }
         }
@@ -195,7 +196,8 @@ impl Shard {
         state_epoch: i32,
         start_offset: Offset,
     ) -> Result<Value, ShareError> {
-        let (mut epoch, mut leader_epoch) = (0, -1);
+        let mut epoch = 0;
+        let mut leader_epoch = -1;
         if let Some(entry) = self.entries.get_mut(key) {
             let stored_epoch = entry.current.state.state_epoch;
             if state_epoch < stored_epoch {
@@ -205,7 +207,8 @@ impl Shard {
             if state_epoch == stored_epoch {
                 return entry.write(cx, &no_change(-1));
             }
-            (epoch, leader_epoch) = (entry.current.epoch.wrapping_add(1), entry.current.state.leader_epoch);
+            epoch = entry.current.epoch.wrapping_add(1);
+            leader_epoch = entry.current.state.leader_epoch;
         }
         let delivery_complete_count = if start_offset < 0 { -1 } else { 0 };
         // The offset at which that epoch begins is not known here.
@@ -273,8 +276,10 @@ impl Entry {
     }
 
     fn snapshot(&mut self, cx: Cx) -> Value {
-        (self.current.epoch, self.current.written_at) = (self.current.epoch.wrapping_add(1), cx.now);
-        (self.snapshot_offset, self.updates) = (cx.log_end, 0);
+        self.current.epoch = self.current.epoch.wrapping_add(1);
+        self.current.written_at = cx.now;
+        self.snapshot_offset = cx.log_end;
+        self.updates = 0;
         Value::Snapshot(self.current.clone())
     }
 }

@@ -56,11 +56,13 @@ impl Harness {
         harness.manager.set_record_clock(harness.now);
         for (log, topic) in [(A, "a"), (B, "b")] {
             let name = LogName { topic: topic.to_owned(), topic_id: Uuid([log.0 as u8; 16]), partition: 0 };
-            let (dir, config) = (Some(0), Arc::new(config()));
+            let dir = Some(0);
+            let config = Arc::new(config());
             harness.submit(Effect::Open { log, generation: 0, name, dir, config, replay: false, must_exist: false });
             harness.run_jobs();
             for base_offset in 0..=CLOSED_END {
-                let (key, value) = (base_offset % KEYS, vec![0; if base_offset == CLOSED_END { 900 } else { 10 }]);
+                let key = base_offset % KEYS;
+                let value = vec![0; if base_offset == CLOSED_END { 900 } else { 10 }];
                 let mut builder = Builder::new(Codec::None, None);
                 builder.push(harness.now, Some(key.to_be_bytes().as_slice()), Some(value.as_slice()), &[]);
                 let batch = Cow::Owned(builder.finish());
@@ -187,7 +189,8 @@ fn the_thread_setting_limits_concurrent_rounds() {
 #[test]
 fn the_throttle_counts_reads_and_writes() {
     let mut harness = Harness::new(THROTTLED);
-    let (started, bytes) = (harness.now, harness.manager.log_mut(A).unwrap().size_bytes() as Millis - 1000);
+    let started = harness.now;
+    let bytes = harness.manager.log_mut(A).unwrap().size_bytes() as Millis - 1000;
     harness.retain(A);
     harness.run_jobs();
     while harness.wait_for_throttle() {}
@@ -325,7 +328,8 @@ fn a_swap_survives_a_lack_of_space_at_any_step() {
 
 #[test]
 fn a_round_needs_space_for_two_segments_however_large_the_log_is() {
-    let (mut harness, end) = (Harness::new(""), 20 * CLOSED_END);
+    let mut harness = Harness::new("");
+    let end = 20 * CLOSED_END;
     // Every segment has one value that a later one replaces.
     for base_offset in CLOSED_END + 1..end {
         let key = if base_offset % 5 == 0 { 0 } else { base_offset };
@@ -364,7 +368,8 @@ fn a_power_failure_after_a_stopped_swap_loses_nothing() {
             break;
         }
         let name = harness.manager.log_mut(A).unwrap().name().clone();
-        let (disk, opening) = (harness.disk.power_cut_all_lost(), Opening { recovery_point: 1, ..Opening::default() });
+        let disk = harness.disk.power_cut_all_lost();
+        let opening = Opening { recovery_point: 1, ..Opening::default() };
         let (mut log, _) = Log::open(disk, &name, Arc::new(config()), opening, harness.now).unwrap();
         let kept = offsets(&log.read_all().unwrap());
         assert!(kept.into_iter().filter(|offset| *offset >= KEYS).eq(KEYS..=CLOSED_END), "step {step}");

@@ -135,7 +135,8 @@ fn catch_up<D: Disk>(copy: &mut Transfer<D>, target: &D, reserve_bytes: u64) -> 
             if free == 0 {
                 return Err(at_reserve());
             }
-            let (step_bytes, before) = (free.min(UNTHROTTLED_STEP_BYTES), bytes);
+            let step_bytes = free.min(UNTHROTTLED_STEP_BYTES);
+            let before = bytes;
             bytes += copy.step(step_bytes)?;
             if bytes - before < step_bytes {
                 break;
@@ -213,7 +214,8 @@ impl<D: Disk> Moves<D> {
         cx.report(Level::Info, format!("moving {} to {}", name.dir_name(), cx.dirs[dir].path.display()));
         let source = cx.dirs[from].disk.clone();
         let target = cx.dirs[dir].mark_in_use().map(|()| cx.dirs[dir].disk.clone());
-        let (copy, step_bytes) = (None, None);
+        let copy = None;
+        let step_bytes = None;
         let job = CopyJob {
             log,
             generation,
@@ -257,7 +259,8 @@ impl<D: Disk> Moves<D> {
                 Some(rate) => {
                     // No operator watches an automatic move, so it has to outrun the producers.
                     let growth = if self.is_relief(&job) { log_bytes.saturating_sub(job.log_bytes) } else { 0 };
-                    (job.log_bytes, self.pacer.next_at) = (log_bytes, now + STEP_MS);
+                    job.log_bytes = log_bytes;
+                    self.pacer.next_at = now + STEP_MS;
                     spawn_copy(cx, job, Some((rate / STEPS_PER_SECOND).max(1) + growth));
                 }
             }
@@ -281,7 +284,9 @@ impl<D: Disk> Moves<D> {
     }
 
     pub fn copied(&mut self, cx: &mut Cx<'_, D>, future: FutureLog<D>) {
-        let (log, generation, dir) = (future.log, future.generation, future.dir);
+        let log = future.log;
+        let generation = future.generation;
+        let dir = future.dir;
         self.pacer.next_at -= future.unused_ms;
         cx.busy.remove(&log);
         self.targets.remove(&log);
@@ -292,7 +297,8 @@ impl<D: Disk> Moves<D> {
         };
         self.future_logs.insert(log, future);
         let Some(entry) = cx.entry(log) else { return self.abandon_future_log(cx, log) };
-        let (name, is_redirected) = (entry.name.dir_name(), entry.deferred_move.is_some_and(|other| other != dir));
+        let name = entry.name.dir_name();
+        let is_redirected = entry.deferred_move.is_some_and(|other| other != dir);
         if let Some(reason) = failure {
             cx.report(Level::Error, format!("cannot move {name} to {}: {reason}", cx.dirs[dir].path.display()));
         } else if !is_redirected {
@@ -336,8 +342,11 @@ pub(super) fn left_dir<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, name: &LogName) 
 }
 
 fn forget_in_checkpoints<D: Disk>(cx: &mut Cx<'_, D>, dir: usize, name: &LogName) {
-    let (dir, key) = (&mut cx.dirs[dir], checkpoint_key(name));
+    let dir = &mut cx.dirs[dir];
+    let key = checkpoint_key(name);
     dir.forget(&key);
     dir.high_watermarks.remove(&key);
-    (dir.due.log_starts, dir.due.recovery_points, dir.due.cleaner_offsets) = (true, true, true);
+    dir.due.log_starts = true;
+    dir.due.recovery_points = true;
+    dir.due.cleaner_offsets = true;
 }

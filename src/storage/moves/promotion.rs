@@ -187,7 +187,8 @@ impl<D: Disk> Moves<D> {
     pub fn promote_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId, generation: u32) {
         // The log may have been deleted while the effect was held.
         let Some(entry) = cx.entry(log) else { return };
-        let (previous, name) = (std::mem::replace(&mut entry.generation, generation), entry.name.dir_name());
+        let previous = std::mem::replace(&mut entry.generation, generation);
+        let name = entry.name.dir_name();
         match self.future_logs.get_mut(&log).filter(|future| future.generation == previous) {
             Some(future) => {
                 future.generation = generation;
@@ -204,12 +205,14 @@ impl<D: Disk> Moves<D> {
 
     /// The log start offset must be durable in the target before the copy gets its name.
     pub fn checkpoint_future_log(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
-        let (id, start) = (cx.holds.next_id(), cx.log_mut(log).map_or(0, |open| open.start()));
+        let id = cx.holds.next_id();
+        let start = cx.log_mut(log).map_or(0, |open| open.start());
         let Some(future) = self.future_logs.get_mut(&log) else {
             return cx.out.report_bug(log, "a promotion has no future log");
         };
         future.checkpoint = Some((id, start));
-        let (dir, name) = (future.dir, future.name.clone());
+        let dir = future.dir;
+        let name = future.name.clone();
         forget_in_checkpoints(cx, dir, &name);
         cx.dirs[dir].tasks.push(Task::Promote { log, id });
     }
@@ -229,7 +232,10 @@ impl<D: Disk> Moves<D> {
             unreachable!("only an open log with a copy is promoted");
         };
         let from = entry.dir;
-        (entry.dir, entry.leaving, entry.start, entry.in_job) = (dir, Some(from), Some(old.start()), true);
+        entry.dir = dir;
+        entry.leaving = Some(from);
+        entry.start = Some(old.start());
+        entry.in_job = true;
         entry.promotions = entry.promotions.wrapping_add(1);
         // A later log of this name is created there only after a round, and so after the cancellation.
         cx.dirs[from].tasks.push(Task::CancelAppends(name.dir_name()));
@@ -239,7 +245,8 @@ impl<D: Disk> Moves<D> {
         target.log_count -= usize::from(target.unopened.remove(&name.dir_name()));
         // Until the job is done, the log counts in both directories.
         target.log_count += 1;
-        let (source, target) = ((from, cx.dirs[from].disk.clone()), (dir, cx.dirs[dir].disk.clone()));
+        let source = (from, cx.dirs[from].disk.clone());
+        let target = (dir, cx.dirs[dir].disk.clone());
         let [source_flusher, target_flusher] = [from, dir].map(|index| Arc::clone(&cx.dirs[index].flusher));
         let job = PromoteJob {
             log,

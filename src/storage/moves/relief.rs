@@ -40,7 +40,8 @@ impl<D: Disk> Moves<D> {
     /// Carries out an [`Effect::RelieveDir`](crate::step::Effect::RelieveDir).
     pub fn relieve_dir(&mut self, cx: &mut Cx<'_, D>, now: Millis, from: usize) {
         let Some(usage) = cx.dirs[from].health.space.and_then(usage_of) else { return };
-        let (limit, goal) = (cx.healing.disk_limit.percent(), cx.healing.disk_limit.relieved_percent());
+        let limit = cx.healing.disk_limit.percent();
+        let goal = cx.healing.disk_limit.relieved_percent();
         let excess = usage.bytes_above(goal);
         if excess == 0 || limit == 100 {
             self.relief.sources.remove(&from);
@@ -59,7 +60,8 @@ impl<D: Disk> Moves<D> {
             .map(|(log, _, open)| (log, open.size_bytes()));
         let Some((log, bytes)) = choose_log(sizes, excess) else { return };
         let entry = cx.entry(log).expect("an open log has an entry");
-        let (name, generation) = (entry.name.dir_name(), entry.generation);
+        let name = entry.name.dir_name();
+        let generation = entry.generation;
         let message = format!(
             "self-healing moves {name} ({bytes} bytes) out of {}: its disk has exceeded \
              self.healing.disk.percent={limit}, and is {}% full",

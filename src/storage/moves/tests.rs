@@ -43,7 +43,9 @@ impl Harness {
         let load = |dir: usize| LogDir::load(format!("/disk{dir}").into(), disks[dir].clone(), None).unwrap();
         let manager = StorageManager::new(vec![load(0), load(1)], Vec::new(), Vec::new(), &BrokerSettings::default());
         let mut harness = Harness { manager, disks, end: 0 };
-        let (name, dir, config) = (name(), Some(0), config());
+        let name = name();
+        let dir = Some(0);
+        let config = config();
         harness.submit(Effect::Open { log: LOG, generation: 0, name, dir, config, replay: false, must_exist: false });
         harness.run_jobs();
         (0..10).for_each(|_| harness.produce());

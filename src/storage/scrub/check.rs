@@ -54,7 +54,8 @@ impl Check {
 impl Scrubber {
     /// Checks the segments of offsets that a reader has failed on, unless the first offset is marked.
     pub fn suspect_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId, offsets: Range<Offset>) {
-        let (now, first) = (cx.holds.last_pass, offsets.start..offsets.start.saturating_add(1));
+        let now = cx.holds.last_pass;
+        let first = offsets.start..offsets.start.saturating_add(1);
         let Some(open) = cx.log_mut(log).filter(|open| open.check_readable(first).is_ok()) else { return };
         let key = (log, open.whole_segments(&offsets).start);
         self.suspected.retain(|_, at| now - *at < SUSPECT_AGAIN_MS);
@@ -84,7 +85,10 @@ impl Scrubber {
         let name = open.name().dir_name();
         let places: Vec<_> = found.iter().filter_map(|offsets| open.mark_of(offsets).cloned()).collect();
         for mark in places {
-            let (first, last, byte, base) = (mark.offsets.start, mark.offsets.end - 1, mark.bytes.start, mark.segment);
+            let first = mark.offsets.start;
+            let last = mark.offsets.end - 1;
+            let byte = mark.bytes.start;
+            let base = mark.segment;
             let message = format!("{name}: offsets {first} to {last} are damaged, at byte {byte} of segment {base}");
             cx.report(Level::Error, format!("{message} (hint: kq cluster health)"));
         }
@@ -156,7 +160,8 @@ impl Scrubber {
         view: &View<D>,
         result: DiskResult<Checked>,
     ) -> Option<FollowUp> {
-        let (mut bytes, mut follow_up) = (0, None);
+        let mut bytes = 0;
+        let mut follow_up = None;
         let segment = view.log.whole_segments(&(check.left.start..check.left.start));
         let is_retained =
             cx.log_mut(check.log).is_some_and(|open| open.whole_segments(&segment).start <= segment.start);
@@ -164,13 +169,15 @@ impl Scrubber {
             _ if !is_retained || layout_of(cx, check.log).as_ref() != Some(&view.layout) => {}
             Ok(checked) => {
                 let cursor = checked.cursor;
-                (bytes, check.left.start) = (checked.bytes, checked.next);
+                bytes = checked.bytes;
+                check.left.start = checked.next;
                 self.apply_verdicts(cx, &check, view, checked);
                 follow_up = Some(FollowUp::WriteSideFiles { log: check.log, dir: view.layout.dir });
                 check.cursor = layout_of(cx, check.log).zip(cursor);
             }
             Err(error) => {
-                (check.left.start, check.is_complete) = (segment.end, false);
+                check.left.start = segment.end;
+                check.is_complete = false;
                 self.progress.has_failed |= check.purpose == Purpose::Manual;
                 cx.report(Level::Error, format!("cannot scrub {}: {error}", view.layout.name.dir_name()));
                 if error.kind == DiskErrorKind::Io {
@@ -189,7 +196,8 @@ impl Scrubber {
     }
 
     fn apply_verdicts<D: Disk>(&mut self, cx: &mut Cx<'_, D>, check: &Check, view: &View<D>, mut checked: Checked) {
-        let (name, is_writing) = (view.layout.name.dir_name(), cx.holds.contains(check.log));
+        let name = view.layout.name.dir_name();
+        let is_writing = cx.holds.contains(check.log);
         let open = cx.log_mut(check.log).expect("a log with a layout is open");
         let rebuilt = open.adopt_rebuilt(&mut checked, is_writing);
         open.adopt_indexes(&view.log);

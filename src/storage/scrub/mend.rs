@@ -64,7 +64,8 @@ impl Scrubber {
 
     pub(super) fn finish_mends<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, moves: &Moves<D>) {
         for mend in std::mem::take(&mut self.mends) {
-            let (log, mark) = (mend.log, mend.pending.mark.clone());
+            let log = mend.log;
+            let mark = mend.pending.mark.clone();
             // Compaction leaves a marked segment alone, so the version does not matter.
             let layout = layout_of(cx, log).map(|layout| Layout { version: mend.layout.version, ..layout });
             let result = match mend.pending.outcome() {

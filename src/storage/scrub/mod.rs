@@ -76,7 +76,8 @@ impl Scrubber {
         if self.bytes_per_second != healing.scrub_bytes_per_second {
             self.dirs.iter_mut().for_each(|dir| dir.schedule.resume_at = 0);
         }
-        (self.bytes_per_second, self.interval_ms) = (healing.scrub_bytes_per_second, healing.scrub_interval_ms);
+        self.bytes_per_second = healing.scrub_bytes_per_second;
+        self.interval_ms = healing.scrub_interval_ms;
     }
 
     /// Asks for a [`Scrubber::run`] by this time.
@@ -163,7 +164,8 @@ impl Scrubber {
 
     /// Saves and reports a log's marks, if they have changed.
     fn publish_damage<D: Disk>(&mut self, cx: &mut Cx<'_, D>, log: LogId) {
-        let (mut ranges, mut has_marks) = (Vec::new(), false);
+        let mut ranges = Vec::new();
+        let mut has_marks = false;
         if let Some(entry) = cx.entries.get_mut(log.0 as usize).and_then(Option::as_mut) {
             // The node must learn first that the log is open.
             let (Some(open), None) = (&mut entry.log, &entry.unsynced_recovery) else { return };

@@ -45,7 +45,8 @@ impl SavedState {
 
     /// Writes in place, which works on a full disk.
     pub fn write<D: Disk>(&self, disk: &D) -> DiskResult<()> {
-        let (started_at, completed_at) = (self.started_at.unwrap_or(-1), self.completed_at.unwrap_or(-1));
+        let started_at = self.started_at.unwrap_or(-1);
+        let completed_at = self.completed_at.unwrap_or(-1);
         let (rank, offset) = self.cursor.unwrap_or((-1, -1));
         let line = format!("{started_at:20} {completed_at:20} {:20} {rank:20} {offset:20}\n", self.salt);
         let file = disk.open(STATE_FILE).or_else(|_| disk.create(STATE_FILE))?;
@@ -99,7 +100,9 @@ impl Scrubber {
         let wanted: Option<BTreeSet<LogId>> = logs.map(BTreeSet::from_iter);
         let progress = &mut self.progress;
         if !progress.is_running {
-            (progress.checked_bytes, progress.total_bytes, progress.has_failed) = (0, 0, false);
+            progress.checked_bytes = 0;
+            progress.total_bytes = 0;
+            progress.has_failed = false;
         }
         for dir in 0..cx.dirs.len() {
             let mut pass = self.dirs[dir].manual.take().unwrap_or_default();
@@ -122,7 +125,8 @@ impl Scrubber {
         if self.dirs[dir].manual.is_some() {
             return self.advance_pass(cx, now, dir, true);
         }
-        let (interval_ms, seed) = (self.interval_ms, self.seed?);
+        let interval_ms = self.interval_ms;
+        let seed = self.seed?;
         let schedule = &mut self.dirs[dir].schedule;
         let loaded_at = schedule.loaded_at.filter(|_| cx.dirs[dir].online)?;
         let mut saved = schedule.saved;
@@ -222,14 +226,16 @@ impl Scrubber {
     fn end_pass<D: Disk>(&mut self, cx: &mut Cx<'_, D>, now: Millis, dir: usize, is_manual: bool) {
         if self.pass_mut(dir, is_manual).take().is_some_and(|pass| pass.has_all_logs) && cx.dirs[dir].online {
             let schedule = &mut self.dirs[dir].schedule;
-            (schedule.saved.completed_at, schedule.save_at) = (Some(now), Some(now));
+            schedule.saved.completed_at = Some(now);
+            schedule.save_at = Some(now);
             schedule.saved.cursor = schedule.saved.cursor.filter(|_| is_manual);
         }
         self.send_progress(cx);
     }
 
     fn send_progress<D: Disk>(&mut self, cx: &mut Cx<'_, D>) {
-        let (dirs, mut progress) = (&self.dirs, self.progress);
+        let dirs = &self.dirs;
+        let mut progress = self.progress;
         progress.is_running = dirs.iter().any(|dir| dir.manual.is_some());
         progress.completed_at = dirs.iter().map(|dir| dir.schedule.saved.completed_at).min().flatten();
         // The total is an estimate, because logs grow and shrink during a pass.

@@ -132,7 +132,9 @@ fn a_first_read_does_not_hide_damage_just_before_its_offset() {
 fn any_flipped_bit_costs_one_batch_until_it_is_repaired() {
     let (mut h, intact) = Harness::filled();
     for (n, bit) in [0, 4, 9].into_iter().flat_map(|n: usize| (0..8 * SIZE).map(move |bit| (n, bit))) {
-        let (offset, start, end) = (n as Offset, n * SIZE, (n + 1) * SIZE);
+        let offset = n as Offset;
+        let start = n * SIZE;
+        let end = (n + 1) * SIZE;
         h.disk.tamper(SEGMENT, |bytes| bytes[start + bit / 8] ^= 1 << (bit % 8));
         h.command(ScrubCommand::Start { logs: None });
         assert_eq!(h.damage, [(offset, offset + 1)], "bit {bit}");

@@ -78,7 +78,8 @@ pub(in crate::storage) struct Background<F> {
 
 impl<F: DiskFile> Background<F> {
     pub fn new() -> Self {
-        let (steps, new_file) = (VecDeque::new(), None);
+        let steps = VecDeque::new();
+        let new_file = None;
         Background {
             steps,
             new_file,
@@ -100,8 +101,10 @@ impl<F: DiskFile> Background<F> {
     pub fn note_round(&mut self, report: RoundReport<F>) {
         self.steps.extend(report.steps);
         self.new_file = self.new_file.take().or(report.new_file);
-        (self.used_bytes, self.overflows) = (report.used_bytes, report.overflows);
-        (self.is_urgent, self.bypassed) = (report.is_urgent, report.bypassed);
+        self.used_bytes = report.used_bytes;
+        self.overflows = report.overflows;
+        self.is_urgent = report.is_urgent;
+        self.bypassed = report.bypassed;
     }
 
     /// When the next job is due.
@@ -113,8 +116,11 @@ impl<F: DiskFile> Background<F> {
     /// The job that is due, if there is one. `dir` is the index of the directory on `disk`.
     pub fn next_job<D: Disk<File = F>>(&mut self, now: Millis, dir: usize, disk: &D) -> Option<Box<BackgroundJob<D>>> {
         self.deadline().filter(|at| *at <= now)?;
-        let (factor, mut bytes) = (if self.is_urgent { HURRY } else { 1 }, 0);
-        let (disk, new_file, fill_bytes) = (disk.clone(), self.new_file.take(), JOB_BYTES * factor as u64);
+        let factor = if self.is_urgent { HURRY } else { 1 };
+        let mut bytes = 0;
+        let disk = disk.clone();
+        let new_file = self.new_file.take();
+        let fill_bytes = JOB_BYTES * factor as u64;
         let mut job = BackgroundJob { dir, disk, tails: Vec::new(), requests: Vec::new(), new_file, fill_bytes };
         while job.tails.len() < JOB_FILES * factor && bytes < JOB_BYTES * factor as u64 {
             match self.steps.pop_front() {
@@ -139,7 +145,8 @@ impl<F: DiskFile> Background<F> {
         let BackgroundResult(job, result) = done;
         // A failed sync frees nothing, so the next start replays what the segment may have lost.
         result.map_err(|error| error.unsynced())?;
-        (self.is_running, self.pause_end) = (false, now + PAUSE_MS);
+        self.is_running = false;
+        self.pause_end = now + PAUSE_MS;
         self.new_file = self.new_file.take().or(job.new_file);
         Ok(job.requests)
     }

@@ -19,8 +19,8 @@ pub(super) struct Entries<F> {
 
 impl<F: DiskFile> Entries<F> {
     pub fn find<D: Disk<File = F>>(disk: &D, control: Control) -> DiskResult<Entries<F>> {
-        let (mut entries, mut bytes) =
-            (Entries { files: Vec::new(), last: 0, is_whole: true, first: control.first }, 0);
+        let mut entries = Entries { files: Vec::new(), last: 0, is_whole: true, first: control.first };
+        let mut bytes = 0;
         for index in 0..control.files {
             let file = match disk.open(&file_name(index)) {
                 Err(error) if error.kind == DiskErrorKind::NotFound => {
@@ -29,7 +29,8 @@ impl<F: DiskFile> Entries<F> {
                 }
                 file => file?,
             };
-            let (length, mut first) = (file.len()?, None);
+            let length = file.len()?;
+            let mut first = None;
             bytes += length;
             entries.is_whole &= length > 0 && length.is_multiple_of(BLOCK_BYTES as u64);
             visit_blocks(&file, control.first, |bytes, block| {

@@ -76,7 +76,9 @@ impl Block<'_> {
         if r.u32().ok()? != crc32c(&bytes[4..]) || r.take(MAGIC.len()).ok()? != MAGIC {
             return None;
         }
-        let (number, entry, index) = (r.i64().ok()?, (r.u32().ok()?, r.u32().ok()? as usize), r.u32().ok()? as usize);
+        let number = r.i64().ok()?;
+        let entry = (r.u32().ok()?, r.u32().ok()? as usize);
+        let index = r.u32().ok()? as usize;
         let left = entry.1.checked_sub(index.checked_mul(BLOCK_PAYLOAD_BYTES)?)?;
         Some(Block { number, entry, index, payload: r.take(left.min(BLOCK_PAYLOAD_BYTES)).ok()? })
     }
@@ -114,7 +116,8 @@ pub(super) fn append_bytes<F>(append: &TailAppend<F>) -> usize {
 /// Copies an append from its segment's page cache. Returns false, and adds nothing, if it is not intact there: the
 /// kernel may drop pages that it has failed to write.
 pub(super) fn put_append<F: DiskFile>(append: &TailAppend<F>, payload: &mut Vec<u8>) -> bool {
-    let (start, length) = (payload.len(), append.positions.len());
+    let start = payload.len();
+    let length = append.positions.len();
     put_head(APPEND, &append.tail.dir, payload);
     payload.extend(append.tail.topic_id.0);
     payload.extend(append.base.to_be_bytes());
@@ -135,14 +138,18 @@ fn are_intact(bytes: &[u8]) -> bool {
 }
 
 pub(super) fn decode_records(payload: &[u8]) -> Option<Vec<Record<'_>>> {
-    let (mut r, mut records) = (Reader::new(payload), Vec::new());
+    let mut r = Reader::new(payload);
+    let mut records = Vec::new();
     while r.remaining() > 0 {
-        let (kind, length) = (r.take(1).ok()?[0], r.u16().ok()?);
+        let kind = r.take(1).ok()?[0];
+        let length = r.u16().ok()?;
         let dir = str::from_utf8(r.take(usize::from(length)).ok()?).ok().filter(|dir| !dir.contains('/'))?;
         records.push(match kind {
             APPEND => {
                 let topic_id = Uuid(r.take(16).ok()?.try_into().ok()?);
-                let (base, position, length) = (r.i64().ok()?, r.u32().ok()?, r.u32().ok()?);
+                let base = r.i64().ok()?;
+                let position = r.u32().ok()?;
+                let length = r.u32().ok()?;
                 Record::Append { dir, topic_id, base, position, batches: r.take(length as usize).ok()? }
             }
             CANCEL => Record::Cancel { dir },

@@ -59,7 +59,8 @@ pub(in crate::storage) struct Replayed {
 /// `others` are the node's other log directories. Without `accepts_damage`, lost entries are an error of the kind
 /// `Damaged`, and nothing is changed.
 pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage: bool) -> DiskResult<Replayed> {
-    let (names, is_marked) = (file_names(disk)?, has_write_ahead_mark(disk)?);
+    let names = file_names(disk)?;
+    let is_marked = has_write_ahead_mark(disk)?;
     if names.is_empty() && !is_marked {
         return Ok(Replayed::default());
     }
@@ -78,7 +79,8 @@ pub(in crate::storage) fn replay<D: Disk>(disk: &D, others: &[D], accepts_damage
     };
     let has_bad_control = is_damaged;
     let entries = Entries::find(disk, control)?;
-    let (mut logs, mut next) = (BTreeMap::new(), control.first);
+    let mut logs = BTreeMap::new();
+    let mut next = control.first;
     entries.for_each(|number, payload| {
         // An unreadable entry leaves a gap in the numbers, and so counts as lost.
         let Some(records) = decode_records(payload) else { return Ok(()) };
@@ -235,7 +237,9 @@ fn write_segments<D: Disk>(
 
 /// The length of the intact batches with which a segment begins.
 fn valid_length<F: DiskFile>(file: &F) -> DiskResult<u64> {
-    let (mut position, length, mut bytes) = (0, file.len()?, Vec::new());
+    let mut position = 0;
+    let length = file.len()?;
+    let mut bytes = Vec::new();
     loop {
         let mut prefix = [0; 12];
         read_or_zeros(file, &mut prefix, position)?;

@@ -128,7 +128,8 @@ impl<F: DiskFile> WriteAheadLog<F> {
 
     /// Makes appends durable, and returns those that have to sync their segments instead.
     pub fn append(&mut self, appends: Vec<TailAppend<F>>) -> DiskResult<Vec<TailAppend<F>>> {
-        let (mut refused, mut copied) = (Vec::new(), Vec::with_capacity(appends.len()));
+        let mut refused = Vec::new();
+        let mut copied = Vec::with_capacity(appends.len());
         for append in appends {
             let bytes = append_bytes(&append);
             let together = self.payload.len() + bytes;
@@ -193,11 +194,13 @@ impl<F: DiskFile> WriteAheadLog<F> {
             let done = match request {
                 Request::Add { file, bytes } => self.add(disk, file, bytes),
                 Request::StopGrowing => {
-                    (self.is_growing, self.lacks_space) = (false, true);
+                    self.is_growing = false;
+                    self.lacks_space = true;
                     Ok(())
                 }
                 Request::Checkpoint => {
-                    (is_checkpoint_due, self.lacks_space) = (true, false);
+                    is_checkpoint_due = true;
+                    self.lacks_space = false;
                     Ok(())
                 }
                 Request::Erase => self.erase().map_err(DiskError::unsynced),
@@ -213,7 +216,8 @@ impl<F: DiskFile> WriteAheadLog<F> {
             }
         }
         let [taken, free] = [&self.used, &self.free].map(|files| files.iter().map(|file| file.bytes).sum::<u64>());
-        let (total, used_bytes) = (taken + free, taken - self.room);
+        let total = taken + free;
+        let used_bytes = taken - self.room;
         let bytes = total.clamp(self.limits.first_file_bytes(), self.limits.file_bytes());
         let may_grow = !self.lacks_space && total + bytes <= self.limits.total_bytes;
         let capacity = if may_grow { self.limits.total_bytes } else { total };
@@ -268,7 +272,8 @@ impl<F: DiskFile> WriteAheadLog<F> {
         if self.is_checkpointing || self.used.is_empty() {
             return Vec::new();
         }
-        (self.is_checkpointing, self.room) = (true, 0);
+        self.is_checkpointing = true;
+        self.room = 0;
         let tails = if Flaw::WriteAheadFreedBeforeSync.is_planted() { Vec::new() } else { self.tails() };
         tails.into_iter().map(Step::Sync).chain([Step::Free(self.next_number)]).collect()
     }

@@ -75,7 +75,9 @@ impl Harness {
     }
 
     fn open(&mut self, log: LogId, generation: u32) {
-        let (name, dir, config) = (name(log), Some(0), Arc::clone(&self.config));
+        let name = name(log);
+        let dir = Some(0);
+        let config = Arc::clone(&self.config);
         self.submit(Effect::Open { log, generation, name, dir, config, replay: false, must_exist: false });
     }
 

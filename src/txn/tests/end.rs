@@ -17,7 +17,8 @@ fn the_first_protocol_keeps_the_epoch_and_accepts_only_the_same_result_again() {
         f.check_refused(end((PID, 4), !is_commit, V1), InvalidTxnState);
         assert_eq!(f.write_markers(), markers(4, is_commit, V1));
         // A retry writes the same state again, so that a deposed coordinator cannot answer it.
-        let (records, state) = (f.log.len(), f.describe());
+        let records = f.log.len();
+        let state = f.describe();
         assert_eq!(f.submit(end((PID, 4), is_commit, V1)), producer(PID, 4));
         assert_eq!((f.log.len(), f.describe()), (records + 1, state));
         f.check_refused(end((PID, 4), !is_commit, V1), InvalidTxnState);
@@ -95,7 +96,8 @@ fn a_new_coordinator_sends_all_markers_again_until_complete_is_stored() {
         for written in [&[][..], &[0][..], &[0, 1][..]] {
             let mut f = Fixture::ongoing(4, protocol);
             f.submit(end((PID, 4), is_commit, protocol));
-            let (all, prepared) = (markers(epoch, is_commit, protocol), f.log.len());
+            let all = markers(epoch, is_commit, protocol);
+            let prepared = f.log.len();
             let part = Markers { partitions: topic_partitions(written), ..all.clone() };
             f.run(|shard, cx| shard.markers_written(cx, &part));
             f.log.truncate(prepared);

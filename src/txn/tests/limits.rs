@@ -54,7 +54,8 @@ fn too_many_partitions_are_refused_together() {
 fn the_prepare_record_of_the_largest_accepted_transaction_fits() {
     for (level, record_bytes_max) in (0..=2).flat_map(|level| (200..240).map(move |bytes| (level, bytes))) {
         let mut f = Fixture::at_epoch(EPOCH_MAX - 1);
-        (f.level, f.record_bytes_max) = (level, record_bytes_max);
+        f.level = level;
+        f.record_bytes_max = record_bytes_max;
         f.submit(abort((PID, EPOCH_MAX - 1), V2));
         f.write_markers();
         let refusal = (0..100).find_map(|index: Partition| {

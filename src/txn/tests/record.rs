@@ -37,7 +37,8 @@ fn records_have_kafkas_bytes() {
         (0, None, None),
     ] {
         let record = Record { transactional_id: "pay-é".to_owned(), version, metadata };
-        let (key, value) = (bytes(KEY), value.map(bytes));
+        let key = bytes(KEY);
+        let value = value.map(bytes);
         assert_eq!(record.encode(), (key.clone(), value.clone()));
         assert_eq!(Record::decode(&key, value.as_deref()), Ok(Some(record)));
     }
@@ -72,7 +73,8 @@ fn the_value_version_follows_the_level() {
 
 #[test]
 fn unknown_key_types_are_skipped_and_unreadable_records_are_errors() {
-    let (key, value) = (bytes(KEY), bytes(PREPARE_V1));
+    let key = bytes(KEY);
+    let value = bytes(PREPARE_V1);
     assert_eq!(Record::decode(&[0, 1, 9], Some(&value)), Ok(None));
     assert!((0..key.len()).all(|length| Record::decode(&key[..length], None).is_err()));
     assert!((0..value.len()).all(|length| Record::decode(&key, Some(&value[..length])).is_err()));

@@ -39,7 +39,8 @@ pub fn check(input: &[u8]) -> bool {
 
 /// Writes the length and the checksum of a batch that has a whole header.
 pub fn seal(batch: &mut [u8]) {
-    let (length, crc) = (batch.len() as i32 - 12, crc32c(&batch[21..]));
+    let length = batch.len() as i32 - 12;
+    let crc = crc32c(&batch[21..]);
     batch[8..12].copy_from_slice(&length.to_be_bytes());
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
 }

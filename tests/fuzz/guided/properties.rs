@@ -48,7 +48,8 @@ fn check_loading(mut entries: Vec<Entry>) -> bool {
         entry.value = PASSWORD.to_owned();
     }
     let broker = BrokerSettings::load(&entries);
-    let (client, security) = (ClientSettings::load(&entries), ClientSecurity::from_entries(&entries));
+    let client = ClientSettings::load(&entries);
+    let security = ClientSecurity::from_entries(&entries);
     let overrides: BTreeMap<String, String> = entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
     let topic = TopicSettings::resolve(&DEFAULTS, &overrides);
     let shown = format!("{broker:?}\n{client:?}\n{security:?}\n{topic:?}");

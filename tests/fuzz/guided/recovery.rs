@@ -56,7 +56,8 @@ pub fn check(input: &[u8]) -> bool {
     let content = log.read_all().expect("a recovered log is readable");
     assert!(segments.concat().starts_with(&content), "the log is not a prefix of its files");
     assert!(content.len() >= intact_bytes(&segments[0]), "an intact batch was dropped");
-    let (mut rest, mut end) = (batches(&content), 0);
+    let mut rest = batches(&content);
+    let mut end = 0;
     for found in rest.by_ref() {
         let header = found.and_then(|(_, bytes)| batch::check(bytes)).expect("a recovered batch is valid");
         assert!(header.base_offset >= end, "the offsets do not ascend");
@@ -83,18 +84,21 @@ fn repair(file_name: &str, part: &[u8]) -> Vec<u8> {
 
 /// The size of the first segment's leading batches that are valid and have consecutive offsets.
 fn intact_bytes(segment: &[u8]) -> usize {
-    let (mut size, mut end) = (0, 0);
+    let mut size = 0;
+    let mut end = 0;
     for (header, bytes) in batches(segment).flatten() {
         if batch::check(bytes).is_err() || header.base_offset != end || header.last_offset() > Offset::from(i32::MAX) {
             break;
         }
-        (size, end) = (size + bytes.len(), header.next_offset());
+        size += bytes.len();
+        end = header.next_offset();
     }
     size
 }
 
 fn check_append(log: &mut Log<MemoryDisk>, content: &[u8]) {
-    let (base_offset, epoch) = (log.end(), i32::MAX);
+    let base_offset = log.end();
+    let epoch = i32::MAX;
     let mut builder = Builder::new(Codec::None, None);
     builder.push(0, None, None, &[]);
     let mut bytes = builder.finish();

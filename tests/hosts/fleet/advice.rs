@@ -60,7 +60,8 @@ fn network(stage: &mut Stage) {
     on(stage, "kq2", "ufw --force disable");
 
     // kq3 gets another address at its next boot. Only the operator's machine knows that.
-    let (old, new) = (address(3), address(50));
+    let old = address(3);
+    let new = address(50);
     for (verb, address) in [("del", &old), ("add", &new)] {
         run("ip", &["-n", &netns(3), "addr", verb, &format!("{address}/24"), "dev", "eth0"]).expect("an address");
     }

@@ -27,7 +27,8 @@ fn start(stage: &Stage, host: &str) -> CommandOutput {
 
 /// Waits until `server.log` of the machine at `index` contains `text`.
 fn wait_for_log(stage: &Stage, index: usize, text: &str) {
-    let (machine, deadline) = (&stage.machines[index], Instant::now() + HANG);
+    let machine = &stage.machines[index];
+    let deadline = Instant::now() + HANG;
     while !machine.read(SERVER_LOG).contains(text) {
         assert!(Instant::now() < deadline, "no `{text}` on {}:\n{}", machine.name, machine.read(SERVER_LOG));
         std::thread::sleep(Duration::from_millis(20));

@@ -14,7 +14,8 @@ use std::os::unix::fs::MetadataExt;
 fn unpack(stage: &Stage) -> BTreeMap<String, String> {
     let file = File::open(stage.home.join("bundle.tar.gz")).expect("a bundle");
     assert_eq!(file.metadata().expect("metadata").mode() & 0o777, 0o600);
-    let (mut archive, mut files) = (tar::Archive::new(GzDecoder::new(file)), BTreeMap::new());
+    let mut archive = tar::Archive::new(GzDecoder::new(file));
+    let mut files = BTreeMap::new();
     for entry in archive.entries().expect("an archive") {
         let entry = entry.expect("an entry");
         let name = String::from_utf8_lossy(&entry.path_bytes()).replace("kq-bundle/", "");

@@ -87,8 +87,8 @@ fn same_tree(stage: &mut Stage) {
 
     // Only --checksum detects a change that keeps the size and mtime.
     let path = here.join("000/part 4/file-401");
-    let (mut content, time) =
-        (fs::read(&path).expect("a file"), fs::metadata(&path).and_then(|m| m.modified()).unwrap());
+    let mut content = fs::read(&path).expect("a file");
+    let time = fs::metadata(&path).and_then(|m| m.modified()).unwrap();
     content[0] ^= 1;
     fs::write(&path, content)
         .and_then(|()| File::open(&path)?.set_modified(time))
@@ -121,7 +121,8 @@ fn names(stage: &mut Stage) {
 /// Sparse files stay sparse, file types may change, special files are skipped, and --diff shows differences.
 fn kinds(stage: &mut Stage) {
     mount_source_dir();
-    let (here, there) = (Path::new("/mnt/kinds"), stage.machines[0].path("/mnt/kinds"));
+    let here = Path::new("/mnt/kinds");
+    let there = stage.machines[0].path("/mnt/kinds");
     fs::create_dir_all(here.join("was a file")).expect("a folder");
     fs::write(here.join("was a file/x"), "x").expect("a file");
     fs::write(here.join("was a folder"), "now a file").expect("a file");
@@ -245,7 +246,8 @@ fn errors(stage: &mut Stage) {
 /// Kills kq, then its agent, while a file is being replaced. The old file stays intact, and the next copy cleans up.
 fn killed(stage: &mut Stage) {
     mount_source_dir();
-    let (here, there) = (Path::new("/mnt/some"), stage.machines[0].path("/mnt/some"));
+    let here = Path::new("/mnt/some");
+    let there = stage.machines[0].path("/mnt/some");
     fs::create_dir(here).expect("a folder");
     fs::write(here.join("big"), tree::noise(8 << 20, 7)).expect("a file");
     stage.kq(&["dist", "/mnt/some", "-N", "kq1"]).exits_with(0);
@@ -309,7 +311,8 @@ fn limit(stage: &mut Stage) {
     while got() < before + 0.1 {
         std::thread::sleep(Duration::from_millis(1));
     }
-    let (started, mut seconds) = (Instant::now(), Vec::new());
+    let started = Instant::now();
+    let mut seconds = Vec::new();
     while kq.try_wait().expect("the process status").is_none() {
         std::thread::sleep(Duration::from_millis(10));
         if started.elapsed() >= Duration::from_secs(seconds.len() as u64 + 1) {
@@ -368,7 +371,8 @@ fn release(stage: &mut Stage) {
 /// Local and remote broker data directories, and excluded paths, are never copied, overwritten or deleted.
 fn data_directories(stage: &mut Stage) {
     mount_source_dir();
-    let (here, there) = (Path::new("/mnt/kafka"), stage.machines[0].path("/mnt/kafka"));
+    let here = Path::new("/mnt/kafka");
+    let there = stage.machines[0].path("/mnt/kafka");
     let write = |root: &Path, name: &str, text: &str| {
         fs::create_dir_all(root.join(name).parent().expect("a parent")).expect("a folder");
         fs::write(root.join(name), text).expect("a file");
@@ -417,8 +421,10 @@ fn speed(stage: &mut Stage) {
     let kq = |path: &str| stage.kq(&["dist", path, "-N", "kq[1-3]"]).exits_with(0).took;
     stage.kq(&["ps", "-N", "kq[1-3]"]).exits_with(0);
     for (path, what) in [("/mnt/release", "a release"), ("/mnt/tree", "10,000 files")] {
-        let (theirs, ours) = (rsync(path, "/srv/"), kq(path));
-        let (theirs_again, ours_again) = (rsync(path, "/srv/"), (0..5).map(|_| kq(path)).min().expect("five"));
+        let theirs = rsync(path, "/srv/");
+        let ours = kq(path);
+        let theirs_again = rsync(path, "/srv/");
+        let ours_again = (0..5).map(|_| kq(path)).min().expect("five");
         let ratio = ours.as_secs_f64() / theirs.as_secs_f64();
         println!("  {what}, cold: kq dist {ours:.2?}, a loop of rsync {theirs:.2?}: {ratio:.2}");
         println!("  {what}, nothing changed: kq dist {ours_again:.2?}, a loop of rsync {theirs_again:.2?}");

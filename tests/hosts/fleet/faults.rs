@@ -177,7 +177,8 @@ fn hangs(stage: &mut Stage) {
     let mut command = stage.command(kq_path());
     let started = Instant::now();
     let mut kq = command.args(upgrade).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("kq");
-    let (mut stderr, mut text) = (BufReader::new(kq.stderr.take().expect("a pipe")), String::new());
+    let mut stderr = BufReader::new(kq.stderr.take().expect("a pipe"));
+    let mut text = String::new();
     while !text.contains("Plan: ") {
         assert!(stderr.read_line(&mut text).expect("text") > 0, "{text}");
     }

@@ -60,7 +60,8 @@ fn tutorial(stage: &mut Stage) {
     let stage = &*stage;
     let run = |command: &str, shown: &str| {
         let output = shell(stage, command).exits_with(0);
-        let (first, last) = (shown.split_whitespace().next(), shown.split_whitespace().last());
+        let first = shown.split_whitespace().next();
+        let last = shown.split_whitespace().last();
         // A table ends with a value that varies.
         let is_table = first.is_some_and(|word| word.bytes().all(|byte| byte.is_ascii_uppercase()));
         let varies = |word: &&str| word.contains(|c: char| c.is_ascii_digit()) && word.ends_with('s');
@@ -73,7 +74,8 @@ fn tutorial(stage: &mut Stage) {
         let mut second_terminal = None;
         for entry in entries.filter(|entry| entry.lines().next().is_some_and(|command| command.contains("kq "))) {
             let (command, shown) = entry.split_once('\n').expect("a command and its output");
-            let (mut command, shown) = (command.to_owned(), shown.to_owned());
+            let mut command = command.to_owned();
+            let shown = shown.to_owned();
             if command.starts_with("for n in") {
                 second_terminal = Some(scope.spawn(move || run(&command, &shown)));
                 let has_lag = || shell(stage, "kq group lag billing --max-lag 0").code == 10;

@@ -30,7 +30,8 @@ impl Load {
     pub fn start_with(stage: &Stage, bootstrap: &str, flags: &str) -> [Load; 2] {
         stage.run(&format!("topic create -C prod librdkafka java {flags}")).exits_with(0);
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/hosts/librdkafka.py");
-        let (python, jars) = (installed("KQ_PYTHON"), format!("{}/*", installed("KAFKA_JARS")));
+        let python = installed("KQ_PYTHON");
+        let jars = format!("{}/*", installed("KAFKA_JARS"));
         // VerifiableProducer disables retries by default. These settings restore the Java client's defaults.
         stage.write("java.properties", "retries=2147483647\nenable.idempotence=true\n");
         let mut librdkafka = stage.command(&python);

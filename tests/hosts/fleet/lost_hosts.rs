@@ -230,7 +230,8 @@ fn replace_on_zookeeper(stage: &mut Stage) {
 fn replace(stage: &mut Stage) {
     stage.write("cluster.toml", &file(stage).replace("host = \"kq2\"\n", "host = \"kq2\" # Second room.\n"));
     deploy_and_fill(stage);
-    let (original, fourth) = (file(stage), address(4));
+    let original = file(stage);
+    let fourth = address(4);
     let command = ["cluster", "replace", "kq2", "kq4", "--address", &fourth];
     let with = |flag: &'static str| [&command[..], &[flag]].concat();
     stage.kq(&with("-y")).exits_with(3).prints("kqd on kq2 is running");

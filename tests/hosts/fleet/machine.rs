@@ -87,7 +87,8 @@ impl Machine {
     /// Links kq into root's cache under the name of its agent, which saves the upload. If the machine cannot see the
     /// build directory, kq uploads the agent as usual.
     pub fn link_agent(&self) {
-        let (kq, cache) = (kq_path(), self.path("/root/.cache/kq"));
+        let kq = kq_path();
+        let cache = self.path("/root/.cache/kq");
         let metadata = fs::metadata(kq).expect("kq");
         let modified_ns = metadata.mtime() * 1_000_000_000 + metadata.mtime_nsec();
         let glibc = Command::new("getconf").arg("GNU_LIBC_VERSION").output().expect("getconf").stdout;

@@ -237,7 +237,8 @@ fn perform(dir: &Path, words: &[&str]) -> ExitCode {
             && is_wanted(name, words)
             && std::fs::File::create_new(dir.join(format!("{name}.begun"))).is_ok()
     };
-    let (mut passed, mut failed) = (0, Vec::new());
+    let mut passed = 0;
+    let mut failed = Vec::new();
     net::bridge().expect("a bridge");
     programs::use_from(dir);
     inherited::hide(Path::new("/"), Path::new(inherited::LAYER));

@@ -94,7 +94,8 @@ fn sysroot(arch: &str) -> String {
 /// The operator's kq is too new for the hosts, so they get their agent from the release.
 fn portable_glibc(stage: &mut Stage) {
     let profile = std::env::var("KQ_BUILD_PROFILE").unwrap_or_else(|_| "dist".to_owned());
-    let (built, lib) = (format!("{DIST}/../x86_64-unknown-linux-gnu/{profile}"), sysroot("x86_64") + "/lib64");
+    let built = format!("{DIST}/../x86_64-unknown-linux-gnu/{profile}");
+    let lib = sysroot("x86_64") + "/lib64";
     // The hosts' own programs need their own glibc, so only kq and kqd get the old loader.
     let patch = format!("patchelf --set-interpreter '{lib}/ld-2.17.so' --force-rpath --set-rpath '{lib}'");
     sh(
@@ -132,7 +133,8 @@ impl Drop for Emulation {
 
 /// One of three hosts has arm64. Its kqd is started by hand, because kq does not recognize a process of qemu.
 fn portable_arm64(stage: &mut Stage) {
-    let (_emulation, root) = (Emulation::begin(stage), sysroot("aarch64"));
+    let _emulation = Emulation::begin(stage);
+    let root = sysroot("aarch64");
     on(
         stage,
         "kq3",
@@ -157,7 +159,8 @@ fn portable_arm64(stage: &mut Stage) {
     );
     stage.run("cluster start -x kq3").exits_with(0);
     stage.run("cluster health --topology cluster.toml --exit-when-healthy --timeout 60s").exits_with(0);
-    let (kq, broker) = ("/opt/kq/current/bin/kq", address(3));
+    let kq = "/opt/kq/current/bin/kq";
+    let broker = address(3);
     on(stage, "kq3", &format!("{kq} topic create orders -p 3 --wait -b {broker}:9092"));
     for (partition, codec) in ["zstd", "lz4", "gzip"].into_iter().enumerate() {
         on(

@@ -39,8 +39,10 @@ pub fn pack_next(stage: &Stage) {
 /// Copies a release into `repo` and gives the user its signing key. Packing is slow, so only the first story that
 /// needs the release packs it, with the kq that `packer` returns.
 fn copy_shared(stage: &Stage, version: &str, packer: impl FnOnce() -> PathBuf) -> PathBuf {
-    let (shared, name) = (stage.home.with_file_name(SHARED_DIR), archive(version));
-    let (repo, config) = (stage.home.join("repo"), stage.home.join("config"));
+    let shared = stage.home.with_file_name(SHARED_DIR);
+    let name = archive(version);
+    let repo = stage.home.join("repo");
+    let config = stage.home.join("config");
     for dir in [&shared, &repo, &config] {
         fs::create_dir_all(dir).expect("a directory");
     }
@@ -67,11 +69,13 @@ fn archive(version: &str) -> String {
 
 /// Makes the programs of the second release by patching the version string in copies, and returns the path of kq.
 fn next_programs(stage: &Stage) -> PathBuf {
-    let (dir, next) = (stage.home.join("next"), next());
+    let dir = stage.home.join("next");
+    let next = next();
     fs::create_dir_all(&dir).expect("a directory");
     let own = Path::new(kq_path());
     // The compiler may inline the first eight bytes of a short string as an integer constant.
-    let (short, short_next) = (&format!("kqd {OWN}")[..8], &format!("kqd {next}")[..8]);
+    let short = &format!("kqd {OWN}")[..8];
+    let short_next = &format!("kqd {next}")[..8];
     let quoted = |text: &str| text.replace('.', "\\.");
     let script = format!("s/{}/{short_next}/g; s/{}/{next}/g", quoted(short), quoted(OWN));
     for program in ["kq", "kqd"] {

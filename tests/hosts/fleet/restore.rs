@@ -136,7 +136,8 @@ fn wiped_cluster(stage: &mut Stage) {
         logs.iter().filter(|log| log["local_start"].as_u64() > Some(7)).count() == 2
     });
     stage.kq(&["group", "seek", "-C", "prod", "billing", "--topic", "orders", "--to", "7", "-y"]).exits_with(0);
-    let (orders, prices) = (read(stage, "orders"), read(stage, "prices"));
+    let orders = read(stage, "orders");
+    let prices = read(stage, "prices");
     let read_at = Instant::now();
     eventually("the bucket has what was read", || read_at.elapsed().as_secs_f64() > backup_age() + 1.0);
 

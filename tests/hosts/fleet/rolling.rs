@@ -41,7 +41,8 @@ struct Job {
 
 impl Job {
     fn start(stage: &Stage, args: &[&str]) -> Job {
-        let (stdout, stderr) = (stage.home.join("job.out"), stage.home.join("job.err"));
+        let stdout = stage.home.join("job.out");
+        let stderr = stage.home.join("job.err");
         let mut command = stage.command(kq_path());
         command.args(args).process_group(0);
         command.stdout(File::create(&stdout).expect("a file")).stderr(File::create(&stderr).expect("a file"));

@@ -31,7 +31,8 @@ fn assert_even(stage: &Stage, count: usize) {
     assert_eq!(brokers.len(), count, "{brokers:?}");
     for field in ["leaders", "replicas"] {
         let counts: Vec<u64> = brokers.iter().map(|broker| broker[field].as_u64().expect("a count")).collect();
-        let (least, most) = (counts.iter().min().expect("a broker"), counts.iter().max().expect("a broker"));
+        let least = counts.iter().min().expect("a broker");
+        let most = counts.iter().max().expect("a broker");
         assert!(*least > 0 && most - least <= 1, "{field}: {counts:?}");
     }
 }
@@ -75,7 +76,8 @@ fn on_zookeeper(stage: &mut Stage) {
     let ensemble = zookeeper::start(stage);
     zookeeper::topology(stage, &ensemble, 3);
     let loads = Load::start(stage, &deploy(stage));
-    let (before, original) = (pids(stage), file(stage));
+    let before = pids(stage);
+    let original = file(stage);
 
     let grown = stage.kq(&["cluster", "scale-out", "kq4", "--address", &address(4)]).exits_with(0);
     println!("{}  scale-out: {:?}", grown.stderr, grown.took);
@@ -119,7 +121,8 @@ fn on_raft(stage: &mut Stage) {
 
 /// Bad input changes neither the topology file nor a host.
 fn refusals(stage: &Stage) {
-    let (original, fourth) = (file(stage), address(4));
+    let original = file(stage);
+    let fourth = address(4);
     let cases: [(&[&str], i32, &str); 9] = [
         (&["scale-out", "kq2"], 2, "the cluster has a broker 2"),
         (&["scale-out", "kq4", "--id", "1"], 2, "id 1 is already used"),

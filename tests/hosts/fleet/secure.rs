@@ -36,7 +36,8 @@ fn under_load(stage: &Stage, connection: &[&str], work: impl FnOnce() + Send) {
     let mut producer = stage.command(kq_path());
     producer.args(["console-producer", "-t", "orders"]).args(connection);
     let mut producer = producer.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("a producer");
-    let (mut input, mut sent) = (producer.stdin.take().expect("a pipe"), 0);
+    let mut input = producer.stdin.take().expect("a pipe");
+    let mut sent = 0;
     std::thread::scope(|scope| {
         let work = scope.spawn(work);
         while !work.is_finished() && writeln!(input, "{sent}").is_ok() {
@@ -80,7 +81,8 @@ fn deploy(stage: &mut Stage) {
     stage.kq(&["acl", "add", "-C", "prod", "alice", "--producer", "--topic", "orders"]).exits_with(0);
 
     let key_stores = || stage.machines.iter().map(|machine| machine.read(KEY_STORE)).collect::<Vec<_>>();
-    let (processes, old) = (pids(stage), key_stores());
+    let processes = pids(stage);
+    let old = key_stores();
     under_load(stage, &alice, || {
         stage.kq(&["cluster", "rotate-certs"]).exits_with(0).prints("on SASL_SSL, BROKER_TLS, CONTROLLER_TLS");
     });

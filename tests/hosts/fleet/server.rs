@@ -44,7 +44,8 @@ impl Server {
         let scheme = if tls.is_some() { "https" } else { "http" };
         let url = format!("{scheme}://{}", listener.local_addr().expect("its address"));
         let server = Server { url, drop_after_bytes: Arc::default(), requested_offsets: Arc::default() };
-        let (breaks, asked) = (Arc::clone(&server.drop_after_bytes), Arc::clone(&server.requested_offsets));
+        let breaks = Arc::clone(&server.drop_after_bytes);
+        let asked = Arc::clone(&server.requested_offsets);
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 // Ignore errors, because clients may disconnect early.
@@ -79,7 +80,8 @@ fn respond(
     asked: &Mutex<Vec<usize>>,
 ) -> std::io::Result<()> {
     let mut input = BufReader::new(&mut stream);
-    let (mut first, mut from) = (String::new(), None);
+    let mut first = String::new();
+    let mut from = None;
     input.read_line(&mut first)?;
     loop {
         let mut line = String::new();
@@ -101,7 +103,8 @@ fn respond(
     let Ok(content) = fs::read(dir.join(path)) else {
         return stream.write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
     };
-    let (left, all) = (content.len().saturating_sub(start), content.len());
+    let left = content.len().saturating_sub(start);
+    let all = content.len();
     let head = match from {
         Some(_) if left == 0 => format!("HTTP/1.1 416 Range Not Satisfiable\r\nContent-Range: bytes */{all}\r\n"),
         Some(_) => format!("HTTP/1.1 206 Partial Content\r\nContent-Range: bytes {start}-{}/{all}\r\n", all - 1),

@@ -40,7 +40,8 @@ pub fn make(root: &Path, files: usize, bytes: usize) {
 
 /// Lists `root` and everything below it, as relative paths.
 fn walk(root: &Path) -> Vec<PathBuf> {
-    let (mut found, mut open) = (Vec::new(), vec![root.to_owned()]);
+    let mut found = Vec::new();
+    let mut open = vec![root.to_owned()];
     while let Some(path) = open.pop() {
         if fs::symlink_metadata(&path).expect("a file").is_dir() {
             open.extend(fs::read_dir(&path).expect("a folder").map(|entry| entry.expect("an entry").path()));
@@ -54,7 +55,8 @@ fn walk(root: &Path) -> Vec<PathBuf> {
 /// Asserts that both trees have the same names, file types, permissions, mtimes and contents.
 #[track_caller]
 pub fn same(here: &Path, there: &Path) {
-    let (names, others) = (walk(here), walk(there));
+    let names = walk(here);
+    let others = walk(there);
     let only = |a: &[PathBuf], b: &[PathBuf]| a.iter().find(|name| b.binary_search(name).is_err()).cloned();
     assert_eq!((only(&names, &others), only(&others, &names)), (None, None), "names that exist on only one side");
     for name in names {
@@ -63,7 +65,8 @@ pub fn same(here: &Path, there: &Path) {
         } else {
             (here.join(&name), there.join(&name))
         };
-        let (old, new) = (fs::symlink_metadata(&a).expect("here"), fs::symlink_metadata(&b).expect("there"));
+        let old = fs::symlink_metadata(&a).expect("here");
+        let new = fs::symlink_metadata(&b).expect("there");
         let facts =
             |meta: &fs::Metadata| (meta.mode(), meta.mtime(), meta.mtime_nsec(), meta.is_file().then_some(meta.len()));
         assert_eq!(facts(&old), facts(&new), "{name:?}: mode, time or size");

@@ -66,12 +66,14 @@ fn load(stage: &mut Stage) {
 /// A release without transactions is refused once the cluster has enabled them, even while the cluster is stopped.
 fn transactions(stage: &Stage) {
     let next = next();
-    let (upgrade, rollback) = (["cluster", "upgrade", &next, "-y"], ["cluster", "rollback", &next, "-y"]);
+    let upgrade = ["cluster", "upgrade", &next, "-y"];
+    let rollback = ["cluster", "rollback", &next, "-y"];
     let with = |command: [&str; 4], flag: &str| stage.kq(&[&command[..], &[flag]].concat());
     let local = stage.home.join(format!("kq/releases/{next}"));
     let remote = stage.machines[2].path(&format!("/opt/kq/releases/{next}"));
     // Without the feature's name, kqd looks like one that predates transactions.
-    let (feature, other) = ("transaction.version", "transaction.unknown");
+    let feature = "transaction.version";
+    let other = "transaction.unknown";
     patch_kqd(&local, feature, other);
     with(upgrade, "--dry-run").exits_with(0);
 
@@ -83,7 +85,8 @@ fn transactions(stage: &Stage) {
 
     // The level is recorded, but the state log does not exist yet.
     stage.kq(&["feature", "upgrade", "-C", "prod", "transaction.version=2"]).exits_with(0);
-    let (before, refusal) = (pids(stage), format!("release {next} does not support transactions"));
+    let before = pids(stage);
+    let refusal = format!("release {next} does not support transactions");
     stage.kq(&upgrade).exits_with(3).prints(&refusal).prints("transaction.version is recorded");
     with(rollback, "--dry-run").exits_with(0);
     patch_kqd(&remote, feature, other);
@@ -192,7 +195,8 @@ fn upgrade_released(stage: &Stage, commit: &str, version: &str) {
 
 /// Replaces text in the kqd of an installed release, and updates the manifest so that the release stays intact.
 pub fn patch_kqd(release: &Path, from: &str, to: &str) {
-    let (program, manifest) = (release.join("bin/kqd"), release.join("MANIFEST"));
+    let program = release.join("bin/kqd");
+    let manifest = release.join("MANIFEST");
     let script = format!("s/{}/{to}/g", from.replace('.', "\\."));
     assert!(
         Command::new("sed").env("LC_ALL", "C").args(["-i", &script]).arg(&program).status().expect("sed").success()
@@ -207,7 +211,8 @@ pub fn patch_kqd(release: &Path, from: &str, to: &str) {
 /// The upgrade stops at the first host that does not come back.
 fn stops(stage: &mut Stage) {
     running(stage);
-    let (before, next) = (pids(stage), next());
+    let before = pids(stage);
+    let next = next();
     // Damage meta.properties, so that kqd fails at startup.
     let owner = stage.machines[1].path("/var/lib/kq/meta.properties");
     let sound = fs::read_to_string(&owner).expect("meta.properties");

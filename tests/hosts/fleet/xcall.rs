@@ -171,7 +171,8 @@ fn fast(stage: &mut Stage) {
         times.sort_unstable();
         (times[4], times[0])
     };
-    let (cold, live) = (median(stage, true), median(stage, false));
+    let cold = median(stage, true);
+    let live = median(stage, false);
     println!("  xcall true on three hosts, median and best: cold {cold:?}, live {live:?}");
 }
 

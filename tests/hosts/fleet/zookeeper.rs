@@ -60,7 +60,8 @@ pub fn topology(stage: &Stage, ensemble: &Ensemble, machines: usize) {
         replicas.max(2) - 1
     );
     for machine in &stage.machines[..machines] {
-        let (id, host) = (machine.id, &machine.name);
+        let id = machine.id;
+        let host = &machine.name;
         text += &format!("\n[[nodes]]\nid = {id}\nhost = \"{host}\"\naddress = \"{}\"\n", address(id));
     }
     stage.write("cluster.toml", &text);

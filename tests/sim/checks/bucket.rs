@@ -35,7 +35,9 @@ impl Cluster {
     pub fn check_local_logs(&mut self) {
         let Some(store) = &self.store else { return };
         let violation = self.partitions().find_map(|(topic, partition_id)| {
-            let (manifest, name, index) = (store.bucket.manifest(partition_id), &topic.name, partition_id.1);
+            let manifest = store.bucket.manifest(partition_id);
+            let name = &topic.name;
+            let index = partition_id.1;
             if manifest.is_some_and(|manifest| manifest.is_deleted) {
                 return Some(format!("{name}-{index} exists, but is being deleted from the bucket"));
             }
@@ -78,7 +80,8 @@ impl Cluster {
     pub fn missing_upload(&self) -> Option<String> {
         let bucket = &self.store.as_ref()?.bucket;
         self.partitions().find_map(|(topic, partition_id)| {
-            let (name, index) = (&topic.name, partition_id.1);
+            let name = &topic.name;
+            let index = partition_id.1;
             let (end, bytes) = bucket.manifest(partition_id).map_or((0, 0), |found| (found.end, found.bytes()));
             if retention_bytes(topic).is_some_and(|limit| bytes > limit + SEGMENT_BYTES_MAX) {
                 return Some(format!("{name}-{index} has {bytes} bytes in the bucket, beyond its retention"));
@@ -113,7 +116,9 @@ impl Cluster {
             let is_gap =
                 consumer.of() == (0, 0) && self.store.as_ref().is_some_and(|store| store.gap == (0..audit.start));
             if !is_ordered && !is_gap && !retention_bytes(topic).is_some_and(is_full) {
-                let (name, start, bytes) = (&topic.name, audit.start, audit.bytes);
+                let name = &topic.name;
+                let start = audit.start;
+                let bytes = audit.bytes;
                 self.oracle.violated(format!("{name} has lost the records below {start}, and has only {bytes} bytes"));
             }
         }

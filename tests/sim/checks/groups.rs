@@ -25,7 +25,8 @@ const MEMBER_EXPIRY_MS: Millis = 460;
 
 /// The usual run, and then the checks of the coordinator's state.
 pub fn run_with_audit(scenario: Scenario) -> Result<(), String> {
-    let (mut cluster, is_slow) = (Cluster::with_workloads(scenario.clone()), scenario.pace > 1);
+    let mut cluster = Cluster::with_workloads(scenario.clone());
+    let is_slow = scenario.pace > 1;
     cluster.run_with_faults();
     cluster.finish();
     if is_slow {
@@ -76,13 +77,17 @@ impl Cluster {
         self.is_silenced = is_member;
         self.advance(self.now + DRAIN_MS);
         // Offsets that expire during an audit make it inconsistent, so repeat it until nothing changes.
-        let (mut kept, mut before) = (None, BTreeMap::new());
+        let mut kept = None;
+        let mut before = BTreeMap::new();
         while self.oracle.violation.is_none() && kept != self.coordinator_stats() {
-            (kept, before) = (self.coordinator_stats(), self.audit_groups());
+            kept = self.coordinator_stats();
+            before = self.audit_groups();
         }
-        let (kept, mut reported) = (kept.unwrap_or_default(), CoordinatorStats::default());
+        let kept = kept.unwrap_or_default();
+        let mut reported = CoordinatorStats::default();
         for (_, Auditor { counted, .. }) in self.auditors() {
-            let (members, offsets) = (reported.members + counted.members, reported.offsets + counted.offsets);
+            let members = reported.members + counted.members;
+            let offsets = reported.offsets + counted.offsets;
             reported = CoordinatorStats { groups: counted.groups, members, offsets, alarms: 0 };
         }
         // Allow for each member's current and superseded timers, and for each group's own.
@@ -97,7 +102,8 @@ impl Cluster {
             cluster.hosts[0].process.as_ref().is_none_or(|it| !it.stopping)
         });
         self.start(0);
-        let (started_at, after) = (self.now, self.audit_groups());
+        let started_at = self.now;
+        let after = self.audit_groups();
         // The members are silent, so they expire if the audit takes long. In slow runs, offsets expire as well.
         let is_in_time =
             self.now - started_at < Millis::from(CLASSIC_SESSION_TIMEOUT_MS_MIN) && self.scenario.pace == 1;

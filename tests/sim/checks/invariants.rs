@@ -220,7 +220,8 @@ impl InvariantChecker {
 
 /// Compares two replicas from the later of their start offsets. The error describes the difference.
 pub fn compare(one: (usize, &Content), other: (usize, &Content)) -> Result<(), String> {
-    let ((host, a), (host_b, b)) = (one, other);
+    let (host, a) = one;
+    let (host_b, b) = other;
     let name = a.name.dir_name();
     let nodes = format!("n{} and n{}", host + 1, host_b + 1);
     if a.end != b.end {
@@ -269,7 +270,8 @@ pub fn compare_keys((host, a): (usize, &Content), (host_b, b): (usize, &Content)
 /// outside of transactions.
 pub fn outcomes(content: &Content, start: Offset) -> Vec<(BatchHeader, &[u8], Option<bool>)> {
     let all: Vec<_> = from(content, start).collect();
-    let (mut next_markers, mut data) = (BTreeMap::new(), Vec::new());
+    let mut next_markers = BTreeMap::new();
+    let mut data = Vec::new();
     for (header, batch) in all.into_iter().rev() {
         if header.is_control() {
             // Compaction empties a marker only after it has removed the transaction's records.

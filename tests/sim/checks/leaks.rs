@@ -28,10 +28,12 @@ impl Cluster {
 
     fn leaked_requests(&self, h: usize) -> Option<String> {
         let process = self.hosts[h].process.as_ref()?;
-        let (status, manager) = (process.node.status(), &process.store.manager);
+        let status = process.node.status();
+        let manager = &process.store.manager;
         // Each other node may wait for records and for metadata.
         let peers = self.conns.values().filter(|conn| conn.server == h && conn.client().is_none()).count();
-        let (requests, bytes) = (status.parked(), status.deferred_request_bytes() + manager.unshared_bytes());
+        let requests = status.parked();
+        let bytes = status.deferred_request_bytes() + manager.unshared_bytes();
         (requests > peers || bytes > 0)
             .then(|| format!("n{} leaks memory: {requests} requests of {peers} peers wait, with {bytes} bytes", h + 1))
     }

@@ -37,7 +37,8 @@ impl Cluster {
             let records = decode(batch, usize::MAX).expect("whole batches");
             let value = records.iter().next().and_then(|record| record.ok()?.value).unwrap_or_default();
             if self.oracle.is_acked(id, header.base_offset, value) {
-                let (name, offset) = (content.name.dir_name(), header.base_offset);
+                let name = content.name.dir_name();
+                let offset = header.base_offset;
                 return self
                     .oracle
                     .violated(format!("n{} truncates acknowledged records: {name} from {offset}", h + 1));

@@ -45,7 +45,8 @@ impl Cluster {
             self.resume_clients(true);
         }
         if let Some(&index) = behind(self).first() {
-            let (name, health) = (self.clients[index].client.client().name(), self.problems());
+            let name = self.clients[index].client.client().name();
+            let health = self.problems();
             self.oracle.violated(format!("{SETTLE_MS_MAX} ms {when}, {name} makes no progress; health: {health:?}"));
         }
     }
@@ -74,7 +75,9 @@ impl Cluster {
         kinds.for_each(|kind| coverage::injected(&self.scenario, kind));
         // Narrow links come in every degree, and a broker counts as slow only at five times the others' time.
         let factor = if fault == Part::NarrowLinks { 5 } else { 3 };
-        let (when, started_at, mut acks) = (format!("into a lasting {fault:?} of n{}", h + 1), self.now, Vec::new());
+        let when = format!("into a lasting {fault:?} of n{}", h + 1);
+        let started_at = self.now;
+        let mut acks = Vec::new();
         let moved_before = self.moved_bytes();
         while self.oracle.violation.is_none() {
             let (latency_ms, entries) = self.watch_writes(&mut acks);
@@ -144,15 +147,18 @@ impl Cluster {
             |cluster: &Cluster| cluster.producers().map(|it| (it.acked, it.latency_sum_ms)).collect::<Vec<_>>();
         let end =
             |cluster: &Cluster| cluster.processes().map(|(_, it)| it.node.status().metadata_end()).max().unwrap_or(0);
-        let (before, end_before) = (totals(self), end(self));
+        let before = totals(self);
+        let end_before = end(self);
         acks.resize(before.len(), (0, self.now));
         for _ in 0..WINDOW_MS / 20 {
             self.advance(self.now + 20);
             for ((count, _), (known, since)) in totals(self).into_iter().zip(&mut *acks) {
                 if count > *known {
-                    (*known, *since) = (count, self.now);
+                    *known = count;
+                    *since = self.now;
                 } else if self.now - *since > UNNOTICED_MS && self.is_reported_healthy() {
-                    let (ms, fault) = (self.now - *since, self.scenario.lasting_fault);
+                    let ms = self.now - *since;
+                    let fault = self.scenario.lasting_fault;
                     self.oracle.violated(format!("health is good, but writes have failed for {ms} ms with {fault:?}"));
                 }
             }

@@ -127,7 +127,8 @@ impl Tree {
                     return Err(ZkError::Version);
                 }
                 undo.push((path.clone(), Some(node.clone())));
-                (node.data, node.version) = (data.clone(), node.version + 1);
+                node.data = data.clone();
+                node.version += 1;
                 Ok(())
             }
             ZkOp::Remove { path } => {

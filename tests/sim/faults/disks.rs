@@ -50,7 +50,8 @@ impl Cluster {
         // These faults can end the process.
         let h = if self.keeps_page_cache(h) && self.faults.afflicted.is_none() { self.faults.victim } else { h };
         let host = &mut self.hosts[h];
-        let (dir, incarnation) = (rng.below(host.disks.len()), host.incarnation);
+        let dir = rng.below(host.disks.len());
+        let incarnation = host.incarnation;
         let disk = host.disks[dir].clone();
         match fault {
             Part::FullDisk => {
@@ -114,7 +115,8 @@ impl Cluster {
         // During the shutdown, a topic may have been created that only this node has.
         let is_everywhere = self.hosts.iter().enumerate().all(|(other, host)| other == h || host.is_settled());
         let host = &mut self.hosts[h];
-        (host.has_lost_data, self.faults.damaged_at) = (true, self.now);
+        host.has_lost_data = true;
+        self.faults.damaged_at = self.now;
         match fault {
             Part::LostDisk if is_everywhere => host.replace_disks(rng.below(host.disks.len()), &mut rng),
             Part::LostDisk => {}
@@ -140,7 +142,8 @@ impl Cluster {
 
     /// The operator moves a partition's directory to the other disk of a stopped host, with its checkpoint entries.
     pub fn move_directory_by_hand(&mut self, h: usize) {
-        let (disks, from) = (&self.hosts[h].disks, self.rng.below(2_usize));
+        let disks = &self.hosts[h].disks;
+        let from = self.rng.below(2_usize);
         let [source, target] = [&disks[from], &disks[1 - from]];
         let mut names = source.list("").unwrap_or_default();
         let is_movable = |name: &String| {
@@ -159,7 +162,8 @@ impl Cluster {
             target.sync_dir(name)?;
             source.remove_dir(name)?;
             for file in [RECOVERY_POINTS, LOG_STARTS, CLEANED, HIGH_WATERMARKS] {
-                let (mut old, mut new) = (read_offsets(source, file)?, read_offsets(target, file)?);
+                let mut old = read_offsets(source, file)?;
+                let mut new = read_offsets(target, file)?;
                 new.remove(&key);
                 new.extend(old.remove_entry(&key));
                 write_offsets(source, file, &old)?;
@@ -229,7 +233,8 @@ fn damage_tails(disk: &MemoryDisk, rng: &mut Rng) {
         let base = |path: &str| path.strip_prefix(&dir_prefix)?.strip_suffix(".log")?.parse::<Offset>().ok();
         let mut segments = files.iter().rev().filter(|(path, _)| base(path).is_some_and(|base| base < point));
         let Some((path, bytes)) = segments.next() else { continue };
-        let (mut all, mut ends) = (batches(bytes), Vec::new());
+        let mut all = batches(bytes);
+        let mut ends = Vec::new();
         while let Some(Ok((header, _))) = all.next()
             && header.base_offset < point
         {

@@ -166,7 +166,8 @@ impl Cluster {
             return;
         }
         let ms_max = if rng.one_in(LONG_ONE_IN) { LONG_MS_MAX } else { self.scenario.fault_ms };
-        let (ms, pause_ms) = (1 + rng.below(ms_max), 1 + rng.below(self.scenario.pause_ms));
+        let ms = 1 + rng.below(ms_max);
+        let pause_ms = 1 + rng.below(self.scenario.pause_ms);
         let wait_ms = if self.inject(fault, &mut rng, ms) { pause_ms } else { pause_ms.min(20 * self.scenario.pace) };
         self.at(self.now + wait_ms, Event::Inject { fault, rng });
     }
@@ -238,7 +239,8 @@ impl Cluster {
 
     /// Ends all conditions, and restarts the nodes that need it. Stopped and paused nodes return in their own time.
     pub fn end_faults(&mut self) {
-        (self.faults.have_ended, self.faults.afflicted) = (true, None);
+        self.faults.have_ended = true;
+        self.faults.afflicted = None;
         self.heal_where(|_| true);
         for h in 0..self.hosts.len() {
             self.hosts[h].loses_mount = false;

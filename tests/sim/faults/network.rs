@@ -67,7 +67,8 @@ impl Cluster {
             ),
             Part::NarrowLinks => Condition::Narrow(both_ways(&[h], &others), 4 + rng.below(40_usize)),
             Part::OneWayLinks => {
-                let (is_mute, only) = (rng.one_in(2), rng.one_in(3).then(|| rng.below(nodes)));
+                let is_mute = rng.one_in(2);
+                let only = rng.one_in(3).then(|| rng.below(nodes));
                 others.retain(|other| only.is_none_or(|only| only == *other));
                 Condition::Blocked(
                     others.into_iter().map(|other| if is_mute { (h, other) } else { (other, h) }).collect(),

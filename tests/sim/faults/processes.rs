@@ -28,7 +28,8 @@ impl Cluster {
                 self.cut_power(spares_some, rng, ms);
             }
             Part::RollingCrash => {
-                let (gap_ms, fault) = (1 + rng.below(60), NodeFault::Crash(any_crash(rng)));
+                let gap_ms = 1 + rng.below(60);
+                let fault = NodeFault::Crash(any_crash(rng));
                 for step in 0..2 + rng.below(3_usize) {
                     let host = (h + step) % self.hosts.len();
                     self.at(self.now + step as Millis * gap_ms, Event::NodeFault { host, fault });
@@ -47,8 +48,8 @@ impl Cluster {
             Part::Pause => self.pause(h, ms),
             // A clock moves forward while its process runs, and backward otherwise.
             Part::ClockJump => {
-                let (ms, host) =
-                    (if rng.one_in(2) { rng.below(400) } else { rng.below(7_200_000) }, &mut self.hosts[h]);
+                let ms = if rng.one_in(2) { rng.below(400) } else { rng.below(7_200_000) };
+                let host = &mut self.hosts[h];
                 host.skew_ms += if host.process.is_some() { ms } else { -ms };
                 self.oracle.clock_jumped(self.now, if host.process.is_some() { ms } else { 0 });
             }

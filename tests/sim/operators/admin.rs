@@ -69,8 +69,10 @@ impl Admin {
 
     /// Applies a random change to a topic or a group.
     fn change(&mut self, cx: &mut Cx<'_>) {
-        let (index, roll) = (cx.rng.below(cx.topics.len()), cx.rng.below(20));
-        let (topic, changing) = (&cx.topics[index], cx.find_topic(Purpose::Changing));
+        let index = cx.rng.below(cx.topics.len());
+        let roll = cx.rng.below(20);
+        let topic = &cx.topics[index];
+        let changing = cx.find_topic(Purpose::Changing);
         // Groups need time between two recreations.
         let recreations = if self.groups.is_empty() { 4 } else { 1 };
         match (roll, changing.and_then(|index| Some((index, cx.topics[index].id?)))) {
@@ -247,7 +249,8 @@ impl Client for Admin {
                 let response: CreateTopicsResponse<'_> = read(bytes, CREATE_VERSION);
                 match ErrorCode::from_code(response.topics[0].error_code) {
                     ErrorCode::None => {
-                        let (id, topic) = (response.topics[0].topic_id, &mut cx.topics[index]);
+                        let id = response.topics[0].topic_id;
+                        let topic = &mut cx.topics[index];
                         topic.id = Some(id);
                         cx.oracle.created(id, topic.partitions, topic.durability, topic.cleanup);
                     }

@@ -42,7 +42,8 @@ impl Reassigner {
 
     /// Assigns the first partition to these replicas and elects the first as leader.
     pub fn command(&mut self, replicas: Vec<NodeId>) {
-        (self.command, self.moved) = (Some(replicas), None);
+        self.command = Some(replicas);
+        self.moved = None;
     }
 
     /// Whether the last command has completed.
@@ -131,7 +132,8 @@ impl Client for Reassigner {
     }
 
     fn disconnected(&mut self) {
-        (self.asked, self.moved) = (None, None);
+        self.asked = None;
+        self.moved = None;
     }
 
     fn name(&self) -> String {

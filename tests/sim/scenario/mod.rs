@@ -94,7 +94,8 @@ impl Scenario {
         let parts = combine(drawn.difference(dropped).copied());
         let has = |part: Part| parts.contains(&part);
         let mut rng = stream(seed, "topology");
-        let (spare, all_vote) = (4 + rng.below(2_usize), rng.one_in(2));
+        let spare = 4 + rng.below(2_usize);
+        let all_vote = rng.one_in(2);
         let sizes = [(Part::OneBroker, 1), (Part::TwoBrokers, 2), (Part::SpareBrokers, spare)];
         let brokers = sizes.iter().find(|(part, _)| has(*part)).map_or(3, |(_, brokers)| *brokers);
         let mut roles = vec![Role::Broker; brokers];

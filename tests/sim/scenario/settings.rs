@@ -103,9 +103,10 @@ impl Scenario {
 
     /// The settings of the node with this index. They change with its incarnation only for [`Part::UnequalMinIsr`].
     pub fn properties(&self, h: usize, incarnation: u64) -> String {
-        let (id, role) = (h + 1, self.roles[h]);
-        let (data, control) =
-            (format!("PLAINTEXT://node{id}:{DATA_PORT}"), format!("CONTROLLER://node{id}:{CONTROLLER_PORT}"));
+        let id = h + 1;
+        let role = self.roles[h];
+        let data = format!("PLAINTEXT://node{id}:{DATA_PORT}");
+        let control = format!("CONTROLLER://node{id}:{CONTROLLER_PORT}");
         let dirs: Vec<String> = (0..self.dirs[h]).map(|dir| format!("/disk{dir}")).collect();
         let mut lines = vec![format!("node.id={id}"), format!("log.dirs={}", dirs.join(","))];
         if self.has(Part::ZooKeeper) || self.is_standalone() {
@@ -124,7 +125,8 @@ impl Scenario {
         }
         lines.extend(self.settings.iter().map(|(name, value)| format!("{name}={value}")));
         // The replicas are those that `kq cluster` configures.
-        let (replicas, min_isr) = (self.replicas(), if self.replicas() == 3 { 2 } else { 1 });
+        let replicas = self.replicas();
+        let min_isr = if self.replicas() == 3 { 2 } else { 1 };
         lines.push(format!("offsets.topic.replication.factor={replicas}\nmin.insync.replicas={min_isr}"));
         for topic in ["transaction.state.log", "share.coordinator.state.topic"] {
             lines.push(format!("{topic}.replication.factor={replicas}\n{topic}.min.isr={min_isr}"));

@@ -149,7 +149,8 @@ impl Client for Auditor {
         match ErrorCode::from_code(code) {
             code if code.is_retriable() => {
                 self.next.push(asked);
-                (cx.wake_in, cx.wrong_node) = (Some(RETRY_BACKOFF_MS), code != ErrorCode::CoordinatorLoadInProgress);
+                cx.wake_in = Some(RETRY_BACKOFF_MS);
+                cx.wrong_node = code != ErrorCode::CoordinatorLoadInProgress;
             }
             code => cx.oracle.violated(format!("the auditor's request for {question} failed with {code}")),
         }

@@ -115,7 +115,8 @@ impl Client for Committer {
                 let found = part.map(|part| part.committed_offset).filter(|offset| *offset >= 0);
                 let is_late = found.is_some_and(|offset| self.late.contains(&offset));
                 if (found < self.floor && !Exemption::LateRequest.when(is_late)) || found > Some(self.sent) {
-                    let (floor, sent) = (self.floor, self.sent);
+                    let floor = self.floor;
+                    let sent = self.sent;
                     let what = format!("{}: {floor:?} was committed, now {found:?}; sent {sent}", self.name());
                     cx.oracle.violated(what);
                 }

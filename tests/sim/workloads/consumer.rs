@@ -149,7 +149,9 @@ impl Consumer {
             ErrorCode::None => {}
             ErrorCode::OffsetOutOfRange => {
                 // Retention may overtake the consumer every time. The next response shows whether it has.
-                (self.offset, self.out_of_range, self.fetches) = (None, Some(from), self.fetches + 1);
+                self.offset = None;
+                self.out_of_range = Some(from);
+                self.fetches += 1;
                 return;
             }
             _ => {
@@ -158,10 +160,12 @@ impl Consumer {
             }
         }
         if part.high_watermark < self.high_watermark {
-            let (before, now) = (self.high_watermark, part.high_watermark);
+            let before = self.high_watermark;
+            let now = part.high_watermark;
             cx.oracle.violated(format!("{}: the high watermark went from {before} to {now}", self.name()));
         }
-        (self.high_watermark, self.fetches) = (part.high_watermark, self.fetches + 1);
+        self.high_watermark = part.high_watermark;
+        self.fetches += 1;
         cx.oracle.observed_high_watermark(partition_id, part.high_watermark);
         let records = match &part.records {
             Some(Records::Bytes(bytes)) => bytes.as_ref(),
@@ -212,7 +216,9 @@ impl Client for Consumer {
         }
         let partition_id = cx.partition_id(self.topic, self.partition);
         if partition_id != self.partition_id {
-            (self.partition_id, self.offset, self.high_watermark) = (partition_id, None, 0);
+            self.partition_id = partition_id;
+            self.offset = None;
+            self.high_watermark = 0;
         }
         let Some(partition_id) = partition_id else {
             cx.wake_in = Some(10 * cx.pace);
@@ -301,7 +307,9 @@ impl Client for Consumer {
     }
 
     fn disconnected(&mut self) {
-        (self.asked, self.stale, self.out_of_range) = (None, false, None);
+        self.asked = None;
+        self.stale = false;
+        self.out_of_range = None;
         if self.leaders_change {
             self.high_watermark = 0;
         }

@@ -60,9 +60,11 @@ pub fn group_settings(pace: Millis) -> String {
 pub fn topic(scenario: &Scenario, name: &str, purpose: Purpose, partitions: i32, cleanup: Cleanup) -> Topic {
     let mut rng = scenario.stream(name);
     let mut configs = vec![("internal.segment.bytes", 600 + rng.below(4_000))];
-    let (is_first, may_expire) = (name == "topic-0", cleanup == Cleanup::Delete && purpose != Purpose::DeadLetters);
+    let is_first = name == "topic-0";
+    let may_expire = cleanup == Cleanup::Delete && purpose != Purpose::DeadLetters;
     let mut is_chosen = |part: Part| (rng.one_in(2) || is_first) && may_expire && scenario.has(part);
-    let (is_tiered, expires) = (is_chosen(Part::TieredTopics), is_chosen(Part::Retention));
+    let is_tiered = is_chosen(Part::TieredTopics);
+    let expires = is_chosen(Part::Retention);
     if is_tiered {
         configs.push(("local.retention.bytes", 1 + rng.below(3_000)));
     }
@@ -88,7 +90,8 @@ pub fn topic(scenario: &Scenario, name: &str, purpose: Purpose, partitions: i32,
 impl Cluster {
     pub fn with_workloads(scenario: Scenario) -> Cluster {
         let mut cluster = Cluster::new(scenario.clone());
-        let (has, mut rng) = (|part: Part| scenario.has(part), scenario.stream("topics"));
+        let has = |part: Part| scenario.has(part);
+        let mut rng = scenario.stream("topics");
         let partitions = 1 + rng.below(if has(Part::ConsumerGroups) || has(Part::StreamsGroup) { 3 } else { 2 });
         cluster.add_topic(topic(&scenario, "topic-0", Purpose::Records, partitions, Cleanup::Delete));
         if rng.one_in(3) || [Part::Compaction, Part::LazyFlush, Part::Transactions].into_iter().any(has) {
@@ -135,7 +138,8 @@ impl Cluster {
         self.add_client(AnyClient::Producer(Producer::idempotent(self.producer_number(), topic, partition)));
         let mut rng = self.scenario.stream((Part::Producers, topic, partition));
         for _ in 0..if self.scenario.has(Part::Producers) { rng.below(3) } else { 0 } {
-            let (id, acks) = (self.producer_number(), *rng.pick(&[0, 1, 1, -1, -1]));
+            let id = self.producer_number();
+            let acks = *rng.pick(&[0, 1, 1, -1, -1]);
             self.add_client(AnyClient::Producer(Producer::plain(id, topic, partition, acks)));
         }
     }

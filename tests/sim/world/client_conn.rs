@@ -148,9 +148,11 @@ impl ClientConn {
 impl Cluster {
     pub fn add_client(&mut self, mut client: AnyClient) {
         let mut rng = self.scenario.stream(client.client().name());
-        let (location, at) = (self.hosts.len() + rng.below(CLIENT_LOCATIONS), self.now + rng.below(60));
+        let location = self.hosts.len() + rng.below(CLIENT_LOCATIONS);
+        let at = self.now + rng.below(60);
         self.at(at, Event::Bootstrap { client_index: self.clients.len() });
-        let (stage, routes) = (Stage::LookingUp, BTreeMap::new());
+        let stage = Stage::LookingUp;
+        let routes = BTreeMap::new();
         let conn = ClientConn {
             client,
             location,
@@ -198,7 +200,10 @@ impl Cluster {
     pub fn connect_client(&mut self, client_index: usize, host: usize, stage: Stage) {
         let conn = self.connect(Initiator::Client(client_index), host, DATA_PORT, self.now);
         let known = &mut self.clients[client_index];
-        (known.stage, known.conn, known.asked, known.answered) = (stage, Some(conn), 0, 0);
+        known.stage = stage;
+        known.conn = Some(conn);
+        known.asked = 0;
+        known.answered = 0;
         let at = self.now + self.rng.below(5);
         self.at(at, Event::Wake { client_index, conn });
     }
@@ -382,7 +387,10 @@ impl Cluster {
             stale_leader: deposed,
         };
         act(client.client(), &mut cx);
-        let (frames, wake_in, hang_up, elsewhere) = (cx.frames, cx.wake_in, cx.hang_up, cx.wrong_node);
+        let frames = cx.frames;
+        let wake_in = cx.wake_in;
+        let hang_up = cx.hang_up;
+        let elsewhere = cx.wrong_node;
         if let AnyClient::Observer(observer) = client
             && let Some(Err(what)) = observer.take_view().map(|view| self.invariants.record_observation(view))
         {

@@ -83,7 +83,8 @@ impl Cluster {
             return;
         }
         connection.last_at[0] = connection.last_at[0].max(self.now + delay);
-        let (at, number) = (connection.last_at[0], connection.number);
+        let at = connection.last_at[0];
+        let number = connection.number;
         self.at(at, Event::ZkRequest { host: h, number, request });
     }
 
@@ -129,7 +130,9 @@ impl Cluster {
         let Some(zookeeper) = &mut self.zookeeper else { return };
         let connection = &mut zookeeper.connections[h];
         connection.last_at[1] = connection.last_at[1].max(self.now + delay);
-        let (at, number, incarnation) = (connection.last_at[1], connection.number, connection.incarnation);
+        let at = connection.last_at[1];
+        let number = connection.number;
+        let incarnation = connection.incarnation;
         self.at(at, Event::ZkDelivery { host: h, incarnation, number, event });
     }
 
@@ -154,8 +157,11 @@ impl Cluster {
         if !connection.up || connection.number != number {
             return;
         }
-        (connection.up, connection.number, connection.last_at) = (false, connection.number + 1, [self.now; 2]);
-        let (incarnation, number) = (connection.incarnation, connection.number);
+        connection.up = false;
+        connection.number += 1;
+        connection.last_at = [self.now; 2];
+        let incarnation = connection.incarnation;
+        let number = connection.number;
         self.at(self.now + again, Event::ZkPoll { host: h, incarnation, number });
         if self.hosts[h].incarnation == incarnation {
             self.oracle.trace(|| format!("{} n{} is disconnected from ZooKeeper", self.now, h + 1));
@@ -169,7 +175,8 @@ impl Cluster {
         if self.hosts[h].incarnation != incarnation || !current || self.hosts[h].process.is_none() {
             return;
         }
-        let (blocked, now) = (self.is_zk_blocked(h), self.now);
+        let blocked = self.is_zk_blocked(h);
+        let now = self.now;
         let again = RECONNECT_MS + self.rng.below(RECONNECT_MS);
         let Some(zookeeper) = &mut self.zookeeper else { return };
         let up = zookeeper.connections[h].up;
@@ -203,7 +210,8 @@ impl Cluster {
         zookeeper.last_active.insert(id, now);
         let timeout_ms = zookeeper.timeout_ms;
         let connection = &mut zookeeper.connections[h];
-        (connection.session, connection.up) = (Some(id), true);
+        connection.session = Some(id);
+        connection.up = true;
         let queued = std::mem::take(&mut connection.queued);
         if session.is_none() {
             self.at(now + timeout_ms, Event::Expiry { session: id });
@@ -236,7 +244,8 @@ impl Cluster {
     pub fn disconnect_zk(&mut self, h: usize, clean: bool) {
         let Some(zookeeper) = &mut self.zookeeper else { return };
         let connection = &mut zookeeper.connections[h];
-        (connection.up, connection.number) = (false, connection.number + 1);
+        connection.up = false;
+        connection.number += 1;
         connection.queued.clear();
         if let Some(session) = connection.session.take().filter(|_| clean) {
             zookeeper.tree.expire(session);

@@ -256,7 +256,8 @@ impl Cluster {
         config.is_cluster_id_placeholder = placeholder.is_some();
         config.accepts_lost_logs = std::mem::take(&mut host.accepts_lost_logs);
         let real_paths: Vec<PathBuf> = settings.log_dirs.iter().map(PathBuf::from).collect();
-        let (mut disks, mut unusable_dirs) = (host.disks.clone(), Vec::new());
+        let mut disks = host.disks.clone();
+        let mut unusable_dirs = Vec::new();
         config.log_dirs.ids.clone_from(&host.disk_ids);
         let loses_mount = std::mem::take(&mut host.loses_mount);
         host.log_history.record_start(loses_mount);
@@ -266,7 +267,8 @@ impl Cluster {
             if self.brokers == 1 && self.rng.one_in(2) && has_logs {
                 // The mount point is an empty directory, which looks like a new disk. It takes no data here, because
                 // the real disk would hide that data later.
-                (disks[1], config.log_dirs.ids[1]) = (MemoryDisk::new(), Uuid([0xee; 16]));
+                disks[1] = MemoryDisk::new();
+                config.log_dirs.ids[1] = Uuid([0xee; 16]);
                 disks[1].set_capacity(Some(0));
             } else {
                 disks.pop();
@@ -280,7 +282,8 @@ impl Cluster {
             let meta = MetaProperties { cluster_id: cluster_id.to_text(), node_id: settings.node_id, directory_id };
             let new_meta = Some(meta).filter(|_| disk.open(META_PROPERTIES).is_err());
             disk.guard_syncs();
-            let (has_run, accepts_damage) = (new_meta.is_none(), config.accepts_lost_logs || has_peers(&settings));
+            let has_run = new_meta.is_none();
+            let accepts_damage = config.accepts_lost_logs || has_peers(&settings);
             match LogDir::load_with(path.clone(), disk, new_meta, &volumes, accepts_damage) {
                 Err(error) if !dirs.is_empty() && has_run && error.kind != DiskErrorKind::Damaged => {
                     config.log_dirs.ids.retain(|id| *id != directory_id);
@@ -292,7 +295,8 @@ impl Cluster {
         }
         if loses_mount || !unusable_dirs.is_empty() {
             // The operator mounts or repairs the disk, and restarts the node.
-            let (incarnation, at) = (host.incarnation, self.now + 1 + self.rng.below(self.scenario.fault_ms));
+            let incarnation = host.incarnation;
+            let at = self.now + 1 + self.rng.below(self.scenario.fault_ms);
             self.at(at, Event::KillIfRunning { host: h, incarnation });
         }
         config.log_dirs.has_partitions =
@@ -354,7 +358,8 @@ impl Cluster {
                 StopKind::Kill | StopKind::Clean => disk.kill(),
             };
         }
-        (host.incarnation, host.paused_until) = (host.incarnation + 1, 0);
+        host.incarnation += 1;
+        host.paused_until = 0;
         // If the other disk is missing at the replay, the last records are set aside, and so leave the log.
         let may_move = self.scenario.has(Part::MoveDirs)
             && !self.scenario.has(Part::UnmountedDisk)

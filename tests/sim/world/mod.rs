@@ -118,7 +118,8 @@ pub struct Cluster {
 impl Cluster {
     /// Nodes that have not started, with no topics and no client but the observer.
     pub fn new(scenario: Scenario) -> Cluster {
-        let (brokers, mut rng) = (scenario.brokers(), scenario.stream("hosts"));
+        let brokers = scenario.brokers();
+        let mut rng = scenario.stream("hosts");
         let session_ms = scenario.settings["zookeeper.session.timeout.ms"];
         let mut cluster = Cluster {
             rng: scenario.stream("world"),

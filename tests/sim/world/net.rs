@@ -211,7 +211,8 @@ impl Cluster {
         if conn.has_gap[way as usize] && !matches!(packet, Packet::Fin) {
             return;
         }
-        let (forward, back) = (self.is_blocked(id, conn, way), self.is_blocked(id, conn, opposite(way)));
+        let forward = self.is_blocked(id, conn, way);
+        let back = self.is_blocked(id, conn, opposite(way));
         let late = matches!(packet, Packet::Frame(_)) && self.is_late(conn, way);
         // The handshake needs both directions.
         let waits = forward || (back && matches!(packet, Packet::Syn));
@@ -257,7 +258,8 @@ impl Cluster {
         self.oracle.trace(|| format!("{} connection {id} breaks", self.now));
         self.deliver(id, first, Packet::Fin);
         if let Some(conn) = self.conns.get_mut(&id) {
-            (conn.stuck_since, conn.has_gap[second as usize]) = (None, true);
+            conn.stuck_since = None;
+            conn.has_gap[second as usize] = true;
             conn.last_at[second as usize] = conn.last_at[second as usize].max(self.now + late);
             let at = conn.last_at[second as usize];
             self.at(at, Event::Arrive { conn: id, way: second, packet: Packet::Fin });
@@ -269,7 +271,8 @@ impl Cluster {
         let mut free = Vec::new();
         for (id, conn) in &self.conns {
             let blocked = |way| self.is_blocked(*id, conn, way);
-            let (there, back) = (blocked(Direction::ToServer), blocked(Direction::ToClient));
+            let there = blocked(Direction::ToServer);
+            let back = blocked(Direction::ToClient);
             if conn.stuck_since.is_some() && !there && !back {
                 free.push((*id, Some(Direction::ToServer), Some(Direction::ToClient)));
             } else if !there || !back {
@@ -371,7 +374,8 @@ impl Cluster {
     pub fn hang_up_at_once(&mut self, id: u64) {
         let Some(conn) = self.conns.remove(&id) else { return };
         if conn.server_open {
-            let (host, incarnation) = (conn.server, self.hosts[conn.server].incarnation);
+            let host = conn.server;
+            let incarnation = self.hosts[conn.server].incarnation;
             self.at(self.now, Event::Gone { host, incarnation, conn: id });
         }
     }
@@ -412,7 +416,8 @@ impl Cluster {
             let server = conn.server == h && conn.server_open;
             conn.initiator_open &= !initiator;
             conn.server_open &= !server;
-            let (initiator_open, server_open) = (conn.initiator_open, conn.server_open);
+            let initiator_open = conn.initiator_open;
+            let server_open = conn.server_open;
             for (lost, way) in
                 [(initiator && server_open, Direction::ToServer), (server && initiator_open, Direction::ToClient)]
             {
@@ -432,7 +437,8 @@ impl Cluster {
 
     /// Reads records for a response. A broker sends damage that it has not found yet, and a real client then disconnects.
     fn read_range(&mut self, h: usize, id: u64, range: &FileRange) -> Option<Vec<u8>> {
-        let (host, is_for_client) = (&mut self.hosts[h], self.conns.get(&id).and_then(Conn::client).is_some());
+        let host = &mut self.hosts[h];
+        let is_for_client = self.conns.get(&id).and_then(Conn::client).is_some();
         let read = host.process.as_mut()?.store.read(range);
         host.sent_bytes += read.as_ref().map_or(0, Vec::len) as u64;
         let is_damaged = |bytes: &[u8]| {

@@ -44,7 +44,8 @@ impl Cluster {
 
     pub fn perform(&mut self, h: usize, effects: Vec<Effect<'_>>) {
         self.check_automatic_actions(h);
-        let (mut stopped, mut again) = (false, Vec::new());
+        let mut stopped = false;
+        let mut again = Vec::new();
         if let Some(drops) =
             self.hosts[h].process.as_ref().map(|it| it.node.status().dropped_share_records()).filter(|it| *it != (0, 0))
         {
@@ -129,7 +130,8 @@ impl Cluster {
                 return self.exit(h, "it has crashed in the middle of a write");
             }
             let Host { process: Some(process), incarnation, skew_ms, .. } = &mut self.hosts[h] else { return };
-            let (incarnation, now) = (*incarnation, self.now + *skew_ms);
+            let incarnation = *incarnation;
+            let now = self.now + *skew_ms;
             process.store.set_ready(process.node.status().is_ready());
             for (level, message) in process.store.manager.output().log_events.drain(..) {
                 coverage::log_message(&message);
@@ -153,7 +155,8 @@ impl Cluster {
             if inputs.is_empty() {
                 return;
             }
-            let (mut effects, mut failed) = (Vec::new(), Vec::new());
+            let mut effects = Vec::new();
+            let mut failed = Vec::new();
             for input in &inputs {
                 self.trace(|| format!("n{} {input:?}", h + 1));
                 self.check_storage_input(h, input);
@@ -202,7 +205,8 @@ impl Cluster {
     pub fn request_once(&mut self, host: usize, bytes: &[u8]) {
         let Some(listener) = self.hosts[host].listener(DATA_PORT) else { return };
         self.next_conn += 1;
-        let (conn, incarnation) = (self.next_conn, self.hosts[host].incarnation);
+        let conn = self.next_conn;
+        let incarnation = self.hosts[host].incarnation;
         self.trace(|| format!("n{} single request on {conn}: key {:?}", host + 1, &bytes[..2]));
         let peer = Peer { listener, host: "outside".to_owned() };
         let summary = self.summarize_request(conn, bytes);
@@ -228,7 +232,8 @@ impl Cluster {
     /// Sends a frame on a peer channel, connecting first if needed.
     fn send(&mut self, h: usize, node: NodeId, channel: Channel, frame: Vec<u8>) {
         let Some(process) = &self.hosts[h].process else { return };
-        let (known, key) = (process.peer_conns.get(&(node, channel)).copied(), (node, channel));
+        let known = process.peer_conns.get(&(node, channel)).copied();
+        let key = (node, channel);
         let address = process.addresses.get(&key).filter(|_| known.is_none()).cloned();
         match known.or_else(|| self.connect_peer(h, node, channel, address)) {
             Some(conn) => self.post(conn, Direction::ToServer, Packet::Frame(frame)),
@@ -239,7 +244,9 @@ impl Cluster {
     /// Delivers a request frame to a node.
     pub fn frame_for(&mut self, conn: u64, bytes: &[u8]) {
         let Some(known) = self.conns.get_mut(&conn) else { return };
-        let (host, slot, peer) = (known.server, known.next_slot, known.peer.clone());
+        let host = known.server;
+        let slot = known.next_slot;
+        let peer = known.peer.clone();
         known.next_slot += 1;
         self.trace(|| format!("n{} frame {slot} of {}, {conn}: key {:?}", host + 1, peer.host, &bytes[..2]));
         if slot == 0 {

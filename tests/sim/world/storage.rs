@@ -131,7 +131,8 @@ impl Storage {
     /// Takes the inputs for the node, and the batches whose appends they complete. As in the daemon, the inputs must be
     /// delivered before time passes.
     pub fn take_inputs(&mut self) -> (Vec<Input<'static>>, Vec<Written>) {
-        let (inputs, mut written) = (std::mem::take(&mut self.manager.output().inputs), Vec::new());
+        let inputs = std::mem::take(&mut self.manager.output().inputs);
+        let mut written = Vec::new();
         for input in &inputs {
             if let Input::Appended { log, result, .. } = input {
                 let end = result.as_ref().map_or(Offset::MAX, |appended| appended.end);
@@ -251,7 +252,8 @@ impl Storage {
 
     /// The bytes of a range that was located in this pass. A failed read is reported to the manager, as in the daemon.
     pub fn read(&mut self, range: &FileRange) -> Result<Vec<u8>, String> {
-        let (file, mut bytes) = (self.manager.file_of(range)?, vec![0; range.len as usize]);
+        let file = self.manager.file_of(range)?;
+        let mut bytes = vec![0; range.len as usize];
         match file.read_at(&mut bytes, range.position) {
             Ok(read) if read < bytes.len() => return Err("a range beyond the end of its file".to_owned()),
             Ok(_) => {}
@@ -299,7 +301,10 @@ impl Storage {
         let log = self.manager.log_mut(id)?;
         let is_intact = |bytes: &Vec<u8>| batches(bytes).all(|batch| batch.and_then(|(_, batch)| check(batch)).is_ok());
         let bytes = log.read_all().ok().filter(is_intact);
-        let (name, start, end, is_damaged) = (log.name().clone(), log.start(), log.end(), bytes.is_none());
+        let name = log.name().clone();
+        let start = log.start();
+        let end = log.end();
+        let is_damaged = bytes.is_none();
         Some(Content { name, start, end, bytes: bytes.unwrap_or_default(), is_damaged })
     }
 

@@ -32,7 +32,8 @@ fn set_quota(world: &mut World, entity_type: &str, name: Option<&str>, key: &str
 
 /// One record of `bytes` bytes for the topic `t`.
 fn produce_request(world: &World, acks: i16, bytes: usize) -> ProduceRequest<'static> {
-    let (mut builder, value) = (Builder::new(Codec::None, None), vec![0; bytes]);
+    let mut builder = Builder::new(Codec::None, None);
+    let value = vec![0; bytes];
     builder.push(world.now, None, Some(value.as_slice()), &[]);
     let records = Some(Records::Bytes(builder.finish().into()));
     let partition_data = vec![PartitionProduceData { index: 0, records }];
@@ -41,7 +42,8 @@ fn produce_request(world: &World, acks: i16, bytes: usize) -> ProduceRequest<'st
 }
 
 fn produce_as_admin(world: &mut World, bytes: usize) {
-    let (conn, request) = (connect_as(world, 1, "admin"), produce_request(world, -1, bytes));
+    let conn = connect_as(world, 1, "admin");
+    let request = produce_request(world, -1, bytes);
     assert_eq!(call::<Produce>(world, conn, 9, &request).responses[0].partition_responses[0].error_code, 0);
 }
 
@@ -90,12 +92,14 @@ fn a_throttled_fetch_is_empty_and_keeps_its_session() {
     }
     set_quota(&mut world, "user", None, "consumer_byte_rate", 1_000.0);
     let conn = connect_as(&mut world, 1, "alice");
-    let (mut session_id, mut session_epoch) = (0, 0);
+    let mut session_id = 0;
+    let mut session_epoch = 0;
     let mut fetch = |world: &mut World, request: FetchRequest<'static>| {
         let response = call::<Fetch>(world, conn, 12, &FetchRequest { session_id, session_epoch, ..request });
         assert!(response.error_code == 0 && response.session_id != 0, "{response:?}");
         assert_eq!(world.throttle_ms[&conn], response.throttle_time_ms as u32);
-        (session_id, session_epoch) = (response.session_id, session_epoch + 1);
+        session_id = response.session_id;
+        session_epoch += 1;
         response
     };
     let mut offset = 0;
@@ -222,7 +226,8 @@ fn new_connections_are_limited_per_address_and_per_broker() {
     set_quota(&mut world, "ip", Some("192.0.2.1"), "connection_creation_rate", 1.0);
     let now = world.now;
     let mut admitted = |now: i64, listener: usize, host: u8| {
-        let (node, ip) = (world.node(1), IpAddr::from([192, 0, 2, host]));
+        let node = world.node(1);
+        let ip = IpAddr::from([192, 0, 2, host]);
         let mut effects = Vec::new();
         (0..30).for_each(|id| node.step(now, Input::Accepted { conn: ConnId(id), listener, ip }, &mut effects));
         let delay = |effect| if let Effect::Admit { delay_ms, .. } = effect { delay_ms } else { None };

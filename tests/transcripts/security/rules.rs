@@ -33,7 +33,8 @@ fn setup(rights: &[Operation]) -> (World, ConnId, ConnId) {
         allow(&mut world, "alice", *right, Topic, "a");
         allow(&mut world, "alice", *right, Topic, "z");
     }
-    let (admin, alice) = (connect_as(&mut world, 1, "admin"), connect_as(&mut world, 1, "alice"));
+    let admin = connect_as(&mut world, 1, "admin");
+    let alice = connect_as(&mut world, 1, "alice");
     (world, admin, alice)
 }
 
@@ -365,7 +366,8 @@ fn a_subscription_does_not_include_hidden_topics() {
     };
     assert_eq!(call::<ConsumerGroupHeartbeat>(&mut world, alice, 1, &join).error_code, TOPIC_DENIED);
 
-    (join.subscribed_topic_names, join.subscribed_topic_regex) = (None, Some("a|hidden".into()));
+    join.subscribed_topic_names = None;
+    join.subscribed_topic_regex = Some("a|hidden".into());
     let assignment = call::<ConsumerGroupHeartbeat>(&mut world, alice, 1, &join).assignment.expect("an assignment");
     let ids: Vec<Uuid> = assignment.topic_partitions.iter().map(|topic| topic.topic_id).collect();
     assert_eq!(ids, [id_of(&mut world, admin, "a")]);

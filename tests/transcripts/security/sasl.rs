@@ -163,7 +163,8 @@ fn an_unknown_mechanism_gets_the_enabled_ones() {
 #[test]
 fn a_failure_is_delayed_and_nothing_behind_it_is_served() {
     let mut world = start_sasl("");
-    let (conn, started) = (world.connect(1), world.now);
+    let conn = world.connect(1);
+    let started = world.now;
     for password in ["wrong-secret", "alice-secret"] {
         world.send(conn, 1, &handshake("PLAIN"));
         world.send(conn, 1, &token(&format!("\0alice\0{password}")));
@@ -233,7 +234,8 @@ fn after_handshake_v0_tokens_are_bare() {
     assert!(is_served(&mut world, conn));
 
     // A failure only closes the connection.
-    let (conn, started) = (world.connect(1), world.now);
+    let conn = world.connect(1);
+    let started = world.now;
     assert_eq!(call::<SaslHandshake>(&mut world, conn, 0, &handshake("PLAIN")).error_code, 0);
     world.send_frame(conn, b"\0alice\0wrong".to_vec());
     assert_eq!((world.next_frame(conn), world.now), (None, started + 100));
@@ -241,7 +243,9 @@ fn after_handshake_v0_tokens_are_bare() {
     // PLAIN succeeds with an empty frame. The world does not deliver those, so this steps the node directly.
     let conn = world.connect(1);
     assert_eq!(call::<SaslHandshake>(&mut world, conn, 0, &handshake("PLAIN")).error_code, 0);
-    let (now, peer, mut out) = (world.now, Peer { listener: 0, host: "h".to_owned() }, Vec::new());
+    let now = world.now;
+    let peer = Peer { listener: 0, host: "h".to_owned() };
+    let mut out = Vec::new();
     world.node(1).step(
         now,
         Input::Frame { conn, slot: 1, peer: &peer, bytes: b"\0alice\0alice-secret", summary: None },
@@ -273,7 +277,8 @@ fn an_expired_session_can_only_reauthenticate() {
         let conn = world.connect(1);
         assert_eq!(login(&mut world, conn, OAuthBearer, "", secret), Ok(Some(lifetime_ms)));
     }
-    let (expiring, renewed) = (connect_as_alice(&mut world), connect_as_alice(&mut world));
+    let expiring = connect_as_alice(&mut world);
+    let renewed = connect_as_alice(&mut world);
     world.run(5_000, |_| false);
     assert!(is_served(&mut world, expiring));
     world.run(1, |_| false);

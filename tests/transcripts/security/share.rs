@@ -31,7 +31,8 @@ fn setup() -> (World, ConnId, ConnId, Vec<TopicId>) {
     for (operation, kind, name) in [(Read, Topic, "a"), (Read, Topic, "z"), (Read, Group, "g"), (Delete, Group, "g")] {
         allow(&mut world, "alice", operation, kind, name);
     }
-    let (admin, alice) = (connect_as(&mut world, 1, "admin"), connect_as(&mut world, 1, "alice"));
+    let admin = connect_as(&mut world, 1, "admin");
+    let alice = connect_as(&mut world, 1, "alice");
     call::<FindCoordinator>(&mut world, admin, 3, &FindCoordinatorRequest { key: "g".into(), ..Default::default() });
     for _ in 0..10 {
         world.run(1_000, |_| false);

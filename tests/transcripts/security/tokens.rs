@@ -60,7 +60,8 @@ fn every_broker_requires_a_login_and_then_a_secret_key() {
     for (properties, expected) in [("", [61; 4]), (TOKENS, enabled), ("delegation.token.master.key=k\n", enabled)] {
         let world = &mut start(&[1, 2, 3], properties);
         for id in [1, 2, 3] {
-            let (anonymous, alice) = (world.connect(id), connect_as(world, id, "alice"));
+            let anonymous = world.connect(id);
+            let alice = connect_as(world, id, "alice");
             assert_eq!((error_codes(world, anonymous), error_codes(world, alice)), ([64; 4], expected), "{properties}");
         }
     }
@@ -71,7 +72,8 @@ fn an_owner_must_be_a_user() {
     let world = &mut start(&[1], &format!("{AUTHORIZER}{TOKENS}"));
     let admin = connect_as(world, 1, "admin");
     for kind in [Some("Group"), Some(""), None] {
-        let (owner_principal_type, owner_principal_name) = (kind.map(Into::into), Some("node".into()));
+        let owner_principal_type = kind.map(Into::into);
+        let owner_principal_name = Some("node".into());
         let request = CreateDelegationTokenRequest { owner_principal_type, owner_principal_name, ..Default::default() };
         assert_eq!(call::<CreateDelegationToken>(world, admin, 3, &request).error_code, 67);
     }
@@ -80,7 +82,9 @@ fn an_owner_must_be_a_user() {
 #[test]
 fn a_token_logs_in_as_its_owner_and_is_not_a_user() {
     let (mut world, _, token) = start_with_token();
-    let (world, id, password) = (&mut world, &*token.token_id, STANDARD.encode(&token.hmac));
+    let world = &mut world;
+    let id = &*token.token_id;
+    let password = STANDARD.encode(&token.hmac);
     let conn = world.connect(1);
     token_login(world, conn, id, &password).expect("a login");
     assert_eq!(error_codes(world, conn), [64; 4]);
@@ -99,7 +103,9 @@ fn a_token_logs_in_as_its_owner_and_is_not_a_user() {
 #[test]
 fn expiry_ends_sessions_and_logins_before_the_token_is_deleted() {
     let (mut world, alice, token) = start_with_token();
-    let (world, id, password) = (&mut world, &*token.token_id, STANDARD.encode(&token.hmac));
+    let world = &mut world;
+    let id = &*token.token_id;
+    let password = STANDARD.encode(&token.hmac);
     let [stale, renewed] = [1; 2].map(|node| world.connect(node));
     for conn in [stale, renewed] {
         assert_eq!(token_login(world, conn, id, &password), Ok(Some(token.expiry_timestamp_ms - world.now)));

@@ -201,7 +201,9 @@ fn a_request_that_outlives_its_connection_is_authorized_as_its_sender() {
     let conn = connect_as(&mut world, 1, "alice");
     // The first batch is too large to validate inline, so the second request waits for a worker.
     let frames = [Codec::Gzip, Codec::None].map(|codec| world.frame(9, &produce(0, codec)));
-    let (now, peer, mut effects) = (world.now, Peer { listener: 0, host: "h".to_owned() }, Vec::new());
+    let now = world.now;
+    let peer = Peer { listener: 0, host: "h".to_owned() };
+    let mut effects = Vec::new();
     for (slot, bytes) in (0..).zip(&frames) {
         world.node(1).step(now, Input::Frame { conn, slot, peer: &peer, bytes, summary: None }, &mut effects);
     }

@@ -8,7 +8,8 @@ use kq::engine::Channel;
 fn a_repeated_deletion_spares_a_new_topic_of_the_same_name() {
     for (version, is_recreated) in [(0, true), (1, true), (6, true), (0, false), (1, false), (6, false)] {
         let mut world = cluster();
-        let (controller, forwarder) = (1, 2);
+        let controller = 1;
+        let forwarder = 2;
         assert_eq!(world.create(controller, "t", 1, 3), ErrorCode::None);
         world.await_leader(forwarder, "t", 3);
         world.hold(Hold::RepliesFrom(controller, Channel::Control));

@@ -115,7 +115,8 @@ impl World {
         topic: &str,
         value: &str,
     ) -> Result<Offset, ErrorCode> {
-        let (conn, request) = (self.connect(at), self.produce_request(producer, topic, value));
+        let conn = self.connect(at);
+        let request = self.produce_request(producer, topic, value);
         self.ask(conn, 9, &request, |body| {
             let response = ProduceResponse::read(body, 9).expect("a response");
             let part = &response.responses[0].partition_responses[0];

@@ -72,7 +72,8 @@ fn fetch_response(records: &[&[u8]]) -> Vec<u8> {
 fn checking_batches_ahead_changes_no_effect() {
     let [plain, checked] = [false, true].map(|checks_ahead| {
         let (mut world, leader, _) = replicated();
-        (world.checks_ahead, world.trace) = (checks_ahead, Some(Vec::new()));
+        world.checks_ahead = checks_ahead;
+        world.trace = Some(Vec::new());
         let conn = world.connect(leader);
         for codec in Codec::ALL {
             // The topic refuses the second timestamp.
@@ -120,7 +121,8 @@ fn a_follower_skips_the_checksum_only_with_the_proof_for_that_response() {
         };
         let at = bytes.windows(VALUE.len()).position(|window| window == VALUE).expect("the record");
         bytes[at] ^= 1;
-        let (now, mut effects) = (world.now, Vec::new());
+        let now = world.now;
+        let mut effects = Vec::new();
         let node = world.node(follower);
         node.step(
             now,
@@ -139,10 +141,12 @@ fn the_records_of_a_summarized_request_are_not_read() {
         let summary =
             summarize(&world.frame(9, &produce_request(1, batch.clone())), &mut (1 << 20)).expect("a summary");
         batch[HEADER_BYTES..].fill(0xff);
-        let (bytes, peer) = (world.frame(9, &produce_request(1, batch)), Peer { listener: 0, host: "h".to_owned() });
+        let bytes = world.frame(9, &produce_request(1, batch));
+        let peer = Peer { listener: 0, host: "h".to_owned() };
         let frame =
             Input::Frame { conn: world.connect(1), slot: 0, peer: &peer, bytes: &bytes, summary: Some(summary) };
-        let (now, mut effects) = (world.now, Vec::new());
+        let now = world.now;
+        let mut effects = Vec::new();
         world.node(1).step(now, frame, &mut effects);
         assert!(has_append(&effects), "{codec}: {effects:?}");
     }
@@ -151,7 +155,8 @@ fn the_records_of_a_summarized_request_are_not_read() {
 #[test]
 fn pipelined_requests_wait_for_their_writes_without_being_deferred() {
     let mut world = standalone();
-    let (producer, consumer) = (world.connect(1), world.connect(1));
+    let producer = world.connect(1);
+    let consumer = world.connect(1);
     let partitions = vec![FetchPartition { partition_max_bytes: 1 << 20, ..Default::default() }];
     let topics = vec![FetchTopic { topic: "t".into(), partitions, ..Default::default() }];
     world.send(consumer, 12, &FetchRequest { max_wait_ms: 10_000, min_bytes: 1, topics, ..Default::default() });
@@ -186,7 +191,8 @@ fn deleting_records_during_an_append_saves_the_producer_state() {
     let id = world.producer_id(1);
     assert_eq!(world.produce_as((id, 0), 1, "t", "a"), Ok(0));
     world.hold(Hold::Appends(1));
-    let (producer, admin) = (world.connect(1), world.connect(1));
+    let producer = world.connect(1);
+    let admin = world.connect(1);
     send_record(&mut world, producer, 1);
     world.trace = Some(Vec::new());
     let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: 1 }];

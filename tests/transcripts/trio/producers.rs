@@ -63,7 +63,8 @@ fn a_first_batch_that_went_to_the_previous_leader_is_not_overtaken() {
 fn a_leader_that_may_have_forgotten_a_producer_waits_for_its_first_batch() {
     // The producer id is older than the log, so its earlier batches may have been removed from it.
     let mut world = cluster();
-    let (id, silent) = (world.producer_id(1), world.producer_id(1));
+    let id = world.producer_id(1);
+    let silent = world.producer_id(1);
     assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
     let (leader, _) = world.await_leader(1, "t", 3);
     // A producer that continues on a recreated topic keeps its sequence number.

@@ -209,7 +209,8 @@ fn a_follower_fetches_other_partitions_while_it_persists_one() {
     }
     world.hold(world::Hold::Appends(2));
     let conns = [("a", "waits for the disk"), ("b", "is fetched meanwhile")].map(|(topic, value)| {
-        let (conn, request) = (world.connect(1), world.produce_request((-1, -1), topic, value));
+        let conn = world.connect(1);
+        let request = world.produce_request((-1, -1), topic, value);
         world.send(conn, 9, &request);
         assert!(!world.run(5, |world| world.has_reply(conn)), "the follower has not persisted it");
         assert!(world.disk(2).has_value(value), "{value}");

@@ -17,7 +17,8 @@ impl World {
     fn set_all(&mut self, at: NodeId, (kind, name): (i8, &str), key: &str, values: &[&str]) {
         let mut asked = Vec::new();
         for value in values {
-            let (name, key) = (name.to_owned().into(), key.to_owned().into());
+            let name = name.to_owned().into();
+            let key = key.to_owned().into();
             let config = AlterableConfig { name: key, value: Some((*value).to_owned().into()), ..Default::default() };
             let resource = AlterConfigsResource { resource_type: kind, resource_name: name, configs: vec![config] };
             let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };

@@ -114,7 +114,8 @@ impl World {
 
     pub fn with_cluster_id(ids: &[NodeId], properties: &str, cluster_id: Uuid) -> World {
         let nodes = ids.iter().map(|id| (*id, NodeSlot::default())).collect();
-        let (message, replies) = (VecDeque::new(), VecDeque::new());
+        let message = VecDeque::new();
+        let replies = VecDeque::new();
         let mut world = World {
             now: 1_000,
             nodes,
@@ -358,7 +359,8 @@ impl World {
 
     pub fn send_frame(&mut self, conn: ConnId, bytes: Vec<u8>) {
         let (line, to, _) = self.connections.get_mut(&conn).expect("an open connection");
-        let (slot, to) = (line.next_slot, *to);
+        let slot = line.next_slot;
+        let to = *to;
         line.next_slot += 1;
         let peer = line.peer.clone().unwrap_or_else(|| default_peer(PLAINTEXT));
         self.in_flight.push_back(InFlight::Frame { to, conn, slot, peer, bytes });

@@ -162,7 +162,8 @@ pub fn list_clients(kafka: &mut Kafka, selection: Selection<'_>) -> Result<Clien
     };
     let mut applications: BTreeMap<Identity, Application> = BTreeMap::new();
     let mut refused: BTreeMap<(Identity, String), Refused> = BTreeMap::new();
-    let (mut failures, mut has_answer) = (Vec::new(), false);
+    let mut failures = Vec::new();
+    let mut has_answer = false;
     for (broker, answer) in answers.into_iter().filter_map(|(broker, answer)| Some((broker, answer?))) {
         has_answer |= answer.is_ok();
         for page in answer.map_err(|failure| failures.push(failure)).unwrap_or_default() {
@@ -180,15 +181,16 @@ pub fn list_clients(kafka: &mut Kafka, selection: Selection<'_>) -> Result<Clien
                 let all =
                     refused.entry(key).or_insert(Refused { identity, reason, ms_ago: *ms_ago, ..Refused::default() });
                 all.brokers.insert(broker);
-                (all.count, all.ms_ago) = (all.count + count, all.ms_ago.min(*ms_ago));
+                all.count += count;
+                all.ms_ago = all.ms_ago.min(*ms_ago);
             }
         }
     }
     if !has_answer && !failures.is_empty() {
         return Err(failures.remove(0));
     }
-    let (mut applications, mut refused) =
-        (Vec::from_iter(applications.into_values()), Vec::from_iter(refused.into_values()));
+    let mut applications = Vec::from_iter(applications.into_values());
+    let mut refused = Vec::from_iter(refused.into_values());
     applications.shared_sort_by_key(|it| Reverse(it.bytes_in_per_second + it.bytes_out_per_second));
     refused.shared_sort_by_key(|it| it.ms_ago);
     Ok(Clients { applications, refused, failures })
@@ -217,7 +219,8 @@ fn pages(kafka: &mut Kafka, to: To, topics: &Option<Vec<TopicId>>) -> Result<Vec
             Failure::new(NOT_SUPPORTED, format!("the broker at {} does not list its clients", link.address()));
         return Err(failure.hint("this needs kqd 0.5.0 or later"));
     }
-    let (mut request, mut pages) = (DescribeClientsRequest { cursor: 0, topics: topics.clone() }, Vec::new());
+    let mut request = DescribeClientsRequest { cursor: 0, topics: topics.clone() };
+    let mut pages = Vec::new();
     loop {
         let page = kafka.call::<DescribeClients>(to, &request)?;
         let (error_code, next) = page.read().map(|response| (response.error_code, response.next_cursor))?;

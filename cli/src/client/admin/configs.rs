@@ -260,7 +260,8 @@ pub fn refresh_nodes(kafka: &mut Kafka, bootstrap: Bootstrap) -> Result<(), Fail
     kafka.cluster.controller = Some(response.controller_id).filter(|id| *id >= 0);
     kafka.cluster.brokers.clear();
     for node in &response.brokers {
-        let (id, port) = (node.broker_id, u16::try_from(node.port).unwrap_or(0));
+        let id = node.broker_id;
+        let port = u16::try_from(node.port).unwrap_or(0);
         kafka.cluster.brokers.insert(id, Broker { id, host: node.host.to_string(), port, rack: None });
     }
     Ok(())

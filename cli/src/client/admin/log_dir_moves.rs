@@ -87,7 +87,8 @@ fn start_on(kafka: &mut Kafka, broker: i32, pending: &mut ReplicaDirs) -> Result
     let response = answer.read()?;
     for topic in &response.results {
         for result in &topic.partitions {
-            let (name, index) = (topic.topic_name.to_string(), result.partition_index);
+            let name = topic.topic_name.to_string();
+            let index = result.partition_index;
             match ErrorCode::from_code(result.error_code) {
                 ErrorCode::None => drop(pending.remove(&(broker, (name, index)))),
                 ErrorCode::ReplicaNotAvailable => {}

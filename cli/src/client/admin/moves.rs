@@ -129,7 +129,8 @@ pub fn list_moves(kafka: &mut Kafka) -> Result<Reassignments, Failure> {
         let request = ListPartitionReassignmentsRequest { timeout_ms: kafka.timeout_ms(), topics: None };
         let answer = call_controller::<ListPartitionReassignments>(kafka, &request, &mut retry)?;
         let response = answer.read()?;
-        let (code, words) = (response.error_code, response.error_message.as_deref());
+        let code = response.error_code;
+        let words = response.error_message.as_deref();
         if should_retry(kafka, code, "cannot list partition reassignments", words, &mut retry)? {
             continue;
         }
@@ -194,7 +195,8 @@ pub fn alter_reassignments(
         };
         let answer = call_controller::<AlterPartitionReassignments>(kafka, &request, &mut retry)?;
         let response = answer.read()?;
-        let (code, words) = (response.error_code, response.error_message.as_deref());
+        let code = response.error_code;
+        let words = response.error_message.as_deref();
         if should_retry(kafka, code, "cannot reassign partitions", words, &mut retry)? {
             continue;
         }
@@ -254,7 +256,8 @@ pub fn unregister_broker(kafka: &mut Kafka, broker_id: i32) -> Result<(), Failur
     loop {
         let answer = call_controller::<UnregisterBroker>(kafka, &UnregisterBrokerRequest { broker_id }, &mut retry)?;
         let response = answer.read()?;
-        let (code, words) = (response.error_code, response.error_message.as_deref());
+        let code = response.error_code;
+        let words = response.error_message.as_deref();
         if should_retry(kafka, code, &format!("broker {broker_id}"), words, &mut retry)? {
             continue;
         }

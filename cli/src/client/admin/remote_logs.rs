@@ -77,7 +77,8 @@ pub fn describe_remote_logs(
     kafka: &mut Kafka,
     topics: &[String],
 ) -> Result<(BTreeMap<TopicPartition, RemoteLog>, Vec<Failure>), Failure> {
-    let (mut found, mut failures) = (BTreeMap::new(), Vec::new());
+    let mut found = BTreeMap::new();
+    let mut failures = Vec::new();
     if topics.is_empty() || !has_remote_store(kafka)? {
         return Ok((found, failures));
     }
@@ -102,7 +103,8 @@ pub fn remote_problems(kafka: &mut Kafka) -> Result<Vec<String>, Failure> {
     if kafka.link(To::Any)?.connection().version_of::<DescribeRemoteLogs>().is_err() {
         return Ok(problems);
     }
-    let (mut is_used, mut without) = (false, Vec::new());
+    let mut is_used = false;
+    let mut without = Vec::new();
     for (id, status) in kafka.ask_each_broker(BROKER_TIMEOUT, |kafka, to| remote_status(kafka, to, None)) {
         match status {
             Ok(status) if !status.has_store => without.push(format!("broker {id} has no remote store")),

@@ -132,7 +132,8 @@ pub fn users_with_other_password(
         return Err(Failure::new("UNSUPPORTED_VERSION", "this broker does not reveal its credentials"));
     }
     let answer = kafka.call::<ExportScramCredentials>(To::Any, &ExportScramCredentialsRequest::default())?;
-    let (response, mut users) = (answer.read()?, BTreeSet::new());
+    let response = answer.read()?;
+    let mut users = BTreeSet::new();
     connection::check(response.error_code, "reading the stored credentials", None)?;
     for stored in &response.credentials {
         let mechanism = kq::meta::SCRAM_MECHANISMS.into_iter().find(|(code, _)| *code == stored.mechanism);

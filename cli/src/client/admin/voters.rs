@@ -29,7 +29,8 @@ pub struct Candidate {
 /// # Errors
 /// The node is not a controller that observes the quorum.
 pub fn candidate(kafka: &mut Kafka, id: i32) -> Result<Option<Candidate>, Failure> {
-    let (began, mut retry) = (Instant::now(), kafka.retry());
+    let began = Instant::now();
+    let mut retry = kafka.retry();
     loop {
         let (summary, members) = describe(kafka)?;
         if summary.iter().any(|summary| summary.zookeeper_message.is_some()) {

@@ -346,7 +346,10 @@ impl Link {
             match written {
                 Ok(0) if bytes.is_empty() => return Ok(()),
                 Ok(0) => return Err(self.io_failure("send to", io::ErrorKind::WriteZero.into())),
-                Ok(length) => (bytes, progressed_at) = (&bytes[length..], Instant::now()),
+                Ok(length) => {
+                    bytes = &bytes[length..];
+                    progressed_at = Instant::now();
+                }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if is_timeout(&error) => {
                     // The response that announces a throttle may not have been read yet.
@@ -412,7 +415,8 @@ impl Link {
         let mut frame = Vec::new();
         // Grow the buffer as bytes arrive, so that a bogus length cannot force a large allocation.
         while frame.len() < length {
-            let (have, take) = (frame.len(), (length - frame.len()).min(8 << 20));
+            let have = frame.len();
+            let take = (length - frame.len()).min(8 << 20);
             frame.resize(have + take, 0);
             self.fill(&mut frame[have..], deadline, what)?;
         }
@@ -429,7 +433,10 @@ impl Link {
             }
             match self.reader.read(bytes) {
                 Ok(0) => return Err(self.closed_failure(what)),
-                Ok(n) => (bytes, progressed_at) = (&mut bytes[n..], Instant::now()),
+                Ok(n) => {
+                    bytes = &mut bytes[n..];
+                    progressed_at = Instant::now();
+                }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) if is_timeout(&error) => {
                     self.check_signal()?;

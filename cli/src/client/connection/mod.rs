@@ -475,7 +475,8 @@ impl Kafka {
         endpoints.iter().skip(1).take(PREFETCHED_BROKERS_MAX).for_each(|(host, _)| prefetch(host));
         for (at, (host, port)) in endpoints.iter().enumerate() {
             // A broker that accepts the connection but never responds must leave time for the remaining candidates.
-            let (now, behind) = (Instant::now(), (endpoints.len() - at - 1) as u32);
+            let now = Instant::now();
+            let behind = (endpoints.len() - at - 1) as u32;
             let share = self.deadline.saturating_duration_since(now) / (behind + 1);
             let until = if behind == 0 { self.deadline } else { now + share.min(self.settings.connect_timeout) };
             match Link::open(host, *port, &self.settings, until) {

@@ -154,7 +154,8 @@ mod tests {
             let offsets = (0..).zip(offsets).map(|(index, offset)| (("t".to_owned(), index), *offset)).collect();
             Commits { at: start + Duration::from_secs(seconds), groups: BTreeMap::from([("g".to_owned(), offsets)]) }
         };
-        let (before, now) = (commits(0, &[10, 10, 10]), commits(2, &[14, 16, 0, 99]));
+        let before = commits(0, &[10, 10, 10]);
+        let now = commits(2, &[14, 16, 0, 99]);
         assert_eq!(["g", "other"].map(|group| now.rate_since(&before, group)), [5.0, 0.0]);
     }
 }

@@ -197,7 +197,8 @@ fn seeds(report: &mut Report, kafka: &Kafka) -> bool {
         }
         let began = Instant::now();
         let check = format!("connect {}", host_port(&host, port));
-        let (settings, deadline) = (kafka.settings(), kafka.deadline());
+        let settings = kafka.settings();
+        let deadline = kafka.deadline();
         match Link::open(&host, port, settings, deadline) {
             Ok(link) => {
                 report.pass(check, format!("{:.1?}, Kafka protocol", began.elapsed()));

@@ -136,7 +136,8 @@ impl RateChange {
         let wanted = self.wanted.map_or(Rate::Unset, Rate::Marked);
         let change = if self.wanted.is_some() { Change::Set } else { Change::Unset };
         let value = self.wanted.map(|rate| rate.to_string());
-        let (mut changed, mut kept) = (false, Vec::new());
+        let mut changed = false;
+        let mut kept = Vec::new();
         for_each_broker(kafka, names, brokers, drain, |kafka, id, rates| {
             if rates.iter().any(|(_, current)| self.keeps(id, *current)) {
                 kept.push(id);
@@ -409,7 +410,8 @@ fn partition_of(entry: &str) -> Option<i32> {
 
 /// Returns a list with its marked section replaced, or `None` if it does not change.
 fn rewrite(list: &str, additions: &[String], is_moving: impl Fn(i32) -> bool) -> Option<String> {
-    let (mut result, mut section): (Vec<&str>, Vec<&str>) = (Vec::new(), Vec::new());
+    let mut result: Vec<&str> = Vec::new();
+    let mut section: Vec<&str> = Vec::new();
     let mut is_inside = false;
     for entry in entries(list) {
         if entry == LIST_BEGIN || entry == LIST_END {

@@ -57,12 +57,14 @@ pub fn schema() -> OutputSchema {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let (resources, operations) = (args.resources.get(), args.operations.get());
+    let resources = args.resources.get();
+    let operations = args.operations.get();
     require_resource(&resources)?;
     let mut requests = Vec::new();
     for (kind, name) in &resources {
         for operation in to_check(&operations, *kind)? {
-            let (principal, host) = (args.principal.as_str(), args.host.as_deref());
+            let principal = args.principal.as_str();
+            let host = args.host.as_deref();
             requests.push(Request { principal, host, operation, kind: *kind, name });
         }
     }

@@ -94,7 +94,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut engine = Engine::new(streams)?;
     let total = args.num_records.unwrap_or(if args.repeat { 0 } else { there });
     let mut reading = ConsumeLoad::new(plan, connection_states, args.kafka.reporter(ui, "consuming", total));
-    let (began_ms, cpu_before) = (now_ms(), cpu_seconds());
+    let began_ms = now_ms();
+    let cpu_before = cpu_seconds();
     let ran = engine.run(&mut reading, &stop);
     let cpu = cpu_seconds().zip(cpu_before).map(|(after, before)| after - before);
     drop(engine);

@@ -72,7 +72,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             format!("topic {topic}: cannot determine the end offset of partition 0"),
         ));
     };
-    let (mut producer, mut consumer) = (kafka.open(leader)?, kafka.open(leader)?);
+    let mut producer = kafka.open(leader)?;
+    let mut consumer = kafka.open(leader)?;
     let value = payload::text(args.record_size, 11);
     disable_timer_slack();
     let mut latencies = Histogram::default();

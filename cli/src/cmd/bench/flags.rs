@@ -79,7 +79,8 @@ impl KafkaArgs {
 
     /// Shows a progress bar up to `total` records, and a line for each reporting interval.
     pub fn reporter(&self, ui: &Ui, label: &str, total: u64) -> Reporter {
-        let (progress, prints_lines) = (ui.progress(label, total), ui.verbosity() > Verbosity::Quiet);
+        let progress = ui.progress(label, total);
+        let prints_lines = ui.verbosity() > Verbosity::Quiet;
         Reporter::new(Duration::from_millis(self.reporting_interval), move |done, line| {
             progress.at(done);
             if let Some(line) = line.filter(|_| prints_lines) {

@@ -135,8 +135,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut engine = Engine::new(streams)?;
     disable_timer_slack();
     let total = if plan.records == u64::MAX { 0 } else { plan.records };
-    let (acks, in_flight, per_batch, warmup) =
-        (plan.fixed.acks, plan.in_flight, plan.records_per_batch, plan.warmup_records);
+    let acks = plan.fixed.acks;
+    let in_flight = plan.in_flight;
+    let per_batch = plan.records_per_batch;
+    let warmup = plan.warmup_records;
     let mut writing = ProduceLoad::new(plan, values, connection_states, args.kafka.reporter(ui, "producing", total));
     let cpu_before = cpu_seconds();
     let ran = engine.run(&mut writing, &stop);

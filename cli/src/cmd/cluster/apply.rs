@@ -63,8 +63,10 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         // Push to one node at a time, so that a config that kqd rejects does not reach the other nodes.
         plan = plan.one(node.id, UpdateConfig);
         let position = Some(format!("{number}/{}", nodes.len()));
-        let (within, when) = (args.wait.within, RestartPolicy::Outdated);
-        let (probes, hooks) = (!args.skip_probe, args.hooks.clone());
+        let within = args.wait.within;
+        let when = RestartPolicy::Outdated;
+        let probes = !args.skip_probe;
+        let hooks = args.hooks.clone();
         plan = plan.one(node.id, Restart { when, probes, release: None, within, force: false, position, hooks });
     }
     if let Some(node) = nodes.last().filter(|_| !args.no_restart) {

@@ -124,7 +124,8 @@ fn apply_fixes(ctx: &Ctx, args: &Args, topology: &Topology, wrong: &[Row]) -> Re
 
 /// Inspects all hosts and returns the results in the selected categories.
 fn check_all(args: &Args, topology: &Topology, hosts: &[String]) -> (Vec<Row>, Vec<Failure>) {
-    let (mut seen, mut failures) = (Vec::<HostFacts>::new(), Vec::new());
+    let mut seen = Vec::<HostFacts>::new();
+    let mut failures = Vec::new();
     for looked in collect(topology, hosts, args.hosts.connect_options(), args.hosts.concurrency()) {
         match looked {
             Ok(one) => seen.push(one),

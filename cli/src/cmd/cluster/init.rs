@@ -135,7 +135,8 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
             );
         }
         dir.clone_into(&mut starter.deploy_dir);
-        (starter.data_dirs, starter.log_dir) = (vec![format!("{dir}/data")], format!("{dir}/logs"));
+        starter.data_dirs = vec![format!("{dir}/data")];
+        starter.log_dir = format!("{dir}/logs");
     }
     if let Some(path) = &args.from {
         let default_dirs = starter.data_dirs.clone();

@@ -60,7 +60,9 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     args.ssh.resolve()?;
     let path = &crate::target::find(args.topology.as_deref(), None).unwrap_or_else(|_| FILE.into());
     let hosts = &HostArgs { connect_timeout: args.connect_timeout, ssh: args.ssh, ..HostArgs::default() };
-    let (deploy_dir, with_secrets, dry_run) = (args.deploy_dir.as_deref(), args.with_secrets, args.dry_run);
+    let deploy_dir = args.deploy_dir.as_deref();
+    let with_secrets = args.with_secrets;
+    let dry_run = args.dry_run;
     let Pulled { revision, diff, backup, failures, topology } =
         Pull { host: &args.host, path, deploy_dir, with_secrets, dry_run, hosts }.run()?;
     for failure in failures {

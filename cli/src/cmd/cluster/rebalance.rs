@@ -178,7 +178,8 @@ fn moves(plan: &RebalancePlan) -> Vec<Move> {
 
 /// Says how much the plan copies, and how fast.
 fn describe(ui: &Ui, plan: &RebalancePlan, goal: &Goal) {
-    let (replicas, size) = (plan.replica_moves(), format_size(plan.bytes()));
+    let replicas = plan.replica_moves();
+    let size = format_size(plan.bytes());
     ui.note(format!("replicas to move: {replicas} ({size}); leaders to change: {}", plan.leader_changes));
     if plan.leftover_throttle {
         ui.note("the throttle of an earlier command is still set; it is removed when the rebalance finishes");

@@ -34,8 +34,10 @@ pub struct Args {
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let topology = args.fleet.topology(ui)?;
-    let (nodes, security) = (args.fleet.hosts.nodes(&topology)?, require_security(&topology)?);
-    let (dir, file) = (security.secrets.0.display(), security.secrets.0.join(AUTHORITY_FILE));
+    let nodes = args.fleet.hosts.nodes(&topology)?;
+    let security = require_security(&topology)?;
+    let dir = security.secrets.0.display();
+    let file = security.secrets.0.join(AUTHORITY_FILE);
     if args.step == RotationStep::Drop && !security.secrets.is_rotating() && ctx.resumes.is_none() {
         return Err(Failure::refusal("CA_ROTATION", format!("{dir} has only one CA, so there is none to drop"))
             .hint("a finished rotation needs nothing more; `kq cluster rotate-ca trust` begins another"));
@@ -72,7 +74,8 @@ fn require_others_down(ui: &Ui, args: &Args, topology: &Topology, nodes: &[&Node
     if others.is_empty() {
         return Ok(());
     }
-    let (responses, state) = (Survey::ask(topology, &others, &args.fleet.hosts), args.fleet.cluster_state(topology));
+    let responses = Survey::ask(topology, &others, &args.fleet.hosts);
+    let state = args.fleet.cluster_state(topology);
     for Node { id, host, .. } in others {
         let is_running = match &responses[id] {
             Ok(data) => data.service.running.is_some(),

@@ -134,7 +134,8 @@ fn racks_of_hosts(given: &[String], hosts: usize) -> Result<Vec<String>, Failure
 }
 
 pub fn scale_out(ui: &mut Ui, ctx: &Ctx, args: &OutArgs) -> Result<(), Failure> {
-    let (options, fleet) = (args.scale.options(ctx)?, &args.scale.fleet);
+    let options = args.scale.options(ctx)?;
+    let fleet = &args.scale.fleet;
     let hosts: Vec<String> = selection(&args.hosts).choose(None)?.into_iter().map(|target| target.host).collect();
     let racks = racks_of_hosts(&args.rack, hosts.len())?;
     for (flag, count) in [("--id", args.id.len()), ("--address", args.address.len())] {
@@ -142,14 +143,17 @@ pub fn scale_out(ui: &mut Ui, ctx: &Ctx, args: &OutArgs) -> Result<(), Failure> 
             return Err(Failure::usage(format!("{flag} needs one value per host: {}, not {count}", hosts.len())));
         }
     }
-    let (ids, addresses, roles) = (args.id.clone(), args.address.clone(), args.roles.clone());
+    let ids = args.id.clone();
+    let addresses = args.address.clone();
+    let roles = args.roles.clone();
     let new = NewHosts { hosts, ids, addresses, racks, roles, rebalance: !args.no_rebalance };
     let plan = scale::scale_out(ui, &fleet.topology(ui)?, &new, &options)?;
     fleet.execute(ui, ctx, &plan)
 }
 
 pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
-    let (options, fleet) = (args.scale.options(ctx)?, &args.scale.fleet);
+    let options = args.scale.options(ctx)?;
+    let fleet = &args.scale.fleet;
     let topology = fleet.topology(ui)?;
     let nodes = match selection(&args.hosts).nodes(&topology) {
         // The interrupted run had already removed the hosts from the file.
@@ -171,7 +175,8 @@ pub fn scale_in(ui: &mut Ui, ctx: &Ctx, args: &InArgs) -> Result<(), Failure> {
 }
 
 pub fn replace(ui: &mut Ui, ctx: &Ctx, args: &ReplaceArgs) -> Result<(), Failure> {
-    let (options, fleet) = (unthrottled(&args.fleet, args.wait, ctx)?, &args.fleet);
+    let options = unthrottled(&args.fleet, args.wait, ctx)?;
+    let fleet = &args.fleet;
     let topology = fleet.topology(ui)?;
     let new = selection(std::slice::from_ref(&args.new)).choose(None)?;
     let old = match selection(std::slice::from_ref(&args.old)).nodes(&topology) {

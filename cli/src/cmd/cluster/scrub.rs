@@ -76,7 +76,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.warn("if a range holds a transaction marker, its loss can make aborted records visible");
         if !args.yes {
             for Finding { broker, topic, partition, offsets, state } in &lost {
-                let (first, last, detail) = (offsets.start, offsets.end.saturating_sub(1), state.describe().1);
+                let first = offsets.start;
+                let last = offsets.end.saturating_sub(1);
+                let detail = state.describe().1;
                 ui.warn(format!("{topic}-{partition} on broker {broker}, offsets {first} to {last}: {detail}"));
             }
             ui.confirm(&format!("permanently discard the records in {} damaged range(s)?", lost.len()))?;

@@ -100,7 +100,8 @@ pub fn validate(ui: &mut Ui, args: &ValidateArgs) -> Result<(), Failure> {
     }
     let hosts: Vec<&str> = topology.nodes.iter().map(|node| node.host.as_str()).collect();
     let zookeeper = topology.zookeeper().map(|connect| format!(", with ZooKeeper at {}", printable(connect)));
-    let (path, zookeeper) = (topology.path.display(), zookeeper.unwrap_or_default());
+    let path = topology.path.display();
+    let zookeeper = zookeeper.unwrap_or_default();
     ui.text(&format!("{path} is valid: cluster {} on {}{zookeeper}\n", topology.name, hosts.join(", ")))
 }
 

@@ -70,7 +70,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         print_next_steps(ui, &args.fleet, &topology, is_first);
         return Ok(());
     }
-    let (hosts, profile) = (host_list(&down), announce_profile(ui, &topology));
+    let hosts = host_list(&down);
+    let profile = announce_profile(ui, &topology);
     ui.note(format!("cluster {} is running without {hosts}", topology.name));
     if is_first {
         ui.warn("topics and consumer groups that need a replica on every broker cannot be created yet");
@@ -125,7 +126,8 @@ fn accept_lost_logs(ui: &mut Ui, ctx: &Ctx, args: &Args, plan: Plan, nodes: &[&N
 /// Adds the start steps. The plan waits for cluster health and balances the leaders only if it starts every node, and creates the admin only if
 /// it starts all that are not `down`.
 pub fn steps(plan: Plan, topology: &Topology, nodes: &[&Node], down: &[&Node], args: StartArgs) -> Plan {
-    let (id, within) = (nodes[0].id, args.wait.within);
+    let id = nodes[0].id;
+    let within = args.wait.within;
     let plan = if args.skip_peer_check { plan } else { plan.checking_peers() }.all(Start { within });
     if nodes.len() + down.len() < topology.nodes.len() {
         return plan;
@@ -161,7 +163,8 @@ pub fn print_next_steps(ui: &Ui, fleet: &FleetArgs, topology: &Topology, is_firs
 
 /// Returns the name of the cluster's profile, with a warning if it is not the cluster's name.
 pub fn announce_profile(ui: &Ui, topology: &Topology) -> String {
-    let (name, profile) = (&topology.name, topology.profile_name());
+    let name = &topology.name;
+    let profile = topology.profile_name();
     if profile != *name {
         ui.warn(format!("this cluster's profile is {profile}, because another cluster had the name {name} first"));
     }

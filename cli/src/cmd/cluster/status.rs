@@ -163,7 +163,9 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     if topology.security.as_ref().is_some_and(|security| security.secrets.is_rotating()) {
         ui.warn("the old CA is still trusted: finish `kq cluster rotate-ca`, whose last step is `drop`");
     }
-    let (mut rows, mut failures, mut health) = (Vec::new(), Vec::new(), None::<HealthReport>);
+    let mut rows = Vec::new();
+    let mut failures = Vec::new();
+    let mut health = None::<HealthReport>;
     let mut responses = Responses::new();
     for (node, answer) in nodes.iter().zip(answers) {
         let service = match answer {

@@ -83,7 +83,8 @@ pub struct RollArgs {
 }
 
 pub fn upgrade(ui: &mut Ui, ctx: &Ctx, args: &UpgradeArgs) -> Result<(), Failure> {
-    let (roll, version) = (&args.roll, &args.version);
+    let roll = &args.roll;
+    let version = &args.version;
     let release = Release::find(Some(version.as_str()))?;
     let topology = roll.fleet.topology(ui)?;
     let mut seen = fetch_hosts(ui, &roll.fleet.hosts, &topology)?;
@@ -140,8 +141,9 @@ impl RollArgs {
         let plan = Plan::new(&title, topology, &nodes);
         let ask = !(self.yes || self.fleet.dry_run || ctx.resumes.is_some() || from.is_empty());
         for seen in seen.iter().filter(|seen| !seen.single_replica_partitions.is_empty()) {
-            let (host, count, first) =
-                (&seen.node.host, seen.single_replica_partitions.len(), &seen.single_replica_partitions[0]);
+            let host = &seen.node.host;
+            let count = seen.single_replica_partitions.len();
+            let first = &seen.single_replica_partitions[0];
             ui.warn(format!(
                 "{count} partitions (including {first}) have their only replica on {host} and will be \
                  offline while it restarts"

@@ -338,7 +338,8 @@ impl ConsumerArgs {
         }
         let flags: Vec<String> = self.formatter_property.iter().chain(&self.property).cloned().collect();
         let properties = Properties::load(self.formatter_config.as_deref(), "--formatter-property", &flags)?;
-        let (key, value) = (self.key_deserializer.as_deref(), self.value_deserializer.as_deref());
+        let key = self.key_deserializer.as_deref();
+        let value = self.value_deserializer.as_deref();
         let mut text = Text::new(&properties, key, value)?;
         text.print(&self.print)?;
         match self.formatter.as_deref().map(|class| class.rsplit('.').next().unwrap_or(class)) {

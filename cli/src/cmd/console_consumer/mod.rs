@@ -56,7 +56,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
     let interrupted = stop_flag()?;
     let topic_partitions = partitions(args, &mut kafka, &interrupted)?;
     // Records received and records printed, which differ if some are filtered out.
-    let (mut come, mut shown) = (0u64, 0u64);
+    let mut come = 0u64;
+    let mut shown = 0u64;
     let mut result = Ok(Next::More);
     if args.max_messages != Some(0) && !topic_partitions.is_empty() {
         let mut reader = match &group {
@@ -80,7 +81,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
             partitions(args, kafka, &interrupted).map(|topic_partitions| partition_counts(&topic_partitions))
         };
         let mut out: Vec<u8> = Vec::with_capacity(OUT_BYTES * 2);
-        let (mut last, mut written) = (Instant::now(), true);
+        let mut last = Instant::now();
+        let mut written = true;
         while matches!(result, Ok(Next::More)) && !interrupted.load(Ordering::Relaxed) {
             let before = come;
             let mut show = |fetched: Fetched<'_>| {
@@ -117,7 +119,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ConsumerArgs) -> Result<(), Failure> {
                 Reader::Group(grouped) => grouped.poll(&mut kafka, ui, &mut wanted, &mut show),
             };
             if let Err(failure) = write_out(&mut out) {
-                (result, written) = (Err(failure), false);
+                result = Err(failure);
+                written = false;
             } else if come > before {
                 last = Instant::now();
             } else if is_stdout_closed() {
@@ -156,7 +159,8 @@ fn run_queue(ui: &mut Ui, kafka: &mut Kafka, args: &ConsumerArgs, group: &str) -
         embeds_json: args.embed_json,
     };
     let interrupted = stop_flag()?;
-    let (mut processed, mut result) = (0, Ok(()));
+    let mut processed = 0;
+    let mut result = Ok(());
     if !partitions(args, kafka, &interrupted)?.is_empty() {
         args.waits.apply(kafka, ui, group, topic)?;
         prepare_group(kafka, ui, group, args.from_beginning)?;

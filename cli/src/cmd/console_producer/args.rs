@@ -265,7 +265,8 @@ impl ProducerArgs {
         if self.no_registry || (!is_asked_for && settings.get(URL_SETTING).is_none_or(str::is_empty)) {
             return Ok(Vec::new());
         }
-        let (registry, mut encoders) = (Registry::required(settings)?, Vec::new());
+        let registry = Registry::required(settings)?;
+        let mut encoders = Vec::new();
         for (part, schema, message) in parts {
             encoders.extend(Encoder::new(&registry, &self.topic, part, schema.as_ref(), message.as_deref())?);
         }

@@ -81,7 +81,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     let mut source = Source::open(args.file.as_deref(), if args.whole { Delimiter::Nothing } else { cut })?;
     let mut kafka = ctx.kafka(ui, &args.connect(), args.max_block_ms.map(Duration::from_millis))?;
     let sending = args.producer_config(kafka.settings())?;
-    let (linger, is_transactional) = (sending.linger, sending.transaction.is_some());
+    let linger = sending.linger;
+    let is_transactional = sending.transaction.is_some();
     let encoders = args.encoders(kafka.settings()).map_err(|failure| match failure.code.starts_with("REGISTRY") {
         true => failure.and_hint("--no-registry writes the input as it is"),
         false => failure,
@@ -353,7 +354,8 @@ impl Job<'_> {
         }
         let partition = self.args.partition.or(message.partition);
         let timestamp = self.args.timestamp.or(message.timestamp);
-        let (key, value) = (message.key.as_deref(), message.value.as_deref());
+        let key = message.key.as_deref();
+        let value = message.value.as_deref();
         for _ in 0..self.args.repeat {
             self.pace(ui, kafka, sender)?;
             let timestamp = timestamp.unwrap_or_else(|| self.default_timestamp());
@@ -385,7 +387,8 @@ impl Job<'_> {
     /// Replaces each part that has a schema with its encoding. A null stays null.
     fn encode(&self, message: &mut Message<'_>) -> Result<(), Failure> {
         for encoder in &self.encoders {
-            let (part, schema) = (encoder.part, &encoder.name);
+            let part = encoder.part;
+            let schema = &encoder.name;
             let Some(text) = (if part == Part::Key { &mut message.key } else { &mut message.value }) else { continue };
             let encoded =
                 encoder.encode_as(message.protobuf_messages[part as usize].as_deref(), text).map_err(|why| {

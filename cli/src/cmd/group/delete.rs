@@ -65,7 +65,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let one = |group: &String| Some((group.clone(), results.remove(group)?.map(|()| "deleted".to_string())));
         groups.iter().filter_map(one).collect()
     };
-    let (mut rows, mut failures) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut failures = Vec::new();
     for (group, result) in results {
         let result = match result {
             Ok(word) => {

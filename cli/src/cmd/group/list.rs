@@ -46,7 +46,8 @@ pub fn schema() -> OutputSchema {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let (states, kinds) = (canonicalize("--state", &args.state, &STATES)?, canonicalize("--type", &args.kind, &KINDS)?);
+    let states = canonicalize("--state", &args.state, &STATES)?;
+    let kinds = canonicalize("--type", &args.kind, &KINDS)?;
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
     let groups = list_groups(&mut kafka, &states, &kinds)?;
     if !states.is_empty() && groups.iter().any(|group| group.state == GroupState::Unreported) {

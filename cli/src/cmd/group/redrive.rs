@@ -58,7 +58,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut redrive = Redrive::new(&mut kafka, &args.group)?;
     redrive.trust = Trust { topics: args.topics.clone(), skips_others: args.skip_unconfirmed };
     let planned = redrive.run(&mut kafka, true)?;
-    let (mut summaries, skipped) = (planned.topics, planned.skipped);
+    let mut summaries = planned.topics;
+    let skipped = planned.skipped;
     let has_letters = skipped > 0 || !summaries.is_empty();
     if skipped > 0 {
         ui.warn(format!("{skipped} unconfirmed dead letter(s) are skipped, also by later runs"));

@@ -221,7 +221,8 @@ fn stop(
     source: &SourceArgs,
     common: &CommonArgs,
 ) -> Result<(), Failure> {
-    let (name, topics) = (before.name.as_str(), before.select(&target.topics)?);
+    let name = before.name.as_str();
+    let topics = before.select(&target.topics)?;
     let action = if cutover == Cutover::Failover { MirrorAction::Failover } else { MirrorAction::Promote };
     let change = Change { topics: target.topics.clone(), ..Change::default() };
     alter_mirror(kafka, name, action, &change, ValidateOnly::Yes)?;

@@ -107,7 +107,10 @@ pub fn schema() -> OutputSchema {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &PairArgs, goal: Side, only_catches_up: bool) -> Result<(), Failure> {
-    let (timeout, name, to, from) = (args.common.timeout.get(), &args.name, goal.name(), goal.other().name());
+    let timeout = args.common.timeout.get();
+    let name = &args.name;
+    let to = goal.name();
+    let from = goal.other().name();
     let mut standby = ctx.kafka(ui, &args.common.connect, timeout)?;
     let mirror = find_mirror(&mut standby, name)?;
     let servers = args.source.from.as_deref().unwrap_or(mirror.source());
@@ -283,10 +286,12 @@ fn show(ui: &mut Ui, plan: &Plan, goal: Side, only_catches_up: bool) -> Result<(
         ui.rows(COLUMNS, &plan.divergences)?;
         ui.flush()?;
     }
-    let (to, from) = (goal.name(), goal.other().name());
+    let to = goal.name();
+    let from = goal.other().name();
     let mut steps = Vec::new();
     if let Some(side) = plan.truncated {
-        let (old, new) = (side.name(), side.other().name());
+        let old = side.name();
+        let new = side.other().name();
         steps.push(format!("Make these topics read-only on the {old}"));
         let added = plan.divergences.iter().filter(|found| found.active.is_none());
         let added: BTreeSet<&str> = added.map(|found| found.topic.as_str()).collect_set();

@@ -213,7 +213,8 @@ fn unfollowed_settings(topics: &[&MirrorTopic], names_max: usize) -> Vec<String>
 
 /// Prints the status. If there are more than `rows_max` topics, those with an unknown or the largest lag are shown.
 fn show(ui: &mut Ui, args: &Args, mirror: &Mirror, histories: &mut Histories, rows_max: usize) -> Result<(), Failure> {
-    let (now, topics) = (Instant::now(), mirror.select(&args.topics)?);
+    let now = Instant::now();
+    let topics = mirror.select(&args.topics)?;
     let mut rows = Vec::new();
     for &topic in &topics {
         let history = histories.topics.entry(topic.name.clone()).or_default();
@@ -241,7 +242,8 @@ fn show(ui: &mut Ui, args: &Args, mirror: &Mirror, histories: &mut Histories, ro
     if let Some(note) = mirror.reversal_note() {
         lines.push(format!("{}: {note}", mirror.state));
     } else if !mirror.is_stopped() {
-        let (topics, groups) = (age(mirror.topic_sync_age_ms), age(mirror.group_sync_age_ms));
+        let topics = age(mirror.topic_sync_age_ms);
+        let groups = age(mirror.group_sync_age_ms);
         lines.push(format!("last sync: topics {topics}, group offsets {groups}"));
     }
     let left = histories.total.seconds_left(now, mirror.lag()).filter(|left| *left > 0);

@@ -144,7 +144,8 @@ fn serve(
     cluster: &mut LocalCluster<'_>,
     stop: &AtomicBool,
 ) -> Result<(), Failure> {
-    let (addresses, registry) = (cluster.addresses(), cluster.registry_urls());
+    let addresses = cluster.addresses();
+    let registry = cluster.registry_urls();
     make_topic(&addresses, args)?;
     let post = match StateDir::open() {
         Ok(Some(post)) => Some(post),

@@ -26,7 +26,8 @@ pub fn schema() -> OutputSchema {
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let (selected, mut rows) = (args.entity.get(), Vec::new());
+    let selected = args.entity.get();
+    let mut rows = Vec::new();
     for (entity, limits) in list_quotas(&mut kafka, To::Any, &selected.filter(), Matching::Contains)? {
         for (quota, limit) in limits {
             rows.push(Row { entity: entity.clone(), quota, limit, result: "set" });

@@ -39,7 +39,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let entity = args.entity.require()?;
     check_user(args.entity.user.as_deref().unwrap_or_default())?;
     let result = if args.dry_run { "valid" } else { "set" };
-    let (mut changes, mut rows) = (Vec::new(), Vec::new());
+    let mut changes = Vec::new();
+    let mut rows = Vec::new();
     for text in &args.limits {
         let (name, value) = setting("quota", text)?;
         let kind = entity.quota_kind(name)?;

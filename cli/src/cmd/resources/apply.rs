@@ -37,7 +37,8 @@ pub struct Args {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let (mut planned, mut outcomes) = (args.plan.plan(ui, ctx, &args.reset_password)?, Outcomes::new());
+    let mut planned = args.plan.plan(ui, ctx, &args.reset_password)?;
+    let mut outcomes = Outcomes::new();
     let result = apply(ui, args, &mut planned, &mut outcomes);
     result.and(print_rows(ui, &planned.plan.changes, &outcomes))
 }
@@ -59,7 +60,8 @@ fn apply(ui: &mut Ui, args: &Args, planned: &mut Planned, outcomes: &mut Outcome
         let kind = if last.kind == Kind::Failed { Kind::Preflight } else { last.kind };
         return Err(Failure { kind, message, ..last.clone() });
     }
-    let (total, summary) = (plan.changes.len(), summary(&plan.changes));
+    let total = plan.changes.len();
+    let summary = summary(&plan.changes);
     if args.change.dry_run {
         ui.note(if total == 0 { "no changes".to_owned() } else { format!("dry run: {summary}; nothing was changed") });
         return Ok(());

@@ -55,7 +55,8 @@ pub fn schema() -> OutputSchema {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let (registry, subject) = (args.target.open(ui, ctx)?, args.subject.as_deref());
+    let registry = args.target.open(ui, ctx)?;
+    let subject = args.subject.as_deref();
     let set_mode = |mode: Option<&str>| mode.map_or(Ok(()), |mode| registry.set_mode(subject, mode, args.force));
     // A read-only subject takes no config, so that mode is set last and left first.
     let is_read_only = |mode: &&str| mode.starts_with("READONLY");

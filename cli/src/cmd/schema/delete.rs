@@ -41,7 +41,8 @@ pub fn schema() -> OutputSchema {
 }
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
-    let (registry, subject) = (args.target.open(ui, ctx)?, &args.subject);
+    let registry = args.target.open(ui, ctx)?;
+    let subject = &args.subject;
     let mut versions = match args.version {
         Some(version) => vec![registry.version(subject, Some(version), args.permanent)?.version],
         None => registry.versions(subject, args.permanent)?,

@@ -126,7 +126,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         }
         kafka.reset_deadline();
     }
-    let (mut rows, mut failures) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut failures = Vec::new();
     for name in &args.names {
         let result = alter(&mut kafka, name, &changes, args.partitions, args.add_partitions, args.dry_run);
         let word = match &result {

@@ -302,7 +302,8 @@ fn omit_internal(ui: &Ui, described: &mut Vec<TopicDescription>, lines: &mut Vec
 }
 
 fn client_rows(topics: &[String], clients: &Clients) -> Vec<(String, &'static str, Identity)> {
-    let (topics, mut rows) = (BTreeSet::from_iter(topics), Vec::new());
+    let topics = BTreeSet::from_iter(topics);
+    let mut rows = Vec::new();
     for application in &clients.applications {
         let used = application.writes.union(&application.reads).filter(|topic| topics.contains(topic));
         rows.extend(
@@ -355,7 +356,8 @@ fn print_kafka_format(
             let p = &line.partition;
             let leader = p.leader.map_or("none".to_string(), |leader| leader.to_string());
             let moving = line.moving.as_ref().map(|moving| {
-                let (adding, removing) = (list(&moving.adding), list(&moving.removing));
+                let adding = list(&moving.adding);
+                let removing = list(&moving.removing);
                 format!("\tAdding Replicas: {adding}\tRemoving Replicas: {removing}")
             });
             ui.text(&format!(

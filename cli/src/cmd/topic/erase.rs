@@ -84,7 +84,8 @@ pub fn schema() -> OutputSchema {
 
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let (topic, erasure) = (args.name.as_str(), Erasure::plan(&mut kafka, &args.name, args.delete_topic)?);
+    let topic = args.name.as_str();
+    let erasure = Erasure::plan(&mut kafka, &args.name, args.delete_topic)?;
     let id = kafka.topic(topic).ok().map(|known| known.id);
     let deleted_id = id.filter(|_| args.delete_topic);
     let row = Row {

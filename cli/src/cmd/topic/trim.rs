@@ -56,7 +56,9 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         ui.rows(COLUMNS, &rows)?;
         return Failure::of_many(failures, wanted.len());
     }
-    let (name, to, count) = (&args.name, &args.to, targets.len());
+    let name = &args.name;
+    let to = &args.to;
+    let count = targets.len();
     args.change.confirm(ui, &format!("delete the records of topic {name} below {to} in {count} partition(s)?"))?;
     kafka.reset_deadline();
     let rows = delete_records(&mut kafka, &args.name, &targets, &mut failures)?;

@@ -67,7 +67,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
         let scope = Scope { topic: args.topic.as_deref(), partition: args.partition, leader: None };
         return ui.rows(PRODUCERS, &describe_producers(&mut kafka, &scope)?);
     }
-    let (mut described, mut failures) = (Vec::new(), Vec::new());
+    let mut described = Vec::new();
+    let mut failures = Vec::new();
     for id in &args.ids {
         match describe_transaction(&mut kafka, id) {
             Err(failure) if failure.is(ErrorCode::TransactionalIdNotFound) => failures.push(failure),

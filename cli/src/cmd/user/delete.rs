@@ -56,7 +56,8 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut credentials = list_credentials(&mut kafka, To::Any, None)?;
     credentials.retain(|credential| args.mechanism.is_none_or(|only| only == credential.mechanism));
     credentials.shared_sort_by_key(|credential| credential.mechanism);
-    let (mut rows, mut failures) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut failures = Vec::new();
     for name in args.names.iter().collect_set() {
         let own = credentials.iter().filter(|credential| credential.user == *name);
         let mechanisms: Vec<Mechanism> = own.map(|credential| credential.mechanism).collect();

@@ -142,7 +142,9 @@ fn handle_event(ui: &mut Ui, screen: &mut Screen, calls: &mut [Call], at: usize,
     }
     match event {
         Event::Began(control_pipe, session) => {
-            (call.began, call.control_pipe, call.session) = (Some(Instant::now()), Some(control_pipe), session);
+            call.began = Some(Instant::now());
+            call.control_pipe = Some(control_pipe);
+            call.session = session;
         }
         Event::Delivered(stream) => {
             call.last_activity = Instant::now();

@@ -54,7 +54,8 @@ impl AgentRequest for CreateAdminUser {
         let Some((salt, salted_password)) = &self.credential else { return Ok(AdminUser::Missing) };
         create(kafka, salt, salted_password)?;
         // The operator's next command may log in at any broker.
-        let (brokers, mut retry) = (kafka.cluster.brokers.clone(), kafka.retry());
+        let brokers = kafka.cluster.brokers.clone();
+        let mut retry = kafka.retry();
         for id in brokers.into_keys() {
             while !exists(kafka, To::Broker(id))? {
                 let failure = Failure::new("TIMED_OUT", format!("broker {id} does not know the user {ADMIN} yet"));

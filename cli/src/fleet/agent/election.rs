@@ -85,7 +85,8 @@ impl AgentRequest for Elect {
             // Other errors are retried below.
             _ => {}
         }
-        let (began, mut elected) = (Instant::now(), BTreeSet::new());
+        let began = Instant::now();
+        let mut elected = BTreeSet::new();
         loop {
             kafka.reset_deadline();
             let result = attempt(&mut kafka, &mut elected, self.within.saturating_sub(began.elapsed()));
@@ -119,7 +120,8 @@ fn attempt(
     let candidates = candidates(kafka);
     // Replicas that appear to be offline are included, because only the controller's view is current.
     let partitions: Vec<TopicPartition> = candidates.keys().cloned().collect();
-    let (mut tally, mut is_current) = (Tally::default(), true);
+    let mut tally = Tally::default();
+    let mut is_current = true;
     let mut started = Pending::new();
     for batch in partitions.chunks(PARTITIONS_PER_REQUEST_MAX) {
         kafka.reset_deadline();

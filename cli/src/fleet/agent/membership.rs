@@ -61,7 +61,8 @@ impl AgentRequest for ChangeMembership {
 
 impl ChangeMembership {
     fn unregister(&self, kafka: &mut Kafka) -> Result<bool, Failure> {
-        let (id, mut retry) = (self.node_id, kafka.retry());
+        let id = self.node_id;
+        let mut retry = kafka.retry();
         loop {
             let broker = brokers::rows(kafka)?.into_iter().find(|row| row.broker.id == id);
             let mut partitions = kafka.cluster.topics.values().flat_map(|topic| &topic.partitions);

@@ -47,7 +47,8 @@ impl AgentRequest for AwaitRejoin {
 
     fn handle(self, _: &mut Link) -> Result<Remaining, Failure> {
         let mut kafka = self.access.client(CHECK_TIMEOUT)?;
-        let (began, mut in_sync_at) = (Instant::now(), None::<Instant>);
+        let began = Instant::now();
+        let mut in_sync_at = None::<Instant>;
         loop {
             kafka.reset_deadline();
             let checked = self.check(&mut kafka);

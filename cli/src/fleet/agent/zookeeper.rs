@@ -68,7 +68,8 @@ impl AgentRequest for InspectEnsemble {
     type Response = EnsembleInspection;
 
     fn handle(self, link: &mut Link) -> Result<EnsembleInspection, Failure> {
-        let (connect, security) = (self.0, load_security(self.1)?);
+        let connect = self.0;
+        let security = load_security(self.1)?;
         let servers: Vec<(String, u16)> =
             parse_connect(&connect)?.servers.iter().filter_map(|server| split_host_port(server)).collect();
         let errors = TryConnect(servers.clone()).handle(link)?;

@@ -102,7 +102,8 @@ pub fn collect(
 fn clock(agent: &mut Agent) -> Result<ClockOffset, Failure> {
     let mut best = ClockOffset { us: 0, error_us: i64::MAX };
     for _ in 0..CLOCK_SAMPLES {
-        let (asked, began) = (now_us(), Instant::now());
+        let asked = now_us();
+        let began = Instant::now();
         let there = agent.call(&Clock)?;
         let way = i64::try_from(began.elapsed().as_micros()).unwrap_or(i64::MAX);
         if way / 2 < best.error_us {

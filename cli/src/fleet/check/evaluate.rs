@@ -56,7 +56,9 @@ impl HostReport<'_> {
         fix: Fix,
     ) {
         let fix = if verdict == Verdict::Pass { Fix::None } else { fix };
-        let (node, check, want) = (self.host.to_owned(), check.to_owned(), want.to_owned());
+        let node = self.host.to_owned();
+        let check = check.to_owned();
+        let want = want.to_owned();
         self.rows.push(Row { node, category, check, verdict, value: value.into(), want, fix });
     }
 }
@@ -205,7 +207,8 @@ fn selinux(report: &mut HostReport<'_>, seen: &HostFacts, topology: &Topology) {
     if !seen.inspection.selinux || !seen.systemd {
         return;
     }
-    let (program, log) = (&topology.global.deploy_dir, &topology.global.log_dir);
+    let program = &topology.global.deploy_dir;
+    let log = &topology.global.log_dir;
     let blocked = [
         (!program.starts_with("/opt") && !program.starts_with("/usr"))
             .then(|| format!("run kqd in {}", program.display())),
@@ -319,7 +322,8 @@ mod tests {
         let verdicts = |owner: Owner, on_disk: Option<&str>, registered: &str, unreachable: &[String]| {
             let mut facts = seen("a", ClockOffset::default());
             facts.inspection.disks.push(Disk { cluster: on_disk.map(str::to_owned), ..Disk::default() });
-            let (brokers, unreachable) = (vec![(1, registered.to_owned())], unreachable.to_vec());
+            let brokers = vec![(1, registered.to_owned())];
+            let unreachable = unreachable.to_vec();
             facts.zookeeper = Some(EnsembleInspection { unreachable, owner: Ok(owner), brokers });
             let rows = evaluate(&topology, &[facts]);
             let rows = rows.iter().filter(|row| row.check.contains("ZooKeeper"));
@@ -340,7 +344,8 @@ mod tests {
                     [[nodes]]\nid = 2\nhost = \"b\"\nserver = { \"remote.log.storage.url\" = \"s3://two\" }\n";
         let topology = Topology::read(Path::new("cluster.toml"), text).unwrap();
         let mut all = vec![seen("a", ClockOffset::default()), seen("b", ClockOffset::default())];
-        (all[0].remote_store, all[1].remote_store) = (Some(Err("access denied".into())), Some(Ok(())));
+        all[0].remote_store = Some(Err("access denied".into()));
+        all[1].remote_store = Some(Ok(()));
         let rows = evaluate(&topology, &all);
         let failed = rows.iter().filter(|row| row.verdict == Verdict::Fail);
         let failed: Vec<(&str, &str)> = failed.map(|row| (row.node.as_str(), row.value.as_str())).collect();

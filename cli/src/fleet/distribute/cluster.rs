@@ -40,7 +40,8 @@ impl<'a> ClusterFiles<'a> {
         version: Option<&str>,
         dir: Option<&Path>,
     ) -> Result<ClusterFiles<'a>, Failure> {
-        let (home, named) = (Home::find(dir), version.or(topology.version.as_deref()));
+        let home = Home::find(dir);
+        let named = version.or(topology.version.as_deref());
         let found = if dir.is_none() { Release::find_unverified(&home, named).ok() } else { None };
         let release = match (found, named.map(str::parse).transpose()?.or_else(|| home.current())) {
             (Some(release), _) => release,
@@ -117,7 +118,8 @@ impl<'a> ClusterFiles<'a> {
         }
         let Some(release) = &self.release else { return Ok(()) };
         release.build_for(&host.agent)?;
-        let (version, running) = (&release.version, host.state()?.running.and_then(|running| running.release));
+        let version = &release.version;
+        let running = host.state()?.running.and_then(|running| running.release);
         let Some(other) = running.filter(|other| other != version && !self.is_explicit) else { return Ok(()) };
         let message = format!("the host runs kqd {other}, which would be replaced by the local release {version}");
         Err(Failure::refusal("RUNNING", message)
@@ -144,7 +146,8 @@ impl<'a> ClusterFiles<'a> {
         }
         let config = host.deployment.config();
         if options.diff {
-            let (text, options) = (self.topology.server_properties(host.node), Options { dry_run: true, ..*options });
+            let text = self.topology.server_properties(host.node);
+            let options = Options { dry_run: true, ..*options };
             let (_, diff) = put_with(&mut host.agent, &config, text.as_bytes(), CONFIG_MODE, &options)?;
             outcome.diffs.extend(diff.as_deref().map(hide_secrets));
         }

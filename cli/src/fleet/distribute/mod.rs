@@ -67,7 +67,8 @@ fn with_progress<'a, T>(
     sources: impl FnOnce() -> &'a [Source] + Send,
     work: impl FnOnce() -> T,
 ) -> T {
-    let (progress, ended) = (reporter.transfer("Copying", 0), AtomicBool::new(false));
+    let progress = reporter.transfer("Copying", 0);
+    let ended = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let watcher = scope.spawn(|| {
             let sources = sources();
@@ -104,7 +105,8 @@ pub fn items(paths: &[PathBuf], to_dir: Option<&Path>) -> Result<Vec<Item>, Fail
         };
         let to = to_dir.map_or_else(|| from.clone(), |to| to.join(name));
         if let Some(other) = items.iter().find(|item| item.to == to && item.from != from) {
-            let (one, two) = (other.from.display(), from.display());
+            let one = other.from.display();
+            let two = from.display();
             return Err(Failure::usage(format!("{one} and {two} would both be copied to {}", to.display())));
         }
         if !items.iter().any(|item| item.to == to) {

@@ -19,7 +19,8 @@ const OWN: &str = "/proc/self/exe";
 /// The agent's file name, which changes with this executable.
 pub fn name() -> Result<String, Failure> {
     let meta = fs::metadata(OWN).map_err(|error| unreadable(Path::new(OWN), &error))?;
-    let (size, changed) = (meta.size(), meta.mtime() * 1_000_000_000 + meta.mtime_nsec());
+    let size = meta.size();
+    let changed = meta.mtime() * 1_000_000_000 + meta.mtime_nsec();
     Ok(format!("agent-{}-{size:x}-{changed:x}", env!("CARGO_PKG_VERSION")))
 }
 
@@ -33,7 +34,8 @@ pub fn packed(host: &str, platform: &Platform) -> Result<Arc<[u8]>, Failure> {
     if let Some(program) = packed.get(platform) {
         return Ok(Arc::clone(program));
     }
-    let (version, mut unfit) = (Version::own(), Vec::new());
+    let version = Version::own();
+    let mut unfit = Vec::new();
     let installed = Home::find(None).for_target(&platform.target()).release(&version).join("bin/kq");
     for path in [Path::new(OWN), &installed].into_iter().filter(|path| path.exists()) {
         let program = fs::read(path).map_err(|error| unreadable(path, &error))?;

@@ -43,7 +43,9 @@ pub fn strip_symbols(file: &mut Vec<u8>) -> io::Result<()> {
 
 /// `None` if the file has no section table, or is truncated.
 fn section_names(file: &[u8]) -> Option<&[u8]> {
-    let (table, size, index) = (number(file, 40, 8).filter(|at| *at > 0)?, number(file, 58, 2)?, number(file, 62, 2)?);
+    let table = number(file, 40, 8).filter(|at| *at > 0)?;
+    let size = number(file, 58, 2)?;
+    let index = number(file, 62, 2)?;
     let header = file.get(table.checked_add(size * index)?..)?;
     file.get(number(header, 24, 8)?..)?.get(..number(header, 32, 8)?)
 }
@@ -70,7 +72,9 @@ fn number(file: &[u8], at: usize, bytes: usize) -> Option<usize> {
 
 /// The program headers, and the offset at which they end.
 fn segments(file: &[u8]) -> Option<(Vec<Segment>, usize)> {
-    let (table, size, count) = (number(file, 32, 8)?, number(file, 54, 2)?, number(file, 56, 2)?);
+    let table = number(file, 32, 8)?;
+    let size = number(file, 54, 2)?;
+    let count = number(file, 56, 2)?;
     let segment = |header: &[u8]| {
         let field = |at| number(header, at, 8);
         Some(Segment { kind: number(header, 0, 4)?, offset: field(8)?, address: field(16)?, bytes: field(32)? })
@@ -86,7 +90,8 @@ fn dynamic_strings(file: &[u8]) -> Option<&[u8]> {
     let content = |segment: &Segment| file.get(segment.offset..)?.get(..segment.bytes);
     let dynamic = content(segments.iter().find(|segment| segment.kind == PT_DYNAMIC)?)?;
     let value = |tag| number(dynamic.chunks(16).find(|entry| number(entry, 0, 8) == Some(tag))?, 8, 8);
-    let (address, bytes) = (value(DT_STRTAB)?, value(DT_STRSZ)?);
+    let address = value(DT_STRTAB)?;
+    let bytes = value(DT_STRSZ)?;
     let mut loaded = segments.iter().filter(|segment| segment.kind == PT_LOAD);
     loaded.find_map(|segment| content(segment)?.get(address.checked_sub(segment.address)?..)?.get(..bytes))
 }

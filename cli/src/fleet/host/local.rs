@@ -18,8 +18,9 @@ impl Host for Local {
 
     fn start(&self, script: &str) -> Result<Process, Failure> {
         let failed = |error: std::io::Error| Failure::new("LOCAL", "cannot start a shell").because(error).on(NAME);
-        let ((its_stdin, stdin), (stdout, its_stdout), (stderr, its_stderr)) =
-            (pipe().map_err(failed)?, pipe().map_err(failed)?, pipe().map_err(failed)?);
+        let (its_stdin, stdin) = pipe().map_err(failed)?;
+        let (stdout, its_stdout) = pipe().map_err(failed)?;
+        let (stderr, its_stderr) = pipe().map_err(failed)?;
         let mut command = Command::new("sh");
         command.args(["-c", script]).stdin(its_stdin).stdout(its_stdout).stderr(its_stderr);
         // Use a separate process group so that, as over ssh, signals sent to the command do not reach kq.

@@ -137,7 +137,8 @@ mod tests {
 
     /// Runs `script` in a shell that runs `start_up` first. Returns the script's stdout and stderr.
     fn run(start_up: &str, script: &str, timeout: Duration) -> Result<[String; 2], Failure> {
-        let ((stdout, its_stdout), (stderr, its_stderr)) = (pipe().unwrap(), pipe().unwrap());
+        let (stdout, its_stdout) = pipe().unwrap();
+        let (stderr, its_stderr) = pipe().unwrap();
         let text = format!("{start_up}\n{}", command_line(script));
         let mut shell = Command::new("sh")
             .args(["-c", &text])

@@ -40,7 +40,8 @@ mod tests {
 
     #[test]
     fn results_keep_their_order_and_concurrency_is_limited() {
-        let (running, most) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let running = AtomicUsize::new(0);
+        let most = AtomicUsize::new(0);
         let items: Vec<u64> = (0..20).collect();
         let answers = each(&items, 4, |item| {
             most.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);

@@ -53,7 +53,8 @@ impl Platform {
 
     /// Explains that `host` runs none of the `builds` of `program`, which belongs to release `version`.
     pub fn refusal(&self, host: &str, program: &str, version: &str, builds: &[&Platform]) -> Failure {
-        let (machine, target) = (&self.machine, self.target());
+        let machine = &self.machine;
+        let target = self.target();
         let needed = builds.iter().filter(|build| build.machine == *machine).filter_map(|build| build.glibc).min();
         let message = match self.glibc.zip(needed) {
             Some((own, needed)) => format!("{host} has {own}, but {program} needs {needed}"),

@@ -162,7 +162,9 @@ fn launch_master(name: &str, login: &Login, options: ConnectOptions, parent: &Pa
     let cannot_create =
         |error| Failure::new("SSH", format!("cannot create a directory in {}", parent.display())).because(error);
     let dir = tempfile::Builder::new().prefix(".ssh-connection").tempdir_in(parent).map_err(cannot_create)?;
-    let (socket, log, stderr) = (dir.path().join("master"), dir.path().join("log"), dir.path().join("stderr"));
+    let socket = dir.path().join("master");
+    let log = dir.path().join("log");
+    let stderr = dir.path().join("stderr");
     let connect_timeout = options.connect_timeout.max(Duration::from_secs(1));
     let destination = destination(name);
     let policy = HostKeyPolicy::read(&destination, || ssh_command(name, login));
@@ -234,8 +236,9 @@ impl Host for Ssh {
                 .unwrap_or_else(|| Failure::new("SSH", "cannot create a pipe").because(error))
                 .on(&self.name)
         };
-        let ((its_stdin, stdin), (stdout, its_stdout), (stderr, its_stderr)) =
-            (pipe().map_err(failed)?, pipe().map_err(failed)?, pipe().map_err(failed)?);
+        let (its_stdin, stdin) = pipe().map_err(failed)?;
+        let (stdout, its_stdout) = pipe().map_err(failed)?;
+        let (stderr, its_stderr) = pipe().map_err(failed)?;
         let streams = [its_stdin.into(), its_stdout.into(), its_stderr.into()];
         let opened = MuxSession::open(&self.socket, &command_line(script), streams, self.options.connect_timeout);
         let session = opened.map_err(|error| match error.kind() {
@@ -244,7 +247,9 @@ impl Host for Ssh {
         })?;
         let _wait = stall::blocked(format!("the login shell on {} has not run kq's command", self.name));
         await_start(&self.name, &stdout, &stderr, self.response_timeout())?;
-        let (name, test_command, waiter) = (self.name.clone(), self.test_command.clone(), session.waiter());
+        let name = self.name.clone();
+        let test_command = self.test_command.clone();
+        let waiter = session.waiter();
         let wait = move || waiter().map_err(|error| ssh_failure(&name, &test_command, &error.to_string()));
         Ok(Process { stdin, stdout, stderr, wait: Box::new(wait), session: Some(session) })
     }

@@ -134,7 +134,8 @@ mod tests {
     #[test]
     fn the_cancel_flag_ends_a_wait() {
         let (reader, _far) = io::pipe().unwrap();
-        let (timeout, cancel) = (IdleTimeout::new(2 * CANCEL_INTERVAL), Arc::new(AtomicBool::new(false)));
+        let timeout = IdleTimeout::new(2 * CANCEL_INTERVAL);
+        let cancel = Arc::new(AtomicBool::new(false));
         timeout.cancel_on(Some(Arc::clone(&cancel)));
         let mut reader = TimeoutPipe::new(reader, &timeout).unwrap();
         assert_eq!(reader.read(&mut [0]).unwrap_err().kind(), ErrorKind::TimedOut);

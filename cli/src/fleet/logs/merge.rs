@@ -61,7 +61,8 @@ fn sources(events: Vec<Receiver<Event>>) -> Vec<Source> {
 
 /// Delivers lines in timestamp order until all sources have ended.
 pub fn by_time(sink: &mut dyn Sink, events: Vec<Receiver<Event>>) -> Result<Vec<Failure>, Failure> {
-    let (mut sources, mut failures) = (sources(events), Vec::new());
+    let mut sources = sources(events);
+    let mut failures = Vec::new();
     loop {
         // Wait for the next line from every source that still has history before choosing the earliest.
         for source in &mut sources {
@@ -125,7 +126,8 @@ fn follow(
 
 /// Delivers existing lines host by host and then, if following, new lines in arrival order.
 pub fn by_host(sink: &mut dyn Sink, events: Vec<Receiver<Event>>, followed: bool) -> Result<Vec<Failure>, Failure> {
-    let (mut sources, mut failures) = (sources(events), Vec::new());
+    let mut sources = sources(events);
+    let mut failures = Vec::new();
     for (at, source) in sources.iter_mut().enumerate() {
         while !source.live && !source.ended {
             match source.events.recv() {

@@ -13,7 +13,8 @@ pub fn advice(problems: &[&Problem<'_>]) -> String {
     let mut addresses: BTreeSet<String> = BTreeSet::new();
     let mut firewalls: BTreeMap<Option<Firewall>, (BTreeSet<&str>, BTreeSet<u16>)> = BTreeMap::new();
     for problem in problems {
-        let (name, host) = (&problem.endpoint.name, problem.to.host.as_str());
+        let name = &problem.endpoint.name;
+        let host = problem.to.host.as_str();
         let right = problem.right_address.map_or_else(|| "ADDRESS".to_owned(), |address| address.to_string());
         if let Cause::Closed(_) = problem.cause {
             let (hosts, ports) = firewalls.entry(problem.firewall).or_default();
@@ -55,7 +56,8 @@ fn open_ports(firewall: Option<Firewall>, hosts: &BTreeSet<&str>, ports: &BTreeS
         }
         Some(Firewall::Ufw) => format!("ufw allow {}/tcp", join(ports, ",")),
         None => {
-            let (ports, hosts) = (join(ports, ", "), join(hosts, ", "));
+            let ports = join(ports, ", ");
+            let hosts = join(hosts, ", ");
             return format!("open the TCP ports {ports} in the firewall or security group of {hosts}");
         }
     };

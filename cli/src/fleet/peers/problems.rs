@@ -43,7 +43,9 @@ impl Problem<'_> {
 
 impl fmt::Display for Problem<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (from, to, name) = (&self.from.host, &self.to.host, &self.endpoint.name);
+        let from = &self.from.host;
+        let to = &self.to.host;
+        let name = &self.endpoint.name;
         let target = host_port(name, self.endpoint.port);
         match self.cause {
             Cause::Unresolved => write!(f, "{from} cannot resolve {name}"),

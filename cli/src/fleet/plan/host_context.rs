@@ -164,7 +164,8 @@ fn check_same_cluster(mut agent: Agent, deployment: Deployment) -> Result<(Agent
     match there.as_deref().and_then(cluster_of).filter(|other| *other != deployment.cluster) {
         None => Ok((agent, deployment)),
         Some(other) => {
-            let (dir, config) = (deployment.deploy_dir.display(), deployment.config());
+            let dir = deployment.deploy_dir.display();
+            let config = deployment.config();
             let message = format!("{dir} belongs to cluster {other}, not {}", deployment.cluster);
             let hint = format!(
                 "choose other directories and ports in the topology, or, if the cluster was only renamed, remove {}",
@@ -218,7 +219,9 @@ impl<'a> HostContext<'a> {
         state.release = planned.release.clone().or(state.release);
         state.whole |= state.release.is_some() && (planned.config || planned.release.is_some());
         if planned.stopped {
-            (state.running, state.kept, state.restarting) = (None, false, false);
+            state.running = None;
+            state.kept = false;
+            state.restarting = false;
         }
         if let Some(running) = state.running.as_mut().filter(|_| planned.config) {
             running.outdated.get_or_insert_with(|| CONFIG_CHANGED.to_owned());

@@ -23,7 +23,8 @@ pub fn with_hosts<T>(
     record: Option<&Record>,
     work: impl FnOnce(&Hosts<'_>, Vec<Failure>) -> T,
 ) -> T {
-    let (progress, interrupt) = (reporter.begin_run(&plan.nodes), Interrupt::default());
+    let progress = reporter.begin_run(&plan.nodes);
+    let interrupt = Interrupt::default();
     let (hosts, failures) = Hosts::open(plan, options, record, &*progress, &interrupt);
     work(&hosts, failures)
 }
@@ -42,7 +43,8 @@ impl<'a> Hosts<'a> {
             resumed: options.resumes.is_some(),
             earlier: record.map(|record| record.earlier.as_slice()).unwrap_or_default(),
         };
-        let (nodes, concurrency): (Vec<_>, _) = (plan.nodes.iter().collect(), options.hosts.concurrency());
+        let nodes: Vec<_> = plan.nodes.iter().collect();
+        let concurrency = options.hosts.concurrency();
         let holder = record.map(|record| &record.holder);
         let (contexts, failures) = split_results(each(&nodes, concurrency, |node| {
             let opened = HostContext::open(&plan.cluster, node, begin, holder, progress, interrupt);

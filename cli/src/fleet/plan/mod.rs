@@ -108,7 +108,8 @@ impl Plan {
     pub fn new(title: impl Into<String>, cluster: &Topology, nodes: &[&Node]) -> Plan {
         assert!(!nodes.is_empty(), "a plan needs at least one host");
         let nodes = nodes.iter().map(|node| (*node).clone()).collect();
-        let (title, cluster) = (title.into(), cluster.clone());
+        let title = title.into();
+        let cluster = cluster.clone();
         Plan { title, resume_args: Vec::new(), cluster, nodes, steps: Vec::new(), recovers: false, checks_peers: false }
     }
 

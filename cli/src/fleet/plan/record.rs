@@ -46,7 +46,8 @@ impl Record {
     /// # Errors
     /// The journal cannot be written. The run must not start in that case.
     pub fn open(intent: Intent<'_>, resumes: Option<&str>) -> Result<Record, Failure> {
-        let (title, who) = (intent.title.to_owned(), operator());
+        let title = intent.title.to_owned();
+        let who = operator();
         let (journal, earlier) = match resumes {
             Some(id) => Journal::resume(id, who.clone())?,
             None => {

@@ -48,7 +48,8 @@ pub fn run(reporter: &dyn PlanReporter, plan: &Plan, order: &RunOptions<'_>) -> 
     let is_new = !starting.is_empty() && check_start(reporter, &plan.cluster, &starting, order.hosts, order.dry_run)?;
     let record = if order.dry_run { None } else { Some(open(plan, order)?) };
     let mut outcomes = Vec::new();
-    let (progress, interrupt) = (reporter.begin_run(&plan.nodes), &Interrupt::default());
+    let progress = reporter.begin_run(&plan.nodes);
+    let interrupt = &Interrupt::default();
     let run = Run { reporter, plan, order, record: record.as_ref(), progress: &*progress, interrupt, is_new };
     let result = run.perform_until_interrupted(&mut outcomes);
     let result = match record {
@@ -169,7 +170,8 @@ impl Run<'_> {
                 Some(TopologyChange::Saves) => publisher.publish_saved(reporter, hosts)?,
                 None => {}
             }
-            let (is_complete, mut failures) = (done.iter().all(Option::is_some), Vec::new());
+            let is_complete = done.iter().all(Option::is_some);
+            let mut failures = Vec::new();
             for (outcome, failure) in done.into_iter().flatten() {
                 outcomes.push(outcome);
                 failures.extend(failure);

@@ -72,7 +72,8 @@ pub fn text(url: &str) -> Result<String, Failure> {
 pub fn file(url: &str, path: &Path, reporter: &dyn Reporter, is_complete: impl Fn() -> bool) -> Result<(), Failure> {
     let client = client(url)?;
     let size = || fs::metadata(path).map_or(0, |meta| meta.len());
-    let (mut attempts_without_progress, mut furthest) = (0, size());
+    let mut attempts_without_progress = 0;
+    let mut furthest = size();
     loop {
         let result = fetch_range(&client, url, path, size(), reporter);
         let now = size();

@@ -107,7 +107,8 @@ pub fn has_self_healing(dir: &Path) -> bool {
 }
 
 pub(super) fn contains(program: &[u8], text: &str) -> bool {
-    let (text, mut rest) = (text.as_bytes(), program);
+    let text = text.as_bytes();
+    let mut rest = program;
     // Unlike a comparison at every position, this is also fast in an unoptimized build.
     while rest.skip_until(text[0]).is_ok_and(|skipped| skipped > 0) {
         if rest.starts_with(&text[1..]) {

@@ -112,7 +112,8 @@ impl Home {
         if self.current().as_ref() == Some(version) {
             return Ok(false);
         }
-        let (link, partial) = (self.dir.join("current"), self.dir.join("current.partial"));
+        let link = self.dir.join("current");
+        let partial = self.dir.join("current.partial");
         let _ = fs::remove_file(&partial);
         symlink(Path::new("releases").join(version.as_str()), &partial)
             .and_then(|()| fs::rename(&partial, &link))
@@ -126,7 +127,8 @@ impl Home {
     /// # Errors
     /// The release is not installed, or its files cannot be removed.
     pub fn remove(&self, version: &Version) -> Result<(), Failure> {
-        let (path, partial) = (self.find_installed(version)?, self.partial(version));
+        let path = self.find_installed(version)?;
+        let partial = self.partial(version);
         if self.current().as_ref() == Some(version) {
             let link = self.dir.join("current");
             fs::remove_file(&link).map_err(|error| cannot("remove", &link, &error))?;
@@ -180,7 +182,9 @@ pub fn damaged(dir: &Path, manifest: &Manifest) -> Option<String> {
 
 /// The SHA-256 of a file.
 pub fn sum_of(path: &Path) -> io::Result<manifest::Sum> {
-    let (mut file, mut hash, mut buffer) = (File::open(path)?, Context::new(&SHA256), vec![0; 256 << 10]);
+    let mut file = File::open(path)?;
+    let mut hash = Context::new(&SHA256);
+    let mut buffer = vec![0; 256 << 10];
     loop {
         match file.read(&mut buffer)? {
             0 => return Ok(super::keys::hex(hash.finish().as_ref())),

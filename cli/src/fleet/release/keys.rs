@@ -222,8 +222,10 @@ mod tests {
 
     #[test]
     fn a_signature_is_valid_only_for_its_text_and_a_trusted_key() {
-        let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (here, there) = (Keys::in_dir(here.path().join("new")), Keys::in_dir(there.path().to_owned()));
+        let here = tempfile::tempdir().unwrap();
+        let there = tempfile::tempdir().unwrap();
+        let here = Keys::in_dir(here.path().join("new"));
+        let there = Keys::in_dir(there.path().to_owned());
         let (key, made) = here.load_or_generate().unwrap();
         assert!(made && !here.load_or_generate().unwrap().1);
         let signature = here.sign(b"text").unwrap();

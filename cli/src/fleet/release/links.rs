@@ -96,7 +96,8 @@ pub fn link_commands(home: &Home, dir: &Path) -> Result<Vec<PathBuf>, Failure> {
     let mut kept = Vec::new();
     for name in ["kq", "xcall.sh", "xsync"] {
         // The target is kq in each case, because an older release may lack a script.
-        let (link, target) = (dir.join(name), bin.join(TARGET));
+        let link = dir.join(name);
+        let target = bin.join(TARGET);
         match symlink(&target, &link) {
             Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(cannot("create", &link, &error)),
             _ if fs::read_link(&link).is_ok_and(|existing| existing == target) => {}

@@ -80,7 +80,8 @@ pub fn pack(to: &Path, binaries: Option<&Path>, more: Files, keys: &Keys) -> Res
     let archive = archive(&manifest.name(), &text, &keys.sign(text.as_bytes())?, &files);
     let archive = archive.map_err(|error| Failure::new("PACK", "cannot pack the release").because(error))?;
     let name = format!("{}.tar.gz", manifest.name());
-    let (path, sum) = (to.join(&name), hex(digest(&SHA256, &archive).as_ref()));
+    let path = to.join(&name);
+    let sum = hex(digest(&SHA256, &archive).as_ref());
     let written = fs::create_dir_all(to).and_then(|()| write_atomically(&path, &archive));
     written
         .and_then(|()| repository::add_to_list(to, &name, &sum))

@@ -180,7 +180,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let repository = Repository::new(dir.path().to_str().unwrap());
         assert!(repository.offers(&target()).unwrap_err().hint.is_some());
-        let (one, two) = ("1".repeat(64), "2".repeat(64));
+        let one = "1".repeat(64);
+        let two = "2".repeat(64);
         let file = |version: &str| format!("kq-{version}-{}.tar.gz", target());
         for (name, sum) in [(file("0.2.0"), &one), (file("0.10.0"), &one), (file("0.10.0"), &two)] {
             add_to_list(dir.path(), &name, sum).unwrap();

@@ -18,7 +18,8 @@ struct Fixture {
 
 fn fixture(version: &str) -> Fixture {
     let dir = tempfile::tempdir().unwrap();
-    let (home, keys) = (Home::at(dir.path().join("home")), Keys::in_dir(dir.path().join("keys")));
+    let home = Home::at(dir.path().join("home"));
+    let keys = Keys::in_dir(dir.path().join("keys"));
     keys.load_or_generate().unwrap();
     let kqd = format!("#!/bin/sh\necho kqd {version}\n");
     let files: Files = [("bin/kqd", kqd.as_str()), ("config/server.toml", "# settings\n"), ("man/kq.1", "kq\n")]
@@ -58,7 +59,8 @@ impl Fixture {
 fn a_release_is_installed_once() {
     let release = fixture("0.4.0");
     assert_eq!(release.install(&release.archive()).unwrap(), Outcome::Installed);
-    let (version, at) = (release.manifest.version.clone(), release.home.release(&release.manifest.version));
+    let version = release.manifest.version.clone();
+    let at = release.home.release(&release.manifest.version);
     assert_eq!(release.home.manifest(&version).unwrap(), release.manifest);
     for (path, content) in &release.files {
         assert_eq!(fs::read(at.join(path)).unwrap(), *content);
@@ -169,7 +171,8 @@ fn a_manifest_that_does_not_match_the_archive_is_rejected() {
 
 #[test]
 fn untrusted_or_mismatched_signatures_are_rejected() {
-    let (mine, theirs) = (fixture("0.4.0"), fixture("0.4.0"));
+    let mine = fixture("0.4.0");
+    let theirs = fixture("0.4.0");
     mine.refuses(&theirs.archive(), "signed by an untrusted key");
     let text = mine.manifest.to_text();
     let signature = mine.keys.sign(text.as_bytes()).unwrap();
@@ -184,7 +187,8 @@ fn untrusted_or_mismatched_signatures_are_rejected() {
 fn a_truncated_archive_leaves_no_files() {
     let release = fixture("0.4.0");
     let whole = release.archive();
-    let (mut refused, mut installed) = (0, 0);
+    let mut refused = 0;
+    let mut installed = 0;
     for end in 0..whole.len() {
         match release.install(&whole[..end]) {
             Err(_) => {
@@ -267,7 +271,8 @@ fn a_decompression_bomb_is_rejected_early() {
 
 #[test]
 fn current_points_to_an_installed_release() {
-    let (one, two) = (fixture("0.4.0"), fixture("0.5.0"));
+    let one = fixture("0.4.0");
+    let two = fixture("0.5.0");
     one.install(&one.archive()).unwrap();
     let home = &one.home;
     let version = |text: &str| text.parse::<Version>().unwrap();

@@ -184,7 +184,9 @@ fn check_requirements(manifest: &Manifest, wanted: &ReleaseRequirements) -> Resu
         return Err(Failure::new("VERSION", message).hint("a release can only be installed under its own version"));
     }
     if manifest.target != wanted.target {
-        let (version, found, wanted) = (&manifest.version, &manifest.target, &wanted.target);
+        let version = &manifest.version;
+        let found = &manifest.target;
+        let wanted = &wanted.target;
         let subject = if *wanted == super::target() { "this machine" } else { "--target" };
         let message = format!("release {version} is built for {found}, but {subject} is {wanted}");
         return Err(Failure::new("ARCHITECTURE", message)
@@ -201,7 +203,9 @@ fn files<R: Read>(
     at: impl Fn(u64),
 ) -> Result<(), Failure> {
     let inside = format!("{}/", manifest.name());
-    let (mut seen, mut directories, mut bytes) = (BTreeSet::new(), BTreeSet::from([to.to_owned()]), 0u64);
+    let mut seen = BTreeSet::new();
+    let mut directories = BTreeSet::from([to.to_owned()]);
+    let mut bytes = 0u64;
     for entry in entries {
         let mut entry = entry.map_err(|error| truncated_archive(&error))?;
         let path = regular_file_path(&entry)?;
@@ -240,7 +244,8 @@ fn write<R: Read>(entry: &mut Input<'_, R>, path: &Path, at: &impl Fn(u64)) -> R
     let failed = |error: io::Error| cannot("write", path, &error);
     let mode = if path.parent().is_some_and(|dir| dir.ends_with("bin")) { 0o755 } else { 0o644 };
     let mut file = File::create_new(path).map_err(failed)?;
-    let (mut hash, mut buffer) = (Context::new(&SHA256), vec![0; 256 << 10]);
+    let mut hash = Context::new(&SHA256);
+    let mut buffer = vec![0; 256 << 10];
     loop {
         let read = entry.read(&mut buffer).map_err(|error| truncated_archive(&error))?;
         if read == 0 {
@@ -273,7 +278,8 @@ fn check_broker_runs(dir: &Path, manifest: &Manifest) -> Result<(), Failure> {
             .hint("use an archive from `config/release/build.sh`, which runs on glibc 2.17 and later")
     };
     let output = output.map_err(|error| wrong(&error))?;
-    let (out, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let out = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     match out.trim() == format!("kqd {}", manifest.version) {
         true => Ok(()),
         false if output.status.success() => Err(invalid_archive(format!("its broker reports version {}", out.trim()))),

@@ -133,7 +133,8 @@ fn judge(topology: &Topology, latest: &Revision, known: &KnownCluster, holders: 
     if let Some((id, host)) = members.intersection(&latest.former_members).next() {
         return Ok(FileState::Outdated(format!("it has node {id} on {host}, which has left the cluster")));
     }
-    let (is_earlier, has_same_members) = (latest.history.contains(&own), members == deployed);
+    let is_earlier = latest.history.contains(&own);
+    let has_same_members = members == deployed;
     // An operator may undo their own change of settings. Another's is more likely undone by an old copy of the file.
     let may_undo = (has_same_members && latest.author == operator()) || latest.cluster_id.is_none();
     let reason = match known.bases.get(&topology.file_key()) {
@@ -233,7 +234,8 @@ mod tests {
 
     #[test]
     fn the_revisions_of_a_destroyed_cluster_do_not_count() {
-        let (old, new) = (revisions(), revisions());
+        let old = revisions();
+        let new = revisions();
         let stored = [old[3].clone(), new[1].clone(), new[0].clone()];
         assert_eq!(Revision::latest(&stored, Some(&old[3])), Some(&new[1]));
         assert_eq!(Revision::latest(&stored, Some(&new[2])), Some(&new[2]));

@@ -27,7 +27,8 @@ impl Publisher {
     /// # Errors
     /// Another operator has written a revision since that check.
     pub fn begin(topology: &Topology, hosts: &Hosts<'_>, options: &RunOptions<'_>) -> Result<Publisher, Failure> {
-        let (mut latest, dry_run) = (KnownCluster::load(topology).latest, options.dry_run);
+        let mut latest = KnownCluster::load(topology).latest;
+        let dry_run = options.dry_run;
         let stored = hosts.each(|host| {
             let revision = host.agent.call(&ReadRevision(host.deployment.deploy_dir.clone()))?;
             Ok(revision.map(|revision| (host.node.host.clone(), revision)))
@@ -75,7 +76,8 @@ impl Publisher {
             let first = Revision::of(self.topology.text.expose(), None)?;
             self.latest = Some(Revision { cluster_id: self.cluster_id(hosts), ..first });
         }
-        (self.topology, self.is_published) = (Topology::load(&self.topology.path)?, false);
+        self.topology = Topology::load(&self.topology.path)?;
+        self.is_published = false;
         self.publish(reporter, hosts)
     }
 

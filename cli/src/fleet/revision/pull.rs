@@ -51,7 +51,8 @@ impl Pull<'_> {
             .map_err(|_| Failure::usage(format!("{name} is not valid TOML")).hint("correct it, or move it away"))?;
         let (deploy_dir, first) = self.find(own.get("global", "deploy_dir"))?;
         let (revision, mut agents, failures) = self.ask_members(&deploy_dir, first)?;
-        let (own, latest) = (revision.share(&before)?, revision.topology()?);
+        let own = revision.share(&before)?;
+        let latest = revision.topology()?;
         self.check_same_cluster(&own, &revision)?;
 
         let mut secrets = own.secrets.clone();
@@ -66,7 +67,8 @@ impl Pull<'_> {
         }
         let after = latest.merge_into(&before, &secrets)?;
         let diff = revision.diff_from(&name, &own).filter(|_| !before.is_empty());
-        let (topology, mut backup) = (Topology::read(self.path, &after), None);
+        let topology = Topology::read(self.path, &after);
+        let mut backup = None;
         if self.dry_run {
             return Ok(Pulled { revision, diff, backup, failures, topology });
         }
@@ -95,7 +97,8 @@ impl Pull<'_> {
 
     /// Finds the `deploy_dir` on the named host, and its revision. `in_file` is the one in the existing file.
     fn find(&self, in_file: Option<&str>) -> Result<(PathBuf, Revision), Failure> {
-        let (host, options) = (self.host, self.hosts.connect_options());
+        let host = self.host;
+        let options = self.hosts.connect_options();
         let mut dirs: BTreeSet<PathBuf> =
             self.deploy_dir.or(in_file.map(Path::new)).map(Path::to_owned).into_iter().collect_set();
         if dirs.is_empty() {
@@ -172,7 +175,8 @@ impl Pull<'_> {
 
 /// Reads a host's revision, with sudo if it belongs to another user.
 fn read(host: &str, deploy_dir: &Path, options: ConnectOptions) -> Result<(Agent, Option<Revision>), Failure> {
-    let (host, request) = (connect(host, options)?, ReadRevision(deploy_dir.to_owned()));
+    let host = connect(host, options)?;
+    let request = ReadRevision(deploy_dir.to_owned());
     let ask = |mut agent: Agent| agent.call(&request).map(|revision| (agent, revision));
     ask(Agent::start(&host)?).or_else(|failure| ask(Agent::start_as_root(&host).map_err(|_| failure)?))
 }

@@ -65,8 +65,9 @@ pub fn scale_out(
     describe_racks(&joining).iter().for_each(|line| reporter.note(line));
     warn_of_vital_rack(reporter, &after);
 
-    let (installation, new_ids, within) =
-        (Installation::like(before, member, options)?, node_ids(&joining), options.within);
+    let installation = Installation::like(before, member, options)?;
+    let new_ids = node_ids(&joining);
+    let within = options.within;
     let title = format!("add {} to cluster {}", host_list(&joining), after.name);
     let plan = Plan::new(title, &after, &nodes)
         .on(&new_ids, installation.check())

@@ -33,7 +33,9 @@ pub fn replace(
     replacement: &Replacement<'_>,
     options: &ScaleOptions<'_>,
 ) -> Result<Plan, Failure> {
-    let (old, new, within) = (replacement.node, &replacement.host, options.within);
+    let old = replacement.node;
+    let new = &replacement.host;
+    let within = options.within;
     let is_saved = options.resumed && old.host == *new;
     if !is_saved && before.node(new).is_some() {
         return Err(Failure::usage(format!("{new} is already in {}", before.path.display())).hint(format!(
@@ -124,7 +126,8 @@ fn require_controller(topology: &Topology, report: &HealthReport) -> Result<(), 
 }
 
 fn warn(reporter: &dyn Reporter, old: &Node, new: &Node, report: &HealthReport) {
-    let (host, leaderless) = (&old.host, report.health.leaderless);
+    let host = &old.host;
+    let leaderless = report.health.leaderless;
     if leaderless > 0 {
         reporter.warn(&format!(
             "partitions without a leader: {leaderless}; any whose only replica is on {host} stays offline"

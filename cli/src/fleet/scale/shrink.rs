@@ -32,7 +32,9 @@ pub fn scale_in(
     leaving: &Leaving<'_>,
     options: &ScaleOptions<'_>,
 ) -> Result<Plan, Failure> {
-    let (leaving_ids, hosts, within) = (node_ids(&leaving.nodes), host_list(&leaving.nodes), options.within);
+    let leaving_ids = node_ids(&leaving.nodes);
+    let hosts = host_list(&leaving.nodes);
+    let within = options.within;
     if leaving_ids.len() == before.nodes.len() {
         return Err(Failure::usage(format!("cannot remove every host of cluster {}", before.name))
             .hint("to remove the cluster, run `kq cluster destroy`"));

@@ -98,7 +98,8 @@ impl Secrets {
     /// # Errors
     /// One of its files is missing or damaged.
     pub fn authority(&self) -> Result<Authority, Failure> {
-        let (key, trust) = (self.key(AUTHORITY_KEY_FILE)?, self.trust()?);
+        let key = self.key(AUTHORITY_KEY_FILE)?;
+        let trust = self.trust()?;
         let own = trust.with_key(key.public_key_raw());
         let issuer = Issuer::from_ca_cert_pem(&own.to_pem(), key)
             .map_err(|_| self.unusable(AUTHORITY_KEY_FILE, &format!("it belongs to no CA in {AUTHORITY_FILE}")))?;
@@ -187,7 +188,8 @@ impl Authority {
     pub fn issue(&self, names: &BTreeSet<String>, days: u32) -> Result<Secret, Failure> {
         let names: Vec<String> = names.iter().cloned().collect();
         let issue = || -> Result<Secret, rcgen::Error> {
-            let (key, mut params) = (KeyPair::generate()?, parameters(NODE_COMMON_NAME, &names, days)?);
+            let key = KeyPair::generate()?;
+            let mut params = parameters(NODE_COMMON_NAME, &names, days)?;
             params.is_ca = IsCa::ExplicitNoCa;
             params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
             params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
@@ -222,7 +224,8 @@ fn trust_setting(certificates: &str) -> String {
 
 /// Returns the key and the certificate in PEM format.
 fn new_authority(name: &str) -> Result<(String, String), rcgen::Error> {
-    let (key, mut params) = (KeyPair::generate()?, parameters(name, &[], AUTHORITY_DAYS)?);
+    let key = KeyPair::generate()?;
+    let mut params = parameters(name, &[], AUTHORITY_DAYS)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     Ok((key.serialize_pem(), params.self_signed(&key)?.pem()))
@@ -234,7 +237,8 @@ fn parameters(common_name: &str, names: &[String], days: u32) -> Result<Certific
     params.distinguished_name.push(DnType::CommonName, common_name);
     let now = date_time_ymd(1970, 1, 1) + Duration::from_secs(now_ms().unsigned_abs() / 1000);
     // The clocks of hosts and clients may be behind.
-    (params.not_before, params.not_after) = (now - DAY, now + DAY * days);
+    params.not_before = now - DAY;
+    params.not_after = now + DAY * days;
     Ok(params)
 }
 

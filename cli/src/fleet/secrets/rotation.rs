@@ -94,7 +94,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let secrets = Secrets(dir.path().join("secrets"));
         secrets.create("prod").unwrap();
-        let (old, password) = (secrets.trust().unwrap(), secrets.admin_password().unwrap());
+        let old = secrets.trust().unwrap();
+        let password = secrets.admin_password().unwrap();
         secrets.add_authority("prod").unwrap();
         let new = secrets.next_authority().unwrap().unwrap();
         let both = old.union(&new);

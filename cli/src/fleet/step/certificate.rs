@@ -105,14 +105,16 @@ impl Step for IssueCertificate {
     }
 
     fn apply(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
-        let (authority, days) = (self.security.secrets.authority()?, self.security.certificate_days);
+        let authority = self.security.secrets.authority()?;
+        let days = self.security.certificate_days;
         let mut names = host.node.certificate_names();
         // A running kqd reloads the certificate at once, but keeps its addresses until it restarts.
         let config = host.agent.call(&InspectConfig(host.deployment.clone()))?;
         names.extend(config.in_effect.and_then(|config| advertised_names(&config.text?)).unwrap_or_default());
         let detail = format!("for {}, valid for {days} days", names.iter().cloned().collect::<Vec<_>>().join(", "));
         let key_store = authority.issue(&names, days)?.expose().to_owned();
-        let (deployment, authority) = (host.deployment.clone(), authority.certificate);
+        let deployment = host.deployment.clone();
+        let authority = authority.certificate;
         host.agent.call(&InstallCertificate { deployment, names, authority, key_store }).map(|()| detail)
     }
 }
@@ -156,7 +158,8 @@ pub fn trusted(status: &CertificateStatus) -> Trust {
 
 /// The refusal of a host that trusts other CAs than this machine.
 pub fn other_authority(security: &Security, host: &HostContext<'_>, status: &CertificateStatus) -> Failure {
-    let (own, name) = (security.secrets.trust().unwrap_or_default(), &host.node.host);
+    let own = security.secrets.trust().unwrap_or_default();
+    let name = &host.node.host;
     let hint = if security.secrets.is_rotating() && own.includes(&trusted(status)) {
         let has_dropped = security.secrets.next_authority().is_ok_and(|next| next == Some(trusted(status)));
         format!("finish `kq cluster rotate-ca {}`", if has_dropped { "drop" } else { "trust" })

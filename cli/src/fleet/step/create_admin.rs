@@ -26,14 +26,16 @@ impl Step for CreateAdmin {
     }
 
     fn apply(&self, host: &mut HostContext<'_>) -> Result<String, Failure> {
-        let (access, within) = (host.cluster.access(host.node), self.within);
+        let access = host.cluster.access(host.node);
+        let within = self.within;
         let mut request = CreateAdminUser { access, credential: None, within };
         match host.call_interruptible(&request)? {
             AdminUser::Exists => return Ok("nothing to do: the user exists".to_owned()),
             AdminUser::NoBroker => return Ok("skipped: no broker is reachable".to_owned()),
             AdminUser::Missing => {}
         }
-        let (password, salt) = (self.security.secrets.admin_password()?, scram::salt(&random_bytes()?));
+        let password = self.security.secrets.admin_password()?;
+        let salt = scram::salt(&random_bytes()?);
         let salted = scram::salted_password(ADMIN_MECHANISM, password.expose(), &salt, scram::ITERATIONS_MIN);
         request.credential = Some((salt, salted));
         match host.call_interruptible(&request)? {

@@ -44,15 +44,16 @@ impl Step for PushConfig {
 
     fn dry_run(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         site.planned.config = true;
-        let (before, text) =
-            (site.agent.call(&Config(site.deployment.clone()))?, site.cluster.server_properties(site.node));
+        let before = site.agent.call(&Config(site.deployment.clone()))?;
+        let text = site.cluster.server_properties(site.node);
         check_stage(site, before.as_deref())?;
         PushConfig::check_identity(site)?;
         Ok(before.map(|before| format!("changes {}", differing(&before, &text))).unwrap_or_default())
     }
 
     fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
-        let (path, text) = (site.deployment.config(), site.cluster.server_properties(site.node));
+        let path = site.deployment.config();
+        let text = site.cluster.server_properties(site.node);
         let before = site.agent.call(&Config(site.deployment.clone()))?;
         check_stage(site, before.as_deref())?;
         PushConfig::check_identity(site)?;

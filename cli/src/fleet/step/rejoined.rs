@@ -28,7 +28,8 @@ impl Step for Rejoined {
             let nodes = cluster.nodes.iter().filter(|node| self.node_ids.contains(&node.id) && node.is(role));
             nodes.map(|node| node.id).collect()
         };
-        let (brokers, controllers) = (with_role(Role::Broker), with_role(Role::Controller));
+        let brokers = with_role(Role::Broker);
+        let controllers = with_role(Role::Controller);
         let request = AwaitRejoin { access: cluster.access(host.node), brokers, controllers, within: self.within };
         let remaining = host.call_interruptible(&request)?;
         let mut details = vec!["in sync".to_owned()];

@@ -32,7 +32,9 @@ impl Step for Remove {
     }
 
     fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
-        let (deployment, keep_data, keep_logs) = (site.deployment.clone(), self.keep_data, self.keep_logs);
+        let deployment = site.deployment.clone();
+        let keep_data = self.keep_data;
+        let keep_logs = self.keep_logs;
         let left = site.agent.call(&service::Remove { place: deployment, keep_data, keep_logs })?;
         Ok(if left.is_empty() { String::new() } else { format!("kept {}", left.join(", ")) })
     }

@@ -108,7 +108,8 @@ impl Restart {
         if !self.probes || !site.node.is(Role::Controller) || endpoints.is_empty() {
             return Ok(());
         }
-        let (all, began) = (endpoints.len() + 1, Instant::now());
+        let all = endpoints.len() + 1;
+        let began = Instant::now();
         loop {
             let there =
                 site.agent.call(&TryConnect(endpoints.clone()))?.iter().filter(|closed| closed.is_none()).count();
@@ -169,7 +170,9 @@ impl Restart {
         site.mark_down();
         site.report(&stop_message(report.as_ref()));
         let probe = report.is_some();
-        let (deployment, within, force) = (site.deployment.clone(), self.within, self.force);
+        let deployment = site.deployment.clone();
+        let within = self.within;
+        let force = self.force;
         site.agent
             .call(&Stop { place: deployment, within, force, gives_up_data: false, probe, returns: true })
             .map(drop)
@@ -248,7 +251,8 @@ impl Restart {
     /// Follows the stop, so that the mark reaches the next controller if this node was the active one.
     fn mark_maintenance(&self, site: &mut HostContext<'_>, stopped: &Running) {
         if site.node.is(Role::Broker) && site.cluster.nodes.len() > 1 && !self.needs_all_hosts() {
-            let (access, duration) = (site.cluster.access(site.node), self.within.saturating_add(MAINTENANCE_MARGIN));
+            let access = site.cluster.access(site.node);
+            let duration = self.within.saturating_add(MAINTENANCE_MARGIN);
             let home = Home::at(&site.deployment.deploy_dir);
             let versions = self.release.iter().chain(&stopped.release).filter(|_| self.release.is_some());
             let versions = versions.filter_map(|version| version.parse::<Version>().ok());

@@ -38,7 +38,9 @@ impl Step for Stop {
 
     fn apply(&self, site: &mut HostContext<'_>) -> Result<String, Failure> {
         site.mark_down();
-        let (deployment, within, force) = (site.deployment.clone(), self.within, self.force);
+        let deployment = site.deployment.clone();
+        let within = self.within;
+        let force = self.force;
         let outcome = site.agent.call(&service::Stop {
             place: deployment,
             within,

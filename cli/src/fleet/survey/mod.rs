@@ -179,7 +179,8 @@ impl<'a> Survey<'a> {
         let expected = self.cluster_id.as_ref().map(|id| format!(", not {id}")).unwrap_or_default();
         let mut conflicts = Vec::new();
         for host in self.hosts.iter().filter(|host| matters(host)) {
-            let (name, id) = (&host.node.host, host.cluster_id().unwrap_or_default());
+            let name = &host.node.host;
+            let id = host.cluster_id().unwrap_or_default();
             match host.state {
                 DataState::Foreign => conflicts.push(format!("{name} has data of cluster ID {id}{expected}")),
                 DataState::Stale => conflicts.push(format!("{name} has metadata from before a recovery")),
@@ -191,7 +192,8 @@ impl<'a> Survey<'a> {
 
     /// A warning if all hosts agree on another cluster than the recorded one.
     pub fn new_cluster_warning(&self) -> Option<String> {
-        let (old, new) = (self.recorded.as_ref()?, self.cluster_id.as_ref()?);
+        let old = self.recorded.as_ref()?;
+        let new = self.cluster_id.as_ref()?;
         let name = &self.topology.name;
         (old != new).then(|| format!("cluster {name} was recreated: its ID is {new}, and no host has data of {old}"))
     }

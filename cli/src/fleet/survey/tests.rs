@@ -84,11 +84,13 @@ fn nodes_of_different_clusters_or_formations_do_not_start_together() {
 
 #[test]
 fn the_latest_metadata_is_that_of_the_last_formation_and_then_of_the_last_term() {
-    let (topology, mut responses) = (topology(4), responses(&["A0", "A1", "A1", "B2"]));
+    let topology = topology(4);
+    let mut responses = responses(&["A0", "A1", "A1", "B2"]);
     for (id, term, index) in [(1, 9, 90), (2, 3, 50), (3, 4, 40), (4, 9, 90)] {
         let stored = &mut responses.get_mut(&id).unwrap().as_mut().unwrap().stored;
         let copy = stored.metadata.as_mut().unwrap().as_mut().unwrap();
-        (copy.term, copy.index) = (term, index);
+        copy.term = term;
+        copy.index = index;
     }
     let survey = Survey::new(&topology, responses, Some("A".to_owned()));
     assert_eq!(survey.latest().map(|(host, _)| host.node.id), Some(3));

@@ -47,7 +47,9 @@ impl Blocks {
     /// its limits.
     pub fn of(file: &mut impl Read, size: u64) -> io::Result<Blocks> {
         let block_bytes = (size >> 14).next_power_of_two().clamp(BLOCK_BYTES_MIN, BLOCK_BYTES_MAX);
-        let (mut blocks, mut buffer, mut read) = (Vec::new(), Vec::new(), 0);
+        let mut blocks = Vec::new();
+        let mut buffer = Vec::new();
+        let mut read = 0;
         loop {
             buffer.clear();
             read += file.take(block_bytes).read_to_end(&mut buffer)? as u64;
@@ -72,10 +74,12 @@ impl Blocks {
 
     pub fn decode(bytes: &[u8]) -> Result<Blocks, WireError> {
         let mut from = Reader::new(bytes);
-        let (block_bytes, size) = (from.u32()?, from.varlong()? as u64);
+        let block_bytes = from.u32()?;
+        let size = from.varlong()? as u64;
         let mut blocks = Vec::with_capacity(from.remaining() / 20);
         while from.remaining() > 0 {
-            let (rolling, mut sure) = (from.u32()?, [0; 16]);
+            let rolling = from.u32()?;
+            let mut sure = [0; 16];
             sure.copy_from_slice(from.take(16)?);
             blocks.push(Block { rolling, strong: sure });
         }

@@ -32,7 +32,8 @@ impl FileReceiver {
         states: &[State],
         lacks: &[u8],
     ) -> io::Result<()> {
-        let (mut frame, mut incoming) = (Vec::new(), None::<IncomingFile>);
+        let mut frame = Vec::new();
+        let mut incoming = None::<IncomingFile>;
         let garbled = |error: &dyn std::fmt::Display| io::Error::new(ErrorKind::InvalidData, error.to_string());
         loop {
             link.receive(&mut frame)?;

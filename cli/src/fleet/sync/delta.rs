@@ -26,7 +26,8 @@ impl Rolling {
         const POLYNOMIAL: u32 = 0x82f6_3b78;
         let mut window = vec![0; block_bytes + 1];
         let nothing = crc32c(&window);
-        let (mut into, mut out_of) = ([0; 256], [0; 256]);
+        let mut into = [0; 256];
+        let mut out_of = [0; 256];
         for bit in 0..8 {
             window[0] = 1 << bit;
             out_of[1 << bit] = crc32c(&window) ^ nothing;
@@ -73,8 +74,12 @@ pub fn differences(
         }
     }
     let mut encoder = DeltaEncoder { run: None, nothing_emitted: true };
-    let (mut window, mut start, mut at, mut ended) = (Vec::new(), 0, 0, false);
-    let (mut rolling, mut rolls) = (Rolling::new(block), false);
+    let mut window = Vec::new();
+    let mut start = 0;
+    let mut at = 0;
+    let mut ended = false;
+    let mut rolling = Rolling::new(block);
+    let mut rolls = false;
     loop {
         if window.len() < at + block + 1 && !ended {
             window.drain(..start);
@@ -184,7 +189,8 @@ mod tests {
     fn check(old: &[u8], new: &[u8]) -> (usize, bool) {
         let theirs = Blocks::of(&mut &old[..], old.len() as u64).unwrap();
         let theirs = Blocks::decode(&theirs.encode()).unwrap();
-        let (mut made, mut sent) = (Vec::new(), 0);
+        let mut made = Vec::new();
+        let mut sent = 0;
         let same = differences(&mut &new[..], &theirs, |encoded| {
             sent += encoded.len();
             match Op::decode(encoded).unwrap() {

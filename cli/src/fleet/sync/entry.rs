@@ -91,7 +91,8 @@ const SUMMED_FILE: i8 = 3;
 
 /// Encodes an entry. `before` is the path of the previous entry.
 pub fn encode(entry: &Entry, before: &Path, to: &mut Writer) {
-    let (path, before) = (entry.path.as_os_str().as_bytes(), before.as_os_str().as_bytes());
+    let path = entry.path.as_os_str().as_bytes();
+    let before = before.as_os_str().as_bytes();
     // Most entries are in the same directory as the previous entry, or below it.
     let dir = before.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
     let shared = match path.starts_with(before) {
@@ -128,7 +129,8 @@ pub fn decode(before: &Path, from: &mut Reader) -> Result<Entry, WireError> {
         FOLDER => Kind::Directory,
         LINK => Kind::Link(OsStr::from_bytes(take(from)?).into()),
         kind @ (FILE | SUMMED_FILE) => {
-            let (size, stored) = (from.varlong()? as u64, from.varlong()? as u64);
+            let size = from.varlong()? as u64;
+            let stored = from.varlong()? as u64;
             let sum = if kind == FILE { None } else { from.take(32)?.try_into().ok() };
             Kind::File { size, stored, sum }
         }
@@ -149,7 +151,9 @@ fn take<'a>(from: &mut Reader<'a>) -> Result<&'a [u8], WireError> {
 
 /// The SHA-256 of a file.
 pub fn sum(path: &Path) -> io::Result<Sum> {
-    let (mut file, mut hash, mut buffer) = (File::open(path)?, Context::new(&SHA256), vec![0; 256 << 10]);
+    let mut file = File::open(path)?;
+    let mut hash = Context::new(&SHA256);
+    let mut buffer = vec![0; 256 << 10];
     loop {
         match file.read(&mut buffer)? {
             0 => return Sum::try_from(hash.finish().as_ref()).map_err(io::Error::other),
@@ -173,12 +177,14 @@ mod tests {
             Entry { path: name(b"/a/\xff\n2"), kind: file(Some([7; 32])), meta },
             Entry { path: name(b"/b"), kind: Kind::Link(name(b"../\xfe")), meta },
         ];
-        let (mut writer, mut before) = (Writer::new(), PathBuf::new());
+        let mut writer = Writer::new();
+        let mut before = PathBuf::new();
         for entry in &entries {
             encode(entry, &before, &mut writer);
             before.clone_from(&entry.path);
         }
-        let (bytes, mut before) = (writer.into_bytes(), PathBuf::new());
+        let bytes = writer.into_bytes();
+        let mut before = PathBuf::new();
         let mut reader = Reader::new(&bytes);
         for entry in &entries {
             assert_eq!(&decode(&before, &mut reader).unwrap(), entry);
@@ -186,7 +192,8 @@ mod tests {
         }
         reader.finish().unwrap();
         for cut in 0..bytes.len() {
-            let (mut reader, mut before) = (Reader::new(&bytes[..cut]), PathBuf::new());
+            let mut reader = Reader::new(&bytes[..cut]);
+            let mut before = PathBuf::new();
             while let Ok(entry) = decode(&before, &mut reader) {
                 before = entry.path;
             }

@@ -28,7 +28,8 @@ pub fn check_free_space(entries: &[Entry], states: &[State]) -> Option<Failure> 
     needs.into_values().find_map(|(dir, need)| {
         let there = dir.ancestors().find(|above| above.exists())?;
         let room = statvfs(there).ok()?;
-        let (need, free) = (u64::try_from(need).ok()?, room.f_bavail.saturating_mul(room.f_frsize));
+        let need = u64::try_from(need).ok()?;
+        let free = room.f_bavail.saturating_mul(room.f_frsize);
         let there = there.display();
         let message = format!("not enough space in {there}: {:.1} MiB needed, {:.1} MiB free", mib(need), mib(free));
         let hint = "free some space on the host and try again; existing files are intact";

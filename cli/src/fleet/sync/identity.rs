@@ -128,7 +128,8 @@ mod tests {
     #[test]
     fn a_change_is_a_conflict_only_if_it_does_not_fit_the_data() {
         let home = tempfile::tempdir().unwrap();
-        let (file, data) = (home.path().join("server.properties"), home.path().display().to_string());
+        let file = home.path().join("server.properties");
+        let data = home.path().display().to_string();
         let compare = |old: &str, new: &str| {
             fs::write(&file, old.replace("DATA", &data)).unwrap();
             let new = Identity::of(&kq::config::parse_properties(&new.replace("DATA", &data)).unwrap());

@@ -61,7 +61,8 @@ impl AgentRequest for Put {
     type Response = (bool, Option<String>);
 
     fn handle(self, link: &mut Link) -> Result<(bool, Option<String>), Failure> {
-        let (mut content, mut part) = (Vec::new(), Vec::new());
+        let mut content = Vec::new();
+        let mut part = Vec::new();
         loop {
             link.receive(&mut part)
                 .map_err(|error| Failure::new("AGENT", "cannot receive the file content").because(error))?;

@@ -44,7 +44,8 @@ mod tests {
 
     #[test]
     fn all_senders_share_one_limit() {
-        let (pace, now) = (BandwidthLimit::new(1_000), Instant::now() + Duration::from_secs(9));
+        let pace = BandwidthLimit::new(1_000);
+        let now = Instant::now() + Duration::from_secs(9);
         let ms = |ms| Duration::from_millis(ms);
         assert_eq!(pace.delay(100, now), ms(0), "a small burst is allowed after a pause");
         assert_eq!(pace.delay(1_000, now), ms(1_000));

@@ -217,7 +217,8 @@ impl FileReceiver {
         let new = self.request.identities.get(&entry.path).cloned().unwrap_or_default();
         let is_file = entry.kind != Kind::Directory && entry.path.is_file();
         let Some(change) = is_file.then(|| new.replacing(&entry.path)).flatten() else { return false };
-        let (IdentityChange { description, foreign_dir, dropped_dir }, path) = (change, entry.path.display());
+        let IdentityChange { description, foreign_dir, dropped_dir } = change;
+        let path = entry.path.display();
         let data_dir = foreign_dir.or(dropped_dir);
         self.outcome.warnings.push(match &data_dir {
             Some(dir) => format!(
@@ -365,7 +366,8 @@ impl FileReceiver {
 }
 
 fn entries(frame: &[u8]) -> Result<Vec<Entry>, WireError> {
-    let (mut listing, mut entries) = (Reader::new(frame), Vec::<Entry>::new());
+    let mut listing = Reader::new(frame);
+    let mut entries = Vec::<Entry>::new();
     while listing.remaining() > 0 {
         let before = entries.last().map_or(Path::new(""), |entry| &entry.path);
         entries.push(decode(before, &mut listing)?);

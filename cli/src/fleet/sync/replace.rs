@@ -82,7 +82,8 @@ impl PendingReplacements {
         partial.file.set_permissions(Permissions::from_mode(meta.mode))?;
         partial.file.set_times(FileTimes::new().set_modified(meta.modified()))?;
         partial.placed = true;
-        let (path, destination) = (std::mem::take(&mut partial.path), std::mem::take(&mut partial.destination));
+        let path = std::mem::take(&mut partial.path);
+        let destination = std::mem::take(&mut partial.destination);
         self.ready.push(Ready { path, destination, device: own.dev() });
         if self.ready.len() <= SYNCED_SINGLY_MAX {
             self.files.extend(partial.file.try_clone());
@@ -93,7 +94,8 @@ impl PendingReplacements {
     /// Renames the completed files into place, calling `way` first to clear each destination. Returns the number
     /// committed and the errors of the files that were discarded.
     pub fn commit(&mut self, way: impl Fn(&Path) -> io::Result<()>) -> (u64, Vec<(PathBuf, io::Error)>) {
-        let (files, ready) = (std::mem::take(&mut self.files), std::mem::take(&mut self.ready));
+        let files = std::mem::take(&mut self.files);
+        let ready = std::mem::take(&mut self.ready);
         let Some(first) = ready.first().map(|ready| ready.destination.clone()) else { return (0, Vec::new()) };
         let mut directories = Folders::new();
         for ready in &ready {
@@ -111,7 +113,8 @@ impl PendingReplacements {
             ready.iter().for_each(Ready::abandon);
             return (0, vec![(first, error)]);
         }
-        let (mut placed, mut failures) = (0, Vec::new());
+        let mut placed = 0;
+        let mut failures = Vec::new();
         for ready in ready {
             match way(&ready.destination).and_then(|()| fs::rename(&ready.path, &ready.destination)) {
                 Ok(()) => placed += 1,

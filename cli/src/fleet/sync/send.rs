@@ -49,8 +49,8 @@ impl Source {
     fn push_with(&self, agent: &mut Agent, options: &Options, whole: Vec<PathBuf>) -> Result<Outcome, Failure> {
         let delete = options.delete && self.complete;
         let keep = if delete { self.kept.clone() } else { Vec::new() };
-        let (roots, excludes) =
-            (self.items.iter().map(|item| item.to.clone()).collect(), self.excludes.patterns().to_vec());
+        let roots = self.items.iter().map(|item| item.to.clone()).collect();
+        let excludes = self.excludes.patterns().to_vec();
         agent.begin(&ReceiveFiles {
             checksum: options.checksum,
             delete,
@@ -96,7 +96,8 @@ impl Sender<'_> {
         if lacks.iter().all(|lack| *lack == Need::Nothing as u8) {
             return Ok(());
         }
-        let (mut listing, mut before) = (Reader::new(&batch.listing), PathBuf::new());
+        let mut listing = Reader::new(&batch.listing);
+        let mut before = PathBuf::new();
         for (number, (item, lack)) in (0..).zip(batch.items.iter().zip(&lacks)) {
             let entry = decode(&before, &mut listing).expect("a locally encoded listing is valid");
             before.clone_from(&entry.path);

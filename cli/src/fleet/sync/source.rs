@@ -99,7 +99,9 @@ impl Source {
         source.entries = found.len() as u64;
         let mut rest = found.as_slice();
         while !rest.is_empty() {
-            let (mut listing, mut count, mut before) = (Writer::new(), 0, Path::new(""));
+            let mut listing = Writer::new();
+            let mut count = 0;
+            let mut before = Path::new("");
             while let Some((entry, _)) = rest.get(count)
                 && count < BATCH_ENTRIES
                 && listing.len() < BATCH_BYTES
@@ -133,7 +135,8 @@ impl Source {
             let kind = if meta.is_dir() {
                 match sorted_entries(&from) {
                     Ok(names) => open.extend(names.into_iter().rev().map(|(name, meta)| {
-                        let (from, path) = (from.join(&name), path.join(&name));
+                        let from = from.join(&name);
+                        let path = path.join(&name);
                         (from, path, meta)
                     })),
                     Err(error) => {

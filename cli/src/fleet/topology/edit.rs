@@ -319,7 +319,8 @@ mod tests {
     #[test]
     fn saving_follows_a_link_and_keeps_the_mode() {
         let dir = tempfile::tempdir().unwrap();
-        let (file, link) = (dir.path().join("prod.toml"), dir.path().join("cluster.toml"));
+        let file = dir.path().join("prod.toml");
+        let link = dir.path().join("cluster.toml");
         fs::write(&file, FILE).unwrap();
         fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
         std::os::unix::fs::symlink(&file, &link).unwrap();

@@ -104,7 +104,8 @@ impl Topology {
             let settings = self.settings(node).load().ok()?;
             let registry = settings.schema_registry()?;
             let has_tls = registry.security_listener.is_some_and(|at| settings.security.listeners[at].tls.is_some());
-            let (scheme, address) = (if has_tls { "https" } else { "http" }, node.client_address());
+            let scheme = if has_tls { "https" } else { "http" };
+            let address = node.client_address();
             Some(format!("{scheme}://{}:{}", address.rsplit_once(':')?.0, registry.address.1))
         };
         self.nodes.iter().filter_map(url).collect::<Vec<_>>().join(",")

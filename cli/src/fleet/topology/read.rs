@@ -140,8 +140,8 @@ pub fn read(path: &Path, text: &str) -> Result<Topology, Failure> {
         source.absolute(dirs)?;
     }
     let data_dirs = global.data_dirs.map_or_else(|| vec!["/var/lib/kq".into()], Spanned::into_inner);
-    let (port, controller_port) =
-        (global.port.unwrap_or(super::CLIENT_PORT), global.controller_port.unwrap_or(super::CONTROLLER_PORT));
+    let port = global.port.unwrap_or(super::CLIENT_PORT);
+    let controller_port = global.controller_port.unwrap_or(super::CONTROLLER_PORT);
     let security = file.security.map(|table| {
         let line = source.line(table.span().start);
         table.into_inner().into_security(path, name.get_ref(), line)
@@ -211,7 +211,8 @@ impl HttpPort {
     /// The broker setting. Like the client listener it binds all interfaces, because a node's address may be translated
     /// or may resolve to loopback on the host itself. kqd refuses reloads from other hosts.
     fn entry(&self, source: &Source<'_>, shared: &[Entry]) -> Result<Entry, Failure> {
-        let (HttpPort { key, setting, usual, port }, line) = (self, source.line(self.port.span().start));
+        let HttpPort { key, setting, usual, port } = self;
+        let line = source.line(self.port.span().start);
         let value = format!(":{}", port.get_ref());
         if *port.get_ref() == 0 {
             return Err(source
@@ -232,7 +233,8 @@ impl HttpPort {
 
     /// Rejects a port on which a node that uses it has a Kafka listener.
     fn check(&self, source: &Source<'_>, node: &Node) -> Result<(), Failure> {
-        let (line, port) = (source.line(self.port.span().start), *self.port.get_ref());
+        let line = source.line(self.port.span().start);
+        let port = *self.port.get_ref();
         let is_used = node.settings.iter().any(|entry| entry.key == self.setting && entry.line == line);
         if is_used && node.ports().any(|(_, taken)| taken == port) {
             let what = format!("{} {port} is also a Kafka port of node {}", self.key, node.id);
@@ -247,8 +249,10 @@ fn check_duplicates(source: &Source<'_>, nodes: &[Spanned<NodeTable>]) -> Result
     let mut ids: BTreeMap<i32, usize> = BTreeMap::new();
     let mut hosts: BTreeMap<&str, usize> = BTreeMap::new();
     for node in nodes.iter().map(Spanned::get_ref) {
-        let (id, host) = (*node.id.get_ref(), node.host.get_ref().as_str());
-        let (id_line, host_line) = (source.line(node.id.span().start), source.line(node.host.span().start));
+        let id = *node.id.get_ref();
+        let host = node.host.get_ref().as_str();
+        let id_line = source.line(node.id.span().start);
+        let host_line = source.line(node.host.span().start);
         if let Some(first) = ids.insert(id, id_line) {
             return Err(source
                 .error(id_line, format!("id {id} is already used by the node on line {first}"))
@@ -298,7 +302,8 @@ fn node(
         source.absolute(dirs)?;
     }
     let ports = (table.port.as_ref().map(Spanned::get_ref), table.controller_port.as_ref().map(Spanned::get_ref));
-    let (port, controller_port) = (*ports.0.unwrap_or(&port), *ports.1.unwrap_or(&controller_port));
+    let port = *ports.0.unwrap_or(&port);
+    let controller_port = *ports.1.unwrap_or(&controller_port);
     let (port, listeners) = match table.listeners {
         None => (port, None),
         Some(own) => {

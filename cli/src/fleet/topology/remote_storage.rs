@@ -39,7 +39,8 @@ impl RemoteStorageTable {
         let mut entries = Vec::new();
         for (name, value) in fields {
             let Some(value) = value else { continue };
-            let (key, line) = (setting_name(name), line_of(value.span().start));
+            let key = setting_name(name);
+            let line = line_of(value.span().start);
             if let Some(other) = shared.iter().find(|entry| entry.key == key) {
                 let message = format!("{name} conflicts with {key} on line {}", other.line);
                 return Err(ConfigError::new(message).at(line).hint("remove one of them"));

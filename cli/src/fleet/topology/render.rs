@@ -21,7 +21,8 @@ impl Topology {
             Role::Broker => "broker",
             Role::Controller => "controller",
         });
-        let (mut listeners, mut advertised) = (Vec::new(), Vec::new());
+        let mut listeners = Vec::new();
+        let mut advertised = Vec::new();
         if node.is(Role::Broker) {
             let own =
                 node.listeners.as_ref().map_or_else(|| format!("PLAINTEXT://:{}", node.port), |own| own.1.clone());

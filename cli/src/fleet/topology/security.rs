@@ -77,7 +77,8 @@ impl SecurityStage {
 
     /// The first stage that a change to `wanted` would skip.
     pub fn skipped_by(self, wanted: SecurityStage) -> Option<SecurityStage> {
-        let (from, to) = (self as usize, wanted as usize);
+        let from = self as usize;
+        let to = wanted as usize;
         (from.abs_diff(to) > 1).then(|| Self::ALL[if to > from { from + 1 } else { from - 1 }])
     }
 }
@@ -218,8 +219,8 @@ impl Topology {
     /// Turns a node's plaintext configuration into that of the cluster's stage.
     pub(super) fn secure(&self, node: &Node, entries: &mut Vec<Entry>) {
         let Some(security) = &self.security else { return };
-        let (is_migrating, has_moved) =
-            (security.stage < SecurityStage::Secured, security.stage >= SecurityStage::MoveNodes);
+        let is_migrating = security.stage < SecurityStage::Secured;
+        let has_moved = security.stage >= SecurityStage::MoveNodes;
         let given =
             |key: &str| entries.iter().find(|entry| entry.key == key).map(|entry| entry.value.trim().to_owned());
         let plaintext = |key: &str| given(key).filter(|_| is_migrating);

@@ -137,7 +137,8 @@ pub fn expand_hosts(words: &[String]) -> Result<Vec<String>, Failure> {
         let (ranges, after) = rest.split_once(']').ok_or_else(wrong)?;
         for range in ranges.split(',') {
             let (from, to) = range.split_once('-').unwrap_or((range, range));
-            let (first, last) = (from.parse::<u32>().map_err(|_| wrong())?, to.parse::<u32>().map_err(|_| wrong())?);
+            let first = from.parse::<u32>().map_err(|_| wrong())?;
+            let last = to.parse::<u32>().map_err(|_| wrong())?;
             if first > last || (last - first) as usize >= HOSTS_MAX || out.len() >= HOSTS_MAX {
                 return Err(wrong());
             }
@@ -149,7 +150,9 @@ pub fn expand_hosts(words: &[String]) -> Result<Vec<String>, Failure> {
 
 /// Splits at commas outside brackets.
 fn split(word: &str) -> Vec<&str> {
-    let (mut parts, mut start, mut inside) = (Vec::new(), 0, false);
+    let mut parts = Vec::new();
+    let mut start = 0;
+    let mut inside = false;
     for (at, c) in word.char_indices() {
         match c {
             '[' => inside = true,

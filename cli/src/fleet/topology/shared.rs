@@ -42,7 +42,8 @@ impl Shared {
         if let Some(Value::Table(security)) = table.get_mut("security") {
             security.remove("dir");
         }
-        let (mut secrets, mut placeholders) = (BTreeMap::new(), BTreeSet::new());
+        let mut secrets = BTreeMap::new();
+        let mut placeholders = BTreeSet::new();
         for_each_setting(&mut table, |name, value| {
             let plain = text(value).unwrap_or_default();
             if is_placeholder(&plain) {
@@ -85,7 +86,8 @@ impl Shared {
     /// # Errors
     /// The text is not TOML.
     pub fn merge_into(&self, file: &str, secrets: &BTreeMap<String, Value>) -> Result<String, Failure> {
-        let (old, mut new): (Table, _) = (file.parse().map_err(|_| not_toml())?, self.table.clone());
+        let old: Table = file.parse().map_err(|_| not_toml())?;
+        let mut new = self.table.clone();
         for_each_setting(&mut new, |_, value| {
             if let Some(secret) = value.as_str().and_then(|hidden| secrets.get(hidden)) {
                 value.clone_from(secret);
@@ -151,7 +153,8 @@ fn merge(document: &mut dyn TableLike, old: &Table, new: &Table, is_root: bool) 
                 merge(item.as_table_like_mut().expect("it holds a table"), old, new, false);
             }
             (Some(Item::ArrayOfTables(nodes)), Some(Value::Array(old)), Value::Array(new)) => {
-                let (before, empty) = (std::mem::take(nodes), Table::new());
+                let before = std::mem::take(nodes);
+                let empty = Table::new();
                 for node in new.iter().filter_map(Value::as_table) {
                     let mut pairs = old.iter().filter_map(Value::as_table).zip(&before);
                     let same = pairs.find(|(old, _)| old.get("id") == node.get("id"));

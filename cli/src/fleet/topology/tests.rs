@@ -226,7 +226,8 @@ fn zookeeper_errors_cite_their_line() {
     );
     let invalid = error("zk1:2181", "zk1:x");
     assert!(invalid.starts_with("cluster.toml:6: ") && invalid.contains("zookeeper.connect"), "{invalid}");
-    let (from, to) = ("\"log.retention.hours\" = 72", "\"zookeeper.connect\" = \"zk3\"");
+    let from = "\"log.retention.hours\" = 72";
+    let to = "\"zookeeper.connect\" = \"zk3\"";
     assert_eq!(error(from, to), "cluster.toml:18: zookeeper.connect must be the same on every node");
     assert_eq!(wrong(from, to), "cluster.toml:17: zookeeper.connect must be the same on every node");
 }

@@ -94,7 +94,8 @@ pub fn start_all(plan: Plan, events: &Sender) -> Result<(), Failure> {
     let script = wrap_command(&plan.text, &marker, plan.sudo);
     let shared = Arc::new((plan, script, marker, AtomicUsize::new(0)));
     for _ in 0..workers {
-        let (shared, events) = (Arc::clone(&shared), events.clone());
+        let shared = Arc::clone(&shared);
+        let events = events.clone();
         thread(move || {
             let (plan, script, marker, next) = &*shared;
             loop {
@@ -127,11 +128,14 @@ fn thread(work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, Failur
 fn monitor(process: Process, marker: &str, host: &str, at: usize, events: &Sender) -> Result<Receiver<()>, Failure> {
     let Process { stdin, stdout, stderr, wait, session } = process;
     let _ = events.send((at, Event::Began(stdin, session)));
-    let (splitter, sender) = (Splitter::new(marker), events.clone());
+    let splitter = Splitter::new(marker);
+    let sender = events.clone();
     let errors = thread(move || forward_output(stderr, splitter, Stream::Err, at, &sender))?;
-    let (splitter, sender) = (Splitter::new(marker), events.clone());
+    let splitter = Splitter::new(marker);
+    let sender = events.clone();
     let output = thread(move || forward_output(stdout, splitter, Stream::Out, at, &sender))?;
-    let (sender, host) = (events.clone(), host.to_owned());
+    let sender = events.clone();
+    let host = host.to_owned();
     let (end, end_receiver) = channel();
     thread(move || {
         let event = match wait() {

@@ -27,16 +27,19 @@ pub fn differences(first: &[u8], second: &[u8]) -> Vec<u8> {
     /// changed.
     const PAIRS_MAX: usize = 4 << 20;
     let lines = |text| <[u8]>::split(text, |byte| *byte == b'\n').collect::<Vec<_>>();
-    let (mut a, mut b) = (&lines(first)[..], &lines(second)[..]);
+    let mut a = &lines(first)[..];
+    let mut b = &lines(second)[..];
     while let ([x, a_rest @ ..], [y, b_rest @ ..]) = (a, b)
         && x == y
     {
-        (a, b) = (a_rest, b_rest);
+        a = a_rest;
+        b = b_rest;
     }
     while let ([a_rest @ .., x], [b_rest @ .., y]) = (a, b)
         && x == y
     {
-        (a, b) = (a_rest, b_rest);
+        a = a_rest;
+        b = b_rest;
     }
     // common[i][j] is the length of the longest common subsequence of a[i..] and b[j..].
     let width = b.len() + 1;
@@ -50,11 +53,14 @@ pub fn differences(first: &[u8], second: &[u8]) -> Vec<u8> {
             };
         }
     }
-    let (mut i, mut j, mut out) = (0, 0, Vec::new());
+    let mut i = 0;
+    let mut j = 0;
+    let mut out = Vec::new();
     let mut push_line = |sign: &[u8], line: &[u8]| [sign, line, b"\n"].into_iter().for_each(|part| out.extend(part));
     while i < a.len() || j < b.len() {
         if exact && i < a.len() && j < b.len() && a[i] == b[j] {
-            (i, j) = (i + 1, j + 1);
+            i += 1;
+            j += 1;
         } else if i < a.len() && (j == b.len() || !exact || common[(i + 1) * width + j] >= common[i * width + j + 1]) {
             push_line(b"- ", a[i]);
             i += 1;

@@ -36,7 +36,8 @@ impl Splitter {
             None if self.held.len() >= LINE_MAX + self.marker.len() => self.held.len() - self.marker.len(),
             None => 0,
         };
-        let (mut pieces, mut lines) = (Vec::new(), Vec::with_capacity(whole));
+        let mut pieces = Vec::new();
+        let mut lines = Vec::with_capacity(whole);
         for line in self.held[..whole].split_inclusive(|byte| *byte == b'\n') {
             let before_marker = line.strip_suffix(self.marker.as_slice());
             lines.extend_from_slice(before_marker.unwrap_or(line));

@@ -105,7 +105,8 @@ fn put(out: &mut Vec<u8>, what: std::fmt::Arguments<'_>) {
 }
 
 fn batch_line(h: &BatchHeader, position: u64, valid: bool, out: &mut Vec<u8>) {
-    let (base, last) = (h.base_offset, h.last_offset());
+    let base = h.base_offset;
+    let last = h.last_offset();
     put(out, format_args!("baseOffset: {base} lastOffset: {last} count: {} ", h.count));
     put(out, format_args!("baseSequence: {} lastSequence: {} ", h.base_sequence, h.last_sequence()));
     put(out, format_args!("producerId: {} producerEpoch: {} ", h.producer_id, h.producer_epoch));
@@ -129,7 +130,8 @@ fn record_line(batch: &BatchHeader, record: &Record<'_>, depth: &DumpOptions, ou
     let size = |bytes: Option<&[u8]>| bytes.map_or(-1, |bytes| bytes.len() as i64);
     let mut gap = "| ";
     if depth.metadata {
-        let (key, value) = (size(record.key), size(record.value));
+        let key = size(record.key);
+        let value = size(record.value);
         let sequence = match batch.base_sequence {
             ..0 => -1,
             base => add_sequence(base, (record.offset - batch.base_offset) as i32),

@@ -64,10 +64,15 @@ impl Screen {
         loop {
             match pictures.try_recv() {
                 Ok(Ok(picture)) => {
-                    (self.sample, self.error, changed) = (picture, None, true);
+                    self.sample = picture;
+                    self.error = None;
+                    changed = true;
                     self.sample.sort(self.sort);
                 }
-                Ok(Err(failure)) => (self.error, changed) = (Some(failure.message), true),
+                Ok(Err(failure)) => {
+                    self.error = Some(failure.message);
+                    changed = true;
+                }
                 Err(TryRecvError::Empty) => {}
                 Err(TryRecvError::Disconnected) => return Ok(()),
             }
@@ -176,9 +181,11 @@ fn table(frame: &mut Frame<'_>, area: Rect, rows: &Section, above: usize) {
 
 /// Formats a number with at most three digits: `12`, `3.4k`, `56M`.
 fn short(value: f64, step: f64) -> String {
-    let (mut value, mut unit) = (value, 0);
+    let mut value = value;
+    let mut unit = 0;
     while value >= step * 0.9995 && unit < 5 {
-        (value, unit) = (value / step, unit + 1);
+        value /= step;
+        unit += 1;
     }
     let digits = usize::from(unit > 0 && value < 9.95);
     format!("{value:.digits$}{}", ["", "k", "M", "G", "T", "P"][unit])

@@ -116,7 +116,9 @@ impl BrokerSetup {
     /// # Errors
     /// Fails if the configuration cannot be rewritten.
     pub fn add_listener(&self, protocol: SecurityProtocol, port: u16, settings: &str) -> Result<(), Failure> {
-        let (path, name, plaintext) = (self.config(), protocol.name(), format!("PLAINTEXT://{}", self.address));
+        let path = self.config();
+        let name = protocol.name();
+        let plaintext = format!("PLAINTEXT://{}", self.address);
         let text = std::fs::read_to_string(&path)
             .map_err(cannot_write(&path))?
             .replace(&plaintext, &format!("{plaintext},{name}://127.0.0.1:{port}"))

@@ -100,12 +100,14 @@ pub fn run(command: &mut Command, timeout: Duration, stop: &AtomicBool) -> Resul
     let child =
         command.spawn().map_err(|error| Failure::new("CHILD", format!("cannot start {name}")).because(error))?;
     let mut child = KillOnDrop(child);
-    let (stdout, stderr) = (reader(child.0.stdout.take()), reader(child.0.stderr.take()));
+    let stdout = reader(child.0.stdout.take());
+    let stderr = reader(child.0.stderr.take());
     let status = wait(&mut child.0, timeout, stop)?;
     let took = began.elapsed();
     drop(child);
     let text = |reader: Option<JoinHandle<String>>| reader.and_then(|thread| thread.join().ok()).unwrap_or_default();
-    let (stdout, stderr) = (text(stdout), text(stderr));
+    let stdout = text(stdout);
+    let stderr = text(stderr);
     let status = status.ok_or_else(|| {
         let mut failure = Failure::timed_out(format!("{name} did not exit within {timeout:?} and was killed"));
         failure.causes.extend(last_lines(&stderr));

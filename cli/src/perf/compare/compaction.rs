@@ -54,11 +54,14 @@ pub fn sample(reporter: &dyn Reporter, bench: &Bench<'_>, broker: &SharedBroker,
 }
 
 fn compact(reporter: &dyn Reporter, bench: &Bench<'_>, broker: &SharedBroker, keys: u32) -> Result<Sample, Failure> {
-    let (mut kafka, topic, kind) = (client(broker.bootstrap())?, temporary_topic_name(), broker.kind());
+    let mut kafka = client(broker.bootstrap())?;
+    let topic = temporary_topic_name();
+    let kind = broker.kind();
     create(&mut kafka, &topic)?;
     fill(bench, &mut kafka, &topic, keys)?;
     prepare_page_cache(bench, 4 * u64::from(keys) * RECORD_BYTES)?;
-    let (first_kept, first_padding) = (i64::from(keys), 2 * i64::from(keys));
+    let first_kept = i64::from(keys);
+    let first_padding = 2 * i64::from(keys);
     let (elapsed, cpu) = measure_cpu(broker, || {
         let policy = (Change::Set, kq::declared!(Topic, "cleanup.policy").to_owned(), Some("compact".to_owned()));
         let began = Instant::now();
@@ -125,7 +128,8 @@ fn fill(bench: &Bench<'_>, kafka: &mut Kafka, topic: &str, keys: u32) -> Result<
 }
 
 fn keyed_batch(keys: Range<u32>) -> Vec<u8> {
-    let (mut batch, now) = (Builder::new(Codec::None, None), now_ms());
+    let mut batch = Builder::new(Codec::None, None);
+    let now = now_ms();
     for key in keys {
         batch.push(now, Some(u64::from(key).to_be_bytes().as_slice()), Some(VALUE.as_slice()), &[]);
     }

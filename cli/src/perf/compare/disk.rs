@@ -31,7 +31,8 @@ pub fn recreate_dir(dir: &Path) -> Result<(), Failure> {
 pub fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
     std::fs::create_dir_all(to).map_err(failed("make", to))?;
     for entry in std::fs::read_dir(from).map_err(failed("read", from))?.flatten() {
-        let (path, target) = (entry.path(), to.join(entry.file_name()));
+        let path = entry.path();
+        let target = to.join(entry.file_name());
         if path.is_dir() {
             copy(&path, &target)?;
         } else {
@@ -92,7 +93,8 @@ mod tests {
     #[test]
     fn copies_and_leaves_nothing_behind() {
         let dir = tempfile::tempdir().unwrap();
-        let (from, to) = (dir.path().join("from"), dir.path().join("to"));
+        let from = dir.path().join("from");
+        let to = dir.path().join("to");
         recreate_dir(&from.join("deep")).unwrap();
         std::fs::write(from.join("deep/file"), "text").unwrap();
         copy(&from, &to).unwrap();

@@ -160,7 +160,8 @@ fn member(link: &mut Link, group: &str, members: usize, synced: &SyncedMembers) 
             ErrorCode::RebalanceInProgress => continue,
             code => return Err(Failure::from_error_code(code, format!("group {group}"), None)),
         }
-        let (stable, generation) = (Instant::now(), joined.generation_id);
+        let stable = Instant::now();
+        let generation = joined.generation_id;
         synced.add(generation);
         loop {
             if synced.has_all(generation, members) {

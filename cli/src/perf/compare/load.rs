@@ -71,7 +71,8 @@ pub fn measure_cpu<T>(
     brokers: &dyn LoadTarget,
     work: impl FnOnce() -> Result<T, Failure>,
 ) -> Result<(T, CpuUsage), Failure> {
-    let (cpu_before, compilers_before) = (brokers.cpu_seconds(), brokers.compiler_seconds());
+    let cpu_before = brokers.cpu_seconds();
+    let compilers_before = brokers.compiler_seconds();
     let threads_before = brokers.threads();
     let result = work()?;
     let threads = used_since(&threads_before, brokers.threads());
@@ -155,7 +156,8 @@ fn sample(data: &Value, cpu: &CpuUsage) -> Sample {
     ];
     let mut sample: Sample =
         names.into_iter().filter_map(|(measure, name)| Some((measure, data[name].as_f64()?))).collect_map();
-    let (requests, bytes) = (data["requests"].as_f64().unwrap_or(0.0), data["bytes"].as_f64().unwrap_or(0.0));
+    let requests = data["requests"].as_f64().unwrap_or(0.0);
+    let bytes = data["bytes"].as_f64().unwrap_or(0.0);
     if requests > 0.0 {
         sample.insert(CpuPerRequest, cpu.seconds * 1e6 / requests);
     }

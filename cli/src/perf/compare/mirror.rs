@@ -121,7 +121,8 @@ fn start_mirror_maker(
     target: &Broker,
     topic: &str,
 ) -> Result<(KillOnDrop, PathBuf), Failure> {
-    let (config, log) = (bench.work.join("mm2.properties"), bench.work.join("mm2.log"));
+    let config = bench.work.join("mm2.properties");
+    let log = bench.work.join("mm2.log");
     let tasks = std::thread::available_parallelism().map_or(1, usize::from);
     let text = format!(
         "{MIRROR_MAKER_SETTINGS}source.bootstrap.servers={}\ntarget.bootstrap.servers={}\n\
@@ -242,7 +243,8 @@ fn measure_idle(bench: &Bench<'_>, source: &SharedBroker, partitions: u32) -> Re
         pause(Duration::from_millis(250), &bench.stop)?;
     }
     pause(SETTLE_TIME, &bench.stop)?;
-    let (before, began) = (target.cpu_seconds(), Instant::now());
+    let before = target.cpu_seconds();
+    let began = Instant::now();
     pause(IDLE_SAMPLE_TIME, &bench.stop)?;
     let percent = 100.0 * (target.cpu_seconds() - before) / began.elapsed().as_secs_f64();
     Ok(Sample::from([(IdleCpu, percent), (PeakMemory, target.broker.memory_mib().1)]))

@@ -108,7 +108,8 @@ pub fn with_new_topic<T>(
     partitions: u32,
     work: impl FnOnce(&str) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let (mut kafka, name) = (client(brokers.bootstrap())?, temporary_topic_name());
+    let mut kafka = client(brokers.bootstrap())?;
+    let name = temporary_topic_name();
     make_topic(&mut kafka, &name, partitions)?;
     if partitions > 1 {
         end_offsets(&mut kafka, &name)?;

@@ -565,7 +565,8 @@ mod tests {
     #[test]
     fn each_shared_broker_starts_once() {
         let rows: Vec<&Row> = ROWS.iter().collect();
-        let (mut running, mut started) = (Vec::new(), Vec::new());
+        let mut running = Vec::new();
+        let mut started = Vec::new();
         for index in execution_order(&rows) {
             let presets = rows[index].work.presets();
             started.extend(presets.iter().copied().filter(|preset| !running.contains(preset)));

@@ -129,10 +129,12 @@ impl Consumers {
         seconds: f64,
         ordered_keys: Option<usize>,
     ) -> Result<Totals, Failure> {
-        let (duration, mut totals) = (Duration::from_secs_f64(seconds), Totals::default());
+        let duration = Duration::from_secs_f64(seconds);
+        let mut totals = Totals::default();
         let setting = ordered_keys.map(|_| (kq::declared!(Group, "share.ordering"), "key"));
         while totals.elapsed < duration {
-            let (group, remaining) = (self.create_group(setting)?, duration - totals.elapsed);
+            let group = self.create_group(setting)?;
+            let remaining = duration - totals.elapsed;
             let client_id = self.kafka.settings().client_id();
             let mut load = ShareLoad::new(&group, client_id, self.partition, self.count, &mut totals);
             load.ordered_keys = ordered_keys;

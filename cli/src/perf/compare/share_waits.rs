@@ -96,11 +96,13 @@ fn fill_with_keys(
 ) -> Result<usize, Failure> {
     make_topic(kafka, TOPIC, 1)?;
     end_offsets(kafka, TOPIC)?;
-    let (value, per_batch) = (text(plan.record_bytes as usize, 7), usize::from(plan.records_per_batch));
+    let value = text(plan.record_bytes as usize, 7);
+    let per_batch = usize::from(plan.records_per_batch);
     let mut bytes = 0;
     for first in (0..records).step_by(per_batch) {
         check_interrupt(&bench.stop)?;
-        let (mut batch, now) = (Builder::new(Codec::None, None), now_ms());
+        let mut batch = Builder::new(Codec::None, None);
+        let now = now_ms();
         for offset in first..first + per_batch {
             batch.push(now, Some(key_of(offset, keys).to_be_bytes().as_slice()), Some(value.as_slice()), &[]);
         }

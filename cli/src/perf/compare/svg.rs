@@ -58,9 +58,11 @@ fn measured_bar(outcome: &Outcome) -> Option<Bar<'_>> {
         is_main_metric(outcome.row, finding.measure) && finding.ratio().is_some_and(|ratio| ratio > 0.0)
     };
     let finding = outcome.findings.iter().find(is_drawn)?;
-    let (measure, ratio) = (finding.measure, finding.ratio()?);
+    let measure = finding.measure;
+    let ratio = finding.ratio()?;
     let times = if more_is_better(measure) { ratio } else { 1.0 / ratio };
-    let (kqd, kafka) = (measure.show(median(&finding.kqd)?), measure.show(median(&finding.kafka)?));
+    let kqd = measure.show(median(&finding.kqd)?);
+    let kafka = measure.show(median(&finding.kafka)?);
     Some(Bar {
         outcome,
         class: if times >= 1.0 { "bar" } else { "worse" },
@@ -97,8 +99,10 @@ fn draw_section(svg: &mut String, top: u32, title: &str, subtitle: &str, bars: &
     let first = top + HEADING_HEIGHT;
     let mut y = first;
     for bar in bars {
-        let (from, to) = (x(bar.times.min(1.0)), x(bar.times.max(1.0)));
-        let (class, width) = (bar.class, (to - from).max(1.0));
+        let from = x(bar.times.min(1.0));
+        let to = x(bar.times.max(1.0));
+        let class = bar.class;
+        let width = (to - from).max(1.0);
         let _ = writeln!(svg, "<text x=\"12\" y=\"{}\">{}</text>", y + 13, escape(bar.outcome.row.about));
         let _ = writeln!(svg, "<text class=\"dim\" x=\"12\" y=\"{}\">{}</text>", y + 27, escape(&bar.values));
         let _ = writeln!(

@@ -112,7 +112,8 @@ pub fn findings(kqd: &[Sample], kafka: &[Sample], targets: &[(Measure, Goal)]) -
         if goals.is_empty() {
             goals.push(None);
         }
-        let (kqd, kafka) = (of(kqd, measure), of(kafka, measure));
+        let kqd = of(kqd, measure);
+        let kafka = of(kafka, measure);
         goals.into_iter().map(move |goal| Finding { measure, kqd: kqd.clone(), kafka: kafka.clone(), goal })
     };
     let measured = |finding: &Finding| !(finding.kqd.is_empty() && finding.kafka.is_empty());

@@ -148,7 +148,8 @@ fn produce_during_cold_read(
     sync_filesystem(&bench.work);
     evict_from_page_cache(&partition)?;
     let is_done = AtomicBool::new(false);
-    let (read_before, began) = (broker.process.disk_read_bytes(), Instant::now());
+    let read_before = broker.process.disk_read_bytes();
+    let began = Instant::now();
     std::thread::scope(|scope| {
         let consumer = scope.spawn(|| -> Result<(), Failure> {
             while !is_done.load(Ordering::Relaxed) {

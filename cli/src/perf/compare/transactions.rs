@@ -39,7 +39,9 @@ pub fn sample(
     plan: &Transactions,
 ) -> Result<Option<Sample>, Failure> {
     // Kafka's `__transaction_state` inherits the broker's flush setting, so both brokers sync it as well as the topic.
-    let (broker, kind, topic) = (&shared.process, shared.process.kind, temporary_topic_name());
+    let broker = &shared.process;
+    let kind = shared.process.kind;
+    let topic = temporary_topic_name();
     let mut kafka = client(broker.address)?;
     if !is_supported(kafka.link(To::Any)?.connection()) {
         return Ok(None);
@@ -85,7 +87,8 @@ fn connect(
     records: &[u64],
 ) -> Result<(Engine, TransactionLoad), Failure> {
     let leader = kafka.cluster.leader(topic, 0).map_err(|code| Failure::from_error_code(code, topic, None))?.id;
-    let (mut producers, mut streams) = (Vec::new(), Vec::new());
+    let mut producers = Vec::new();
+    let mut streams = Vec::new();
     for index in 0..plan.producers {
         let id = format!("compare-{index}");
         let id_and_epoch = init_transactional_id(kafka, &id, TRANSACTION_TIMEOUT_MS)?;
@@ -132,7 +135,8 @@ fn count_committed(
 ) -> Result<Vec<u64>, Failure> {
     kafka.reset_deadline();
     let partitions = select_partitions(kafka, topic, &[])?;
-    let (mut from, mut to) = (BTreeMap::new(), BTreeMap::new());
+    let mut from = BTreeMap::new();
+    let mut to = BTreeMap::new();
     for (partition, result) in list_offsets(kafka, &partitions, LATEST)? {
         let (end, _) =
             result.map_err(|code| Failure::from_error_code(code, format!("{topic}-{}", partition.1), None))?;

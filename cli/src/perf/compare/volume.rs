@@ -69,8 +69,10 @@ fn probe(bench: &Bench<'_>) -> Result<f64, Failure> {
     let path = bench.work.join("probe");
     sync_filesystem(&bench.work);
     let write = || {
-        let (mut file, chunk) = (File::create(&path)?, vec![0x5a; PROBE_CHUNK_BYTES]);
-        let (began, mut bytes) = (Instant::now(), 0.0);
+        let mut file = File::create(&path)?;
+        let chunk = vec![0x5a; PROBE_CHUNK_BYTES];
+        let began = Instant::now();
+        let mut bytes = 0.0;
         while began.elapsed() < PROBE_TIME.min(Duration::from_secs_f64(bench.steady_seconds)) && bytes < RUN_BYTES_MAX {
             file.write_all(&chunk)?;
             file.sync_data()?;

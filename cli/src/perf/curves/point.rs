@@ -23,7 +23,9 @@ const FIRST_REQUESTS: u32 = 4;
 
 /// The workload used at every point.
 pub fn load(record_bytes: u32, records_per_batch: u32) -> Produce {
-    let (connections, in_flight, partitions) = (16, 8, 1);
+    let connections = 16;
+    let in_flight = 8;
+    let partitions = 1;
     Produce {
         record_bytes,
         records_per_batch,

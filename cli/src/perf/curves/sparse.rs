@@ -56,7 +56,8 @@ fn batch() -> Result<Vec<u8>, Failure> {
 /// Writes a segment that repeats `batch` from offset `base`, along with its indexes.
 fn write_segment(dir: &Path, base: i64, batch: &[u8]) -> Result<(), Failure> {
     let path = |ext: &str| dir.join(format!("{base:020}.{ext}"));
-    let (log, mut index) = (path("log"), Vec::new());
+    let log = path("log");
+    let mut index = Vec::new();
     let file = File::create(&log).map_err(failed(&log))?;
     let timestamp = BatchHeader::peek(batch).map_or(0, |header| header.max_timestamp);
     let mut head = batch[..HEAD_BYTES].to_vec();

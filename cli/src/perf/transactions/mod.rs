@@ -91,7 +91,8 @@ impl TransactionLoad {
         record_bytes: usize,
         producers: Vec<TransactionalProducer>,
     ) -> TransactionLoad {
-        let (value, timestamp) = (text(record_bytes, 1), now_ms());
+        let value = text(record_bytes, 1);
+        let timestamp = now_ms();
         let batch = |count: &u64| {
             let mut builder = Builder::new(Codec::None, None);
             builder.set_transactional();
@@ -170,7 +171,8 @@ impl TransactionLoad {
         match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => {
                 // The producer ID changes too when the epoch is exhausted.
-                (producer.producer_id, producer.epoch) = (response.producer_id, response.producer_epoch);
+                producer.producer_id = response.producer_id;
+                producer.epoch = response.producer_epoch;
                 if let Some(began) = producer.began.take() {
                     self.latencies.add(now.saturating_duration_since(began), 1);
                 }

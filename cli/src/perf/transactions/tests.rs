@@ -19,12 +19,14 @@ fn started(now: Instant) -> TransactionLoad {
 /// Describes the request that the producer sends at `now`.
 fn next_request(load: &mut TransactionLoad, now: Instant) -> String {
     let connection = load.ready(now).expect("a request is due");
-    let (mut out, mut frame) = (Outbox::default(), Vec::<u8>::new());
+    let mut out = Outbox::default();
+    let mut frame = Vec::<u8>::new();
     load.put(now, connection, &mut out);
     assert!(out.write(&mut frame).unwrap());
     let mut reader = Reader::new(&frame[4..]);
     let header = RequestHeader::decode(&mut reader, true).unwrap();
-    let (body, version) = (&frame[4 + reader.position()..], header.api_version);
+    let body = &frame[4 + reader.position()..];
+    let version = header.api_version;
     if header.api_key == EndTxn::KEY {
         let request = EndTxnRequest::read(body, version).unwrap();
         assert!(request.committed);

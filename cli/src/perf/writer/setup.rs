@@ -111,7 +111,8 @@ impl Plan {
         targets: &[ConnectionTarget],
         idempotent: bool,
     ) -> Result<Connections, Failure> {
-        let (mut streams, mut states) = (Vec::new(), Vec::new());
+        let mut streams = Vec::new();
+        let mut states = Vec::new();
         for target in targets {
             kafka.reset_deadline();
             let mut link = kafka.open(target.leader)?;

@@ -251,7 +251,8 @@ fn the_last_record_is_kept_unless_the_receiver_declares_it_invalid() {
 
 #[test]
 fn retry_after_pauses_all_requests_and_lost_locks_end_retries() {
-    let (now, pause) = (Instant::now(), Duration::from_secs(60));
+    let now = Instant::now();
+    let pause = Duration::from_secs(60);
     let mut scheduler = Scheduler::new(LIMITS, now);
     (0..2).for_each(|_| scheduler.add(Message::default()));
     let request = scheduler.start(now, &|_| true).unwrap();

@@ -37,7 +37,8 @@ pub fn validate(reporter: &dyn Reporter, target: &mut Target, plan: &Plan) -> Re
         let what = "changes to ACLs, users and replicas need Alter on the cluster";
         failures.push(Failure::from_error_code(ErrorCode::ClusterAuthorizationFailed, what, None));
     }
-    let (progress, mut done) = (reporter.progress("validating changes", plan.changes.len() as u64), 0);
+    let progress = reporter.progress("validating changes", plan.changes.len() as u64);
+    let mut done = 0;
     for change in plan.changes.iter().filter(|change| change.phase == Phase::Partitions).take(WAIT_CHECKS_MAX) {
         ordering_warnings(&mut target.kafka, &change.name).iter().for_each(|warning| reporter.warn(warning));
     }
@@ -126,7 +127,8 @@ fn send_all(
     changes: &[Change],
     outcomes: &mut Outcomes,
 ) -> Result<(), Failure> {
-    let (progress, first) = (reporter.progress("applying changes", changes.len() as u64), outcomes.len());
+    let progress = reporter.progress("applying changes", changes.len() as u64);
+    let first = outcomes.len();
     for batch in requests::batches(changes) {
         let results = within_quota(batch, |changes| sender.send(changes))
             .unwrap_or_else(|failure| vec![Err(failure); batch.len()]);
@@ -144,7 +146,8 @@ fn within_quota(
     mut send: impl FnMut(&[&Change]) -> Result<Outcomes, Failure>,
 ) -> Result<Outcomes, Failure> {
     const FRUITLESS_ROUNDS_MAX: u32 = 50;
-    let (mut outcomes, mut pending) = (vec![Ok(()); batch.len()], Vec::from_iter(0..batch.len()));
+    let mut outcomes = vec![Ok(()); batch.len()];
+    let mut pending = Vec::from_iter(0..batch.len());
     let mut fruitless_rounds = 0;
     while !pending.is_empty() && fruitless_rounds < FRUITLESS_ROUNDS_MAX {
         let changes: Vec<&Change> = pending.iter().map(|index| &batch[*index]).collect();

@@ -122,7 +122,8 @@ pub struct Sender<'a> {
 
 impl Sender<'_> {
     pub fn send(&mut self, batch: &[&Change]) -> Result<Outcomes, Failure> {
-        let (kafka, Change { name, step, .. }) = (&mut self.target.kafka, batch[0]);
+        let kafka = &mut self.target.kafka;
+        let Change { name, step, .. } = batch[0];
         if let Some(outcomes) = send_validatable(kafka, batch, false)? {
             return Ok(outcomes);
         }

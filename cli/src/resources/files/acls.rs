@@ -33,7 +33,8 @@ pub fn why_suspect(acl: &Acl) -> Option<String> {
     }
     if acl.operation != Operation::All && !acl.kind.operations().contains(&acl.operation) {
         let names: Vec<String> = acl.kind.operations().iter().map(|operation| lower_case(operation.name())).collect();
-        let (noun, operation) = (lower_case(acl.kind.name()), lower_case(acl.operation.name()));
+        let noun = lower_case(acl.kind.name());
+        let operation = lower_case(acl.operation.name());
         return Some(format!("a {noun} has no operation {operation}, only {} and all", names.join(", ")));
     }
     // Whether other types of principals exist depends on the broker.
@@ -66,7 +67,8 @@ fn entry(principal: &str, node: &Node, count: &mut usize) -> Result<Vec<Acl>, Fa
     let permission = if node.flag("deny")? { Permission::Deny } else { Permission::Allow };
     let mut acls = Vec::new();
     for kind in kinds() {
-        let (field, is_cluster) = (resource_field(kind), kind == ResourceKind::Cluster);
+        let field = resource_field(kind);
+        let is_cluster = kind == ResourceKind::Cluster;
         let names = match is_cluster {
             true => Vec::from_iter(node.flag(field)?.then(|| CLUSTER_NAME.to_owned())),
             false => node.list(field, values::name)?,
@@ -80,7 +82,9 @@ fn entry(principal: &str, node: &Node, count: &mut usize) -> Result<Vec<Acl>, Fa
         }
         add_to_count(count, names.len() * operations.len(), node)?;
         for (name, &operation) in names.iter().flat_map(|name| operations.iter().map(move |it| (name, it))) {
-            let (name, principal, host) = (name.clone(), principal.to_owned(), host.clone());
+            let name = name.clone();
+            let principal = principal.to_owned();
+            let host = host.clone();
             let acl = Acl { kind, pattern, name, principal, host, operation, permission };
             if let Some(why) = acl.check().err().or_else(|| why_suspect(&acl)).filter(|_| !is_verbatim) {
                 return Err(node.at.mistake(why));

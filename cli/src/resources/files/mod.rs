@@ -30,7 +30,8 @@ const ENTRIES_MAX: usize = 200_000;
 /// # Errors
 /// A usage failure for the first mistake, with its file and line.
 pub fn read(paths: &[PathBuf], strimzi_cluster: Option<&str>) -> Result<Declared, Failure> {
-    let (mut reader, mut search) = (Reader::default(), Search::default());
+    let mut reader = Reader::default();
+    let mut search = Search::default();
     for path in paths {
         if path == Path::new("-") {
             reader.add(Path::new("standard input"), &read_text(Path::new("/dev/stdin"))?)?;

@@ -88,9 +88,11 @@ fn section<'a>(root: &'a Node, section: &str, fields: &[&'static str]) -> Result
 
 /// The fix for an unknown field that is no typo.
 fn likely_fix(section: &str, name: &str, field: &str, value: &Node, fields: &[&'static str]) -> Option<String> {
-    let (mut dotted, mut inner) = (field.to_owned(), value);
+    let mut dotted = field.to_owned();
+    let mut inner = value;
     while let Some((key, node)) = inner.entries().ok().and_then(<[_]>::first).filter(|it| !fields.contains(&&*it.0)) {
-        (dotted, inner) = (format!("{dotted}.{key}"), node);
+        dotted = format!("{dotted}.{key}");
+        inner = node;
     }
     match field {
         "password" => Some("keep passwords out of the file: use password_file or password_env".to_owned()),

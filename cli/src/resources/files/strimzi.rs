@@ -85,7 +85,8 @@ impl<'a> Sorted<'a> {
     fn password(&self, user: &'a Node, source: &'a Node) -> Result<Password, Failure> {
         let reference = source.require("valueFrom")?.require("secretKeyRef")?;
         reference.expect_fields(&["name", "key", "optional"])?;
-        let (name, key) = (reference.require("name")?.text()?, reference.require("key")?.text()?);
+        let name = reference.require("name")?.text()?;
+        let key = reference.require("key")?.text()?;
         let what = excerpt(&format!("the key {key} of the Secret {name}"));
         let secret = [user.text_at(NAMESPACE), None].into_iter().find_map(|space| self.secrets.get(&(space, name)));
         // A Secret that SOPS has encrypted keeps its fields, with ciphertext for their values.
@@ -171,9 +172,11 @@ fn topic(declared: &mut Declared, resource: &Node) -> Result<(), Failure> {
 }
 
 fn user<'a>(declared: &mut Declared, sorted: &Sorted<'a>, resource: &'a Node) -> Result<(), Failure> {
-    let (named, spec) = (name_of(resource, "userName")?, resource.require("spec")?);
+    let named = name_of(resource, "userName")?;
+    let spec = resource.require("spec")?;
     spec.expect_fields(&["userName", "authentication", "authorization", "quotas", "template"])?;
-    let (mut name, mut user) = (named.parse(values::name)?, User::default());
+    let mut name = named.parse(values::name)?;
+    let mut user = User::default();
     let plain = name.clone();
     user.mechanisms = Some(BTreeSet::new());
     if let Some(login) = spec.get("authentication") {
@@ -205,7 +208,8 @@ fn user<'a>(declared: &mut Declared, sorted: &Sorted<'a>, resource: &'a Node) ->
     if let Some(authorization) = spec.get("authorization") {
         authorization.expect_fields(&["type", "acls"])?;
         authorization.field("type", |text| if text == "simple" { Ok(()) } else { Err("expected simple") })?;
-        let (principal, mut acls) = (format!("User:{name}"), BTreeMap::new());
+        let principal = format!("User:{name}");
+        let mut acls = BTreeMap::new();
         for node in authorization.require("acls")?.items() {
             let rule = rule(&principal, node)?;
             // Each ACL has a copy of its names.

@@ -38,7 +38,9 @@ struct Open {
 /// The text is invalid or exceeds a limit.
 pub fn parse(file: &Rc<Path>, text: &str, bytes_read: &mut u64) -> Result<Vec<Node>, Failure> {
     let locate = |line: usize| Location { file: file.clone(), line };
-    let (mut documents, mut open, mut anchors) = (Vec::new(), Vec::<Open>::new(), BTreeMap::<usize, Expanded>::new());
+    let mut documents = Vec::new();
+    let mut open = Vec::<Open>::new();
+    let mut anchors = BTreeMap::<usize, Expanded>::new();
     for event in Parser::new_from_str(text) {
         let (event, span) = event.map_err(|error| {
             let hint = if text.contains("{{") { TEMPLATE_HINT } else { "check the quotes, and indent with spaces" };
@@ -81,7 +83,8 @@ pub fn parse(file: &Rc<Path>, text: &str, bytes_read: &mut u64) -> Result<Vec<No
         }
         match open.last_mut() {
             Some(parent) => {
-                (parent.bytes, parent.depth) = (parent.bytes + done.bytes, parent.depth.max(done.depth + 1));
+                parent.bytes += done.bytes;
+                parent.depth = parent.depth.max(done.depth + 1);
                 parent.children.push(done.node);
             }
             None if matches!(done.node.value, Value::Null) => {}
@@ -93,7 +96,9 @@ pub fn parse(file: &Rc<Path>, text: &str, bytes_read: &mut u64) -> Result<Vec<No
 
 /// Pairs keys with values. A table's own keys take precedence over those that `<<` merges in.
 fn table(children: &[Node]) -> Result<Vec<Entry>, Failure> {
-    let (mut entries, mut merged, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut entries = Vec::new();
+    let mut merged = Vec::new();
+    let mut names = BTreeSet::new();
     for [key, value] in children.as_chunks().0 {
         let Value::Text(name) = &key.value else {
             return Err(key.at.mistake("expected the name of a field").hint(TEMPLATE_HINT));

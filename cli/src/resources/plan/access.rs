@@ -71,7 +71,8 @@ fn plan_acls(
         let failure = Failure::refusal("SECURITY_DISABLED", "the files have ACLs, but the cluster has no authorizer");
         plan.refusals.push(failure.hint("set authorizer.class.name on all nodes, or name the other kinds with --only"));
     }
-    let (mut kept, mut unmanaged) = (BTreeMap::new(), BTreeMap::new());
+    let mut kept = BTreeMap::new();
+    let mut unmanaged = BTreeMap::new();
     for acl in existing {
         let list = declared.acls.get(&acl.principal);
         let name = acl.principal.strip_prefix("User:").unwrap_or(&acl.principal);
@@ -111,12 +112,15 @@ fn plan_acls(
 }
 
 pub fn plan_quotas(kafka: &mut Kafka, declared: &Declared, options: &Options, plan: &mut Plan) -> Result<(), Failure> {
-    let (existing, none) = (snapshot::quotas(kafka)?, Limits::new());
+    let existing = snapshot::quotas(kafka)?;
+    let none = Limits::new();
     for key in existing.keys().chain(declared.quotas.keys()).collect_set() {
-        let (shown, wanted) = (client_entity(key), declared.quotas.get(key));
+        let shown = client_entity(key);
+        let wanted = declared.quotas.get(key);
         // The scope applies to the user, or else to the client id or the address.
         let owner = &shown.0[0].1;
-        let (name, is_pruned) = (shown.to_string(), options.prunes(Kind::Quota, owner));
+        let name = shown.to_string();
+        let is_pruned = options.prunes(Kind::Quota, owner);
         // These files had the quota, and still have its user.
         let is_dropped = matches!(key, QuotaEntity::User(user) if declared.users.contains_key(user))
             && plan.owners.has_own(Kind::Quota, &name);
@@ -127,10 +131,8 @@ pub fn plan_quotas(kafka: &mut Kafka, declared: &Declared, options: &Options, pl
         let after = wanted.map_or(&none, |(limits, _)| limits);
         let names: BTreeSet<&String> =
             before.keys().chain(after.keys()).filter(|it| before.get(*it) != after.get(*it)).collect_set();
-        let (at, fields) = (
-            wanted.map(|(_, at)| at),
-            names.into_iter().map(|name| Field::new(name, before.get(name), after.get(name))),
-        );
+        let at = wanted.map(|(_, at)| at);
+        let fields = names.into_iter().map(|name| Field::new(name, before.get(name), after.get(name)));
         let is_managed =
             |field: &Field| wanted.is_some() || is_pruned || plan.owners.is_own(Kind::Quota, &name, &field.name);
         let fields = fields.filter(is_managed).collect();

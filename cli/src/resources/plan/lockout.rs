@@ -46,7 +46,8 @@ fn on_cluster<'a>(principal: &'a str, host: Option<&'a str>, operation: Operatio
 }
 
 pub fn check(policy: &Policy, caller: &Caller, declared: &Declared, plan: &mut Plan) {
-    let (mut added, mut removed) = (Vec::new(), Vec::new());
+    let mut added = Vec::new();
+    let mut removed = Vec::new();
     for change in &plan.changes {
         match &change.step {
             Step::AddAcl(acl) => added.push(acl),
@@ -155,7 +156,9 @@ mod tests {
             let permission = if word.starts_with('!') { Permission::Deny } else { Permission::Allow };
             let word = word.trim_start_matches('!');
             let (user, host) = word.split_once('@').unwrap_or((word, WILDCARD));
-            let (name, principal, host) = (CLUSTER_NAME.into(), format!("User:{user}"), host.into());
+            let name = CLUSTER_NAME.into();
+            let principal = format!("User:{user}");
+            let host = host.into();
             Acl {
                 kind: ResourceKind::Cluster,
                 pattern: PatternType::Literal,

@@ -214,7 +214,9 @@ impl Plan {
 pub fn finish(declared: &Declared, options: &Options, plan: &mut Plan) {
     let Owners { is_recorded, wanted, own, taken, spared, .. } = std::mem::take(&mut plan.owners);
     for ((kind, name, owner), items) in spared {
-        let (noun, name, items) = (kind.noun(), excerpt(&name), excerpt(&items.join(", ")));
+        let noun = kind.noun();
+        let name = excerpt(&name);
+        let items = excerpt(&items.join(", "));
         plan.warnings.push(format!("{noun} {name} keeps what {owner} manages: {items}"));
     }
     if !is_recorded {
@@ -267,8 +269,8 @@ fn change(phase: Phase, kind: Kind, changes: Vec<(Claim, Option<String>)>) -> Op
     let more =
         names.len().checked_sub(NAMES_SHOWN_MAX + 1).map(|more| format!(" and {} more", more + 1)).unwrap_or_default();
     let names = excerpt(&Vec::from_iter(names.into_iter().take(NAMES_SHOWN_MAX)).join(", "));
-    let (owners, verb) =
-        (Vec::from_iter(owners).join(" and "), if phase == Phase::Claims { "records" } else { "releases" });
+    let owners = Vec::from_iter(owners).join(" and ");
+    let verb = if phase == Phase::Claims { "records" } else { "releases" };
     let note = format!("{verb} {} claims of {owners}, in {names}{more}", changes.len());
     (!changes.is_empty())
         .then(|| Change::new(phase, Step::AlterClaims(changes), Action::Update, kind, "(owners)", None).note(note))

@@ -44,20 +44,22 @@ impl Graph {
     /// # Errors
     /// A reference leads nowhere, or the registry fails.
     pub fn new(registry: &Registry, declared: &Declared) -> Result<Graph, Failure> {
-        let (mut graph, mut labels) = (Graph::default(), Vec::new());
+        let mut graph = Graph::default();
+        let mut labels = Vec::new();
         for (name, (subject, _)) in &declared.subjects {
             let Some(name) = name.as_ref().filter(|_| !subject.versions.is_empty()) else { continue };
             graph.subjects.insert(name.clone(), labels.len()..labels.len() + subject.versions.len());
             for version in &subject.versions {
-                let (schema, at) = (version.schema.clone(), version.at.clone());
+                let schema = version.schema.clone();
+                let at = version.at.clone();
                 graph.versions.push(Version { subject: name.clone(), schema, number: None, at });
                 labels.push(version.label);
             }
         }
         for (index, Version { subject, schema, at, .. }) in graph.versions.iter_mut().enumerate() {
             for reference in &mut schema.references {
-                let (name, range) =
-                    (excerpt(&reference.subject), graph.subjects.get(&reference.subject).cloned().unwrap_or(0..0));
+                let name = excerpt(&reference.subject);
+                let range = graph.subjects.get(&reference.subject).cloned().unwrap_or(0..0);
                 let wanted = Some(reference.version).filter(|number| *number != LATEST);
                 if wanted.is_none() && index + 1 != graph.subjects[subject].end {
                     return Err(at
@@ -89,7 +91,8 @@ impl Graph {
     /// # Errors
     /// The references form a cycle.
     pub fn order(&self) -> Result<Vec<usize>, Failure> {
-        let (mut waits, mut followers) = (vec![0; self.versions.len()], vec![Vec::new(); self.versions.len()]);
+        let mut waits = vec![0; self.versions.len()];
+        let mut followers = vec![Vec::new(); self.versions.len()];
         for (index, version) in self.versions.iter().enumerate() {
             for earlier in version.targets().chain((self.subjects[&version.subject].start..index).next_back()) {
                 waits[index] += 1;

@@ -53,7 +53,8 @@ pub fn plan(
         // A missing version before an existing one stays missing: registered now, it would become the latest.
         let first =
             range.clone().rfind(|index| graph.versions[*index].number.is_some()).map_or(range.start, |it| it + 1);
-        let (last, current) = (&graph.versions[range.end - 1], latest.get(name).map(|it| it.version));
+        let last = &graph.versions[range.end - 1];
+        let current = latest.get(name).map(|it| it.version);
         if first < range.end {
             if let Some(number) = current
                 && let Some(owner) = plan.owners.other_owner_of(Kind::Schema, name, WHOLE, None)
@@ -147,7 +148,8 @@ fn check_new_versions(
     name: &str,
     new: Vec<(usize, Parsed)>,
 ) -> Result<Option<Failure>, Failure> {
-    let (config, first) = (registry.config(Some(name))?, new[0].0);
+    let config = registry.config(Some(name))?;
+    let first = new[0].0;
     let refusal = |index: usize, code, why: String| {
         graph.versions[index].at.locate(Failure::refusal(code, format!("schema {}: {why}", excerpt(name))))
     };

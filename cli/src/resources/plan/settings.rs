@@ -88,7 +88,8 @@ pub fn losses(actual: &Settings, fields: &[Field]) -> Vec<String> {
     let limit = |text: Option<&str>| text?.trim().parse::<i64>().ok().map(|n| if n < 0 { i64::MAX } else { n });
     let is_true = |text: Option<&str>| text.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"));
     let loss = |Field { name, .. }: &Field| {
-        let (before, after) = (actual.effective(name), after(name));
+        let before = actual.effective(name);
+        let after = after(name);
         let shrinks = limit(after).unwrap_or(0) < limit(before).unwrap_or(i64::MAX);
         let is_new = |policy: &str| will(policy) && !before.is_some_and(|before| has(before, policy));
         let effect = match name.as_str() {

@@ -42,7 +42,8 @@ pub fn plan(
     let unlisted: Vec<&String> = declared.topics.keys().filter(|name| !existing.contains_key(*name)).collect();
     kafka.refresh(&unlisted)?;
     let mirrored = mirrors::topics(mirrors);
-    let (is_kqd, mut default_retention) = (kafka.is_kqd(), None);
+    let is_kqd = kafka.is_kqd();
+    let mut default_retention = None;
     let broker = if is_kqd { broker_values(kafka) } else { Default::default() };
     for (name, (wanted, at)) in declared.topics.iter().filter(|(_, (topic, _))| !topic.is_paused) {
         if snapshot::is_internal(kafka, name) {

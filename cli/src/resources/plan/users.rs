@@ -92,7 +92,8 @@ fn set_credentials(
         // Otherwise the old password would still work with another mechanism.
         wanted.extend(actual.keys());
     }
-    let (mut credentials, mut fields) = (Vec::new(), Vec::new());
+    let mut credentials = Vec::new();
+    let mut fields = Vec::new();
     for mechanism in wanted {
         let before = actual.get(&mechanism).copied();
         let iterations = user.iterations.or(before).unwrap_or(ITERATIONS_MIN);
@@ -124,7 +125,8 @@ fn remove_credentials(
     plan: &mut Plan,
 ) {
     for (name, actual) in existing.iter().filter(|(name, _)| !declared.paused_users.contains(*name)) {
-        let (user, principal) = (declared.users.get(name), format!("User:{name}"));
+        let user = declared.users.get(name);
+        let principal = format!("User:{name}");
         let tls_user = declared.tls_users.get(name).filter(|_| user.is_none()).map(|((), at)| at);
         let mut extra = Vec::new();
         for &mechanism in actual.keys() {
@@ -135,7 +137,8 @@ fn remove_credentials(
                 Some((User { mechanisms: Some(wanted), .. }, _)) if wanted.contains(&mechanism) => false,
                 Some(_) if is_own || options.prunes(Kind::User, name) => true,
                 Some((_, at)) => {
-                    let (name, mechanism) = (excerpt(name), mechanism.name());
+                    let name = excerpt(name);
+                    let mechanism = mechanism.name();
                     plan.warnings
                         .push(format!("{at}: the user {name} also has {mechanism}, which only --prune users removes"));
                     false

@@ -115,7 +115,9 @@ impl Options {
         if self.list {
             return Ok(Vec::new());
         }
-        let (mut listed, producer, consumer) = (Vec::new(), self.producer, self.consumer);
+        let mut listed = Vec::new();
+        let producer = self.producer;
+        let consumer = self.consumer;
         for name in &self.operation {
             listed.push(parse_operation(name.trim()).map_err(|why| Failure::usage(format!("--operation: {why}")))?);
         }
@@ -196,7 +198,8 @@ impl Options {
             for principal in principals {
                 for host in &hosts {
                     for &operation in operations {
-                        let (principal, host) = (principal.trim().to_owned(), host.trim().to_owned());
+                        let principal = principal.trim().to_owned();
+                        let host = host.trim().to_owned();
                         entries.insert(Entry { principal, host, operation, permission });
                     }
                 }

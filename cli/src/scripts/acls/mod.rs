@@ -112,7 +112,8 @@ impl Session<'_> {
         self.print_entries(&format!("Adding ACLs for resource `{resource}`: "), &new)?;
         print(self.ui, "")?;
         let acls = new.into_iter().map(|Entry { principal, host, operation, permission }| {
-            let (kind, name) = (resource.kind, resource.name.clone());
+            let kind = resource.kind;
+            let name = resource.name.clone();
             Acl { kind, pattern, name, principal, host, operation, permission }
         });
         create_acls(&mut self.kafka, self.bootstrap, &acls.collect::<Vec<_>>())
@@ -186,14 +187,16 @@ impl fmt::Display for Resource {
 
 impl Entry {
     fn of(acl: &Acl) -> Entry {
-        let (principal, host) = (acl.principal.clone(), acl.host.clone());
+        let principal = acl.principal.clone();
+        let host = acl.host.clone();
         Entry { principal, host, operation: acl.operation, permission: acl.permission }
     }
 }
 
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (operation, permission) = (self.operation.name(), self.permission.name());
+        let operation = self.operation.name();
+        let permission = self.permission.name();
         let Entry { principal, host, .. } = self;
         write!(f, "(principal={principal}, host={host}, operation={operation}, permissionType={permission})")
     }

@@ -254,7 +254,8 @@ fn parse_config_list(list: &str) -> Result<BTreeMap<String, String>, Failure> {
 /// Splits at each ASCII `separator`, unless the next bracket after it is a closing one.
 fn split_outside_brackets(text: &str, separator: char) -> Vec<&str> {
     let mut items = Vec::new();
-    let (mut end, mut is_inside) = (text.len(), false);
+    let mut end = text.len();
+    let mut is_inside = false;
     for (index, c) in text.char_indices().rev() {
         if c == '[' || c == ']' {
             is_inside = c == ']';

@@ -34,7 +34,8 @@ impl Session<'_> {
         let credentials = list_credentials(&mut self.kafka, To::Any, user)?;
         for own in credentials.chunk_by(|a, b| a.user == b.user) {
             let text = |one: &Credential| format!("{}=iterations={}", one.mechanism.name(), one.iterations);
-            let (user, list) = (&own[0].user, own.iter().map(text).collect::<Vec<_>>().join(", "));
+            let user = &own[0].user;
+            let list = own.iter().map(text).collect::<Vec<_>>().join(", ");
             print(self.ui, &format!("SCRAM credential configs for user-principal '{user}' are {list}"))?;
         }
         Ok(())

@@ -62,7 +62,8 @@ struct Session<'a> {
 
 impl Session<'_> {
     fn alter(&mut self, kind: ResourceKind, name: &str, changes: &ConfigChanges) -> Result<(), Failure> {
-        let (entity, noun) = (Entity::new(kind, name), kind.noun());
+        let entity = Entity::new(kind, name);
+        let noun = kind.noun();
         alter_configs_through(&mut self.kafka, self.bootstrap, &entity, &changes.alterations(), ValidateOnly::No)?;
         for warning in ineffective_settings(&mut self.kafka, &entity, changes.set.keys().map(String::as_str)) {
             self.ui.warn(warning);
@@ -94,14 +95,16 @@ impl Session<'_> {
     }
 
     fn describe(&mut self, kind: ResourceKind, name: &str, shown: Shown) -> Result<(), Failure> {
-        let (entity, noun) = (Entity::new(kind, name), kind.noun());
+        let entity = Entity::new(kind, name);
+        let noun = kind.noun();
         let heading = match (name, shown) {
             ("", _) => format!("Default configs for {noun}s in the cluster are:"),
             (_, Shown::All) => format!("All configs for {noun} {name} are:"),
             (_, Shown::Dynamic) => format!("Dynamic configs for {noun} {name} are:"),
         };
         print(self.ui, &heading)?;
-        let (to, source) = (entity.described_by(self.bootstrap), entity.source());
+        let to = entity.described_by(self.bootstrap);
+        let source = entity.source();
         let mut settings = describe_configs_at(&mut self.kafka, to, &[entity], Documented::No)?.remove(0)?;
         settings.retain(|setting| shown == Shown::All || setting.source == source);
         settings.shared_sort_by(|a, b| a.name.cmp(&b.name));

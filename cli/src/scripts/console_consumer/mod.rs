@@ -80,7 +80,9 @@ struct Consumer<'a> {
 
 impl Consumer<'_> {
     fn consume(&mut self, kafka: &mut Kafka, limits: Limits) -> Result<(), Failure> {
-        let (ui, options, signals) = (self.ui, self.options, self.signals);
+        let ui = self.ui;
+        let options = self.options;
+        let signals = self.signals;
         let idle_timeout = options.idle_timeout();
         let deadline = idle_timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let mut reader = retry(ui, signals, deadline, || Reader::open(kafka, options, limits, &signals.stop))?;
@@ -88,10 +90,12 @@ impl Consumer<'_> {
         let mut result = Ok(Next::More);
         let mut written = true;
         while matches!(result, Ok(Next::More)) && !signals.received() {
-            let (before, was_fetching) = (self.processed, reader.is_fetching());
+            let before = self.processed;
+            let was_fetching = reader.is_fetching();
             result = reader.poll(kafka, ui, options, &mut |fetched: Fetched<'_>| self.format(&fetched));
             if let Err(failure) = write_out(&mut self.buffer) {
-                (result, written) = (Err(failure), false);
+                result = Err(failure);
+                written = false;
             } else if self.processed > before || (reader.is_fetching() && !was_fetching) {
                 // The timeout restarts after a rebalance, so that it cannot expire before the first fetch.
                 active_at = Instant::now();

@@ -129,7 +129,8 @@ impl Producer<'_> {
             self.sender = Some(self.open_sender(ui)?);
         }
         let Some(sender) = &mut self.sender else { return Ok(()) };
-        let (key, value) = (message.key.as_deref(), message.value.as_deref());
+        let key = message.key.as_deref();
+        let value = message.value.as_deref();
         sender.push(&mut self.kafka, ui, None, now_ms(), key, value, &message.header_refs())?;
         if self.options.sync { sender.flush(&mut self.kafka, ui) } else { Ok(()) }
     }

@@ -116,7 +116,8 @@ impl Arguments {
     /// Rejects options that are missing or that exclude each other.
     pub fn check(&self) -> Result<(), Abort> {
         let count = |flags: &[bool]| flags.iter().filter(|is_set| **is_set).count();
-        let (has_group, has_topic) = (!self.groups.is_empty(), !self.topics.is_empty());
+        let has_group = !self.groups.is_empty();
+        let has_topic = !self.topics.is_empty();
         let validates = !self.validate_regex.is_empty();
         let has_cluster = self.cluster.bootstrap_server.is_some() || self.cluster.zookeeper.is_some();
         let actions =

@@ -90,7 +90,8 @@ fn print_offsets(group: &GroupDescription, mut partitions: Vec<PartitionLag>, ve
         index.map_or((Reverse(0), 0), |index| (Reverse(counts[&index]), index))
     });
     let row = |line: &PartitionLag| {
-        let (committed, member) = (line.committed.as_ref(), line.member.as_ref());
+        let committed = line.committed.as_ref();
+        let member = line.member.as_ref();
         let offset = committed.map(|committed| committed.offset);
         [
             group.group.clone(),

@@ -17,7 +17,8 @@ const STATES: [&str; 7] =
 const TYPES: [&str; 2] = ["Classic", "Consumer"];
 
 pub fn run(kafka: &mut Kafka, arguments: &Arguments) -> Result<(), Abort> {
-    let (shows_type, shows_state) = (arguments.group_type.is_some(), arguments.state.is_some());
+    let shows_type = arguments.group_type.is_some();
+    let shows_state = arguments.state.is_some();
     if !(shows_type || shows_state) {
         print(&all_ids(kafka)?);
         return Ok(());

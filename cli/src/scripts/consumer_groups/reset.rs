@@ -119,7 +119,8 @@ fn check_partitions(kafka: &mut Kafka, partitions: &[TopicPartition]) -> Result<
     for name in &names {
         topics::partitions_of(kafka, name).map_err(Exception::abort_wrapped)?;
     }
-    let (mut missing, mut offline) = (Vec::new(), Vec::new());
+    let mut missing = Vec::new();
+    let mut offline = Vec::new();
     for partition in partitions {
         match kafka.cluster.leader(&partition.0, partition.1) {
             Ok(_) => {}

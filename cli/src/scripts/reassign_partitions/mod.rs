@@ -227,7 +227,8 @@ fn verify(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan) -> Res
         } else if current == *target {
             format!("Reassignment of partition {name} is completed.")
         } else {
-            let (current, target) = (join(current, ","), join(target, ","));
+            let current = join(current, ",");
+            let target = join(target, ",");
             format!(
                 "There is no active reassignment of partition {name}, but replica set is {current} rather than \
                  {target}."
@@ -238,7 +239,8 @@ fn verify(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan) -> Res
     let found = locate(kafka, &brokers_of(&plan.log_dirs))?;
     let mut is_done = moves.is_empty();
     for (replica, target) in &plan.log_dirs {
-        let (current, future) = (found.current.get(replica), found.future.get(replica));
+        let current = found.current.get(replica);
+        let future = found.future.get(replica);
         is_done &= current.is_some() && future.is_none();
         print(ui, &log_dir_state(replica, target, current, future))?;
     }
@@ -249,7 +251,9 @@ fn verify(ui: &mut Ui, kafka: &mut Kafka, options: &Options, plan: &Plan) -> Res
 }
 
 fn log_dir_state(replica: &Replica, target: &str, current: Option<&String>, future: Option<&String>) -> String {
-    let (broker, partition, name) = (replica.0, partition_name(&replica.1), replica_name(replica));
+    let broker = replica.0;
+    let partition = partition_name(&replica.1);
+    let name = replica_name(replica);
     match (current, future) {
         (None, _) => format!(
             "Partition {partition} is not found in any live log dir on broker {broker}. There is likely an offline \

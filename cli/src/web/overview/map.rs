@@ -97,7 +97,8 @@ mod tests {
     use kq::types::Uuid;
 
     fn partition(index: i32, leader: Option<NodeId>, replicas: &[NodeId], isr: &[NodeId]) -> Partition {
-        let (replicas, isr) = (replicas.to_vec(), isr.to_vec());
+        let replicas = replicas.to_vec();
+        let isr = isr.to_vec();
         Partition { index, leader, leader_epoch: 0, replicas, isr, offline: Vec::new(), error: ErrorCode::None }
     }
 

@@ -111,7 +111,8 @@ impl Sampler {
         let at = Instant::now();
         self.history.retain(|(earlier, _)| at.duration_since(*earlier) < HISTORY_MAX);
         self.history.push((at, rates.total));
-        let (cluster, history) = (kafka.cluster.clone(), self.history.clone());
+        let cluster = kafka.cluster.clone();
+        let history = self.history.clone();
         Ok(Snapshot { at, health, cluster, brokers, unresponsive, sizes, rates, history })
     }
 }

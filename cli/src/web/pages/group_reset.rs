@@ -39,7 +39,8 @@ pub fn preview(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let selection = selection.transpose().map_err(Failure::usage)?;
     let current = group_offsets(kafka, name, described.offset_kind())?;
     let planned = plan(kafka, name, &current, &target, selection.as_slice())?.plan;
-    let (mut replayed, mut skipped) = (0_i64, 0_i64);
+    let mut replayed = 0_i64;
+    let mut skipped = 0_i64;
     let mut changes = Vec::new();
     for (key, &after) in &planned {
         let before = current.get(key).map(|committed| committed.offset);
@@ -64,7 +65,8 @@ pub fn commit(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let offsets: Offsets = planned.into_iter().map(|(key, offset)| (key, Committed::at(offset))).collect_map();
     let mut failures = Vec::new();
     commit_all(kafka, name, kind, &offsets, "moved", &mut failures)?;
-    let (failed, count) = (failures.len(), offsets.len());
+    let failed = failures.len();
+    let count = offsets.len();
     match failures.pop() {
         Some(failure) => Err(failure.because(format!("{failed} of {count} partitions were not reset"))),
         None => Ok(Reply::redirect("group", &[("name", name)], "Committed the new offsets.")),

@@ -71,7 +71,9 @@ struct Details {
 impl Details {
     fn fetch(kafka: &mut Kafka, groups: &[GroupListing], timeout: Duration) -> Details {
         let names: Vec<String> = groups.iter().map(|group| group.group.clone()).collect();
-        let (mut groups, mut failures, mut near_retention) = (BTreeMap::new(), Vec::new(), Vec::new());
+        let mut groups = BTreeMap::new();
+        let mut failures = Vec::new();
+        let mut near_retention = Vec::new();
         let fetched = kafka.with_timeout(timeout, |kafka| fetch_group_offsets(kafka, &names, &mut failures));
         match fetched {
             Ok(mut all) => {
@@ -122,7 +124,8 @@ pub fn lag(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let name = request.require("name")?;
     let mut offsets = fetch_offsets(kafka, name)?;
     add_times(kafka, std::slice::from_mut(&mut offsets), DETAILS_TIMEOUT);
-    let (summary, lag) = (sum(&offsets), total_lag(kafka, &offsets));
+    let summary = sum(&offsets);
+    let lag = total_lag(kafka, &offsets);
     if let Some(lag) = lag {
         request.lag_history.record(name, lag);
     }

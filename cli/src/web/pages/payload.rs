@@ -65,7 +65,8 @@ type Token = (String, &'static str, String);
 
 impl Payload {
     pub fn new(field: &Field, style: Style) -> Payload {
-        let (size, shown) = (field.size, field.bytes.len());
+        let size = field.size;
+        let shown = field.bytes.len();
         let text = match style {
             Style::Detect | Style::Unindented => as_text(field).map(Cow::Borrowed),
             Style::Text => Some(String::from_utf8_lossy(&field.bytes)),
@@ -122,7 +123,9 @@ fn lay_out_json(json: &str) -> (Vec<Token>, String) {
 
 /// Indents valid JSON. The tokens are copied, because parsing would round large numbers and drop repeated keys.
 fn indent_json(json: &str) -> (Vec<Token>, String) {
-    let (mut tokens, mut gap, mut depth) = (Vec::new(), String::new(), 0_usize);
+    let mut tokens = Vec::new();
+    let mut gap = String::new();
+    let mut depth = 0_usize;
     let line_break = |depth: usize| format!("\n{}", "  ".repeat(depth.min(INDENT_LEVELS_MAX)));
     let mut rest = json.trim_start();
     while let Some(first) = rest.chars().next() {

@@ -102,7 +102,8 @@ fn encode(request: &Request, registry: &Registry, topic: &str, message: &mut Mes
     for (part, text) in [(Part::Key, &mut message.key), (Part::Value, &mut message.value)] {
         let Some(text) = text else { continue };
         let Some(encoder) = Encoder::new(registry, topic, part, None, chosen_message(request, part))? else { continue };
-        let (part, schema) = (part.name(), &encoder.name);
+        let part = part.name();
+        let schema = &encoder.name;
         let unfit = |why: String| Failure::usage(format!("the {part} does not fit {schema}: {why}"));
         *text = encoder.encode(text).map_err(unfit)?.into();
         sentences.push(format!(" Its {part} is encoded with {schema}."));
@@ -117,7 +118,8 @@ fn parse_message(request: &Request) -> Result<Message<'_>, Failure> {
         (Some(_), None) => None,
         (Some(_), Some(_)) => return Err(Failure::usage("a tombstone has no value").hint("clear one of the two")),
     };
-    let (key, partition) = (parse_bytes(request, "key")?, request.number("partition")?);
+    let key = parse_bytes(request, "key")?;
+    let partition = request.number("partition")?;
     let mut message = Message { key, value, partition, ..Message::default() };
     for line in request.get("headers").unwrap_or_default().lines().filter(|line| !line.trim().is_empty()) {
         let Some((name, value)) = line.split_once('=') else {

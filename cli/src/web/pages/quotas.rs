@@ -80,7 +80,8 @@ pub fn set(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
 }
 
 pub fn remove(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let (entity, quota) = (listed_entity(request)?, request.require("quota")?);
+    let entity = listed_entity(request)?;
+    let quota = request.require("quota")?;
     alter_quotas(kafka, Bootstrap::Brokers, &entity, &[(quota, None)], false)?;
     Ok(Reply::redirect("quotas", &[], &format!("Removed {quota} of {entity}.")))
 }

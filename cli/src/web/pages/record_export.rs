@@ -101,7 +101,8 @@ fn without_formula(cell: &str) -> String {
     if cell.starts_with('-') && serde_json::from_str::<&RawValue>(cell).is_ok() {
         return cell.to_owned();
     }
-    let (mut safe, mut is_at_start) = (String::with_capacity(cell.len()), true);
+    let mut safe = String::with_capacity(cell.len());
+    let mut is_at_start = true;
     for c in cell.chars() {
         if is_at_start && "=+-@\u{ff1d}\u{ff0b}\u{ff0d}\u{ff20}".contains(c) {
             safe.push('\'');

@@ -198,7 +198,8 @@ impl<'a> Selection<'a> {
             newest_first: is_backward || self.mode == "tail",
             records_max,
         };
-        let (decoding, filter) = (&mut self.decoding, &self.filter);
+        let decoding = &mut self.decoding;
+        let filter = &self.filter;
         scan.run(kafka, &mut |fetched: &Fetched<'_>, mark: Option<Mark>| {
             let readings = decoding.read(fetched.topic, fetched.record);
             let record = Record {
@@ -233,8 +234,10 @@ struct Row {
 impl Row {
     /// Returns the row, and the number of bytes that it has copied.
     fn copy(found: &Match<'_>, bytes_max: usize) -> (Row, usize) {
-        let (raw, record) = (found.fetched.record, found.record);
-        let (mut budget, mut copied) = (bytes_max, 0);
+        let raw = found.fetched.record;
+        let record = found.record;
+        let mut budget = bytes_max;
+        let mut copied = 0;
         let mut headers = Vec::new();
         for (name, value) in record.headers.clone().take(HEADERS_SHOWN_MAX) {
             headers.push((Field::copy(name, &mut budget), value.map(|value| Field::copy(value, &mut budget))));
@@ -246,7 +249,9 @@ impl Row {
             copied += bytes_max - left;
             Some((field, raw?.len(), reading.without_text()))
         });
-        let (partition, offset, timestamp) = (found.fetched.partition, record.offset, record.timestamp);
+        let partition = found.fetched.partition;
+        let offset = record.offset;
+        let timestamp = record.timestamp;
         let header_count = record.headers.len();
         let row = Row { partition, offset, timestamp, mark: found.mark, parts, headers, header_count };
         (row, copied + bytes_max - budget)
@@ -283,7 +288,8 @@ impl Row {
 pub fn browse(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let mut selection = Selection::new(request, kafka)?;
     let scanned = selection.read(kafka, PAGE_RECORDS, |found| Row::copy(found, LISTED_BYTES_MAX))?;
-    let (is_tail, is_backward) = (selection.mode == "tail", selection.mode == "newest");
+    let is_tail = selection.mode == "tail";
+    let is_backward = selection.mode == "newest";
     let mut next = selection.cursor.clone();
     if is_tail {
         next.extend(&scanned.ends);

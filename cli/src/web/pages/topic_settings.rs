@@ -17,7 +17,8 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let described = describe_configs(kafka, &[Entity::Topic(name.to_owned())], Documented::Yes)?.pop();
     let all = described.transpose()?.unwrap_or_default();
     let edited = all.iter().find(|setting| request.get("edit") == Some(setting.name.as_str())).map(settings::row);
-    let (is_protected, can_protect) = (is_protected(&values(&all)), kafka.is_kqd());
+    let is_protected = is_protected(&values(&all));
+    let can_protect = kafka.is_kqd();
     let (rows, pager) = settings::page(request, all)?;
     let usage = if is_protected { None } else { usage_context(kafka, name)? };
     Ok(Reply::page(
@@ -37,7 +38,8 @@ fn usage_context(kafka: &mut Kafka, name: &str) -> Result<Option<Value>, Failure
 }
 
 pub fn change(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
-    let (name, setting) = (request.require("name")?, request.require("setting")?);
+    let name = request.require("name")?;
+    let setting = request.require("setting")?;
     if is_destructive(setting) {
         request.confirm(name)?;
     }

@@ -112,7 +112,8 @@ pub fn list(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
     let moves = kafka.with_timeout(DETAILS_TIMEOUT, moves_if_under_replicated);
     let row = |topic: &Topic, found: &Measurements| {
         let (records, bytes) = found.totals(topic);
-        let (offline, under_replicated) = (offline_count(topic), under_replicated(topic, &moves));
+        let offline = offline_count(topic);
+        let under_replicated = under_replicated(topic, &moves);
         context! {
             name => topic.name,
             internal => topic.internal,

@@ -41,7 +41,8 @@ impl IncomingFrame {
         if self.length.is_none() && self.filled == self.prefix.len() {
             let length = frame_length(self.prefix).map_err(io::Error::other)?;
             self.body.reserve_exact(length.min(RESERVED_BYTES_MAX));
-            (self.length, self.filled) = (Some(length), 0);
+            self.length = Some(length);
+            self.filled = 0;
         }
         Ok((self.length == Some(self.filled)).then(|| std::mem::take(&mut self.body)))
     }

@@ -15,7 +15,8 @@ pub fn is_timeout(error: &io::Error) -> bool {
 /// # Errors
 /// The socket is not a TCP socket.
 pub fn detect_dead_host(socket: impl AsFd, timeout: Duration) -> rustix::io::Result<()> {
-    let (socket, interval) = (socket.as_fd(), timeout / 4);
+    let socket = socket.as_fd();
+    let interval = timeout / 4;
     sockopt::set_socket_keepalive(socket, true)?;
     sockopt::set_tcp_keepidle(socket, interval)?;
     sockopt::set_tcp_keepintvl(socket, interval)?;

@@ -126,7 +126,8 @@ impl Tls {
     }
 
     fn read(&mut self, socket: &mut TcpStream, bytes: &mut [u8]) -> io::Result<usize> {
-        let (mut filled, mut has_received) = (0, false);
+        let mut filled = 0;
+        let mut has_received = false;
         loop {
             let result = self.session.reader().read(&mut bytes[filled..]);
             match result {

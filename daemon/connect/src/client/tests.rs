@@ -39,7 +39,8 @@ fn echo(mut stream: impl Read + Write) {
 
 /// Starts a server that returns the frames of [`LENGTHS`] and then closes the connection.
 fn echo_server(has_tls: bool) -> (u16, ClientSecurity) {
-    let ((listener, address), (settings, config)) = (listen(), trusting_node(HOST));
+    let (listener, address) = listen();
+    let (settings, config) = trusting_node(HOST);
     std::thread::spawn(move || {
         let socket = listener.accept().unwrap().0;
         if has_tls { echo(StreamOwned::new(ServerConnection::new(config).unwrap(), socket)) } else { echo(socket) }
@@ -73,7 +74,8 @@ fn a_task_exchanges_frames_until_the_connection_closes() {
 
 #[test]
 fn cancelling_a_task_ends_its_handshake() {
-    let ((listener, address), security) = (listen(), trusting_node(HOST).0.security.inter_broker);
+    let (listener, address) = listen();
+    let security = trusting_node(HOST).0.security.inter_broker;
     let opening = AsyncStream::open(HOST.into(), address.port(), security, EndpointOptions::default());
     let task = runtime().unwrap().spawn(opening);
     let mut socket = listener.accept().unwrap().0;
@@ -85,7 +87,8 @@ fn cancelling_a_task_ends_its_handshake() {
 
 #[test]
 fn a_handshake_with_a_silent_server_times_out() {
-    let ((_listener, address), security) = (listen(), trusting_node(HOST).0.security.inter_broker);
+    let (_listener, address) = listen();
+    let security = trusting_node(HOST).0.security.inter_broker;
     let connector = Connector::new(&security, &EndpointOptions::default()).unwrap();
     let socket = connect((HOST, address.port()), TIMEOUT, None).unwrap();
     let result = connector.authenticate(socket, HOST, Duration::from_millis(20));

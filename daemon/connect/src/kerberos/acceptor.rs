@@ -113,8 +113,8 @@ impl GssAcceptor for Acceptor {
         }
         let request = unframe::<ApReq>(AP_REQ_TOKEN_ID, token).ok_or("the token is not a Kerberos AP-REQ")?.0;
         let ticket = listener.decrypt(&request.ticket.0.0)?;
-        let (client, session_key) =
-            (Principal::from_fields(&ticket.cname, &ticket.crealm), Key::from_field(&ticket.key)?);
+        let client = Principal::from_fields(&ticket.cname, &ticket.crealm);
+        let session_key = Key::from_field(&ticket.key)?;
         let authenticator = session_key
             .decrypt::<Authenticator>(AP_REQ_AUTHENTICATOR, &request.authenticator)
             .map(|authenticator| authenticator.0)
@@ -156,7 +156,8 @@ impl Listener {
     }
 
     fn decrypt(&self, ticket: &TicketInner) -> Result<EncTicketPartInner, String> {
-        let (service, own) = (Principal::from_fields(&ticket.sname, &ticket.realm), &self.principal);
+        let service = Principal::from_fields(&ticket.sname, &ticket.realm);
+        let own = &self.principal;
         let keytab: Arc<Keytab> = lock(&self.keytab).clone();
         let mut keys = keytab.keys(&service);
         // All names of an Active Directory account share its key, so the key decides, as in Java.
@@ -165,7 +166,8 @@ impl Listener {
             keys = keytab.keys(own);
         }
         let wrong_name = || format!("wrong service name: the ticket is for {service}, but the broker is {own}");
-        let (newest, encryption_type) = (keys.first().ok_or_else(wrong_name)?.0, number(&ticket.enc_part.etype));
+        let newest = keys.first().ok_or_else(wrong_name)?.0;
+        let encryption_type = number(&ticket.enc_part.etype);
         key_bytes(encryption_type)?;
         keys.retain(|(_, key)| key.encryption_type() == encryption_type);
         let version = ticket.enc_part.kvno.0.as_ref().map_or(newest, |version| number(&version.0));

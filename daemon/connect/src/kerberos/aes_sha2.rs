@@ -25,7 +25,8 @@ impl AesSha2<'_> {
     }
 
     pub fn encrypt(&self, confounder: [u8; BLOCK_BYTES], plain: &[u8]) -> Option<Vec<u8>> {
-        let (mut data, length) = ([&confounder, plain].concat(), BLOCK_BYTES + plain.len());
+        let mut data = [&confounder, plain].concat();
+        let length = BLOCK_BYTES + plain.len();
         data.resize(length.next_multiple_of(BLOCK_BYTES), 0);
         EncryptingKey::cbc(self.cipher_key()?)
             .ok()?
@@ -44,7 +45,8 @@ impl AesSha2<'_> {
         verify_slices_are_equal(&self.mac(INTEGRITY, &[&IV, data].concat()), mac).ok()?;
         let key = DecryptingKey::cbc(self.cipher_key()?).ok()?;
         let decrypt = |blocks: &mut [u8]| key.decrypt(blocks, DecryptionContext::Iv128(IV.into())).ok().map(drop);
-        let (mut data, partial) = (data.to_vec(), length % BLOCK_BYTES);
+        let mut data = data.to_vec();
+        let partial = length % BLOCK_BYTES;
         if partial > 0 {
             // The padding was zero, so the last whole block decrypts to the bytes that were cut off.
             let mut block = data[length - partial - BLOCK_BYTES..length - partial].to_vec();

@@ -107,7 +107,8 @@ impl Context {
         now_us: i64,
         has_failed: Arc<AtomicBool>,
     ) -> Result<(Context, Vec<u8>), String> {
-        let (key, sequence) = (credential.key.subkey()?, nonce()?);
+        let key = credential.key.subkey()?;
+        let sequence = nonce()?;
         let mut authenticator = credential.authenticator(gss_checksum(GSS_MUTUAL | GSS_INTEGRITY), now_us)?;
         authenticator.subkey = some(key.to_field());
         authenticator.seq_number = some(integer(sequence));
@@ -131,7 +132,8 @@ impl Context {
             return Ok((Context { key, flags: SENT_BY_ACCEPTOR, sequence, pending: None }, None));
         }
         // With a new key, a recorded login fails even after a restart has emptied the replay cache.
-        let (key, sequence) = (key.subkey()?, nonce()?);
+        let key = key.subkey()?;
+        let sequence = nonce()?;
         let part = EncApRepPart::from(EncApRepPartInner {
             ctime: authenticator.ctime.0.clone().into(),
             cusec: authenticator.cusec.0.clone().into(),

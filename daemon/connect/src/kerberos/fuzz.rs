@@ -22,7 +22,8 @@ fn mutate(mut bytes: Vec<u8>, random: &mut DefaultHasher) -> Vec<u8> {
         random.finish() as usize % end
     };
     for _ in 0..=below(4) {
-        let (at, from) = (below(bytes.len()), below(bytes.len()));
+        let at = below(bytes.len());
+        let from = below(bytes.len());
         match below(8) {
             0 => bytes.truncate(at + 1),
             1 => drop(bytes.drain(at.min(from)..at.max(from))),
@@ -36,7 +37,9 @@ fn mutate(mut bytes: Vec<u8>, random: &mut DefaultHasher) -> Vec<u8> {
 
 #[test]
 fn no_input_makes_a_parser_panic() {
-    let ((acceptor, _file), conf, credential) = (acceptor(), Krb5Conf::default(), valid());
+    let (acceptor, _file) = acceptor();
+    let conf = Krb5Conf::default();
+    let credential = valid();
     let initiate = || Context::initiate(&credential, NOW * 1000, Default::default()).unwrap();
     let (mut client, first) = initiate();
     let server = acceptor.accept(0, &first, NOW).unwrap();
@@ -53,7 +56,9 @@ fn no_input_makes_a_parser_panic() {
     ];
     assert!(parsers.iter().all(|(input, parse)| parse(input)));
     let seconds: u64 = variable("KQ_FUZZ_SECONDS").map_or(0, |text| text.parse().unwrap());
-    let (mut random, start, mut rounds) = (DefaultHasher::new(), Instant::now(), 0);
+    let mut random = DefaultHasher::new();
+    let start = Instant::now();
+    let mut rounds = 0;
     random.write_u32(if seconds > 0 { key::nonce().unwrap() } else { 0 });
     while rounds < ROUNDS_MIN || start.elapsed().as_secs() < seconds {
         for (index, (input, parse)) in parsers.iter().enumerate() {

@@ -91,7 +91,8 @@ pub fn inline_options(login: &KerberosLogin) -> Result<Vec<(String, String)>, St
 
 /// A context with the service on `host`, and its first token.
 pub fn wait_for_context(login: &KerberosLogin, host: &str) -> Result<(Context, Vec<u8>), String> {
-    let (identity, since) = (Identity::of(login), Instant::now());
+    let identity = Identity::of(login);
+    let since = Instant::now();
     while since.elapsed() < WAIT_MAX {
         if let Some(started) = identity.poll(host)? {
             return Ok(started);
@@ -115,7 +116,8 @@ impl Identity {
 
     fn poll(self: &Arc<Self>, host: &str) -> Result<Option<(Context, Vec<u8>)>, String> {
         let host = host.trim_matches(['[', ']', '.']).to_ascii_lowercase();
-        let (mut hosts, now) = (lock(&self.hosts), wall_clock());
+        let mut hosts = lock(&self.hosts);
+        let now = wall_clock();
         if hosts.len() >= HOSTS_MAX {
             hosts.retain(|_, ticket| ticket.is_fetching);
         }
@@ -154,7 +156,8 @@ impl Identity {
         let conf = Krb5Conf::load(&self.login.krb5_conf)?;
         let granting = self.granting_ticket(&conf)?;
         let service = |host: &str| {
-            let (name, realm) = (&self.login.service_name, conf.realm_of(host).unwrap_or(&granting.client.realm));
+            let name = &self.login.service_name;
+            let realm = conf.realm_of(host).unwrap_or(&granting.client.realm);
             match name.contains(['/', '@']) {
                 true => Principal::parse(name, realm),
                 false => Principal { components: vec![name.clone(), host.to_owned()], realm: realm.to_owned() },
@@ -206,11 +209,14 @@ fn canonical_name(host: &str) -> Option<String> {
 
 #[allow(unsafe_code, reason = "the standard library has no reverse lookup")]
 fn reverse_lookup(address: SocketAddr) -> Option<String> {
-    let (address, mut name) = (SocketAddrAny::from(address), [0u8; 1025]);
-    let (name_bytes, no_service) = (name.len() as libc::socklen_t, std::ptr::null_mut());
+    let address = SocketAddrAny::from(address);
+    let mut name = [0u8; 1025];
+    let name_bytes = name.len() as libc::socklen_t;
+    let no_service = std::ptr::null_mut();
     // SAFETY: the address and the name are valid for the given lengths, and the service may be null.
     let status = unsafe {
-        let (pointer, length) = (address.as_ptr().cast(), address.addr_len());
+        let pointer = address.as_ptr().cast();
+        let length = address.addr_len();
         libc::getnameinfo(pointer, length, name.as_mut_ptr().cast(), name_bytes, no_service, 0, libc::NI_NAMEREQD)
     };
     let name = CStr::from_bytes_until_nul(&name).ok()?.to_str().ok()?;

@@ -41,7 +41,9 @@ fn read_from(socket: &str, name: &str) -> io::Result<Vec<u8>> {
 }
 
 pub(super) fn read_response(stream: &mut impl Read) -> io::Result<Vec<u8>> {
-    let (mut length, mut status, mut body) = ([0; 4], [0; 4], Vec::new());
+    let mut length = [0; 4];
+    let mut status = [0; 4];
+    let mut body = Vec::new();
     stream.read_exact(&mut length)?;
     stream.read_exact(&mut status)?;
     stream.take(u32::from_be_bytes(length).into()).read_to_end(&mut body)?;

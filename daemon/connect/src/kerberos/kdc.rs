@@ -113,7 +113,8 @@ pub fn service_ticket(
     granting: &Credential,
     service: &Principal,
 ) -> Result<Option<Credential>, String> {
-    let (mut held, mut service) = (granting.clone(), service.clone());
+    let mut held = granting.clone();
+    let mut service = service.clone();
     for _ in 0..REALMS_MAX {
         let realm = held.server.granted_realm().ok_or("the KDC sent a ticket for another service")?.to_owned();
         let is_last = realm == service.realm;
@@ -237,7 +238,8 @@ fn explain(error: &KrbErrorInner, client: &Principal, service: &Principal) -> St
 /// Asks the KDCs of a realm in turn.
 fn exchange(conf: &Krb5Conf, realm: &str, request: &impl Serialize) -> Result<Response, String> {
     let request = encode(request);
-    let (mut kdcs, mut why) = (conf.kdcs(realm).to_vec(), "krb5.conf lists none".to_owned());
+    let mut kdcs = conf.kdcs(realm).to_vec();
+    let mut why = "krb5.conf lists none".to_owned();
     if kdcs.is_empty() && conf.looks_up_kdcs() {
         match super::dns::kdcs(realm) {
             Ok(found) => kdcs = found,

@@ -43,7 +43,8 @@ impl Keytab {
 
     /// The principal with this name, or the first one. It must have a usable key.
     pub fn principal(&self, name: Option<&str>, conf: &Krb5Conf) -> Result<Principal, String> {
-        let (description, first) = (&self.description, &self.entries[0].principal);
+        let description = &self.description;
+        let first = &self.entries[0].principal;
         let realm = conf.default_realm().unwrap_or(&first.realm);
         let principal = name.map_or_else(|| first.clone(), |name| Principal::parse(name, realm));
         if !self.entries.iter().any(|entry| entry.principal == principal) {
@@ -81,7 +82,8 @@ impl Keytab {
 }
 
 fn parse(bytes: &[u8]) -> Result<Vec<Entry>, WireError> {
-    let (mut reader, mut entries) = (Reader::new(bytes), Vec::new());
+    let mut reader = Reader::new(bytes);
+    let mut entries = Vec::new();
     while reader.remaining() > 0 {
         let length = reader.i32()?;
         let encoded = reader.take(length.unsigned_abs() as usize)?;
@@ -100,7 +102,9 @@ fn parse_entry(encoded: &[u8]) -> Result<Entry, WireError> {
     let count = reader.u16()?;
     let mut text = || counted(&mut reader).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
     let principal = Principal { realm: text()?, components: (0..count).map(|_| text()).collect::<Result<_, _>>()? };
-    let (_name_type, _timestamp, short_version) = (reader.u32()?, reader.u32()?, reader.take(1)?[0]);
+    let _name_type = reader.u32()?;
+    let _timestamp = reader.u32()?;
+    let short_version = reader.take(1)?[0];
     let key = Key::new(reader.u16()?.into(), counted(&mut reader)?).ok();
     let version = reader.u32().ok().filter(|version| *version != 0).unwrap_or(short_version.into());
     Ok(Entry { principal, version, key, encoded: encoded.to_vec() })

@@ -83,8 +83,11 @@ pub fn acceptor() -> (Acceptor, NamedTempFile) {
 
 /// A ticket that is valid for an hour.
 fn issue(client: &str, server: &str, version: u32, starts_at: Millis, ticket_flags: &[usize]) -> Credential {
-    let (client, server, ends_at) = (principal(client), principal(server), starts_at + HOUR);
-    let ((cname, crealm), (mut sname, realm)) = (client.to_fields().unwrap(), server.to_fields().unwrap());
+    let client = principal(client);
+    let server = principal(server);
+    let ends_at = starts_at + HOUR;
+    let (cname, crealm) = client.to_fields().unwrap();
+    let (mut sname, realm) = server.to_fields().unwrap();
     // Java gives a service another name type than the keytab has.
     sname.name_type = integer(0).into();
     let transited = TransitedEncoding { tr_type: integer(1).into(), contents: OctetStringAsn1(Vec::new()).into() };
@@ -127,7 +130,8 @@ fn both_sides_authenticate_and_a_replay_fails_on_every_listener() {
     let (mut client, first) = Context::initiate(&valid(), NOW * 1000 + 7, Arc::clone(&has_failed)).unwrap();
     let accepted = acceptor.accept(0, &first, NOW - 299_000).unwrap();
     assert_eq!(accepted.user, "ann");
-    let (server, reply) = (accepted.context, accepted.reply.unwrap());
+    let server = accepted.context;
+    let reply = accepted.reply.unwrap();
     client.verify_reply(&reply).unwrap();
     let offer = server.wrap(b"offer").unwrap();
     assert_eq!(client.unwrap(&offer).unwrap(), b"offer");
@@ -173,7 +177,8 @@ fn without_a_reply_the_offer_has_the_subkey_and_sequence_number_of_the_client() 
 #[test]
 fn a_refusal_names_its_cause() {
     let (acceptor, _file) = acceptor();
-    let (mut altered, mut rc4) = (valid(), valid());
+    let mut altered = valid();
+    let mut rc4 = valid();
     altered.ticket.0.enc_part.cipher[20] ^= 1;
     rc4.ticket.0.enc_part.etype = integer(23).into();
     for (credential, sent_at, expected) in [

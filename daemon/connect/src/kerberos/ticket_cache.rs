@@ -75,14 +75,20 @@ fn parse(bytes: &[u8]) -> Result<Option<(Principal, Vec<Entry<'_>>)>, WireError>
 }
 
 fn entry<'a>(reader: &mut Reader<'a>, version: u8) -> Result<Entry<'a>, WireError> {
-    let (client, server, encryption_type) = (principal(reader)?, principal(reader)?, reader.u16()?);
+    let client = principal(reader)?;
+    let server = principal(reader)?;
+    let encryption_type = reader.u16()?;
     if version == 3 {
         reader.u16()?;
     }
     let key = Key::new(encryption_type.into(), counted(reader)?);
     let mut time = || reader.u32().map(|seconds| Millis::from(seconds) * 1000);
-    let (authenticated_at, starts_at, ends_at, _renewable_until) = (time()?, time()?, time()?, time()?);
-    let (_is_user_to_user, _flags) = (reader.i8()?, reader.u32()?);
+    let authenticated_at = time()?;
+    let starts_at = time()?;
+    let ends_at = time()?;
+    let _renewable_until = time()?;
+    let _is_user_to_user = reader.i8()?;
+    let _flags = reader.u32()?;
     // The addresses, and the authorization data.
     for _ in 0..2 {
         for _ in 0..reader.u32()? {
@@ -90,12 +96,14 @@ fn entry<'a>(reader: &mut Reader<'a>, version: u8) -> Result<Entry<'a>, WireErro
             counted(reader)?;
         }
     }
-    let (ticket, _second_ticket) = (counted(reader)?, counted(reader)?);
+    let ticket = counted(reader)?;
+    let _second_ticket = counted(reader)?;
     Ok(Entry { client, server, key, starts_at: starts_at.max(authenticated_at), ends_at, ticket })
 }
 
 fn principal(reader: &mut Reader<'_>) -> Result<Principal, WireError> {
-    let (_name_type, count) = (reader.u32()?, reader.u32()?);
+    let _name_type = reader.u32()?;
+    let count = reader.u32()?;
     let mut text = || counted(reader).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
     Ok(Principal { realm: text()?, components: (0..count).map(|_| text()).collect::<Result<_, _>>()? })
 }

@@ -35,7 +35,8 @@ pub fn fetch_token(client: &OAuthClient) -> Result<Secret, String> {
 /// # Errors
 /// Returns a one-line message that contains no secret.
 pub fn fetch_token_with(client: &OAuthClient, options: &EndpointOptions) -> Result<Secret, String> {
-    let (start, mut failures) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut failures = 0;
     loop {
         let error = match request_token(client, options) {
             Ok(token) => return Ok(token),
@@ -87,7 +88,8 @@ fn parse_token(endpoint: &Endpoint, body: &[u8]) -> Result<Secret, String> {
 
 fn failure_hint(client: &OAuthClient, options: &EndpointOptions) -> String {
     const CHECK: &str = "check sasl.oauthbearer.token.endpoint.url and the client's credentials";
-    let (id, secret) = (client.client_id.as_str(), client.client_secret.expose());
+    let id = client.client_id.as_str();
+    let secret = client.client_secret.expose();
     // A provider that decodes the credentials changes these characters.
     let is_altered = id.contains([':', '+', '%']) || secret.contains(['+', '%']);
     match (suspicious_value(id), suspicious_value(secret)) {
@@ -142,7 +144,8 @@ impl Tokens {
             return latest.lock().unwrap_or_else(PoisonError::into_inner).clone().transpose();
         }
         let latest: Arc<Latest> = Arc::default();
-        let (settings, shared) = (client.clone(), Arc::downgrade(&latest));
+        let settings = client.clone();
+        let shared = Arc::downgrade(&latest);
         let options = self.options.iter().find(|(known, _)| known == client);
         let options = options.map(|(_, options)| options.clone()).unwrap_or_default();
         let runtime = tasks::runtime().map_err(|e| format!("cannot start the thread for OAuth tokens: {e}"))?;
@@ -155,16 +158,19 @@ impl Tokens {
 /// Replaces the token before it expires, until [`Tokens`] is dropped.
 async fn refresh(client: OAuthClient, options: EndpointOptions, latest: Weak<Latest>) {
     let millis = |ms: Millis| Duration::from_millis(ms.unsigned_abs());
-    let (mut valid_until, mut failures) = (Millis::MIN, 0_u32);
+    let mut valid_until = Millis::MIN;
+    let mut failures = 0_u32;
     while let Some(shared) = latest.upgrade() {
         let fetched = {
-            let (client, options) = (client.clone(), options.clone());
+            let client = client.clone();
+            let options = options.clone();
             tasks::blocking(move || request_token(&client, &options)).await
         };
         let now = wall_us() / 1000;
         let delay = match &fetched {
             Ok(token) => {
-                (valid_until, failures) = (expiry(token), 0);
+                valid_until = expiry(token);
+                failures = 0;
                 millis(refresh_delay_ms(valid_until, now))
             }
             Err(error) => {

@@ -81,7 +81,8 @@ fn signing_key(jwk: &Value) -> Option<SigningKey> {
     }
     let bytes = |name: &str| decode(text(name)?);
     let point = |length: usize| -> Option<DecodingKey> {
-        let (x, y) = (coordinate(&bytes("x")?, length)?, coordinate(&bytes("y")?, length)?);
+        let x = coordinate(&bytes("x")?, length)?;
+        let y = coordinate(&bytes("y")?, length)?;
         // Despite its name, this function takes an uncompressed point.
         Some(DecodingKey::from_ec_der(&[vec![4], x, y].concat()))
     };

@@ -73,7 +73,8 @@ async fn keep_fresh(
     mut requests: Receiver<()>,
     keys: Arc<Mutex<Vec<SigningKey>>>,
 ) {
-    let (mut failures, mut next_forced) = (0_u32, Instant::now());
+    let mut failures = 0_u32;
+    let mut next_forced = Instant::now();
     loop {
         let delay = if failures == 0 { interval } else { backoff(&options, failures).min(interval) };
         let request = timeout(delay, requests.recv()).await;
@@ -88,7 +89,8 @@ async fn keep_fresh(
             Ok(None) => return,
         }
         let loaded = {
-            let (endpoint, options) = (endpoint.clone(), options.clone());
+            let endpoint = endpoint.clone();
+            let options = options.clone();
             tasks::blocking(move || load(&endpoint, &options)).await
         };
         match loaded {

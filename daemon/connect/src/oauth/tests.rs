@@ -171,7 +171,8 @@ fn claims_are_checked_with_the_given_clock_and_the_skew() {
 
 #[test]
 fn only_the_public_keys_of_the_jwks_are_accepted() {
-    let (issuer, encryption) = (Issuer::new("ES384", "a"), Issuer::new("ES256", "b"));
+    let issuer = Issuer::new("ES384", "a");
+    let encryption = Issuer::new("ES256", "b");
     let mut for_encryption = encryption.jwk();
     for_encryption["use"] = json!("enc");
     let validator = validator(&[json!({ "kty": "oct", "kid": "h", "k": encode("key") }), for_encryption, issuer.jwk()]);
@@ -297,7 +298,8 @@ fn a_stale_key_id_does_not_delay_a_rotation() {
 
 #[test]
 fn a_key_that_is_replaced_under_its_id_is_reloaded() {
-    let (old, new) = (Issuer::new("ES256", "a"), Issuer::new("ES256", "a"));
+    let old = Issuer::new("ES256", "a");
+    let new = Issuer::new("ES256", "a");
     let validator = start(&serve(vec![jwks(&old), jwks(&new)]).0).unwrap();
     let token = new.sign(&claims());
     wait_until(|| validator.validate(1, &token, NOW).is_ok());
@@ -311,7 +313,8 @@ fn options(change: impl FnOnce(&mut EndpointOptions)) -> EndpointOptions {
 
 #[test]
 fn a_failed_reload_is_retried_with_backoff() {
-    let (old, new) = (Issuer::new("ES256", "old"), Issuer::new("ES256", "new"));
+    let old = Issuer::new("ES256", "old");
+    let new = Issuer::new("ES256", "new");
     let (url, server) = serve(vec![jwks(&old), ("503 Service Unavailable", String::new()), jwks(&new)]);
     let keys = KeySet::start(&url, 3_600_000, EndpointOptions::default()).unwrap();
     assert!(keys.force_refresh("new", NOW));
@@ -400,7 +403,8 @@ fn serve_tls(body: String) -> (u16, String) {
     let mut params = rcgen::CertificateParams::default();
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     params.distinguished_name.push(rcgen::DnType::CommonName, "private CA");
-    let (ca_key, key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let ca_key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate().unwrap();
     let ca = params.self_signed(&ca_key).unwrap().pem();
     let leaf = rcgen::CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
     let leaf = leaf.signed_by(&key, &rcgen::Issuer::new(params, ca_key)).unwrap();
@@ -409,7 +413,8 @@ fn serve_tls(body: String) -> (u16, String) {
         .unwrap()
         .with_no_client_auth()
         .with_single_cert(vec![leaf.der().clone()], PrivatePkcs8KeyDer::from(key.serialize_der()).into());
-    let (config, listener) = (Arc::new(config.unwrap()), TcpListener::bind("127.0.0.1:0").unwrap());
+    let config = Arc::new(config.unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     thread::spawn(move || {
         for stream in listener.incoming() {
@@ -453,7 +458,8 @@ fn a_node_gets_its_token_in_the_background_and_replaces_it_early() {
     let token = Secret::new(Issuer::new("ES256", "a").sign(&claims()));
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), format!("\u{feff}{}\r\n", token.expose())).unwrap();
-    let (mut tokens, client) = (Tokens::default(), oauth_client(&format!("file:{}", file.path().display())));
+    let mut tokens = Tokens::default();
+    let client = oauth_client(&format!("file:{}", file.path().display()));
     assert_eq!(tokens.current(&client), Ok(None));
     wait_until(|| tokens.current(&client) == Ok(Some(token.clone())));
     let delays = [0, 500_000, 700_000].map(|age_ms| refresh_delay_ms(expiry(&token), NOW + age_ms));

@@ -69,7 +69,8 @@ fn check_claims(claims: &Value, settings: &OAuthSettings, now: Millis) -> Result
         None => Err(format!("the token has no numeric {name} claim")),
     };
     let skew_ms = settings.clock_skew_seconds.saturating_mul(1000);
-    let (expires_at, issued_at) = (time("exp")?, time("iat")?);
+    let expires_at = time("exp")?;
+    let issued_at = time("iat")?;
     let not_before = if claims["nbf"].is_null() { issued_at } else { time("nbf")?.max(issued_at) };
     let accepted_until = expires_at.saturating_add(skew_ms);
     if now >= accepted_until {

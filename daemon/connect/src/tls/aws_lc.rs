@@ -11,7 +11,8 @@ pub(super) struct X509(NonNull<sys::X509>);
 
 impl X509 {
     pub fn parse(der: &[u8]) -> Option<X509> {
-        let (mut next, length) = (der.as_ptr(), c_long::try_from(der.len()).ok()?);
+        let mut next = der.as_ptr();
+        let length = c_long::try_from(der.len()).ok()?;
         // SAFETY: the function reads at most `length` bytes, and the result does not borrow them.
         let parsed = NonNull::new(unsafe { sys::d2i_X509(ptr::null_mut(), &mut next, length) }).map(X509)?;
         ptr::eq(next, der.as_ptr_range().end).then_some(parsed)
@@ -111,7 +112,9 @@ pub(super) fn verify(leaf: &X509, intermediates: &[X509], anchor: &X509, now: i6
     // `OPENSSL_sk_free` does not free its elements. The context is freed before the store and the stack that it uses.
     // The policy's OID and an error's description are static.
     unsafe {
-        let (store, context, stack) = (sys::X509_STORE_new(), sys::X509_STORE_CTX_new(), sys::OPENSSL_sk_new_null());
+        let store = sys::X509_STORE_new();
+        let context = sys::X509_STORE_CTX_new();
+        let stack = sys::OPENSSL_sk_new_null();
         assert!(!store.is_null() && !context.is_null() && !stack.is_null(), "out of memory");
         let any_policy = sys::OBJ_nid2obj(sys::NID_any_policy);
         let is_ready = intermediates.iter().all(|each| sys::OPENSSL_sk_push(stack, each.0.as_ptr().cast()) != 0)

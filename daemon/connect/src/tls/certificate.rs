@@ -64,7 +64,8 @@ pub(super) fn check_hostname(
     accepts_common_name: bool,
 ) -> Result<(), CertificateError> {
     let certificate = parse(certificate_der).ok_or(CertificateError::BadEncoding)?;
-    let (names, host) = (general_names(&certificate), expected.to_str());
+    let names = general_names(&certificate);
+    let host = expected.to_str();
     let is_listed = names.iter().any(|name| match (name, expected) {
         (GeneralName::DNSName(pattern), ServerName::DnsName(_)) => hostname_matches(pattern, &host),
         (GeneralName::IPAddress(bytes), ServerName::IpAddress(ip)) => address(bytes) == Some(IpAddr::from(*ip)),
@@ -134,7 +135,8 @@ fn format_attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
 
 /// The value, if it is a string. Java 17 replaces whatever is not UTF-8, which gives different names one principal.
 fn text(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
-    let (tag, bytes) = (attribute.attr_value().tag().0, attribute.attr_value().data);
+    let tag = attribute.attr_value().tag().0;
+    let bytes = attribute.attr_value().data;
     if tag == BMP_STRING {
         let units: Vec<u16> = bytes.as_chunks::<2>().0.iter().map(|pair| u16::from_be_bytes(*pair)).collect();
         return String::from_utf16(&units).ok();

@@ -175,7 +175,8 @@ impl Context {
     }
 
     fn reload(&self) -> Result<(), TlsError> {
-        let (old, files) = (self.current(), StoreFiles::read(&self.settings)?);
+        let old = self.current();
+        let files = StoreFiles::read(&self.settings)?;
         if files == old.files {
             return Ok(());
         }

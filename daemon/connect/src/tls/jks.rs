@@ -42,7 +42,8 @@ impl<'a> Reader<'a> {
     fn entries(&mut self) -> Option<(Entries, Option<&'a [u8]>)> {
         self.take(MAGIC.len())?;
         let version = self.number(4).filter(|version| (1..=2).contains(version))?;
-        let (mut entries, mut first_key) = (Entries::default(), None);
+        let mut entries = Entries::default();
+        let mut first_key = None;
         for _ in 0..self.number(4)? {
             let tag = self.number(4)?;
             let _alias = self.sized(2)?;
@@ -93,7 +94,8 @@ impl<'a> Reader<'a> {
 fn recover_key(protected: &[u8], password: &str) -> Option<Vec<u8>> {
     let (salt, rest) = der::field(protected, 1)?.split_first_chunk::<SHA1_OUTPUT_LEN>()?;
     let (encrypted, key_digest) = rest.split_last_chunk::<SHA1_OUTPUT_LEN>()?;
-    let (mut key, mut mask) = (Vec::new(), *salt);
+    let mut key = Vec::new();
+    let mut mask = *salt;
     for block in encrypted.chunks(SHA1_OUTPUT_LEN) {
         mask = sha1(password, &[mask.as_slice()]);
         key.extend(block.iter().zip(mask).map(|(byte, mask)| *byte ^ mask));

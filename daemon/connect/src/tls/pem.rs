@@ -64,7 +64,8 @@ pub(super) fn key(text: &str, password: Option<&str>) -> Result<Option<PrivateKe
 pub(super) fn check_dashes(text: &str) -> Result<(), String> {
     let is_dash = |c: char| matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}');
     for (at, word) in text.match_indices("BEGIN ") {
-        let (before, after) = (&text[..at], &text[at + word.len()..]);
+        let before = &text[..at];
+        let after = &text[at + word.len()..];
         let rest = after.trim_start_matches(|c: char| c.is_ascii_uppercase() || c == ' ');
         let label = &after[..after.len() - rest.len()];
         let is_marker = (label == "CERTIFICATE" || label.ends_with("PRIVATE KEY")) && rest.starts_with(is_dash);

@@ -55,7 +55,8 @@ fn chain(leaf: &CertificateBag, bags: &[CertificateBag]) -> Vec<CertificateDer<'
 
 /// The name has to suffice for an issuer whose key AWS-LC cannot use, because a peer may still support it.
 fn has_issued(issuer: &Parsed<'_>, signed: &Parsed<'_>) -> bool {
-    let (issuer, signed) = (&issuer.x509, &signed.x509);
+    let issuer = &issuer.x509;
+    let signed = &signed.x509;
     signed.names_issuer(issuer) && (issuer.key_type().is_none() || signed.is_signed_by(issuer))
 }
 

@@ -54,7 +54,8 @@ impl<'a> Parsed<'a> {
 
 pub(super) fn check_validity(fields: &X509Certificate<'_>, now: UnixTime) -> Result<(), CertificateError> {
     let unix = |time: ASN1Time| UnixTime::since_unix_epoch(Duration::from_secs(time.timestamp().max(0).unsigned_abs()));
-    let (not_before, not_after) = (unix(fields.validity().not_before), unix(fields.validity().not_after));
+    let not_before = unix(fields.validity().not_before);
+    let not_after = unix(fields.validity().not_after);
     if now > not_after {
         return Err(CertificateError::ExpiredContext { time: now, not_after });
     }

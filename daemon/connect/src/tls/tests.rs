@@ -15,7 +15,8 @@ use std::sync::Arc;
 /// The error of a handshake, or "ok".
 fn connect(client: &TlsSettings, server: &TlsSettings, host: &'static str) -> String {
     let stores = Stores::decode(server, &StoreFiles::read(server).unwrap()).unwrap();
-    let (client, server) = (client_config(client).unwrap(), config::server(server, &stores).unwrap());
+    let client = client_config(client).unwrap();
+    let server = config::server(server, &stores).unwrap();
     let result = config::handshake(client, server, ServerName::try_from(host).unwrap());
     result.map_or_else(|error| error.to_string(), |()| "ok".to_owned())
 }
@@ -40,7 +41,8 @@ fn ssl_cert_file_has_a_size_limit() {
 
 #[test]
 fn a_pem_file_is_read_however_it_was_saved() {
-    let (dir, ca) = (Dir::new(), new_ca("ca"));
+    let dir = Dir::new();
+    let ca = new_ca("ca");
     let own = issue(params("a", &[]), Some(&ca));
     let text = format!("{}{}{}", own.issuer.key().serialize_pem(), own.pem, ca.pem);
     let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_be_bytes).collect::<Vec<u8>>();
@@ -68,7 +70,8 @@ fn a_pem_file_is_read_however_it_was_saved() {
 
 #[test]
 fn handshakes_check_issuer_hostname_and_expiry() {
-    let (ca, other_ca) = (new_ca("ca"), new_ca("other"));
+    let ca = new_ca("ca");
+    let other_ca = new_ca("other");
     let alice = issue(params("alice", &[]), Some(&ca));
     let server = inline(Some(&issue(params("b", &["a"]), Some(&ca))), &ca);
     let client = inline(Some(&alice), &ca);
@@ -105,7 +108,8 @@ fn handshakes_check_issuer_hostname_and_expiry() {
 
 #[test]
 fn a_reload_keeps_the_old_store_unless_the_new_one_is_compatible() {
-    let (dir, ca) = (Dir::new(), new_ca("ca"));
+    let dir = Dir::new();
+    let ca = new_ca("ca");
     let write = |name: &str, hosts: &[&str], by: &Certificate| dir.write("key", &issue(params(name, hosts), Some(by)));
     let settings = TlsSettings { keystore: Some(dir.keystore("key", None, None)), ..inline(None, &ca) };
     write("n", &["a"], &new_ca("other"));

@@ -162,7 +162,8 @@ fn bare_anchor(trusted: &X509Certificate<'_>) -> Result<Vec<u8>, CertificateErro
         extensions.extend(extension(NAME_CONSTRAINTS, constraints.value));
     }
     let extensions = der::encode(EXTENSIONS_TAG, &[&der::encode(SEQUENCE, &[&extensions])]);
-    let (name, key) = (trusted.subject().as_raw(), trusted.public_key().raw);
+    let name = trusted.subject().as_raw();
+    let key = trusted.public_key().raw;
     let body = der::encode(SEQUENCE, &[VERSION_3, SERIAL_NUMBER, ED25519, name, ALWAYS_VALID, name, key, &extensions]);
     Ok(der::encode(SEQUENCE, &[&body, ED25519, &[BIT_STRING, 1, 0]]))
 }

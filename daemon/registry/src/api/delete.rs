@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 impl Call<'_> {
     pub(super) fn delete_version(&self, subject: &str, version: Version) -> Result<Outcome, Error> {
         self.require_writable(Some(subject))?;
-        let (state, is_permanent) = (self.registry.read(), self.query.flag("permanent"));
+        let state = self.registry.read();
+        let is_permanent = self.query.flag("permanent");
         let entry = find_version(&state, subject, version, is_permanent || version != Version::Latest)?;
         let number = entry.version;
         let records = match (is_permanent, entry.is_deleted) {
@@ -39,7 +40,8 @@ impl Call<'_> {
 
     pub(super) fn delete_subject(&self, subject: &str) -> Result<Outcome, Error> {
         self.require_writable(Some(subject))?;
-        let (state, is_permanent) = (self.registry.read(), self.query.flag("permanent"));
+        let state = self.registry.read();
+        let is_permanent = self.query.flag("permanent");
         let mut versions = versions_of(&state, subject, true)?;
         // Compaction keeps only the subject's last such record, so it must cover the earlier ones.
         let last = versions.last().map(|entry| entry.version);
@@ -72,7 +74,9 @@ const DELETE_SOFTLY_FIRST: &str = "was not deleted first before being permanentl
 /// The message names IDs and not subjects, because the sender may have no right to those.
 fn check_unreferenced(state: &State, entry: &Entry, counts: impl Fn(&Entry) -> bool) -> Result<(), Error> {
     let Some(referrer) = state.referrers(entry).into_iter().find(|referrer| counts(referrer)) else { return Ok(()) };
-    let (subject, version, id) = (&entry.subject, entry.version, referrer.id);
+    let subject = &entry.subject;
+    let version = entry.version;
+    let id = referrer.id;
     let kind = if referrer.is_deleted { "the soft-deleted schema" } else { "the schema" };
     let message = format!("Version {version} of subject '{subject}' is referenced by {kind} with ID {id}.");
     Err(Error::new(Error::REFERENCED, message))

@@ -28,7 +28,9 @@ impl Call<'_> {
         let version = if reference.version == -1 { Version::Latest } else { Version::Number(reference.version) };
         let subject = State::qualify(&reference.subject, from);
         find_version(&self.registry.read(), &subject, version, with_deleted).map_err(|_| {
-            let (name, subject, version) = (excerpt(&reference.name), excerpt(subject), reference.version);
+            let name = excerpt(&reference.name);
+            let subject = excerpt(subject);
+            let version = reference.version;
             Error::invalid_schema(format!(
                 "the reference {name} needs version {version} of subject '{subject}', which does not exist"
             ))
@@ -42,7 +44,8 @@ impl Call<'_> {
 
     /// Checks, parses and reprints a request's schema.
     pub(super) fn candidate(&self, subject: &str, schema: &Schema, origin: Origin) -> Result<Candidate, Error> {
-        let (mut schema, normalize) = (schema.clone(), self.normalizes(subject));
+        let mut schema = schema.clone();
+        let normalize = self.normalizes(subject);
         let subjects: BTreeSet<String> =
             schema.references.iter().map(|it| State::qualify(&it.subject, subject)).collect();
         if schema.references.len() > REFERENCES_MAX {
@@ -65,7 +68,8 @@ impl Call<'_> {
     pub(super) fn find_same<'e>(&self, versions: &'e [Entry], candidate: &Candidate) -> Option<&'e Entry> {
         let Candidate { schema, parsed, normalize } = candidate;
         let digest = |parsed: &Parsed| Guid(md5::compute(parsed.meaning()).0);
-        let (wanted, has_attributes) = (digest(parsed), attribute_filter(schema));
+        let wanted = digest(parsed);
+        let has_attributes = attribute_filter(schema);
         versions.iter().rfind(|entry| {
             let stored = &entry.stored;
             let mut references = stored.schema.references.clone();
@@ -133,7 +137,8 @@ pub(super) fn find_identical<'e>(versions: &'e [Entry], schema: &Schema) -> Opti
 /// Tests whether a stored schema has the type, metadata and rules of a request. A serializer sends no rules and no or
 /// empty metadata, and must find the version that has them. An empty rule set asks for a version without rules.
 fn attribute_filter(wanted: &Schema) -> impl Fn(&Schema) -> bool {
-    let (metadata, rules) = (wanted.metadata.as_deref().and_then(pruned), wanted.rule_set.as_deref().map(pruned));
+    let metadata = wanted.metadata.as_deref().and_then(pruned);
+    let rules = wanted.rule_set.as_deref().map(pruned);
     move |stored: &Schema| {
         stored.schema_type == wanted.schema_type
             && (metadata.is_none() || metadata == stored.metadata.as_deref().and_then(pruned))

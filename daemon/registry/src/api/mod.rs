@@ -189,7 +189,8 @@ impl Operation {
         access: &dyn Access,
         is_late: &dyn Fn() -> bool,
     ) -> Result<Outcome, Error> {
-        let (query, accepts_new_fields) = (&self.query, self.accepts_new_fields);
+        let query = &self.query;
+        let accepts_new_fields = self.accepts_new_fields;
         let call = Call { registry, access, query, is_late, has_timed_out: Cell::new(false), accepts_new_fields };
         let result = match &self.action {
             Action::Constant(body) => Ok(body.clone().into()),

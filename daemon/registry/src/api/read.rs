@@ -111,7 +111,8 @@ impl Call<'_> {
     pub(super) fn by_id(&self, id: i32, view: IdView) -> Result<Outcome, Error> {
         let subject = self.query.get("subject").unwrap_or_default();
         let first = self.registry.read().resolve_id(id, subject).cloned().ok_or_else(|| no_schema(id))?;
-        let (owner, schema) = (Arc::clone(&first.subject), Arc::clone(&first.stored.schema));
+        let owner = Arc::clone(&first.subject);
+        let schema = Arc::clone(&first.stored.schema);
         let is_same = |it: &&Entry| context_of(&it.subject) == context_of(&owner) && it.stored.schema == schema;
         // One ID can have many subjects, so they are listed only if the sender may not read the first.
         let all = || self.registry.read().with_id(id).filter(is_same).cloned().collect::<Vec<Entry>>();

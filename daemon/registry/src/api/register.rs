@@ -97,7 +97,8 @@ impl Call<'_> {
         let level = self.level(Some(subject));
         let conflicts = self.conflicts(level, live, &candidate.parsed);
         if !conflicts.is_empty() {
-            let (level, conflicts) = (level.name(), conflicts.join("; "));
+            let level = level.name();
+            let conflicts = conflicts.join("; ");
             let message = format!("The schema is incompatible with subject '{subject}' at level {level}: {conflicts}");
             return Err(Error::new(Error::INCOMPATIBLE, message));
         }
@@ -129,7 +130,8 @@ impl Call<'_> {
         id: i32,
         version: i32,
     ) -> Result<(), Error> {
-        let (highest, context) = (self.registry.highest_id(), format!(":{}:", context_of(subject)));
+        let highest = self.registry.highest_id();
+        let context = format!(":{}:", context_of(subject));
         if id > SUBJECT_IMPORT_ID_MAX.max(highest) && self.mode(Some(&context)) != Mode::Import {
             return Err(not_permitted(format!(
                 "An ID above {SUBJECT_IMPORT_ID_MAX} needs IMPORT mode for the whole registry or context."

@@ -124,7 +124,9 @@ fn body(request: &Request<'_>) -> Result<Map<String, Value>, Error> {
 
 /// An upper bound on the members of all arrays and objects.
 fn count_values(json: &[u8]) -> usize {
-    let (mut count, mut in_string, mut is_escaped) = (0, false, false);
+    let mut count = 0;
+    let mut in_string = false;
+    let mut is_escaped = false;
     for byte in json {
         match byte {
             _ if is_escaped => is_escaped = false,
@@ -151,7 +153,8 @@ fn registration(mut fields: Map<String, Value>) -> Result<SubjectAction, Error> 
 fn subject_name(name: &str) -> Result<String, Error> {
     let name = name.strip_prefix(":.:").filter(|plain| !plain.is_empty()).unwrap_or(name);
     if name.len() > SUBJECT_BYTES_MAX || name.contains(char::is_control) {
-        let (name, rule) = (excerpt(name.escape_debug()), "bytes and no control character");
+        let name = excerpt(name.escape_debug());
+        let rule = "bytes and no control character";
         let message = format!("The subject '{name}' is invalid: it may have at most {SUBJECT_BYTES_MAX} {rule}.");
         return Err(Error::new(Error::INVALID_SUBJECT, message));
     }

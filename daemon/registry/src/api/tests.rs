@@ -21,7 +21,8 @@ impl Server {
 
     /// Sends a request such as `GET /subjects?deleted=true`, and returns the response's body.
     fn send(&mut self, line: &str, body: &Value, template: Request<'_>, access: &dyn Access) -> Value {
-        let ((method, target), body) = (line.split_once(' ').unwrap(), body.to_string());
+        let (method, target) = line.split_once(' ').unwrap();
+        let body = body.to_string();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let operation = Operation::parse(&Request { method, path, query, body: body.as_bytes(), ..template });
         let executed = operation.and_then(|it| Ok((it.execute(&self.registry, access)?, it.is_change())));
@@ -212,7 +213,8 @@ fn a_new_version_keeps_the_rules_of_the_last() {
 fn normalizing_comes_from_the_query_or_the_config() {
     let mut server = Server::default();
     let schema = |text: &str| json!({ "schemaType": "JSON", "schema": text });
-    let (one, other) = (schema(r#"{"type":"string","title":"t"}"#), schema(r#"{"title":"t","type":"string"}"#));
+    let one = schema(r#"{"type":"string","title":"t"}"#);
+    let other = schema(r#"{"title":"t","type":"string"}"#);
     server.register("s", one.clone());
     server.refuses("POST /subjects/s", other.clone(), 40403);
     assert_eq!(server.call("POST /subjects/s?normalize=true", other.clone())["id"], 1);

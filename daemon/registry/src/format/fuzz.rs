@@ -55,7 +55,8 @@ fn run(gate_cases: u64, case: fn(u64) -> bool) {
     }
     let end = Instant::now() + Duration::from_secs(number("KQ_FUZZ_SECONDS").unwrap_or(0));
     let cases_min = if std::env::var_os("KQ_SOAK").is_some() { 50 * gate_cases } else { gate_cases };
-    let (mut cases, mut valid) = (0, 0);
+    let mut cases = 0;
+    let mut valid = 0;
     while cases < cases_min || Instant::now() < end {
         valid += u64::from(catch_unwind(|| case(cases)).unwrap_or_else(|_| panic!("replay: KQ_FUZZ_SEED={cases}")));
         cases += 1;
@@ -192,9 +193,11 @@ fn json_compatibility() {
 
 /// The body of a message. Few names are used, so that they often hide each other.
 fn proto_body(random: &mut Random, is_proto3: bool, depth: u32) -> String {
-    let (mut body, mut names) = (String::new(), vec!["A", "B", "p", "string"]);
+    let mut body = String::new();
+    let mut names = vec!["A", "B", "p", "string"];
     for index in 0..random.below(6) {
-        let (name, number) = (format!("f_{index}"), 1 + (index * 5) % 7);
+        let name = format!("f_{index}");
+        let number = 1 + (index * 5) % 7;
         let of = random.pick(&["int32", "sint64", "string", "bytes", "double", "A", "B", ".p.q.A", ".p.q.E", "q.B"]);
         let label = random.pick(&[if is_proto3 { "" } else { "required" }, "optional", "repeated"]);
         let option = random.pick(&[
@@ -248,7 +251,8 @@ fn facts(messages: &[DescriptorProto], scope: &str, found: &mut BTreeSet<String>
         for field in &message.field {
             let oneof = field.oneof_index.map(|index| message.oneof_decl[index as usize].name());
             let default = field.default_value.as_ref().map(|text| text.parse::<f32>().unwrap());
-            let (label, of) = (field.label(), (field.r#type(), field.type_name()));
+            let label = field.label();
+            let of = (field.r#type(), field.type_name());
             found.insert(format!("{name} {label:?} {of:?} {} {} {oneof:?} {default:?}", field.name(), field.number()));
         }
         facts(&message.nested_type, &name, found);

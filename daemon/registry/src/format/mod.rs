@@ -97,8 +97,8 @@ impl Parsed {
         origin: Origin,
         mut fetch: impl FnMut(&Reference) -> Result<Arc<Schema>, Error>,
     ) -> Result<Parsed, Error> {
-        let (text, limit) =
-            (schema.text.as_str(), if origin == Origin::New { SCHEMA_BYTES_MAX } else { TOTAL_BYTES_MAX });
+        let text = schema.text.as_str();
+        let limit = if origin == Origin::New { SCHEMA_BYTES_MAX } else { TOTAL_BYTES_MAX };
         if text.len() > limit {
             return Err(Error::invalid_schema(format!("it has {} bytes, and the limit is {limit}", text.len())));
         }
@@ -145,7 +145,8 @@ impl Parsed {
             (Format::Json(reader), Format::Json(writer)) => reader.check_reads(writer),
             (Format::Protobuf(reader), Format::Protobuf(writer)) => reader.check_reads(writer),
             _ => {
-                let (reader, writer) = (self.schema_type().name(), writer.schema_type().name());
+                let reader = self.schema_type().name();
+                let writer = writer.schema_type().name();
                 let detail = format!("the reader is {reader} and the writer is {writer}");
                 vec![Incompatibility::new("SCHEMA_TYPE_CHANGED", "", detail)]
             }
@@ -266,7 +267,8 @@ impl Resolver<'_, '_> {
             }
             let schema = (self.fetch)(reference)?;
             if schema.schema_type != referrer.schema_type {
-                let (name, found) = (excerpt(&reference.name), schema.schema_type.name());
+                let name = excerpt(&reference.name);
+                let found = schema.schema_type.name();
                 return Err(Error::invalid_schema(format!("the reference {name} is of type {found}")));
             }
             self.bytes += schema.text.len();

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 /// The active and the old registry, which share version 1 of subject `a`.
 fn after_failover(skipped_ids: i32) -> (Server, Server) {
-    let (mut active, mut old) = (Server::default(), Server::default());
+    let mut active = Server::default();
+    let mut old = Server::default();
     assert_eq!(active.register("a", record("x")), old.register("a", record("x")));
     let jump = active.registry.skip_ids(skipped_ids);
     active.append(jump).unwrap();

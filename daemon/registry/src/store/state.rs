@@ -70,7 +70,8 @@ impl Entry {
 
     /// The schema for a reader in the context of `subject`. Its references name their context if that is another.
     pub fn schema_for(&self, subject: &str) -> Arc<Schema> {
-        let (mut schema, context) = (Arc::clone(&self.stored.schema), context_of(&self.subject));
+        let mut schema = Arc::clone(&self.stored.schema);
+        let context = context_of(&self.subject);
         if context != context_of(subject) && !schema.references.is_empty() {
             Arc::make_mut(&mut schema).qualify_references(&format!(":{context}:"));
         }
@@ -117,7 +118,8 @@ impl State {
             }
             (Key::Setting(setting, subject), None) => _ = self.settings.remove(&(setting, subject)),
             (Key::DeleteSubject(subject), Some(Content::Fields(fields))) => {
-                let (subject, last) = (Arc::<str>::from(subject), fields.get("version").and_then(read_int));
+                let subject = Arc::<str>::from(subject);
+                let last = fields.get("version").and_then(read_int);
                 let deleted =
                     self.versions.range_mut((Arc::clone(&subject), i32::MIN)..=(subject, last.unwrap_or(i32::MAX)));
                 deleted.for_each(|(_, entry)| entry.is_deleted = true);
@@ -168,7 +170,8 @@ impl State {
         self.by_guid.extend(entry.guids().map(|guid| (guid, position.clone())));
         self.referrers.extend(entry.referenced().map(|referenced| (referenced, position.clone())));
         let warning = conflict.map(|other| {
-            let (one, other) = (excerpt(&entry.subject), excerpt(&other.subject));
+            let one = excerpt(&entry.subject);
+            let other = excerpt(&other.subject);
             format!("the subjects {other} and {one} have different schemas with ID {id}")
         });
         self.versions.insert(position, entry);

@@ -248,7 +248,9 @@ impl Outbound {
         self.first_slot += self.slots.len() as u64;
         self.slots.clear();
         self.queue.clear();
-        (self.sent, self.unsent_bytes, self.in_flight_bytes) = (0, 0, 0);
+        self.sent = 0;
+        self.unsent_bytes = 0;
+        self.in_flight_bytes = 0;
     }
 
     /// Discards the send queue. Requests in progress keep their slots, and so still limit reading.
@@ -317,14 +319,16 @@ impl Outbound {
     }
 
     fn send_bytes(&mut self) -> Result<u64, SendError> {
-        let (mut short, mut long) = ([IoSlice::new(&[]); SHORT_QUEUE_PARTS], Vec::new());
+        let mut short = [IoSlice::new(&[]); SHORT_QUEUE_PARTS];
+        let mut long = Vec::new();
         let slices = if self.queue.len() <= SHORT_QUEUE_PARTS {
             &mut short[..]
         } else {
             long.resize(self.queue.len().min(PARTS_MAX), IoSlice::new(&[]));
             &mut long[..]
         };
-        let (mut count, mut flags) = (0, SendFlags::NOSIGNAL);
+        let mut count = 0;
+        let mut flags = SendFlags::NOSIGNAL;
         for part in &self.queue {
             let bytes = match part {
                 Part::Length(bytes) => &bytes[..],

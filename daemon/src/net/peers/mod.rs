@@ -291,10 +291,12 @@ impl Peers {
     fn disconnect(&mut self, at: usize, now: Millis, why: &str) {
         self.remove_socket(at);
         let connection = &mut self.connections[at];
-        let (name, was_open) = (connection.name(), connection.is_open());
+        let name = connection.name();
+        let was_open = connection.is_open();
         let was_authenticating = connection.is_authenticating();
-        let (key, is_unused, may_be_restarting) =
-            ((connection.node, connection.channel), connection.is_unused(), connection.may_be_restarting());
+        let key = (connection.node, connection.channel);
+        let is_unused = connection.is_unused();
+        let may_be_restarting = connection.may_be_restarting();
         let loss = match connection.disconnect(now) {
             DisconnectReason::Broken if !was_open => DisconnectReason::Unreached,
             loss => loss,

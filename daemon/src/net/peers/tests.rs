@@ -34,7 +34,8 @@ struct Harness {
 
 impl Harness {
     fn new() -> Harness {
-        let (poller, mailbox) = (Poller::new().unwrap(), Mailbox::new().unwrap());
+        let poller = Poller::new().unwrap();
+        let mailbox = Mailbox::new().unwrap();
         mailbox.register(&poller.epoll(), MAILBOX).unwrap();
         Harness {
             peers: Peers::default(),
@@ -86,7 +87,8 @@ impl Harness {
                 _ => network.on_ready(ConnId(token), flags),
             }
         }
-        let (mut mail, mut events) = (Vec::new(), Vec::new());
+        let mut mail = Vec::new();
+        let mut events = Vec::new();
         mailbox.take(&mut mail);
         for report in mail {
             let Ok(event) = report else { panic!("a network thread has failed") };
@@ -151,7 +153,8 @@ fn reply(stream: &mut impl Write, bytes: &[u8]) {
 
 #[test]
 fn requests_are_sent_in_order_and_responses_are_delivered() {
-    let (mut world, server) = (Harness::new(), listener());
+    let mut world = Harness::new();
+    let server = listener();
     world.set_address(Channel::Control, &server);
     for i in 0..3 {
         world.send(Channel::Control, &[i, i]);
@@ -183,7 +186,8 @@ fn requests_are_sent_in_order_and_responses_are_delivered() {
 
 #[test]
 fn large_frames_go_both_ways_in_parts() {
-    let (mut world, server) = (Harness::new(), listener());
+    let mut world = Harness::new();
+    let server = listener();
     world.set_address(Channel::Control, &server);
     let body: Vec<u8> = (0..5_000_000u32).map(|i| (i % 251) as u8).collect();
     world.send(Channel::Control, &body);
@@ -234,7 +238,8 @@ fn sending_without_an_address_reports_a_disconnect() {
 
 #[test]
 fn a_request_timeout_closes_the_connection() {
-    let (mut world, server) = (Harness::new(), listener());
+    let mut world = Harness::new();
+    let server = listener();
     CHANNELS.into_iter().for_each(|channel| world.set_address(channel, &server));
     CHANNELS.into_iter().for_each(|channel| world.send(channel, &[1]));
     world.until("two connections", |world| world.peers.open_count() == 2);
@@ -250,7 +255,8 @@ fn a_request_timeout_closes_the_connection() {
 
 #[test]
 fn a_response_that_keeps_arriving_does_not_time_out() {
-    let (mut world, listener) = (Harness::new(), listener());
+    let mut world = Harness::new();
+    let listener = listener();
     world.set_address(Channel::Fetch, &listener);
     world.send(Channel::Fetch, b"fetch");
     world.until("connected", |world| world.peers.open_count() == 1);
@@ -285,14 +291,16 @@ fn a_hostname_is_resolved_in_the_background() {
 
 #[test]
 fn an_unsolicited_or_oversized_response_closes_the_connection() {
-    let (mut world, server) = (Harness::new(), listener());
+    let mut world = Harness::new();
+    let server = listener();
     world.set_address(Channel::Quorum, &server);
     world.send(Channel::Quorum, &[1]);
     world.until("a connection", |world| world.peers.open_count() == 1);
     let (mut stream, _) = server.accept().unwrap();
     reply(&mut stream, &[1]);
     world.until("the disconnect", |world| world.lost == [(2, Channel::Quorum)]);
-    let (mut world, server) = (Harness::new(), listener());
+    let mut world = Harness::new();
+    let server = listener();
     world.set_address(Channel::Control, &server);
     world.send(Channel::Control, &[1]);
     world.until("a connection", |world| world.peers.open_count() == 1);
@@ -306,7 +314,8 @@ fn an_unsolicited_or_oversized_response_closes_the_connection() {
 
 #[test]
 fn a_full_send_queue_closes_the_connection() {
-    let (mut world, server) = (Harness::new(), listener());
+    let mut world = Harness::new();
+    let server = listener();
     world.set_address(Channel::Quorum, &server);
     world.send(Channel::Quorum, &vec![0; QUEUE_BYTES_MAX + 1]);
     world.pass();
@@ -317,7 +326,9 @@ fn a_full_send_queue_closes_the_connection() {
 
 #[test]
 fn an_address_change_replaces_the_connection() {
-    let (mut world, first, second) = (Harness::new(), listener(), listener());
+    let mut world = Harness::new();
+    let first = listener();
+    let second = listener();
     world.set_address(Channel::Control, &first);
     world.send(Channel::Control, &[1]);
     world.until("a connection", |world| world.peers.open_count() == 1);
@@ -468,7 +479,8 @@ fn scram_derives_its_key_in_a_job_and_a_silent_server_times_out() {
 
 #[test]
 fn a_connection_without_its_tls_stores_sends_nothing() {
-    let (mut world, server) = (Harness::new(), listener());
+    let mut world = Harness::new();
+    let server = listener();
     world.settings.security.inter_broker.tls = Some(TlsSettings::default());
     world.set_address(Channel::Fetch, &server);
     world.send(Channel::Fetch, &[1]);
@@ -478,7 +490,8 @@ fn a_connection_without_its_tls_stores_sends_nothing() {
 
 #[test]
 fn a_broker_gets_no_request_before_it_has_confirmed_its_identity() {
-    let (mut world, server) = (Harness { cluster_id: Some("cluster"), ..Harness::new() }, listener());
+    let mut world = Harness { cluster_id: Some("cluster"), ..Harness::new() };
+    let server = listener();
     world.set_address(Channel::Markers, &server);
     let broker = std::thread::spawn(move || {
         [129, 0].map(|code| {

@@ -147,8 +147,11 @@ impl Connection {
 
     /// Joins a processor. The queues and timers of the previous one no longer apply.
     pub(super) fn enter(&mut self, cx: &mut Context) {
-        (self.waiter, self.is_pushed_back, self.is_dirty) = (None, false, false);
-        (self.interest, self.has_backlog) = (EventFlags::IN, self.inbound.unread() > 0);
+        self.waiter = None;
+        self.is_pushed_back = false;
+        self.is_dirty = false;
+        self.interest = EventFlags::IN;
+        self.has_backlog = self.inbound.unread() > 0;
         self.mark_active(cx.now);
         self.mark_dirty(cx);
         if let Err(e) = epoll::add(&cx.epoll, &self.out.socket, EventData::new_u64(self.id.0), self.interest) {
@@ -179,7 +182,10 @@ impl Connection {
                     self.out.push(frame);
                 }
             }
-            Action::Admit(admission) => (self.admission, self.awaits_login_step) = (admission, false),
+            Action::Admit(admission) => {
+                self.admission = admission;
+                self.awaits_login_step = false;
+            }
             Action::Decompress(decompresses) => self.decompresses = decompresses,
             Action::Warmed => {
                 self.is_cold = false;
@@ -355,7 +361,8 @@ impl Connection {
     }
 
     pub(super) fn check_idle(&mut self, cx: &mut Context) {
-        let (now, idle_ms) = (cx.now, cx.settings.connections_max_idle_ms);
+        let now = cx.now;
+        let idle_ms = cx.settings.connections_max_idle_ms;
         // A client that is waiting for the broker is not idle.
         let is_throttled = self.waiter.is_some() || self.is_pushed_back || self.muted_until > now;
         let is_busy = is_throttled || self.out.waiting() > 0 && !self.out.has_unsent();
@@ -388,7 +395,8 @@ impl Connection {
 
     /// Records activity: a frame was received or bytes were sent.
     pub(super) fn mark_active(&mut self, now: Millis) {
-        (self.last_active, self.progress_bytes) = (now, 0);
+        self.last_active = now;
+        self.progress_bytes = 0;
     }
 
     /// Whether more frames from this connection may be processed now.
@@ -406,7 +414,8 @@ impl Connection {
         }
         // epoll would report a hangup on every pass.
         let _ = epoll::delete(&cx.epoll, &self.out.socket);
-        (self.interest, self.waiter) = (EventFlags::empty(), None);
+        self.interest = EventFlags::empty();
+        self.waiter = None;
         // The session of an accepted connection logs its own failure.
         let failure = self.out.transport.session().and_then(Session::failure).filter(|_| !self.is_client());
         let reason = failure.map_or(reason, |why| CloseReason::Invalid(format!("TLS failed: {why}")));

@@ -24,10 +24,13 @@ const DECOMPRESSED_BYTES_MAX: usize = 16 << 20;
 impl Connection {
     /// Reports the complete frames, up to the connection's in-flight limit.
     pub(super) fn take_frames(&mut self, is_last: bool, cx: &mut Context) {
-        let (first_slot, is_logging_in) = (self.inbound.frame_count(), self.admission == Admission::Login);
+        let first_slot = self.inbound.frame_count();
+        let is_logging_in = self.admission == Admission::Login;
         let mut budget = if self.decompresses { DECOMPRESSED_BYTES_MAX } else { 0 };
-        let (mut frames, mut bad_length) = (Vec::new(), None);
-        let (now_us, frames_max) = (since_boot_us(), cx.frames_max());
+        let mut frames = Vec::new();
+        let mut bad_length = None;
+        let now_us = since_boot_us();
+        let frames_max = cx.frames_max();
         if is_logging_in && self.inbound.unread() >= BUFFER_BYTES {
             cx.events.push(Event::LargeLogin(self.id));
         }

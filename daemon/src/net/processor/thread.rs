@@ -43,7 +43,8 @@ impl ProcessorThread {
         budget: Arc<MemoryBudget>,
         events: Sender<Report>,
     ) -> io::Result<ProcessorThread> {
-        let (poller, mailbox) = (Poller::new()?, Mailbox::new()?);
+        let poller = Poller::new()?;
+        let mailbox = Mailbox::new()?;
         mailbox.register(&poller.epoll(), MAILBOX)?;
         let processor = Processor::new(Place::Thread, poller.epoll(), settings, budget);
         let handle = ProcessorThread { mailbox: mailbox.clone(), outbox: Vec::new(), metrics: processor.metrics() };

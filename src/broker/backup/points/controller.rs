@@ -144,7 +144,8 @@ impl Tracker {
             needed.map(|(index, known)| term_hash(topic.id, index, known.leader_epoch))
         });
         if matches!(round.phase, Phase::Prepare | Phase::Ends) && expected.fold(0, i64::wrapping_add) != leaders {
-            (self.round, self.problem) = (None, Some("a partition is offline or changes its leader".to_owned()));
+            self.round = None;
+            self.problem = Some("a partition is offline or changes its leader".to_owned());
         } else {
             round.phase = round.phase.next();
         }
@@ -219,7 +220,8 @@ impl PointController {
     }
 
     pub fn request_point(&mut self) {
-        (self.known.is_wanted, self.known.has_changed) = (true, true);
+        self.known.is_wanted = true;
+        self.known.has_changed = true;
     }
 
     pub fn on_report(&mut self, now: Millis, image: &Image, report: Report) -> Order {
@@ -329,7 +331,8 @@ impl PointController {
     /// Pauses between attempts.
     fn pause(&mut self, now: Millis, parts: &Parts<'_>) -> Stage {
         let settings = parts.settings();
-        (self.max_age_ms, self.grace_ms) = (settings.backup_max_age_ms, settings.delete_grace_ms);
+        self.max_age_ms = settings.backup_max_age_ms;
+        self.grace_ms = settings.delete_grace_ms;
         Stage::Paused(now.saturating_add(self.check_ms()), None)
     }
 
@@ -386,7 +389,8 @@ impl PointController {
         metadata: &mut MetadataUploader,
         backup: Uuid,
     ) -> Stage {
-        let (number, nodes) = (cx.image.backup_writes().unwrap_or(0), brokers(cx));
+        let number = cx.image.backup_writes().unwrap_or(0);
+        let nodes = brokers(cx);
         if nodes.is_empty() {
             return self.finish(cx.now, parts, Err(failure("no broker is running".to_owned())));
         }
@@ -424,7 +428,8 @@ impl PointController {
             self.failures = self.failures.saturating_add(1);
             self.due_at = now + Backoff::new(self.check_ms(), self.interval_ms() / 2).delay_ms(self.failures.min(10));
         }
-        (self.known.round, self.known.problem) = (None, result.err().map(|refusal| refusal.message));
+        self.known.round = None;
+        self.known.problem = result.err().map(|refusal| refusal.message);
         self.known.has_new_phase = true;
         self.pause(now, parts)
     }

@@ -142,15 +142,17 @@ impl Participant {
             (Stage::FlushingOffsets(contents), Outcome::Flushed) => {
                 // If the image lacks the backup id yet, the controller misses this part and fails the point.
                 let backup = cx.image.backup_id().unwrap_or_default();
-                let (number, node) = (self.part.report.point, cx.node);
+                let number = self.part.report.point;
+                let node = cx.node;
                 let write = move |store: Store| stored::write_part(store, backup, number, node, contents);
                 cx.run_remote(Pool::Metadata, "write a restore point", write, resume(Outcome::Written));
                 self.stage = Stage::Writing;
             }
             (Stage::Writing, Outcome::Written(written)) => {
                 let report = &mut self.part.report;
-                (report.completed, report.has_failed, report.problem) =
-                    (Phase::Upload, written.is_err(), written.err().map(|error| error.message));
+                report.completed = Phase::Upload;
+                report.has_failed = written.is_err();
+                report.problem = written.err().map(|error| error.message);
                 self.report(cx, parts, local);
             }
             _ => unreachable!("a participant gets the result that it waits for"),
@@ -208,10 +210,14 @@ impl Part {
                 return pause;
             }
             Ok(None) if order.phase == Phase::Upload => return Next::Write(std::mem::take(&mut self.contents)),
-            Ok(None) => (self.report.completed, self.report.problem) = (order.phase, None),
+            Ok(None) => {
+                self.report.completed = order.phase;
+                self.report.problem = None;
+            }
             Err(problem) => {
                 parts.txns.hold_commits(0);
-                (self.report.has_failed, self.report.problem) = (true, Some(problem.to_owned()));
+                self.report.has_failed = true;
+                self.report.problem = Some(problem.to_owned());
             }
         }
         Next::ReportAfter(0)
@@ -248,7 +254,8 @@ impl Part {
         }
         match phase {
             Phase::Prepare => {
-                (self.report.leaders, self.logs) = (leaders, led().map(|(log, ..)| log).collect());
+                self.report.leaders = leaders;
+                self.logs = led().map(|(log, ..)| log).collect();
                 self.logs.iter().for_each(|log| parts.replicas.hold_for_point(cx.now, *log, max_age_ms));
             }
             Phase::Hold => {
@@ -265,7 +272,8 @@ impl Part {
             Phase::Ends => {
                 for (_, hosted, leader) in led() {
                     let open = leader.producers().iter().filter_map(|one| Some((one.id, one.txn_first_offset?)));
-                    let (topic, partition) = (hosted.name.topic_id, hosted.name.partition);
+                    let topic = hosted.name.topic_id;
+                    let partition = hosted.name.partition;
                     self.contents.cuts.insert((topic, partition), Cut { end: leader.end(), open: open.collect() });
                     self.pending.push((topic, partition, leader.epoch));
                 }

@@ -164,7 +164,8 @@ fn decode_epochs(key: &str, bytes: &[u8]) -> StoreResult<Epochs> {
 
 fn decode_part(key: &str, bytes: &[u8]) -> StoreResult<Contents> {
     unseal(key, PART_MAGIC, bytes, |r| {
-        let (committed, share) = (read_list_of_offsets(r)?, read_list_of_offsets(r)?);
+        let committed = read_list_of_offsets(r)?;
+        let share = read_list_of_offsets(r)?;
         let mut uploaded = BTreeMap::new();
         let cuts = read_list(r, |r| {
             let partition = (read_uuid(r)?, r.i32()?);

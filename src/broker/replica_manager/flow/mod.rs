@@ -108,7 +108,8 @@ impl Flow {
     /// Continues the requests whose turn has come.
     fn admit(&mut self, cx: &mut Cx<'_, '_>) {
         let state = cx.state;
-        let (tuning, mut has_admitted) = (&state.tuning, false);
+        let tuning = &state.tuning;
+        let mut has_admitted = false;
         let mut admit = |turns: &mut Turns, mut free_bytes: u64| {
             while let Some(token) = turns.take_next(&mut free_bytes) {
                 cx.complete_part(token, 0, PartitionStatus::Done);
@@ -167,7 +168,8 @@ impl ReplicaManager {
         mut bytes: u64,
         appender: Appender,
     ) {
-        let (now, tuning) = (state.now, &state.tuning);
+        let now = state.now;
+        let tuning = &state.tuning;
         let hosted = self.hosted[log.0 as usize].as_mut().expect("the partition is hosted");
         let is_disk_mode = hosted.durability() == Durability::Disk;
         let has_followers = hosted.leader().is_ok_and(|leader| leader.has_followers());

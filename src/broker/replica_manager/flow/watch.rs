@@ -94,7 +94,8 @@ impl WatchedLog {
 
 impl ReplicaManager {
     pub(super) fn scan_replication(&mut self, cx: &mut Cx<'_, '_>) {
-        let (now, tuning) = (cx.now, &cx.state.tuning);
+        let now = cx.now;
+        let tuning = &cx.state.tuning;
         self.check_backlogs(cx);
         if now >= self.flow.watch.period_end {
             self.flow.watch.period_end = now + tuning.period_ms;
@@ -277,7 +278,8 @@ fn is_waited_for(state: &NodeState, leader: &Leader, replica: Reached, offset: O
 
 /// Whether a replica is kept behind on purpose, so that producers would give way in vain.
 fn is_held_back(state: &NodeState, hosted: &HostedReplica, replica: Reached) -> bool {
-    let (name, settings) = (&hosted.name, &hosted.settings);
+    let name = &hosted.name;
+    let settings = &hosted.settings;
     let is_healing = || {
         let moves = &state.image.tables().healing_moves.get_or_default(&name.topic_id).moves;
         let is_new =

@@ -84,7 +84,9 @@ impl Batcher {
     }
 
     pub fn begin_batch(&mut self, timestamp: Millis, max_bytes: usize, copies_records: bool) {
-        (self.timestamp, self.max_bytes, self.copies_records) = (timestamp, max_bytes, copies_records);
+        self.timestamp = timestamp;
+        self.max_bytes = max_bytes;
+        self.copies_records = copies_records;
         self.is_full = false;
     }
 
@@ -191,7 +193,8 @@ mod tests {
 
     /// The value sizes of the dead letters for offsets 9 to 14, by batch.
     fn value_sizes(source: &[u8], max_bytes: usize, cause: DeadLetterCause) -> Vec<Vec<Option<usize>>> {
-        let (mut batcher, mut batches) = (batcher(9, 14, cause), Vec::new());
+        let mut batcher = batcher(9, 14, cause);
+        let mut batches = Vec::new();
         while !batcher.is_done() {
             batcher.begin_batch(0, max_bytes, true);
             batcher.push_records(source, 15);

@@ -183,7 +183,8 @@ impl DeadLetterWriter {
                 let next_offset = job.batcher.next_offset();
                 let advances =
                     matches!(batches(&bytes).next(), Some(Ok((header, _))) if header.last_offset() >= next_offset);
-                (job.source, job.position) = (bytes, 0);
+                job.source = bytes;
+                job.position = 0;
                 let unreadable = || ShareError::new(ErrorCode::CorruptMessage, "the source batch cannot be read");
                 advances.then_some(()).ok_or_else(unreadable)
             }
@@ -320,12 +321,14 @@ impl DeadLetterWriter {
             // The new leader resumes the range.
             return self.finish(cx, *job, Err(ErrorCode::NotLeaderOrFollower.into()));
         };
-        let (log, is_tiered) = (leader.log, leader.is_tiered());
+        let log = leader.log;
+        let is_tiered = leader.is_tiered();
         job.batcher.push_headers_until(leader.log_start());
         if job.batcher.is_batch_complete() {
             return self.write(cx, replicas, job);
         }
-        let (offset, upto) = (job.batcher.next_offset(), job.range.last_offset + 1);
+        let offset = job.batcher.next_offset();
+        let upto = job.range.last_offset + 1;
         let read = Read { log, offset, upto, max_bytes: READ_BYTES_MAX, at_least_one: true, skip_empty: false };
         if !is_tiered {
             return cx.query_storage(StorageQuery::Content(read), StorageCall::DeadLetters(job));
@@ -339,7 +342,8 @@ impl DeadLetterWriter {
 
     fn write(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, mut job: Box<DeadLetterJob>) {
         // The next batch may start within the source batch that was used last, so it begins with a new read.
-        (job.source, job.position) = (Vec::new(), 0);
+        job.source = Vec::new();
+        job.position = 0;
         let (topic_id, partition) = job.destination;
         // The rest of the range holds no record.
         let Some(bytes) = job.batcher.take_batch() else { return self.succeed(cx, *job) };
@@ -405,7 +409,8 @@ fn create_topic(state: &NodeState, name: String) -> Command {
     ];
     let configs = configs.map(|(config, value)| (config.to_owned(), Some(value.to_owned()))).into();
     let mut topic = NewTopic { name, partitions: -1, replication_factor: -1, assignments: Vec::new(), configs };
-    let (limits, defaults) = (state.internal.topic_limits, &state.settings);
+    let limits = state.internal.topic_limits;
+    let defaults = &state.settings;
     if !limits.is_off() {
         let factor = limits.fewest_replicas().max(defaults.default_replication_factor as usize);
         topic.replication_factor = i16::try_from(factor).unwrap_or(i16::MAX);

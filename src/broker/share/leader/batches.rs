@@ -21,8 +21,12 @@ const SURPLUS_BYTES_MAX: usize = 256;
 impl ReadBatches {
     /// `aborted` has the producer and first offset of each aborted transaction that overlaps the read, by first offset.
     pub fn parse(bytes: Vec<u8>, aborted: &[(ProducerId, Offset)]) -> Result<Self, RecordError> {
-        let (mut batches, mut positions, mut sparse, mut end) = (Vec::new(), vec![0], BTreeMap::new(), 0);
-        let (mut upcoming, mut aborting) = (aborted.iter().peekable(), BTreeSet::new());
+        let mut batches = Vec::new();
+        let mut positions = vec![0];
+        let mut sparse = BTreeMap::new();
+        let mut end = 0;
+        let mut upcoming = aborted.iter().peekable();
+        let mut aborting = BTreeSet::new();
         for batch in record::batches(&bytes) {
             let (header, content) = batch?;
             let last_offset = header.last_offset();
@@ -56,9 +60,11 @@ impl ReadBatches {
     /// Whether a worker should remove the other records from the batches in which something was acquired: they are a
     /// quarter of the bytes, or an acquired offset may have no record. A marker counts only with `archives_markers`.
     pub fn needs_selection(&self, acquired: &[AcquiredRange], archives_markers: bool) -> bool {
-        let (mut total, mut surplus) = (0, 0);
+        let mut total = 0;
+        let mut surplus = 0;
         for (index, (batch, bounds)) in self.batches.iter().zip(self.positions.windows(2)).enumerate() {
-            let (taken, span) = (taken(batch, acquired), batch.last_offset.abs_diff(batch.first_offset) + 1);
+            let taken = taken(batch, acquired);
+            let span = batch.last_offset.abs_diff(batch.first_offset) + 1;
             if taken == 0 {
                 continue;
             }

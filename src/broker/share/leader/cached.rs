@@ -205,7 +205,8 @@ impl CachedPartition {
         from: Offset,
         max_records: i32,
     ) -> Option<Backlog> {
-        let (partition, delivery) = (self.partition()?, delivery_settings(settings));
+        let partition = self.partition()?;
+        let delivery = delivery_settings(settings);
         let visible_end = if settings.read_committed { leader.last_stable_offset() } else { leader.high_watermark() };
         if partition.may_wait() {
             let (offsets, count) = partition.next_read(from..visible_end, i64::from(max_records), &delivery)?;
@@ -285,7 +286,8 @@ impl CachedPartition {
         // The coordinator relies on the stored epoch covering every record in the state.
         self.leader_epoch = leader.epoch;
         partition.continue_in(leader.epoch);
-        let (id, mut expired) = (self.id, 0);
+        let id = self.id;
+        let mut expired = 0;
         partition.advance_log_start(leader.log_start());
         if partition.deadline().is_some_and(|deadline| deadline <= cx.now) {
             expired = partition.tick(cx.now, &delivery_settings(&cx.state.share_group_settings(&self.key.group)));
@@ -373,14 +375,17 @@ impl CachedPartition {
 
     fn record_call(&mut self, now: Millis, succeeded: bool) {
         if succeeded {
-            (self.confirmed_at, self.retry_at, self.stalls_at) = (now, Millis::MIN, None);
+            self.confirmed_at = now;
+            self.retry_at = Millis::MIN;
+            self.stalls_at = None;
         } else {
             self.retry_at = now.saturating_add(RETRY_BACKOFF_MS);
         }
     }
 
     fn load(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader) {
-        let (id, end) = (self.id, leader.high_watermark());
+        let id = self.id;
+        let end = leader.high_watermark();
         match &mut self.phase {
             Phase::Unloaded if cx.now < self.retry_at => {}
             // A load would fence the previous leader, which is still handing its locks over.
@@ -393,7 +398,8 @@ impl CachedPartition {
             Phase::Unloaded
                 if cx.image.all_brokers_support(RECONCILE_FEATURE) && !Flaw::ShareStateAheadOfLog.is_planted() =>
             {
-                (self.phase, self.leader_epoch) = (Phase::Loading, leader.epoch);
+                self.phase = Phase::Loading;
+                self.leader_epoch = leader.epoch;
                 let log = LogEpochs {
                     leader_epoch: leader.epoch,
                     starts: leader.epochs().entries().to_vec(),

@@ -116,7 +116,8 @@ impl Fetch {
     /// Reports an error for a partition, in place of any records.
     pub fn fail(&mut self, cx: &mut Cx<'_, '_>, index: usize, error: ShareError) {
         let part = &mut self.parts[index];
-        (part.source, part.delivery) = (Err(error), None);
+        part.source = Err(error);
+        part.delivery = None;
         self.expire(cx);
     }
 
@@ -189,7 +190,8 @@ impl Fetch {
         let group = cx.state.share_group_settings(&self.session.group);
         cached.configure(cx.now, &group);
         let settings = delivery_settings(&group);
-        let (offset, first) = (at.read.offset, read.batches().first().map(|batch| batch.first_offset));
+        let offset = at.read.offset;
+        let first = read.batches().first().map(|batch| batch.first_offset);
         // Without `at_least_one`, a read is also empty if the first batch is too large.
         let is_gap = first.is_none() && at.read.at_least_one;
         cached.is_in_gap = is_gap;
@@ -339,7 +341,8 @@ impl SharePartitionManager {
                 fetch.fail(cx, index, code.into());
                 continue;
             }
-            let (offset, is_probe) = (backlog.first_offset, cached.is_in_gap);
+            let offset = backlog.first_offset;
+            let is_probe = cached.is_in_gap;
             let wanted_end = if cached.may_wait() {
                 backlog.read_end
             } else {
@@ -357,14 +360,16 @@ impl SharePartitionManager {
             if let Some(local_start) = cached.leader(replicas).filter(|l| l.is_tiered()).map(|leader| leader.start()) {
                 // An empty result archives all offsets of the read, so it must not reach from the bucket to the disk.
                 read.upto = if offset < local_start { read.upto.min(local_start) } else { read.upto };
-                (fetch.is_reading, cached.is_reading) = (true, true);
+                fetch.is_reading = true;
+                cached.is_reading = true;
                 let at = PendingRead { request, index, id, read, is_probe, aborted: Vec::new() };
                 cx.emit(Event::ReadTiered(Box::new(read), callback(move |result| at.ended(result, lists_aborted))));
                 return false;
             }
             let leader = cached.leader(replicas).filter(|_| lists_aborted);
             let aborted = leader.map(|leader| leader.producers().aborted(offset, read.upto)).unwrap_or_default();
-            (fetch.is_reading, cached.is_reading) = (true, true);
+            fetch.is_reading = true;
+            cached.is_reading = true;
             let at = PendingRead { request, index, id, read, is_probe, aborted };
             cx.query_storage_then(
                 StorageQuery::Content(read),
@@ -382,7 +387,8 @@ impl SharePartitionManager {
             cached.is_reading = false;
         }
         let Some(fetch) = self.requests.get_mut(&at.request).and_then(|pending| pending.fetch.as_mut()) else { return };
-        (fetch.is_reading, fetch.cursor) = (false, at.index + 1);
+        fetch.is_reading = false;
+        fetch.cursor = at.index + 1;
         let Some(cached) = cached.filter(|_| fetch.parts[at.index].source.is_ok()) else { return };
         let Some(result) = result else {
             fetch.parts[at.index].is_skipped = true;
@@ -400,7 +406,8 @@ impl SharePartitionManager {
             Ok(None) => {}
             Ok(Some(job)) => {
                 fetch.is_reading = true;
-                let (request, index) = (at.request, at.index);
+                let request = at.request;
+                let index = at.index;
                 cx.process(job, callback(move |result| CallResult::Selected(request, index, result)));
             }
             Err(error) => {
@@ -429,7 +436,8 @@ impl SharePartitionManager {
         delivery.remove(&gaps);
         fetch.limits.acquire.max_records += i32::try_from(count - delivery.count()).unwrap_or(0);
         if delivery.acquired.is_empty() {
-            (part.delivery, part.read_from) = (None, 0);
+            part.delivery = None;
+            part.read_from = 0;
             fetch.has_records = fetch.parts.iter().any(|part| part.delivery.is_some());
             fetch.read_again(index);
         }
@@ -457,7 +465,8 @@ impl SharePartitionManager {
             if let (Some(delivery), Some(cached)) = (delivery, cached) {
                 let Delivery { records, acquired, .. } = *delivery;
                 replicas.count_consumed(cached.log, records.len() as u64);
-                (result.records, result.acquired) = (records, acquired);
+                result.records = records;
+                result.acquired = acquired;
             }
         }
     }

@@ -47,7 +47,8 @@ impl PendingScan {
     /// Takes the batches of the read, and returns those whose keys are needed. `skew_ms` converts a
     /// producer's timestamp to the broker's clock, from which append times come.
     fn add_batches(&mut self, bytes: &[u8], skew_ms: Millis) -> Result<Vec<Vec<u8>>, RecordError> {
-        let (mut work, upto) = (Vec::new(), self.scan.offsets.end);
+        let mut work = Vec::new();
+        let upto = self.scan.offsets.end;
         for batch in record::batches(bytes) {
             let (header, content) = batch?;
             let written_at = match header.max_timestamp {
@@ -123,12 +124,14 @@ impl CachedPartition {
         let step = step.clamp(SCAN_OFFSETS_MIN, SCAN_OFFSETS_MAX);
         let end = if settings.read_committed { leader.last_stable_offset() } else { leader.high_watermark() };
         let scan = if may_scan { partition.next_scan(leader.log_start()..end, i64::from(step)) } else { None };
-        let (own, is_paused) = (partition.budget_used(&delivery), partition.is_paused(&delivery));
+        let own = partition.budget_used(&delivery);
+        let is_paused = partition.is_paused(&delivery);
         *used = used.plus(own);
         if is_paused && !self.wait_state.is_paused {
             self.warn(cx, "share-partition paused", "too many records wait; new ones follow as these finish");
         }
-        (self.wait_state.budget_used, self.wait_state.is_paused) = (own, is_paused);
+        self.wait_state.budget_used = own;
+        self.wait_state.is_paused = is_paused;
         if let Some(scan) = scan {
             self.start_scan(cx, leader, scan, step * SCAN_BYTES_PER_OFFSET);
         }
@@ -169,7 +172,8 @@ impl CachedPartition {
 
     fn start_scan(&mut self, cx: &mut Cx<'_, '_>, leader: &Leader, mut scan: Scan, max_bytes: u32) {
         self.wait_state.is_scanning = true;
-        let (id, offset) = (self.id, scan.offsets.start);
+        let id = self.id;
+        let offset = scan.offsets.start;
         // An empty result stands for all offsets of the read, so it must not reach from the bucket to the disk.
         if leader.is_tiered() && offset < leader.start() {
             scan.offsets.end = scan.offsets.end.min(leader.start());

@@ -30,7 +30,8 @@ pub(super) fn assign(members: &[Subscriber<'_>], counts: &BTreeMap<TopicId, i32>
             if len > 0 {
                 targets[at].insert(*topic, (*start..*start + len).collect());
             }
-            (*rank, *start) = (*rank + 1, *start + len);
+            *rank += 1;
+            *start += len;
         }
     }
     targets

@@ -85,7 +85,8 @@ fn nothing_can_be_improved(group: &Group, targets: &[Partitions]) {
         for id in target.keys() {
             let at = usize::from(id.0[0]) - 1;
             for (to, (topics, _)) in group.members.iter().enumerate().filter(|(_, (topics, _))| topics.contains(&at)) {
-                let (large, small) = (size(&targets[from]), size(&targets[to]));
+                let large = size(&targets[from]);
+                let small = size(&targets[to]);
                 assert!(
                     large <= small + 1,
                     "m{from} has {large}, m{to} has {small}, both subscribe to {id}: {topics:?}"
@@ -124,7 +125,8 @@ proptest! {
         let targets = group.run(Assignor::Uniform);
         every_partition_has_one_subscribed_owner(&group, &targets);
         let sizes: Vec<usize> = targets.iter().map(size).collect();
-        let (least, most) = (sizes.iter().min(), sizes.iter().max());
+        let least = sizes.iter().min();
+        let most = sizes.iter().max();
         prop_assert!(most.unwrap() - least.unwrap() <= 1, "{:?}", sizes);
     }
 

@@ -98,7 +98,8 @@ impl ScriptRunner {
     pub fn command(&mut self, line: &str) {
         let mut parts = line.split_whitespace();
         let verb = parts.next().unwrap_or_default();
-        let (mut args, mut options) = (Vec::new(), BTreeMap::new());
+        let mut args = Vec::new();
+        let mut options = BTreeMap::new();
         for part in parts {
             match part.split_once('=') {
                 Some((name, value)) => drop(options.insert(name, value)),
@@ -297,7 +298,8 @@ impl ScriptRunner {
         for (key, value) in &self.log {
             replayed.replay(&decode(key, value.as_deref()));
         }
-        let (replayed, state) = (&replayed.state, &self.group.state);
+        let replayed = &replayed.state;
+        let state = &self.group.state;
         // The remaining state of a deleted group is dropped with it.
         let ended = *state == counted_from_zero().state && *replayed == State::default();
         assert!(replayed == state || ended, "state differs after replaying the log: {replayed:#?}\n{state:#?}");
@@ -350,7 +352,8 @@ impl ScriptRunner {
                 }
                 self.print(&text);
                 let client = self.clients.entry(id.to_owned()).or_default();
-                (client.epoch, client.instance_id) = (reply.generation, join.instance_id);
+                client.epoch = reply.generation;
+                client.instance_id = join.instance_id;
             }
         }
     }
@@ -416,7 +419,8 @@ impl ScriptRunner {
     fn upgrade(&mut self, generation: &str, members: &[&str]) {
         let members = members.iter().map(|text| {
             let mut fields = text.split(':');
-            let (id, topics) = (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
+            let id = fields.next().unwrap_or_default();
+            let topics = fields.next().unwrap_or_default();
             let target = self.partitions(fields.next().unwrap_or_default());
             let mut member = classic::Member::new(format!("client-{id}"), "/127.0.0.1".to_owned(), 6_000, 9_000);
             member.instance_id = fields.next().filter(|name| *name != "-").map(str::to_owned);
@@ -483,7 +487,8 @@ impl ScriptRunner {
                 "" => member.topic_names.join(","),
                 regex => format!("/{regex}/"),
             };
-            let (has, target) = (self.show(&member.assignment), self.show(&member.target));
+            let has = self.show(&member.assignment);
+            let target = self.show(&member.target);
             text += &format!(
                 "\n  {}{kind} epoch {} wants {wants}, has {has}, shall have {target}",
                 member.id, member.epoch
@@ -526,7 +531,8 @@ impl ScriptRunner {
                 .map(|(topic, partition)| format!("{}-{partition}@{}", self.name(topic), held[&topic][&partition]));
             each.collect::<Vec<_>>().join(" ")
         };
-        let (assigned, revoking) = (held(&current.assigned), held(&current.revoking));
+        let assigned = held(&current.assigned);
+        let revoking = held(&current.revoking);
         let revoking = if revoking.is_empty() { revoking } else { format!(" revoking [{revoking}]") };
         format!("{} {:?} [{assigned}]{revoking}", current.epoch, current.state)
     }
@@ -570,6 +576,7 @@ fn decode(key: &[u8], value: Option<&[u8]>) -> Record {
 /// Creates a group whose epochs start at 0, as the scripts expect. A real group's epochs start at 1.
 fn counted_from_zero() -> ConsumerGroup {
     let mut group = ConsumerGroup::new("g");
-    (group.state.epoch, group.state.target_epoch) = (0, 0);
+    group.state.epoch = 0;
+    group.state.target_epoch = 0;
     group
 }

@@ -202,7 +202,8 @@ impl Simulation {
     }
 
     fn subscribe(&mut self, at: usize) {
-        let (use_regex, names) = (self.rng.one_in(3), self.rng.below(1_usize << TOPICS.len()));
+        let use_regex = self.rng.one_in(3);
+        let names = self.rng.below(1_usize << TOPICS.len());
         let client = &mut self.clients[at];
         client.names.clear();
         client.regex.clear();
@@ -322,12 +323,15 @@ impl Simulation {
                     Ok(reply) => {
                         let client = &mut self.clients[at];
                         client.last_answer = self.now;
-                        (client.id, client.epoch, client.next) = (reply.member_id, reply.generation, Next::Sync);
+                        client.id = reply.member_id;
+                        client.epoch = reply.generation;
+                        client.next = Next::Sync;
                     }
                 }
             }
             Next::Sync => {
-                let (member_id, instance_id) = (client.id.clone(), client.instance_id.clone());
+                let member_id = client.id.clone();
+                let instance_id = client.instance_id.clone();
                 let who = Identity { member_id, instance_id, generation: client.epoch };
                 let sync = Sync { who, ..Sync::default() };
                 if is_response_lost {
@@ -365,7 +369,8 @@ impl Simulation {
                 if is_response_lost {
                     return;
                 }
-                let (member_id, instance_id) = (client.id.clone(), client.instance_id.clone());
+                let member_id = client.id.clone();
+                let instance_id = client.instance_id.clone();
                 let beat = Identity { member_id, instance_id, generation: client.epoch };
                 let result = self.group.classic_heartbeat(&cx, &beat).map(|decision| self.done(decision));
                 if self.lost() {

@@ -107,7 +107,8 @@ fn members_that_do_not_revoke_or_heartbeat_are_removed() {
 #[test]
 fn assignments_wait_for_the_initial_delay_and_the_interval() {
     let mut c = Coordinator::new();
-    (c.settings.initial_rebalance_delay_ms, c.settings.assignment_interval_ms) = (3_000, 1_000);
+    c.settings.initial_rebalance_delay_ms = 3_000;
+    c.settings.assignment_interval_ms = 1_000;
     assert_eq!(c.statuses(join("a")), [5]);
     c.wait(2_999);
     // The reported state decides who gets which task.

@@ -37,8 +37,10 @@ impl Coordinator {
     fn new() -> Coordinator {
         let broker = BrokerSettings::default();
         let mut settings = StreamsSettings::in_force(&broker, &BTreeMap::new());
-        (settings.initial_rebalance_delay_ms, settings.assignment_interval_ms) = (0, 0);
-        let (shard, topics) = (Shard::default(), TopicTable::default());
+        settings.initial_rebalance_delay_ms = 0;
+        settings.assignment_interval_ms = 0;
+        let shard = Shard::default();
+        let topics = TopicTable::default();
         let mut c = Coordinator { shard, broker, settings, topics, now: 1_000_000, log: Vec::new() };
         c.put_topics(&[("in", 2), ("log", 2)]);
         c

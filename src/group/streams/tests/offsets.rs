@@ -43,7 +43,9 @@ fn an_older_epoch_commits_only_for_tasks_held_since_then() {
     c.send(heartbeat("a", 2, Some("A0")));
     c.send(heartbeat("b", 3, None));
     c.restart();
-    let (ok, stale, unknown) = (ErrorCode::None, ErrorCode::StaleMemberEpoch, ErrorCode::UnknownMemberId);
+    let ok = ErrorCode::None;
+    let stale = ErrorCode::StaleMemberEpoch;
+    let unknown = ErrorCode::UnknownMemberId;
     for (request, plain, transactional) in [
         (commit("a", 3, 0), ok, ok),
         (commit("a", 2, 0), ok, ok),

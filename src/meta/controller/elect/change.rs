@@ -115,7 +115,8 @@ impl<'a> PartitionChangeBuilder<'a> {
 
     /// Follows the leader, which has seen its ISR sync every committed record. The ELR's members may never have.
     pub fn replace_commit_set(&mut self, members: Vec<NodeId>) {
-        (self.commit_set, self.has_new_commit_set) = (members, true);
+        self.commit_set = members;
+        self.has_new_commit_set = true;
         self.elr.clear();
     }
 
@@ -128,7 +129,9 @@ impl<'a> PartitionChangeBuilder<'a> {
 
     /// Empties the ISR and the ELR, because the replica on `id` is damaged and is elected all the same.
     pub(super) fn give_up_members(&mut self, id: NodeId) {
-        (self.lost, self.isr, self.elr) = (Some(id), Vec::new(), Vec::new());
+        self.lost = Some(id);
+        self.isr = Vec::new();
+        self.elr = Vec::new();
     }
 
     /// The log directory of a broker's replica.
@@ -233,7 +236,8 @@ impl<'a> PartitionChangeBuilder<'a> {
         }
         let remaining =
             |ids: &[NodeId]| -> Vec<NodeId> { ids.iter().copied().filter(|id| !self.removing.contains(id)).collect() };
-        let (isr, replicas) = (remaining(&self.isr), remaining(&self.replicas));
+        let isr = remaining(&self.isr);
+        let replicas = remaining(&self.replicas);
         if isr.is_empty() || replicas.is_empty() || !remaining(&self.adding).iter().all(|id| isr.contains(id)) {
             return;
         }
@@ -241,7 +245,8 @@ impl<'a> PartitionChangeBuilder<'a> {
         if self.leaves_too_few(&replicas) || self.commit_set.iter().any(|id| !replicas.contains(id)) {
             return;
         }
-        (self.isr, self.replicas) = (isr, replicas);
+        self.isr = isr;
+        self.replicas = replicas;
         self.adding.clear();
         self.removing.clear();
     }

@@ -43,7 +43,8 @@ fn next_preferred_at(now: Millis, settings: &BrokerSettings) -> Millis {
 
 impl Elections {
     pub fn activate(&mut self, now: Millis, settings: &BrokerSettings, ranks: LeaderRanks) {
-        (self.ranks, self.ranked_at) = (Arc::new(ranks), 0);
+        self.ranks = Arc::new(ranks);
+        self.ranked_at = 0;
         self.preferred_at = settings.cluster.auto_leader_rebalance_enable.then(|| next_preferred_at(now, settings));
         self.unclean_at = Some(now);
     }

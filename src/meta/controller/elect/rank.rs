@@ -137,7 +137,8 @@ impl Elections {
             let mut policy = None;
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let &[preferred, _, ..] = partition.replicas.as_slice() else { continue };
-                let (key, leader) = ((topic.id, index as Partition), partition.leader);
+                let key = (topic.id, index as Partition);
+                let leader = partition.leader;
                 let rank = |id: NodeId| self.ranks.of(id, partition.directory(id), key);
                 let returns = rank(preferred) < previous.of(preferred, partition.directory(preferred), key);
                 let is_cut_off = |id: NodeId| {

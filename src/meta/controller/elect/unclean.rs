@@ -101,7 +101,8 @@ impl Elections {
         });
         let serving_ms = cx.serving_ms();
         let session_timeout_ms = cx.settings().cluster.broker_session_timeout_ms;
-        let (ends, final_ends) = (self.log_ends.clone(), self.final_ends.clone());
+        let ends = self.log_ends.clone();
+        let final_ends = self.final_ends.clone();
         BrokerLogs { ends, final_ends, inactive: inactive.collect(), serving_ms, session_timeout_ms }
     }
 }

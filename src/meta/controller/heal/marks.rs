@@ -42,7 +42,9 @@ impl Healer {
 
     /// Removes the marks that have expired, and those of brokers that are back.
     pub(super) fn expire_marks(&mut self, cx: &mut dyn Context) {
-        let (now, state, session_ms) = (cx.now(), cx.image(), cx.settings().cluster.broker_session_timeout_ms);
+        let now = cx.now();
+        let state = cx.image();
+        let session_ms = cx.settings().cluster.broker_session_timeout_ms;
         let is_down = |id: NodeId| state.broker(id).is_some_and(|broker| !broker.is_active());
         // A mark may arrive before its broker is fenced.
         self.marked_at.retain(|id, at| !is_down(*id) && now - *at <= session_ms);

@@ -108,7 +108,8 @@ impl Healer {
     /// Runs one slice of a pass if it is due. Returns the amount of work.
     pub fn tick(&mut self, cx: &mut dyn Context, now: Millis) -> usize {
         let Some(due_at) = self.due_at.filter(|at| *at <= now) else { return 0 };
-        let (settings, cluster) = (HealingSettings::of(cx.settings()), &cx.settings().cluster);
+        let settings = HealingSettings::of(cx.settings());
+        let cluster = &cx.settings().cluster;
         let session_ms = cluster.broker_session_timeout_ms;
         let interval_ms = (settings.delay_ms / 4).min(session_ms).max(cluster.broker_heartbeat_interval_ms).max(1);
         let late_ms = now.saturating_sub(due_at);

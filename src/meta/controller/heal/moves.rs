@@ -19,7 +19,8 @@ impl Healer {
     /// Removes the rows of moves that have ended, and cancels moves that are needless or cannot finish. The pass that
     /// follows finds another target for the latter.
     pub(super) fn review_moves(&mut self, cx: &mut dyn Context, settings: HealingSettings) {
-        let (now, lag_ms) = (cx.now(), report_lag_ms(cx, settings));
+        let now = cx.now();
+        let lag_ms = report_lag_ms(cx, settings);
         self.ended.retain(|(at, _)| now.saturating_sub(*at) < lag_ms);
         let all: Vec<_> = cx.image().recorded_healing_moves().collect();
         for (topic, index, recorded) in all {

@@ -134,7 +134,8 @@ impl Healer {
             work += survey.brokers.len();
             // The partition may have changed since its slice, and each move changes the survey.
             let Some(partition) = cx.image().partition(key.0, key.1) else { continue };
-            let (needs, leader) = (self.needs(cx, &survey, key, partition), partition.leader);
+            let needs = self.needs(cx, &survey, key, partition);
+            let leader = partition.leader;
             let planned = needs.iter().find_map(|need| plan_move(cx, &survey, partition, need).ok());
             if let Some(planned) = planned
                 && start_move(cx, key.0, key.1, planned)
@@ -201,8 +202,9 @@ impl Healer {
     ) -> Option<Need> {
         let dir = reported_dir(cx, partition, from)?;
         let since = *self.overused.get(&(from, dir.file_system))?;
-        let (usage, broker, limit) =
-            (usage_of(dir)?, survey.brokers.get(&from)?, survey.settings.disk_limit.relieved_percent());
+        let usage = usage_of(dir)?;
+        let broker = survey.brokers.get(&from)?;
+        let limit = survey.settings.disk_limit.relieved_percent();
         let excess = usage.bytes_above(limit).saturating_sub(broker.outgoing_bytes);
         let bytes = *cx.report(from)?.sizes.get(&key)?;
         if excess == 0 || !usage.is_relieved_by(bytes) {

@@ -186,12 +186,14 @@ fn reason_to_halt(cx: &dyn Context, replicas: &BTreeMap<NodeId, usize>) -> Optio
 
 /// Whether copying the replicas of all brokers that are down could fill the other disks.
 pub(super) fn outage(cx: &dyn Context, replicas: &BTreeMap<NodeId, usize>) -> Option<Obstacle> {
-    let (mut down, mut all) = (0, 0);
+    let mut down = 0;
+    let mut all = 0;
     let mut racks: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     // A lost broker whose replicas are all replaced is no part of a new outage.
     for broker in cx.image().brokers().filter(|broker| !broker.fenced || replicas.contains_key(&broker.id)) {
         let lost = usize::from(broker.fenced && maintenance(cx, broker.id).is_none());
-        (down, all) = (down + lost, all + 1);
+        down += lost;
+        all += 1;
         if let Some(rack) = &broker.rack {
             let counts = racks.entry(rack.as_str()).or_default();
             *counts = (counts.0 + lost, counts.1 + 1);

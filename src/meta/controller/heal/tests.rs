@@ -57,7 +57,8 @@ impl Cluster {
 
     fn set_isr(&mut self, partition: Partition, isr: &[NodeId]) {
         let known = self.0.state.partition(TOPIC, partition).unwrap();
-        let (leader_epoch, partition_epoch) = (known.leader_epoch, known.partition_epoch);
+        let leader_epoch = known.leader_epoch;
+        let partition_epoch = known.partition_epoch;
         let isr = isr.iter().map(|id| (*id, -1)).collect();
         let parts = vec![IsrChange { topic: TOPIC, partition, leader_epoch, partition_epoch, isr, recovering: false }];
         self.0.submit(self.0.now, 0, Command::AlterPartition { broker: 1, epoch: 1, parts });

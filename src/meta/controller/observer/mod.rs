@@ -89,7 +89,8 @@ impl Observer {
             || !previous.lagging_dirs().eq(report.lagging_dirs())
             || !previous.stalled_dirs().map(|dir| dir.id).eq(report.stalled_dirs().map(|dir| dir.id));
         if report.other_bytes_max.is_none() {
-            (report.sizes, report.other_bytes_max) = (previous.sizes, previous.other_bytes_max);
+            report.sizes = previous.sizes;
+            report.other_bytes_max = previous.other_bytes_max;
         }
         self.reports.insert(id, ReceivedReport { at: now, epoch, report });
         now >= self.first_review_at && (is_urgent || now >= self.next_review_at)
@@ -118,7 +119,8 @@ impl Observer {
         let slow = self.judge_speed(cx, &overview.waits, id, &mut history);
         let stalled = self.report(cx, id).and_then(|report| report.stalled_dirs().next());
         let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
-        let (is_slow, slow) = (slow.as_ref().is_some_and(|slow| slow.delays_writes), slow.map(|slow| slow.cause));
+        let is_slow = slow.as_ref().is_some_and(|slow| slow.delays_writes);
+        let slow = slow.map(|slow| slow.cause);
         let fault = stalled.or(unreachable).or(broken_link).or(slow);
         let mark = self.judge_mark(cx, id, &mut history, fault);
         Review { id, history, mark, is_slow }

@@ -33,7 +33,8 @@ fn acl(name: &str) -> Acl {
 fn start(image: Image, users: &[&str], entropy: u8) -> Controller {
     let mut settings = BrokerSettings::default();
     for name in users {
-        let (name, password) = ((*name).to_owned(), Secret::new("secret"));
+        let name = (*name).to_owned();
+        let password = Secret::new("secret");
         settings.security.initial_users.push(InitialUser { mechanism: MECHANISM, name, password, iterations: 4096 });
     }
     let mut controller = Controller::new(0, Arc::new(settings), [1, 2]);
@@ -181,7 +182,8 @@ fn waiting_share_groups_and_older_brokers_exclude_each_other() {
 
 #[test]
 fn a_restore_sets_the_waits_of_share_groups() {
-    let (mut source, mut backup) = (Image::default(), Image::default());
+    let mut source = Image::default();
+    let mut backup = Image::default();
     for name in crate::config::share_waits::NAMES {
         source.apply(&MetadataRecord::config(ResourceType::Group, "g", name.to_owned(), Some("1".to_owned())));
     }
@@ -204,7 +206,8 @@ fn endpoints_keep_their_security_protocol() {
     let endpoints = [settings.listeners[0].name.as_str(), "OTHER"].map(|name| (name.to_owned(), "h".to_owned(), 1));
     let features = security_features(&settings).collect();
     let registration = Registration { endpoints: endpoints.into(), features, ..Registration::default() };
-    let (record, mut image) = (MetadataRecord::register(&registration, 1), Image::default());
+    let record = MetadataRecord::register(&registration, 1);
+    let mut image = Image::default();
     image.apply(&record);
     let MetadataRecord::RegisterBroker(registered) = &record else { panic!("{record:?}") };
     assert!(registered.end_points.iter().map(|endpoint| endpoint.security_protocol).eq([3, 0]));

@@ -4,7 +4,8 @@ use super::script_runner::ScriptRunner;
 
 /// Runs the script and returns the leaders that were elected uncleanly, each with the command that led to it.
 fn elections(script: &str) -> Vec<String> {
-    let (mut command, mut elected) = ("", Vec::new());
+    let mut command = "";
+    let mut elected = Vec::new();
     let transcript = ScriptRunner::default().run_script(script);
     for line in transcript.lines() {
         command = line.strip_prefix("> ").unwrap_or(command);

@@ -15,7 +15,8 @@ fn has(group: &Group, id: NodeId, text: &str) -> bool {
 /// Node 1 has "old". Nodes 2 and 3 have new disks, and have formed a cluster while node 1 was away.
 fn formed_twice(mut group: Group) -> Group {
     commit(&mut group, "old", &THREE);
-    (group.disconnected, group.rejections) = (vec![1], Some(Vec::new()));
+    group.disconnected = vec![1];
+    group.rejections = Some(Vec::new());
     for id in [2, 3] {
         group.wipe(id);
         group.start(id, &THREE);

@@ -70,7 +70,8 @@ impl Model {
     }
 
     fn fetch(&mut self, member: &'static str) {
-        let (max_records, record_limit) = (1 + self.rng.below(10), self.rng.below(2) == 0);
+        let max_records = 1 + self.rng.below(10);
+        let record_limit = self.rng.below(2) == 0;
         self.f.limits.mode = if record_limit { AcquireMode::RecordLimit } else { AcquireMode::BatchOptimized };
         let span_end = self.start() + 18;
         let expected = self.records.iter().enumerate().position(|(offset, record)| {
@@ -78,7 +79,8 @@ impl Model {
         });
         let acquired = self.f.fetch(member, max_records as i32);
         assert_eq!(acquired.first().map(|range| range.0 as usize), expected);
-        let (excess, mut total) = (if record_limit { 0 } else { 3 }, 0);
+        let excess = if record_limit { 0 } else { 3 };
+        let mut total = 0;
         let lock = Some((member, self.f.now + SETTINGS.lock_duration_ms));
         for (first, last, count) in acquired {
             assert!(count > 1 || (last as usize) < span_end + excess);
@@ -100,7 +102,8 @@ impl Model {
         }
         let kinds = [Accept, Accept, Release, Release, Reject, Gap, Renew];
         let types: Vec<AcknowledgeType> = (first..upto).map(|_| kinds[self.rng.below(kinds.len())]).collect();
-        let (start, write) = (self.start(), self.f.partition.next_write_id());
+        let start = self.start();
+        let write = self.f.partition.next_write_id();
         let valid = (first.max(start)..upto).all(|offset| self.records[offset].is_held(member));
         assert_eq!(self.f.send(member, &[ack(first as i64, upto as i64 - 1, &types)]).is_ok(), valid);
         for (offset, kind) in (first..upto).zip(types).filter(|(offset, _)| valid && *offset >= start) {
@@ -164,7 +167,8 @@ impl Model {
                 self.accepted.extend((record.state == ACCEPTED).then_some(offset));
                 *record = Record::unlocked(record.state, record.count);
             } else {
-                (record.state, record.pending) = (Acquired, None);
+                record.state = Acquired;
+                record.pending = None;
             }
         }
         self.wait(0);

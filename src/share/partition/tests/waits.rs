@@ -44,7 +44,8 @@ fn the_backoff_doubles_up_to_its_maximum_and_starts_again_after_a_load() {
 #[test]
 fn one_record_waits_while_a_million_finish_with_mixed_counts() {
     let mut f = fixture(1_001, 1_000, WaitSettings { backoff_ms: 1, backoff_max_ms: Millis::MAX, ..OFF });
-    let (waits, first) = (f.partition.waits, state(0, 999, &[(0, 0, Available, 30), (1, 999, ACCEPTED, 1)]));
+    let waits = f.partition.waits;
+    let first = state(0, 999, &[(0, 0, Available, 30), (1, 999, ACCEPTED, 1)]);
     f.load(&first);
     f.partition.configure(0, waits);
     let mut stored = first.batches;

@@ -108,7 +108,9 @@ impl Shares {
 
     /// Forgets all deliveries, because a power cut may have freed their offsets for other records.
     pub fn forget_records(&mut self) {
-        (self.histories, self.holds, self.has_lost_records) = (BTreeMap::new(), BTreeMap::new(), true);
+        self.histories = BTreeMap::new();
+        self.holds = BTreeMap::new();
+        self.has_lost_records = true;
         self.waits.forget_records();
     }
 
@@ -220,7 +222,8 @@ impl Shares {
 
     /// The tenure in which the locks that a request has taken or renewed must still be in force.
     fn locking_tenure(&self, request: Request) -> Option<Tenure> {
-        let (then, now) = (request.leader?, self.leaders.get(&request.conn)?);
+        let then = request.leader?;
+        let now = self.leaders.get(&request.conn)?;
         (now.is_open && now.tenure == then.tenure && now.clock < then.clock + LOCK_MS).then_some(now.tenure)
     }
 

@@ -112,7 +112,8 @@ impl Transactions {
             self.records[number].offset = Some(offset);
             let Record { transaction, partition, .. } = self.records[number];
             if let Some(other) = self.acked.insert((partition, offset), number) {
-                let (one, other) = (self.describe(transaction), self.describe(self.records[other].transaction));
+                let one = self.describe(transaction);
+                let other = self.describe(self.records[other].transaction);
                 return Err(format!(
                     "two records acknowledged at {}@{offset}: {one}; {other}",
                     partition_name(partition)
@@ -182,7 +183,8 @@ impl Transactions {
             let Some(record) = self.records.get(number).filter(|record| record.partition == partition) else {
                 return Err(format!("record {number} at {} was never sent there", position(offset)));
             };
-            let (transaction, is_duplicate) = (record.transaction, record.offset != Some(offset));
+            let transaction = record.transaction;
+            let is_duplicate = record.offset != Some(offset);
             self.report(transaction, Outcome::Visible, || format!("a reader got {}", position(offset)))?;
             if is_duplicate {
                 let transaction = self.describe(transaction);

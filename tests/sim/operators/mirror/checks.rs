@@ -49,7 +49,8 @@ fn records(log: &Content, start: Offset) -> BTreeMap<Offset, Stored> {
 /// Compares a copy with the source below `end`. Returns the number of equal records.
 fn compare(source: &Content, copy: &Content, end: Offset, is_compacted: bool) -> Result<u64, String> {
     let start = source.start.max(copy.start);
-    let (there, here) = (records(source, start), records(copy, start));
+    let there = records(source, start);
+    let here = records(copy, start);
     let offsets: BTreeSet<Offset> = there.keys().chain(here.keys()).copied().filter(|offset| *offset < end).collect();
     let mut equal = 0;
     for offset in offsets {
@@ -81,7 +82,8 @@ impl Pair {
         let after = self.source_offsets()?;
         for (index, group) in GROUPS.into_iter().enumerate() {
             let (offset, epoch) = self.committed(Side::Target, group)?;
-            let (before, after) = (before.as_ref().map_or(-1, |before| before[index]), after[index]);
+            let before = before.as_ref().map_or(-1, |before| before[index]);
+            let after = after[index];
             let expected = before.min(after).min(end)..=before.max(after).min(end);
             if !expected.contains(&offset) || epoch != -1 {
                 return Err(format!("{group} has offset {offset} in epoch {epoch}, and not one of {expected:?}"));
@@ -119,7 +121,8 @@ impl Pair {
             return Err(format!("the cutover has added {added:?}"));
         }
         if cutover == MirrorAction::Promote {
-            let (oracle, id) = (&self.source.oracle, topic.id.unwrap_or_default());
+            let oracle = &self.source.oracle;
+            let id = topic.id.unwrap_or_default();
             let acked_end = oracle.max_high_watermark((id, partition.1)).max(oracle.transactions.acked_end(partition));
             if end < acked_end {
                 return Err(format!("the source has acknowledged records up to {acked_end}"));
@@ -175,7 +178,9 @@ impl Pair {
         let data = response.responses.first().and_then(|topic| topic.partitions.first()).ok_or("an empty response")?;
         let mut listed: Vec<(Offset, ProducerId)> =
             data.aborted_transactions.iter().flatten().map(|one| (one.first_offset, one.producer_id)).collect();
-        let (mut aborting, mut found, mut next) = (BTreeSet::new(), Vec::new(), fetch_offset);
+        let mut aborting = BTreeSet::new();
+        let mut found = Vec::new();
+        let mut next = fetch_offset;
         for batch in batches(data.records.as_ref().map_or(&[][..], |records| records.bytes())) {
             let (header, batch) = batch.expect("whole batches");
             aborting.extend(listed.extract_if(.., |(first, _)| *first <= header.last_offset()).map(|(_, id)| id));
@@ -190,7 +195,8 @@ impl Pair {
         if next > fetch_offset {
             return Ok((next, found));
         }
-        let (code, stable) = (data.error_code, data.last_stable_offset);
+        let code = data.error_code;
+        let stable = data.last_stable_offset;
         Err(format!("n{} returns nothing at {fetch_offset}: error {code}, last stable offset {stable}", host + 1))
     }
 

@@ -57,7 +57,8 @@ pub fn run(source: Cluster) -> Result<(), String> {
 
 impl Pair {
     fn new(source: Cluster, mut target: Cluster) -> Pair {
-        (target.formatted_id, target.oracle.label) = (Uuid([8; 16]), "standby: ");
+        target.formatted_id = Uuid([8; 16]);
+        target.oracle.label = "standby: ";
         let rng = source.scenario.stream(Part::Standby);
         Pair { source, target, link: Link::default(), reverse_link: Link::default(), rng, early_writes: Vec::new() }
     }

@@ -146,7 +146,8 @@ impl Pair {
 
     /// Promotes or fails over the whole mirror, and returns where copying ended.
     pub(super) fn cut_over(&mut self, action: MirrorAction) -> Result<Ends, String> {
-        let (mut steps, mut is_requested) = (BTreeSet::new(), false);
+        let mut steps = BTreeSet::new();
+        let mut is_requested = false;
         self.retry(|pair| {
             if !is_requested {
                 is_requested = pair.try_alter(action, AlterMirrorRequest::default()).is_ok();
@@ -185,7 +186,8 @@ impl Pair {
     fn skip_lost_records(&mut self, mirror: &DescribedMirror<'_>) {
         for (index, topic) in mirror.topics.iter().enumerate() {
             for part in topic.partitions.iter().filter(|part| part.failure.is_some()) {
-                let (id, partition) = (self.source.topics[index].id.unwrap_or_default(), part.partition_index);
+                let id = self.source.topics[index].id.unwrap_or_default();
+                let partition = part.partition_index;
                 let running = self.source.hosts.iter().filter_map(|host| host.process.as_ref());
                 let starts = running.filter_map(|process| process.store.offsets((id, partition))).map(|log| log.start);
                 let offset = starts.max().unwrap_or(0).max(part.source_start_offset);
@@ -201,7 +203,8 @@ impl Pair {
     pub(super) fn crash_soon(&mut self, side: Side) {
         let delay_ms = self.rng.below(CRASH_DELAY_MS_MAX);
         self.advance(delay_ms);
-        let (hosts, kind) = (self.side(side).hosts.len(), *self.rng.pick(&[StopKind::Kill, StopKind::PowerCut]));
+        let hosts = self.side(side).hosts.len();
+        let kind = *self.rng.pick(&[StopKind::Kill, StopKind::PowerCut]);
         let victim = self.rng.below(hosts);
         let victims = self.rng.pick(&[0..0, victim..victim + 1, 0..hosts]).clone();
         if !self.side(side).is_fragile() {

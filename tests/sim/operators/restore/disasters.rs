@@ -31,7 +31,8 @@ pub enum Disaster {
 impl Cluster {
     /// Damages a partition's objects. Returns the offsets that may be lost.
     pub fn damage_bucket(&mut self, disaster: Disaster, (topic, index): PartitionId) -> Range<Offset> {
-        let (bucket, rng) = (&mut self.store.as_mut().expect("a store").bucket, &mut self.rng);
+        let bucket = &mut self.store.as_mut().expect("a store").bucket;
+        let rng = &mut self.rng;
         let segments = bucket.manifest((topic, index)).map_or(Vec::new(), |manifest| manifest.segments.clone());
         match disaster {
             Disaster::LostManifest => bucket.lose(&manifest_key(topic, index)),
@@ -87,7 +88,8 @@ impl Cluster {
     pub fn watch_backup_status(&mut self, until: Millis) {
         let mut committed: BTreeMap<Millis, Vec<(PartitionId, Offset)>> = BTreeMap::new();
         while self.now < until && self.oracle.violation.is_none() {
-            let (asked_at, oracle) = (self.now, &self.oracle);
+            let asked_at = self.now;
+            let oracle = &self.oracle;
             committed
                 .insert(asked_at, oracle.partitions.keys().map(|id| (*id, oracle.max_high_watermark(*id))).collect());
             let Some(bytes) = self.ask(frame(0, &DescribeBackupRequest::default()), 40) else { continue };

@@ -36,12 +36,14 @@ impl Client for Restorer {
         }
         let Some(backup_id) = self.backup_id else { return cx.send(0, &ListBackupsRequest::default()) };
         let topics = self.topics.iter().map(|id| RestorableTopic { topic_id: *id, new_name: None }).collect();
-        let (request_id, copy) = (self.request_id, self.copies);
+        let request_id = self.request_id;
+        let copy = self.copies;
         cx.send(0, &RestoreBackupRequest { request_id, backup_id, copy, topics, ..Default::default() });
     }
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
-        (self.is_waiting, cx.wake_in) = (false, Some(5));
+        self.is_waiting = false;
+        cx.wake_in = Some(5);
         if self.backup_id.is_none() {
             let response: ListBackupsResponse<'_> = read(bytes, 0);
             let mut backups = response.backups.iter().filter(|backup| !backup.is_own);
@@ -81,7 +83,8 @@ pub fn run(mut lost: Cluster) -> Result<(), String> {
     let fixed: Vec<Part> = sizes.chain([Part::Bucket]).collect();
     // Clusters with ZooKeeper all have the same id, so the new one may have the lost one's.
     let mut cluster = Cluster::new(lost.scenario.derive("restored", &fixed, &[NODE, &[Part::ZooKeeper]].concat()));
-    (cluster.now, cluster.oracle.label) = (lost.now, "restored: ");
+    cluster.now = lost.now;
+    cluster.oracle.label = "restored: ";
     let former: Vec<Topic> = lost.topics.iter().filter(|topic| topic.purpose == Purpose::Records).cloned().collect();
     let ids: Vec<TopicId> = former.iter().map(|topic| topic.id.expect("no such topic is deleted")).collect();
     former.iter().for_each(|topic| cluster.add_topic(Topic { id: None, ..topic.clone() }));
@@ -157,7 +160,8 @@ impl Cluster {
 
     /// Restores the topics, and looks up their ids.
     fn restore_under_faults(&mut self, ids: &[TopicId], copies: bool) {
-        let (topics, last_error) = (ids.to_vec(), String::new());
+        let topics = ids.to_vec();
+        let last_error = String::new();
         let restorer =
             Restorer { topics, copies, backup_id: None, request_id: 1, is_waiting: false, is_done: false, last_error };
         self.add_client(AnyClient::Restorer(restorer));
@@ -188,7 +192,8 @@ impl Cluster {
 
     /// Expects the lost cluster's records up to the bucket's end, and adds clients that read and continue them.
     fn inherit(&mut self, lost: &mut Cluster, former: &[Topic], ends: &BTreeMap<PartitionId, Offset>) {
-        (self.oracle.transactions, self.oracle.inherited_start) = (std::mem::take(&mut lost.oracle.transactions), 0);
+        self.oracle.transactions = std::mem::take(&mut lost.oracle.transactions);
+        self.oracle.inherited_start = 0;
         for (index, old) in former.iter().enumerate() {
             let Some((old_id, new_id)) = old.id.zip(self.topics[index].id) else { return };
             for partition in 0..old.partitions {

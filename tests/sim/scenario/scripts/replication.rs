@@ -217,7 +217,8 @@ pub fn first_read(scenario: Scenario) -> Result<(), String> {
         cluster.shut_down(first);
         cluster.faults.victim = first;
         let host = &mut cluster.hosts[first];
-        (host.has_lost_data, host.must_notice_damage) = (true, true);
+        host.has_lost_data = true;
+        host.must_notice_damage = true;
         let mut bases = Vec::new();
         for disk in &host.disks {
             let base_of = |path: &str| path.strip_prefix("topic-0-0/")?.strip_suffix(".log")?.parse::<Offset>().ok();

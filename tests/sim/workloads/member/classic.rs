@@ -89,7 +89,8 @@ impl Member {
         };
         cx.oracle.trace(|| format!("{} {} joins, owning {owned:?} of {}", cx.now, self.label(), self.epoch));
         self.reported_owned = owned;
-        (self.leads, self.is_rejected) = (false, false);
+        self.leads = false;
+        self.is_rejected = false;
         self.assigning = None;
         self.joined_members.clear();
         cx.send(self.versions.join, &request);
@@ -250,7 +251,8 @@ impl Member {
         let response: HeartbeatResponse = read(bytes, self.versions.heartbeat);
         match ErrorCode::from_code(response.error_code) {
             ErrorCode::None => {
-                let (owner, until) = (self.owner(), Self::session_end(cx, sent_at, self.session_timeout_ms.into()));
+                let owner = self.owner();
+                let until = Self::session_end(cx, sent_at, self.session_timeout_ms.into());
                 cx.oracle.group(&self.group).extend_session(cx.now, &owner, until);
             }
             code => self.refused(cx, "Heartbeat", code),
@@ -271,7 +273,8 @@ impl Member {
         };
         cx.send(self.versions.leave, &request);
         self.lose_all(cx);
-        (self.stage, self.epoch) = (Stage::Out, -1);
+        self.stage = Stage::Out;
+        self.epoch = -1;
         self.asked.push_back(MemberRequest::Leave);
     }
 

@@ -138,7 +138,9 @@ impl Member {
         if reports_owned {
             cx.oracle.group(&self.group).reports_owned(&owner, &owned);
         }
-        (self.modern.send_full, self.modern.owned_unreported, self.is_rejected) = (false, false, false);
+        self.modern.send_full = false;
+        self.modern.owned_unreported = false;
+        self.is_rejected = false;
         self.modern.unanswered_since.get_or_insert(cx.now);
         cx.send(1, &request);
         self.asked.push_back(MemberRequest::ConsumerHeartbeat(SentHeartbeat {
@@ -183,7 +185,8 @@ impl Member {
             ErrorCode::GroupIdNotFound if cx.is_from_deposed() => return cx.wrong_node = true,
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => {
                 self.lose_all(cx);
-                (self.stage, self.epoch) = (Stage::Out, 0);
+                self.stage = Stage::Out;
+                self.epoch = 0;
                 return;
             }
             // Another process uses this instance id.
@@ -204,10 +207,12 @@ impl Member {
         // Epoch 0 means joining, so a response must have at least 1.
         let least = if self.stage == Stage::In { self.epoch } else { 1 };
         if response.member_epoch < least {
-            let (before, now) = (self.epoch, response.member_epoch);
+            let before = self.epoch;
+            let now = response.member_epoch;
             cx.oracle.violated(format!("{name}: the epoch went from {before} to {now}"));
         }
-        (self.stage, self.epoch) = (Stage::In, response.member_epoch);
+        self.stage = Stage::In;
+        self.epoch = response.member_epoch;
         let mut held: BTreeSet<TopicPartition> = self.owned.keys().cloned().collect();
         if sent.owned {
             self.revocation_acked(&held);

@@ -18,7 +18,8 @@ const GROUPS: [(&str, Protocol, bool); 5] = [
 impl Cluster {
     /// Returns the names of the groups.
     pub fn add_consumer_groups(&mut self) -> Vec<String> {
-        let (mut rng, pace) = (self.scenario.stream(Part::ConsumerGroups), self.scenario.pace);
+        let mut rng = self.scenario.stream(Part::ConsumerGroups);
+        let pace = self.scenario.pace;
         let mut groups = GROUPS.to_vec();
         // Fewer groups are larger.
         for _ in 0..rng.below(4) {

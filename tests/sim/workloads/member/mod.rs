@@ -212,7 +212,8 @@ impl Member {
 
     /// Makes the member static (KIP-345). It uses new versions, which a restarted leader needs (KIP-814).
     pub fn with_instance(mut self, instance: String) -> Member {
-        (self.instance, self.versions) = (Some(instance), NEW);
+        self.instance = Some(instance);
+        self.versions = NEW;
         self
     }
 
@@ -306,7 +307,10 @@ impl Member {
         self.owned.clear();
         self.earlier = None;
         self.member_id.clear();
-        (self.epoch, self.stage, self.knows_coordinator, self.leads) = (-1, Stage::Out, false, false);
+        self.epoch = -1;
+        self.stage = Stage::Out;
+        self.knows_coordinator = false;
+        self.leads = false;
         self.joined_members.clear();
         self.assigning = None;
         self.asked.clear();
@@ -455,18 +459,21 @@ impl Member {
         match code {
             ErrorCode::UnknownMemberId => {
                 self.lose_all(cx);
-                (self.stage, self.epoch) = (Stage::Out, -1);
+                self.stage = Stage::Out;
+                self.epoch = -1;
                 self.member_id.clear();
             }
             // The group was deleted after the member was removed.
             ErrorCode::GroupIdNotFound if what == "OffsetCommit" => {
                 self.lose_all(cx);
-                (self.stage, self.epoch) = (Stage::Out, -1);
+                self.stage = Stage::Out;
+                self.epoch = -1;
                 self.member_id.clear();
             }
             ErrorCode::IllegalGeneration => {
                 self.lose_all(cx);
-                (self.stage, self.epoch) = (Stage::Out, -1);
+                self.stage = Stage::Out;
+                self.epoch = -1;
             }
             ErrorCode::RebalanceInProgress => self.stage = Stage::Out,
             ErrorCode::FencedInstanceId => {
@@ -482,7 +489,8 @@ impl Member {
             | ErrorCode::CoordinatorNotAvailable
             | ErrorCode::CoordinatorLoadInProgress
             | ErrorCode::RequestTimedOut => {
-                (self.knows_coordinator, self.waits) = (false, true);
+                self.knows_coordinator = false;
+                self.waits = true;
                 cx.wrong_node |= code != ErrorCode::CoordinatorLoadInProgress;
             }
             code => cx.oracle.violated(format!("{}: {what} failed with {code}", self.label())),

@@ -75,10 +75,12 @@ impl ShareAdmin {
     }
 
     fn described(&mut self, cx: &mut Cx<'_>, asked_at: Millis, response: &DescribeShareGroupOffsetsResponse<'_>) {
-        (self.last_response, self.described_at) = (format!("{:?}", response.groups), asked_at);
+        self.last_response = format!("{:?}", response.groups);
+        self.described_at = asked_at;
         let group = &response.groups[0];
         cx.wrong_node = group.error_code != 0;
-        let (queue, mut drained) = (cx.find_topic(Purpose::Queue).expect("a queue"), 0);
+        let queue = cx.find_topic(Purpose::Queue).expect("a queue");
+        let mut drained = 0;
         for partition in group.topics.iter().flat_map(|topic| &topic.partitions).filter(|found| found.error_code == 0) {
             let id = cx.partition_id(queue, partition.partition_index).expect("a configured topic");
             drained += i32::from(partition.lag == 0);

@@ -91,7 +91,8 @@ impl ShareConsumer {
                 (first, first + 1 + cx.rng.below(count - first))
             }
         };
-        let (only_accepts, is_mixed) = (cx.is_calm, cx.rng.one_in(2));
+        let only_accepts = cx.is_calm;
+        let is_mixed = cx.rng.one_in(2);
         let outcome = |offset: Offset| match cx.rng.below(8) {
             _ if only_accepts => (offset, AcknowledgeType::Accept),
             _ if offset % POISON_INTERVAL == 0 => (offset, AcknowledgeType::Release),
@@ -210,7 +211,8 @@ impl ShareConsumer {
             false => cx.rng.below(WORK_MS_MAX),
         };
         let renews = self.version >= 2 && cx.rng.one_in(if work_ms > WORK_MS_MAX { 2 } else { 8 });
-        (self.works_until, self.renew_ms) = (cx.now + work_ms, renews.then_some(1 + work_ms / 2));
+        self.works_until = cx.now + work_ms;
+        self.renew_ms = renews.then_some(1 + work_ms / 2);
         cx.oracle.shares.delivered(cx.now, fetch, &acquired)?;
         cx.oracle.check_share_waits(cx.now, id, fetch, &acquired, &timestamps)
     }
@@ -249,7 +251,8 @@ impl ShareConsumer {
     }
 
     fn end_session(&mut self) {
-        (self.session_epoch, self.works_until) = (INITIAL_EPOCH, 0);
+        self.session_epoch = INITIAL_EPOCH;
+        self.works_until = 0;
         self.held.clear();
     }
 }

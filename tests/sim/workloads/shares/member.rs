@@ -42,7 +42,8 @@ impl Client for ShareMember {
         cx.send(VERSION, &request);
         self.is_waiting = true;
         if leaves {
-            (self.restarts, self.epoch) = (self.restarts + 1, JOIN_EPOCH);
+            self.restarts += 1;
+            self.epoch = JOIN_EPOCH;
         }
     }
 

@@ -43,12 +43,17 @@ fn wait_settings(rng: &mut Rng) -> WaitSettings {
 
 impl Cluster {
     pub fn add_share_group(&mut self) {
-        let (scenario, mut rng) = (self.scenario.clone(), self.scenario.stream(Part::ShareGroup));
-        let (index, partitions, stalls) = (self.topics.len(), if rng.one_in(4) { 2 } else { 1 }, rng.one_in(4));
-        let (mut queue, mut keys) = (topic(&scenario, "jobs", Purpose::Queue, partitions, Cleanup::Delete), None);
+        let scenario = self.scenario.clone();
+        let mut rng = self.scenario.stream(Part::ShareGroup);
+        let index = self.topics.len();
+        let partitions = if rng.one_in(4) { 2 } else { 1 };
+        let stalls = rng.one_in(4);
+        let mut queue = topic(&scenario, "jobs", Purpose::Queue, partitions, Cleanup::Delete);
+        let mut keys = None;
         if scenario.has(Part::WaitingRecords) {
             let mut rng = scenario.stream(Part::WaitingRecords);
-            (self.oracle.shares.waits.settings, keys) = (wait_settings(&mut rng), Some(4 + rng.below(12_usize)));
+            self.oracle.shares.waits.settings = wait_settings(&mut rng);
+            keys = Some(4 + rng.below(12_usize));
             queue.configs.extend((!rng.one_in(3)).then(|| ("message.timestamp.type", "LogAppendTime".to_owned())));
         }
         self.add_topic(queue);
@@ -97,7 +102,8 @@ impl Cluster {
                 && let Some((leader_epoch, log_generation)) =
                     process.node.status().leadership(topic_id, consumer.partition)
             {
-                let (incarnation, unloads) = (host.incarnation, process.share_unloads);
+                let incarnation = host.incarnation;
+                let unloads = process.share_unloads;
                 let tenure = Tenure { host: conn.server, incarnation, leader_epoch, log_generation, unloads };
                 leaders.insert(*id, LeaderView { tenure, clock: self.now + host.skew_ms, is_open: conn.is_accepted() });
             }

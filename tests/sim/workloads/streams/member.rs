@@ -177,7 +177,8 @@ impl Client for StreamsMember {
                     let result = cx.oracle.streams.confirm_member(self.thread, sent_at);
                     cx.oracle.check_result("neither member was fenced", result);
                 }
-                (self.epoch, self.accepted_at) = (response.member_epoch, sent_at);
+                self.epoch = response.member_epoch;
+                self.accepted_at = sent_at;
                 self.accepted += 1;
                 self.apply_assignment(cx, &response);
             }
@@ -191,7 +192,8 @@ impl Client for StreamsMember {
     }
 
     fn disconnected(&mut self) {
-        (self.sent_at, self.must_report) = (None, true);
+        self.sent_at = None;
+        self.must_report = true;
     }
 
     fn progress(&self) -> Option<u64> {

@@ -28,7 +28,8 @@ impl Cluster {
         let mut rng = self.scenario.stream(Part::Transactions);
         for index in 0..2 + rng.below(2) {
             let protocol = if index == 0 || (index == 2 && rng.one_in(2)) { Protocol::V1 } else { Protocol::V2 };
-            let (id, timeout_ms) = (format!("writer-{index}"), TIMEOUT_MS + rng.below(TIMEOUT_MS));
+            let id = format!("writer-{index}");
+            let timeout_ms = TIMEOUT_MS + rng.below(TIMEOUT_MS);
             self.add_client(AnyClient::OffsetReader(OffsetReader::new(id.clone())));
             self.add_client(AnyClient::TxnWriter(TxnWriter::new(id, protocol, timeout_ms, rng.one_in(5))));
         }
@@ -53,7 +54,9 @@ impl Cluster {
         for (index, log) in self.logs() {
             let batches = outcomes(&log, log.start);
             let Some((header, ..)) = batches.iter().find(|(.., committed)| committed.is_none()) else { continue };
-            let (id, epoch, offset) = (header.producer_id, header.producer_epoch, header.base_offset);
+            let id = header.producer_id;
+            let epoch = header.producer_epoch;
+            let offset = header.base_offset;
             let topic = self.topics.iter().position(|topic| topic.name == log.name.topic);
             let transaction =
                 topic.and_then(|topic| self.oracle.transactions.describe_at((topic, log.name.partition), offset));
@@ -77,7 +80,8 @@ impl Cluster {
             for (host, machine) in self.hosts.iter().enumerate().filter(|(h, _)| !self.faults.afflicts(*h)) {
                 let store = machine.process.as_ref().map(|process| &process.store);
                 if let Some(offsets) = store.and_then(|store| store.offsets((topic_id, reader.partition.1))) {
-                    let (position, end) = (offsets.start, offsets.end.max(acked_end));
+                    let position = offsets.start;
+                    let end = offsets.end.max(acked_end);
                     reader.audits.push_back(Audit { host: Some(host), position, end });
                 }
             }

@@ -101,7 +101,9 @@ pub fn random(
         }
         steps.push(Step::Send(write));
     }
-    let (commit, abort, restart) = (Request::Commit, Request::Abort, Step::Send(Request::Init(None)));
+    let commit = Request::Commit;
+    let abort = Request::Abort;
+    let restart = Step::Send(Request::Init(None));
     steps.extend(match cx.rng.below(20) {
         // The transaction is abandoned, and times out or is aborted by the next InitProducerId.
         0 => vec![Step::Send(last), Step::Pause(cx.rng.below(timeout_ms + 50))],

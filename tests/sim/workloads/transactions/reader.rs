@@ -60,7 +60,8 @@ impl TxnReader {
 
     /// Describes the final read that is not complete.
     pub fn unfinished_audit(&self) -> Option<String> {
-        let (Audit { host, position, end }, (code, stable, high_watermark)) = (self.audits.front()?, self.last_fetch);
+        let Audit { host, position, end } = self.audits.front()?;
+        let (code, stable, high_watermark) = self.last_fetch;
         Some(format!(
             "{} on {} cannot be read from {position} to {end}: the last fetch got {code}, last stable offset \
              {stable} and high watermark {high_watermark}",
@@ -106,7 +107,9 @@ impl TxnReader {
         let next = match self.consume(cx, from, data) {
             Ok(next) => next,
             Err(violation) => {
-                let (name, stable, aborted) = (self.name(), data.last_stable_offset, &data.aborted_transactions);
+                let name = self.name();
+                let stable = data.last_stable_offset;
+                let aborted = &data.aborted_transactions;
                 let fetch = format!("fetch from {from}, last stable offset {stable}, aborted {aborted:?}");
                 return cx.oracle.violated(format!("{name}: {violation}; {fetch}"));
             }
@@ -133,7 +136,9 @@ impl TxnReader {
         let mut listed: Vec<&AbortedTransaction> = data.aborted_transactions.iter().flatten().collect();
         listed.sort_by_key(|transaction| transaction.first_offset);
         let mut listed = listed.into_iter().peekable();
-        let (mut aborting, mut visible, mut next) = (BTreeSet::new(), Vec::new(), from);
+        let mut aborting = BTreeSet::new();
+        let mut visible = Vec::new();
+        let mut next = from;
         for batch in batches(data.records.as_ref().map_or(&[][..], |records| records.bytes())) {
             let (header, batch) = batch.expect("whole batches");
             check(batch).expect("valid batches");

@@ -120,7 +120,8 @@ impl TxnWriter {
             return;
         }
         let number = cx.oracle.transactions.begin(&self.transactional_id, self.protocol, session.producer);
-        (self.transaction, self.needs_init) = (Some((number, session.producer)), true);
+        self.transaction = Some((number, session.producer));
+        self.needs_init = true;
         self.steps.extend(match cx.is_calm {
             true => plan::short_commit(cx, session, number, self.protocol),
             false => plan::random(cx, session, number, self.protocol, self.timeout_ms),
@@ -168,7 +169,8 @@ impl TxnWriter {
                     partition_data: vec![PartitionProduceData { index, records }],
                     ..Default::default()
                 };
-                let (transactional_id, topic_data) = (Some(transactional_id), vec![topic]);
+                let transactional_id = Some(transactional_id);
+                let topic_data = vec![topic];
                 cx.send(version, &ProduceRequest { transactional_id, acks: -1, timeout_ms: 60_000, topic_data });
             }
             Request::AddOffsets => {
@@ -201,7 +203,8 @@ impl TxnWriter {
 
     fn decode(&self, request: &Request, bytes: &[u8]) -> Response {
         let version = self.version(request);
-        let (mut producer, mut base_offset) = ((-1, -1), -1);
+        let mut producer = (-1, -1);
+        let mut base_offset = -1;
         let code = match request {
             Request::Init(_) => {
                 let response: InitProducerIdResponse = read(bytes, version);
@@ -240,7 +243,8 @@ impl TxnWriter {
         let oracle = &mut cx.oracle.transactions;
         match (request, number) {
             (Request::Init(_), _) => {
-                (self.needs_init, self.has_late_request) = (false, false);
+                self.needs_init = false;
+                self.has_late_request = false;
                 self.start_session(response.producer)?;
                 let how = || format!("a new instance got producer id and epoch {:?}", response.producer);
                 number.map_or(Ok(()), |number| oracle.report(number, Outcome::Aborted, how))
@@ -330,11 +334,14 @@ impl Client for TxnWriter {
             Some(Step::SendLate(request)) => {
                 cx.oracle.trace(|| format!("{} {}: {} is late", cx.now, self.transactional_id, self.describe(request)));
                 self.send(cx, request);
-                (self.late_frame, self.has_late_request, cx.wake_in) = (cx.frames.pop(), true, Some(1));
+                self.late_frame = cx.frames.pop();
+                self.has_late_request = true;
+                cx.wake_in = Some(1);
                 self.steps.pop_front();
             }
             Some(Step::Pause(ms)) => {
-                (self.resume_at, cx.wake_in) = (cx.now + ms, Some(*ms));
+                self.resume_at = cx.now + ms;
+                cx.wake_in = Some(*ms);
                 self.steps.pop_front();
             }
             None if cx.busy => {
@@ -346,12 +353,14 @@ impl Client for TxnWriter {
     }
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
-        (self.is_waiting, cx.wake_in) = (false, Some(1));
+        self.is_waiting = false;
+        cx.wake_in = Some(1);
         let Some(Step::Send(request)) = self.steps.pop_front() else { panic!("a response without a request") };
         let response = self.decode(&request, bytes);
         let code = response.code;
         cx.oracle.trace(|| {
-            let (request, offset) = (self.describe(&request), response.base_offset);
+            let request = self.describe(&request);
+            let offset = response.base_offset;
             format!("{} {}: {request}: {code}, offset {offset}, {:?}", cx.now, self.transactional_id, response.producer)
         });
         let result = match code {

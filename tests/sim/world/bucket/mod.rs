@@ -106,7 +106,8 @@ impl Cluster {
             _ => None,
         });
         let has_fault = one_in.is_some_and(|one_in| self.rng.one_in(one_in));
-        let (mut delay_ms, mut is_refused) = (self.rng.below(3), self.faults.has(&Condition::BucketOutage));
+        let mut delay_ms = self.rng.below(3);
+        let mut is_refused = self.faults.has(&Condition::BucketOutage);
         match has_fault.then(|| self.rng.below(20)) {
             Some(0..=4) => is_refused = true,
             Some(5..=9) => delay_ms = self.rng.below(STALL_MS_MAX),

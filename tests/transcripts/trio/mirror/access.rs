@@ -118,7 +118,8 @@ fn a_missing_right_is_reported_and_copying_begins_once_it_is_granted() {
 #[test]
 fn changing_a_mirror_needs_the_clusters_alter_right() {
     let mut pair = secured();
-    let (target, denied) = (&mut pair.target, ErrorCode::ClusterAuthorizationFailed.code());
+    let target = &mut pair.target;
+    let denied = ErrorCode::ClusterAuthorizationFailed.code();
     let conn = connect_as(target, 1, "alice");
     assert_eq!(call::<DescribeMirrors>(target, conn, 0, &DescribeMirrorsRequest::default()).error_code, denied);
     allow(target, "alice", Operation::Describe, ResourceKind::Cluster);

@@ -181,7 +181,8 @@ fn a_gap_can_be_wider_than_a_batch() {
         let mut bytes = data.records.as_ref().map(|records| records.bytes().to_vec()).unwrap_or_default();
         if bytes.starts_with(&1_i64.to_be_bytes()) {
             bytes[..8].copy_from_slice(&GAP.to_be_bytes());
-            (data.high_watermark, data.last_stable_offset) = (GAP + 1, GAP + 1);
+            data.high_watermark = GAP + 1;
+            data.last_stable_offset = GAP + 1;
             data.records = Some(kq::wire::Records::Bytes(bytes.into()));
         }
     });

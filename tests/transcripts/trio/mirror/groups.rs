@@ -45,13 +45,13 @@ fn an_offset_keeps_its_metadata_and_loses_its_leader_epoch() {
         committed_metadata: Some("stream time".into()),
     }];
     let topics = vec![OffsetCommitRequestTopic { name: "t".into(), partitions, ..Default::default() }];
-    let (request, conn) =
-        (OffsetCommitRequest { group_id: "g".into(), topics, ..Default::default() }, pair.source.connect(1));
+    let request = OffsetCommitRequest { group_id: "g".into(), topics, ..Default::default() };
+    let conn = pair.source.connect(1);
     assert_eq!(call::<OffsetCommit>(&mut pair.source, conn, 8, &request).topics[0].partitions[0].error_code, 0);
     pair.run(SYNC_MS);
     let topics = Some(vec![OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0] }]);
-    let (request, conn) =
-        (OffsetFetchRequest { group_id: "g".into(), topics, ..Default::default() }, pair.target.connect(1));
+    let request = OffsetFetchRequest { group_id: "g".into(), topics, ..Default::default() };
+    let conn = pair.target.connect(1);
     let response = call::<OffsetFetch>(&mut pair.target, conn, 7, &request);
     let found = &response.topics[0].partitions[0];
     assert_eq!((found.committed_offset, found.committed_leader_epoch), (1, -1));

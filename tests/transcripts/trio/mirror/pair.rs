@@ -104,7 +104,8 @@ impl Pair {
     }
 
     pub fn between(source: World, target: World) -> Pair {
-        let (connections, rewrites) = (BTreeMap::new(), BTreeMap::new());
+        let connections = BTreeMap::new();
+        let rewrites = BTreeMap::new();
         Pair { source, target, network: Network::Up, sent: Vec::new(), connections, rewrites }
     }
 
@@ -252,7 +253,8 @@ impl Pair {
     }
 
     fn deliver(&mut self, node: NodeId, id: SourceId, event: SourceEvent<'_>) {
-        let (now, mut effects) = (self.target.now, Vec::new());
+        let now = self.target.now;
+        let mut effects = Vec::new();
         self.target.node(node).step(now, Input::Source { id, event }, &mut effects);
         self.target.perform(node, effects);
         self.target.run(0, |_| false);
@@ -297,7 +299,8 @@ impl Pair {
     /// Resumes the first partition of `t` at a later offset.
     #[track_caller]
     pub fn skip_to(&mut self, offset: Offset) {
-        let (topics, skips) = (vec!["t".into()], vec![MirrorSkip { topic: "t".into(), partition: 0, offset }]);
+        let topics = vec!["t".into()];
+        let skips = vec![MirrorSkip { topic: "t".into(), partition: 0, offset }];
         assert_eq!(self.alter(&AlterMirrorRequest { topics, skips, ..request(MirrorAction::Resume) }), Ok(()));
     }
 
@@ -345,8 +348,8 @@ impl Pair {
     #[track_caller]
     pub fn await_copy(&mut self, topic: &str) -> Log {
         self.until(|pair| {
-            let (source, copy) =
-                (requests::log(&mut pair.source, topic, 0)?, requests::log(&mut pair.target, topic, 0)?);
+            let source = requests::log(&mut pair.source, topic, 0)?;
+            let copy = requests::log(&mut pair.target, topic, 0)?;
             ((source.start, source.end, source.checksummed()) == (copy.start, copy.end, copy.checksummed()))
                 .then_some(copy)
         })

@@ -17,14 +17,16 @@ fn set_start(world: &mut World, start_offset: Offset) {
     world.commit(1, "g", "t", 0);
     let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset }];
     let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
-    let (request, conn) = (AlterShareGroupOffsetsRequest { group_id: "q".into(), topics }, world.connect(1));
+    let request = AlterShareGroupOffsetsRequest { group_id: "q".into(), topics };
+    let conn = world.connect(1);
     let response = call::<AlterShareGroupOffsets>(world, conn, 0, &request);
     assert_eq!(response.responses[0].partitions[0].error_code, 0);
 }
 
 fn start(world: &mut World) -> Offset {
     let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: "q".into(), topics: None }];
-    let (request, conn) = (DescribeShareGroupOffsetsRequest { groups }, world.connect(1));
+    let request = DescribeShareGroupOffsetsRequest { groups };
+    let conn = world.connect(1);
     call::<DescribeShareGroupOffsets>(world, conn, 0, &request).groups[0].topics[0].partitions[0].start_offset
 }
 
@@ -50,13 +52,15 @@ fn the_settings_for_waiting_follow() {
     });
     let resources =
         vec![AlterConfigsResource { resource_type: GROUP, resource_name: "q".into(), configs: configs.into() }];
-    let (request, conn) = (IncrementalAlterConfigsRequest { resources, validate_only: false }, pair.source.connect(1));
+    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+    let conn = pair.source.connect(1);
     assert_eq!(call::<IncrementalAlterConfigs>(&mut pair.source, conn, 1, &request).responses[0].error_code, 0);
     pair.create(&[]);
     pair.run(2 * SYNC_MS);
     let resources =
         vec![DescribeConfigsResource { resource_type: GROUP, resource_name: "q".into(), configuration_keys: None }];
-    let (request, conn) = (DescribeConfigsRequest { resources, ..Default::default() }, pair.target.connect(1));
+    let request = DescribeConfigsRequest { resources, ..Default::default() };
+    let conn = pair.target.connect(1);
     let response = call::<DescribeConfigs>(&mut pair.target, conn, 4, &request);
     for (name, value) in settings {
         let copy = response.results[0].configs.iter().find(|config| config.name == name);

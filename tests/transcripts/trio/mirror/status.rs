@@ -12,7 +12,8 @@ use kq::error::ErrorCode;
 fn the_status_has_the_lag_the_last_contact_and_the_last_syncs() {
     let mut pair = Pair::mirroring(&IDS, &["a"]);
     pair.run(2 * SYNC_MS);
-    let (mirror, status) = (pair.status(), pair.partition());
+    let mirror = pair.status();
+    let status = pair.partition();
     assert_eq!((status.copied_offset, status.source_start_offset, status.source_end_offset), (1, 0, 1));
     assert!(mirror.source_cluster_id.is_some() && mirror.problems.is_empty(), "{mirror:#?}");
     for age_ms in [status.lag_ms, status.contact_age_ms, mirror.topic_sync_age_ms, mirror.group_sync_age_ms] {
@@ -31,7 +32,8 @@ fn the_status_has_the_lag_the_last_contact_and_the_last_syncs() {
     ]);
     pair.network = Network::Refusing;
     pair.run(20_000);
-    let (mirror, status) = (pair.status(), pair.partition());
+    let mirror = pair.status();
+    let status = pair.partition();
     assert!(status.delay.is_some() && status.failure.is_none() && !mirror.problems.is_empty(), "{mirror:#?}");
     for age_ms in [status.contact_age_ms, mirror.topic_sync_age_ms, mirror.group_sync_age_ms] {
         assert!(age_ms >= 18_000, "{mirror:#?}");

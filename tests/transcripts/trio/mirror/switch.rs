@@ -8,7 +8,8 @@ use kq::api::manage_switch::{ABORT, BEGIN, LIFT_FENCE, ManageSwitch, ManageSwitc
 use kq::error::ErrorCode;
 
 fn step(pair: &mut Pair, action: i8, epoch: i64, fenced: &[&str]) -> ErrorCode {
-    let (name, topics) = (request(MirrorAction::Promote).name, fenced.iter().map(|topic| (*topic).into()).collect());
+    let name = request(MirrorAction::Promote).name;
+    let topics = fenced.iter().map(|topic| (*topic).into()).collect();
     let request = ManageSwitchRequest { name, action, epoch, is_goal: true, topics, ..Default::default() };
     let conn = connect(&mut pair.target);
     ErrorCode::from_code(call::<ManageSwitch>(&mut pair.target, conn, 0, &request).error_code)

@@ -49,7 +49,8 @@ fn decode(body: &[u8]) -> Fetched {
     let response = ShareFetchResponse::read(body, VERSION).expect("a response");
     let empty = PartitionData::default();
     let data = response.responses.first().and_then(|topic| topic.partitions.first()).unwrap_or(&empty);
-    let (mut acquired, mut offsets) = (Vec::new(), Vec::new());
+    let mut acquired = Vec::new();
+    let mut offsets = Vec::new();
     for range in &data.acquired_records {
         append(&mut acquired, (range.first_offset, range.last_offset, range.delivery_count));
     }
@@ -136,7 +137,8 @@ impl Consumer {
 
     /// Accepts every available record and reports the other offsets as gaps. Returns the accepted offsets.
     pub fn drain(&mut self, world: &mut World) -> Vec<Offset> {
-        let (mut accepted, mut acknowledgements) = (Vec::new(), Vec::new());
+        let mut accepted = Vec::new();
+        let mut acknowledgements = Vec::new();
         loop {
             let fetched = self.fetch_with(world, 500, &acknowledgements);
             assert_eq!([fetched.code, fetched.acknowledge_code], [ErrorCode::None; 2]);

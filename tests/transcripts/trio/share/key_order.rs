@@ -38,7 +38,8 @@ fn after_a_planned_change_of_leader_only_the_keys_that_are_still_in_use_wait() {
     let leader = demote(&mut world, roles.leader);
     first.acknowledge(&mut world, &[(2, 2, Accept)]);
     world.disconnect(first.conn);
-    let (mut second, changed_at) = (Consumer::new(&mut world, group, leader, "two"), world.now);
+    let mut second = Consumer::new(&mut world, group, leader, "two");
+    let changed_at = world.now;
     let mut next = |world: &mut World| world.retry(|world| Some(second.fetch(world, 500)).filter(|it| !it.is_empty()));
     assert_eq!(next(&mut world), [(3, 3, 1)]);
     assert!(world.now < changed_at + 3_000);

@@ -101,7 +101,8 @@ fn call_at<A: Api>(world: &mut World, node: NodeId, version: i16, request: &A::R
 fn produce_batch(world: &mut World, leader: NodeId, codec: Codec, key: &str, records: usize) {
     let mut builder = Builder::new(codec, None);
     (0..records).for_each(|i| builder.push(world.now, Some(key.as_bytes()), Some(i.to_string().as_bytes()), &[]));
-    let (conn, topic_data) = (world.connect(leader), vec![topic_data("a", builder.finish())]);
+    let conn = world.connect(leader);
+    let topic_data = vec![topic_data("a", builder.finish())];
     world.send(conn, 9, &ProduceRequest { acks: -1, timeout_ms: 5_000, topic_data, ..Default::default() });
     produce_reply(world, conn, 9).expect("an accepted batch");
 }

@@ -32,7 +32,9 @@ pub fn decode(body: &[u8]) -> Result<Fetched, ErrorCode> {
     result_of(partition.error_code)?;
     let listed = partition.aborted_transactions.as_ref().expect("a list of aborted transactions");
     let aborted: Vec<_> = listed.iter().map(|entry| (entry.producer_id, entry.first_offset)).collect();
-    let (mut upcoming, mut dropping, mut values) = (VecDeque::from(aborted.clone()), BTreeSet::new(), Vec::new());
+    let mut upcoming = VecDeque::from(aborted.clone());
+    let mut dropping = BTreeSet::new();
+    let mut values = Vec::new();
     for batch in record::batches(partition.records.as_ref().map_or(&[], |records| records.bytes())) {
         let (header, bytes) = batch.expect("a batch");
         while let Some((producer_id, _)) = upcoming.pop_front_if(|(_, first)| *first <= header.last_offset()) {
@@ -48,7 +50,8 @@ pub fn decode(body: &[u8]) -> Result<Fetched, ErrorCode> {
             }
         }
     }
-    let (last_stable_offset, high_watermark) = (partition.last_stable_offset, partition.high_watermark);
+    let last_stable_offset = partition.last_stable_offset;
+    let high_watermark = partition.high_watermark;
     Ok(Fetched { last_stable_offset, high_watermark, aborted, values })
 }
 

@@ -73,7 +73,8 @@ fn old_versions_get_old_error_codes() {
     }
     // Neither partition was added to the transaction.
     for (newer, code) in [(0, ErrorCode::InvalidTxnState), (1, ErrorCode::TransactionAbortable)] {
-        let (conn, data) = (world.connect(1), topic_data("a", current.batch(world.now, 0, "v")));
+        let conn = world.connect(1);
+        let data = topic_data("a", current.batch(world.now, 0, "v"));
         current.send(&mut world, conn, 10 + newer, vec![data]);
         assert_eq!(produce_reply(&mut world, conn, 10 + newer), Err(code));
         assert_eq!(current.commit_offset(&mut world, 3 + newer, "g", 2), Err(code));

@@ -42,7 +42,8 @@ fn three_nodes() -> (World, Roles) {
     world.await_ready(&IDS);
     let coordinator = producer::find_coordinator(&mut world, "x");
     let others: Vec<NodeId> = IDS.into_iter().filter(|id| *id != coordinator).collect();
-    let (a, b) = (others[0], others[1]);
+    let a = others[0];
+    let b = others[1];
     world.create_on("a", &[a, b, coordinator], &[]);
     world.create_on("b", &[b, a, coordinator], &[]);
     (world, Roles { coordinator, a, b })

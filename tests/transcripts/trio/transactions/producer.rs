@@ -124,7 +124,8 @@ impl Producer {
         sequence: i32,
         value: &str,
     ) -> Result<Offset, ErrorCode> {
-        let (conn, data) = (world.connect(leader), topic_data(topic, self.batch(world.now, sequence, value)));
+        let conn = world.connect(leader);
+        let data = topic_data(topic, self.batch(world.now, sequence, value));
         self.send(world, conn, self.produce_version(), vec![data]);
         produce_reply(world, conn, self.produce_version())
     }

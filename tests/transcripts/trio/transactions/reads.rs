@@ -39,7 +39,8 @@ fn every_replica_holds_the_last_stable_offset_until_the_marker_is_replicated() {
         assert_eq!([a, b].map(|node| ends(&mut world, (node, "a"))), [(0, 2); 2]);
         world.release();
         world.settle();
-        let (aborted, values) = (vec![(producer.id, 0)], vec!["plain".to_owned()]);
+        let aborted = vec![(producer.id, 0)];
+        let values = vec!["plain".to_owned()];
         let expected = Fetched { last_stable_offset: 3, high_watermark: 3, aborted, values };
         for node in [a, b] {
             assert_eq!(fetch(&mut world, (node, "a"), 0), expected);

@@ -70,7 +70,8 @@ fn a_marker_voids_a_verification_that_is_in_flight() {
         let mut producer = Producer::new(&mut world, "x", protocol);
         producer.prepare(&mut world, "a");
         world.hold(Hold::RepliesFrom(coordinator, Channel::Verify));
-        let (conn, data) = (world.connect(a), topic_data("a", producer.batch(world.now, 0, "v")));
+        let conn = world.connect(a);
+        let data = topic_data("a", producer.batch(world.now, 0, "v"));
         producer.send(&mut world, conn, producer.produce_version(), vec![data]);
         world.settle();
         producer.abort(&mut world);

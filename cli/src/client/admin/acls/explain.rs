@@ -145,7 +145,8 @@ impl Policy {
     }
 
     fn caveats(&self, acls: &Acls, request: Request<'_>, is_allowed: bool) -> Vec<String> {
-        let (mut caveats, obstacle) = (Vec::new(), &self.obstacle);
+        let mut caveats = Vec::new();
+        let obstacle = &self.obstacle;
         if let Some(class) = &self.custom_authorizer {
             caveats.push(format!("the broker's authorizer is {class}, which may decide differently"));
         }

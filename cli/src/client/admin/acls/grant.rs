@@ -42,7 +42,8 @@ impl Operations {
     /// # Errors
     /// A usage failure that lists the type's operations.
     pub fn checked_on(&self, kind: ResourceKind) -> Result<BTreeSet<Operation>, Failure> {
-        let (operations, noun) = (self.on(kind), lower_case(kind.name()));
+        let operations = self.on(kind);
+        let noun = lower_case(kind.name());
         let is_foreign = |operation: &Operation| *operation != Operation::All && !kind.operations().contains(operation);
         let mistake = match operations.iter().copied().find(is_foreign) {
             Some(operation) => format!("a {noun} has no operation {}", lower_case(operation.name())),
@@ -95,7 +96,9 @@ impl Grant {
             for operation in self.operations.checked_on(kind)? {
                 for principal in &self.principals {
                     for host in &hosts {
-                        let (name, principal, host) = (name.clone(), principal.clone(), host.clone());
+                        let name = name.clone();
+                        let principal = principal.clone();
+                        let host = host.clone();
                         let acl = Acl { kind, pattern, name, principal, host, operation, permission };
                         acl.check().map_err(Failure::usage)?;
                         acls.insert(acl);

@@ -182,7 +182,8 @@ fn consumer_member(member: &consumer::Member<'_>) -> Member {
         let topics = assignment.topic_partitions.iter();
         sorted(topics.map(|topic| (topic.topic_name.to_string(), topic.partitions.clone())))
     };
-    let (assigned, target) = (partitions(&member.assignment), partitions(&member.target_assignment));
+    let assigned = partitions(&member.assignment);
+    let target = partitions(&member.target_assignment);
     let names = member.subscribed_topic_names.iter().chain(&member.subscribed_topic_regex);
     Member {
         id: member.member_id.to_string(),

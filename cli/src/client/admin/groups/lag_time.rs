@@ -78,7 +78,9 @@ pub fn add_times(kafka: &mut Kafka, groups: &mut [GroupOffsets], timeout: Durati
             }
         }
     }
-    let (until, deadline, mut failure) = (Instant::now() + timeout, kafka.deadline(), None);
+    let until = Instant::now() + timeout;
+    let deadline = kafka.deadline();
+    let mut failure = None;
     let mut by_topic: BTreeMap<String, Vec<&mut PartitionLag>> = BTreeMap::new();
     kafka.set_deadline(until);
     for (leader, mut lines) in by_leader {
@@ -144,7 +146,8 @@ fn ask_leader(kafka: &mut Kafka, leader: NodeId, lines: &mut [Behind<'_>]) -> Re
         });
     }
     let answer = kafka.call::<DescribeLagTimes>(To::Broker(leader), &request)?;
-    let (response, mut result) = (answer.read()?, Ok(()));
+    let response = answer.read()?;
+    let mut result = Ok(());
     check(response.error_code, "the lag in seconds", None)?;
     for ((line, _), it) in lines.iter_mut().zip(response.times) {
         let age_ms = (it.age_ms >= 0).then_some(it.age_ms);
@@ -193,7 +196,8 @@ fn read_times(
             .collect();
         let found = first_timestamps(kafka, &mut fetchers, unread, &stable_ends, until)?;
         for line in round {
-            let (key, unread) = (key_of(line), range(line));
+            let key = key_of(line);
+            let unread = range(line);
             // One missing offset may have been a transaction marker.
             let is_overtaken = position_of(line) >= 0 && unread.start - position_of(line) > 1;
             let time = found.get(&key.1).map(|timestamp| {
@@ -227,7 +231,8 @@ fn first_timestamps(
     stable_ends: &BTreeMap<TopicPartition, i64>,
     until: Instant,
 ) -> Result<BTreeMap<i32, i64>, Failure> {
-    let (mut found, mut width) = (BTreeMap::new(), WINDOW_GROWTH);
+    let mut found = BTreeMap::new();
+    let mut width = WINDOW_GROWTH;
     loop {
         unread.retain(|key, range| !range.is_empty() && !found.contains_key(&key.1));
         if unread.is_empty() {

@@ -102,7 +102,8 @@ pub fn offsets_of(
         let assigned = owners(&group.described);
         group.partitions.retain_mut(|line| {
             let (Some(partition), None) = (&line.partition, &line.committed) else { return true };
-            (line.start, line.end) = (starts.get(partition).copied(), ends.get(partition).copied());
+            line.start = starts.get(partition).copied();
+            line.end = ends.get(partition).copied();
             // An empty partition that the group has never used would only lengthen the listing.
             assigned.contains_key(partition) || line.lag() != Some(0)
         });

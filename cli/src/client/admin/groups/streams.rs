@@ -237,7 +237,8 @@ fn read_member(member: &wire::Member<'_>, topology: &Topology) -> Member {
         let tasks = active.filter_map(|(_, id)| Some((topology.tasks.get(&id)?, id.partition)));
         sorted(tasks.flat_map(|(task, index)| task.topics.iter().map(move |topic| (topic.clone(), vec![index]))))
     };
-    let (assigned, target) = (partitions(&member.assignment), partitions(&member.target_assignment));
+    let assigned = partitions(&member.assignment);
+    let target = partitions(&member.target_assignment);
     Member {
         id: member.member_id.to_string(),
         instance: member.instance_id.as_ref().map(|id| id.to_string()),

@@ -289,7 +289,10 @@ impl MirrorTopic {
             partitions: described.partitions.iter().map(MirrorPartition::new).collect(),
         };
         if topic.is_stopped() {
-            topic.partitions.iter_mut().for_each(|p| (p.lag_ms, p.contact_age_ms) = (None, None));
+            topic.partitions.iter_mut().for_each(|p| {
+                p.lag_ms = None;
+                p.contact_age_ms = None;
+            });
         }
         topic
     }
@@ -347,7 +350,8 @@ impl MirrorTopic {
         let size = |partition: &MirrorPartition| -> Option<i128> {
             Some((partition.source_end_offset? - partition.source_start_offset.unwrap_or(0)).into())
         };
-        let (lag, total) = (i128::from(self.lag()?), self.following().iter().map(size).sum::<Option<i128>>()?);
+        let lag = i128::from(self.lag()?);
+        let total = self.following().iter().map(size).sum::<Option<i128>>()?;
         if lag == 0 { Some(100) } else { i64::try_from((total - lag).max(0) * 100 / total.max(1)).ok() }
     }
 
@@ -450,7 +454,8 @@ mod tests {
     fn partitions_with_the_same_reason_are_one_finding() {
         let mut topic = topic(&[(0, 0, 0); 3]);
         for (index, partition) in (0..).zip(&mut topic.partitions) {
-            (partition.index, partition.delay) = (index, Some("unreachable".into()));
+            partition.index = index;
+            partition.delay = Some("unreachable".into());
         }
         topic.partitions[1].failure = Some("truncated".into());
         let texts: Vec<String> = topic.findings().iter().map(Finding::text).collect();

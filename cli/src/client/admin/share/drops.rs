@@ -20,7 +20,9 @@ const REASONS: [&str; 4] =
     ["deleted before they were processed", "rejected", "at the delivery limit", "removed by compaction"];
 
 pub(super) fn warnings(kafka: &mut Kafka, offsets: &GroupOffsets) -> Vec<String> {
-    let (group, mut warnings, mut by_topic) = (&offsets.described.group, Vec::new(), BTreeMap::new());
+    let group = &offsets.described.group;
+    let mut warnings = Vec::new();
+    let mut by_topic = BTreeMap::new();
     let name = excerpt(group);
     // A broker keeps its counts when it loses a partition.
     for broker in Vec::from_iter(kafka.cluster.brokers.keys().copied()) {
@@ -68,7 +70,8 @@ fn deleted_ahead(kafka: &mut Kafka, offsets: &GroupOffsets) -> Result<BTreeMap<S
     let starts =
         offsets.partitions.iter().filter_map(|row| Some((row.partition.clone()?, row.committed.as_ref()?.offset)));
     let (keys, starts): (Vec<TopicPartition>, Vec<i64>) = starts.filter(|(_, start)| *start >= 0).unzip();
-    let (earliest, mut by_topic) = (list_offsets(kafka, &keys, EARLIEST)?, BTreeMap::new());
+    let earliest = list_offsets(kafka, &keys, EARLIEST)?;
+    let mut by_topic = BTreeMap::new();
     for (key, start) in keys.into_iter().zip(starts) {
         if let Some(Ok((first, _))) = earliest.get(&key)
             && *first > start

@@ -214,7 +214,8 @@ impl ShareGroup {
     }
 
     fn find_dead_letter_problem(&mut self) -> Result<Option<String>, Failure> {
-        let (kafka, group) = (&mut self.kafka, self.name.as_str());
+        let kafka = &mut self.kafka;
+        let group = self.name.as_str();
         let configs = Configs::read(kafka, ResourceKind::Group, group)?;
         let Some(topic) = configs.get(DEAD_LETTER_TOPIC) else {
             return Ok(Some(format!(

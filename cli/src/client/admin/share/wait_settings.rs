@@ -86,7 +86,8 @@ impl WaitOptions {
         }
         let (flags, pairs): (Vec<&str>, Vec<String>) =
             self.given().into_iter().map(|(flag, name, value)| (flag, format!("{name}={value}"))).unzip();
-        let (flags, pairs) = (flags.join(" and "), pairs.join(" "));
+        let flags = flags.join(" and ");
+        let pairs = pairs.join(" ");
         failure.message = format!("setting {flags} needs ALTER_CONFIGS on the group: {}", failure.message);
         failure.hint(format!(
             "ask an administrator to run `kq config set group {} {pairs}`; kq then needs only DESCRIBE_CONFIGS",
@@ -100,7 +101,8 @@ impl WaitOptions {
         let described = describe_configs(kafka, std::slice::from_ref(&entity), Documented::No);
         let settings =
             described.and_then(|mut all| all.remove(0)).map_err(|failure| self.explain_denial(failure, group))?;
-        let (mut changes, mut pairs) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut pairs = Vec::new();
         for (flag, name, wanted) in self.given() {
             let current = settings.iter().find(|setting| setting.name == name);
             match current.and_then(|setting| Some((setting.value.as_deref()?, setting.source))) {

@@ -193,7 +193,8 @@ impl Waits {
         // A reader moves its client's deadline, so it gets a client of its own.
         let mut settings = kafka.settings().clone();
         settings.timeout = TIMEOUT;
-        let (mut client, started) = (Kafka::new(settings), Instant::now());
+        let mut client = Kafka::new(settings);
+        let started = Instant::now();
         for ((offset, _), row) in blocked.into_iter().take(KEYS_MAX).take_while(|_| started.elapsed() < TIMEOUT) {
             match read_key(&mut client, &row.partition, offset) {
                 Ok(key) => row.key = key,
@@ -221,7 +222,8 @@ fn delayed_from(
 
 fn read_key(kafka: &mut Kafka, partition: &TopicPartition, offset: i64) -> Result<Option<String>, Failure> {
     kafka.refresh(&[partition.0.as_str()])?;
-    let (mut reader, mut key) = (Reader::new(kafka)?, None);
+    let mut reader = Reader::new(kafka)?;
+    let mut key = None;
     reader.read(kafka, partition, offset..offset.saturating_add(1), &mut |record| {
         key = record.key.map(|bytes| excerpt(&String::from_utf8_lossy(bytes)));
     })?;

@@ -61,7 +61,8 @@ pub struct Row {
 
 /// Creates the topics. Returns the rows in the order of their names, and the failures.
 pub fn create(kafka: &mut Kafka, new: &NewTopics<'_>) -> Result<(Vec<Row>, Vec<Failure>), Failure> {
-    let (assignments, configs) = (new.assignments, new.configs);
+    let assignments = new.assignments;
+    let configs = new.configs;
     let template = CreatableTopic {
         name: "".into(),
         num_partitions: new.partitions.filter(|_| assignments.is_empty()).unwrap_or(-1),
@@ -72,7 +73,8 @@ pub fn create(kafka: &mut Kafka, new: &NewTopics<'_>) -> Result<(Vec<Row>, Vec<F
             .map(|(name, value)| CreatableTopicConfig { name: (*name).into(), value: Some((*value).into()) })
             .collect(),
     };
-    let (mut rows, mut failures) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut failures = Vec::new();
     let topics = new.names.iter().map(|name| CreatableTopic { name: name.as_str().into(), ..template.clone() });
     for topic in create_topics(kafka, &topics.collect::<Vec<_>>(), new.dry_run)? {
         let TopicResult { name, code, message, details: Created { id, partitions, replication_factor, warning } } =

@@ -44,7 +44,8 @@ pub struct Row {
 
 /// Deletes the topics, whose metadata must be cached. Returns the rows in the order of their names, and the failures.
 pub fn delete(kafka: &mut Kafka, names: &[String], if_exists: bool) -> Result<(Vec<Row>, Vec<Failure>), Failure> {
-    let (mut rows, mut failures) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut failures = Vec::new();
     for TopicResult { name, code, message, .. } in delete_all(kafka, names)? {
         let result = match code {
             ErrorCode::None => Deletion::Deleted,

@@ -132,7 +132,8 @@ pub fn dry_run_rows(
         .and_then(|config| config.value);
     let only_compacts = policy.is_some_and(|policy| policy.contains("compact") && !policy.contains("delete"));
     let partitions: Vec<TopicPartition> = targets.keys().cloned().collect();
-    let (starts, ends) = (list_offsets(kafka, &partitions, EARLIEST)?, list_offsets(kafka, &partitions, LATEST)?);
+    let starts = list_offsets(kafka, &partitions, EARLIEST)?;
+    let ends = list_offsets(kafka, &partitions, LATEST)?;
     let row = |(partition, &offset): (&TopicPartition, &i64)| {
         let start = match (starts.get(partition), ends.get(partition)) {
             _ if only_compacts || is_protected => Err(ErrorCode::PolicyViolation),

@@ -95,7 +95,8 @@ pub fn resolve(
     let mut reset = Reset::default();
     for (partition, requested_offset) in requested {
         let of = |offsets: &BTreeMap<TopicPartition, i64>| offsets.get(&partition).copied().unwrap_or(0);
-        let (start, end) = (of(&starts), of(&ends));
+        let start = of(&starts);
+        let end = of(&ends);
         let committed = current.get(&partition).map(|committed| committed.offset);
         let offset = match target {
             Target::Earliest => start,

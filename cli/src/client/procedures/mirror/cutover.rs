@@ -28,7 +28,8 @@ pub fn await_stopped(
     timeout: Option<Duration>,
 ) -> Result<Mirror, Failure> {
     let follow_up = format!("the controller continues; follow it with `kq mirror status {name}`");
-    let (began, mut shown) = (Instant::now(), None);
+    let began = Instant::now();
+    let mut shown = None;
     let mut answered = began;
     loop {
         kafka.reset_deadline();

@@ -149,7 +149,8 @@ fn token_owners(kafka: &mut Kafka) -> Result<Items, Failure> {
 }
 
 fn compare(target: &mut Kafka, source: Inventory, scope: &Scope<'_>) -> Vec<String> {
-    let (mut lines, mut unknown) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut unknown = Vec::new();
     let will_copy = |name: &str, default: bool| scope.is_planned && flag(scope.settings, name, default);
     target.reset_deadline();
     if let Some((theirs, ours)) = both("SCRAM users", source.users, users(target), &mut unknown) {

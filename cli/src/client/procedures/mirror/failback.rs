@@ -67,7 +67,8 @@ impl<'a> Pair<'a> {
     /// A step is refused, or makes no progress.
     pub fn run(&mut self, failback: &mut Failback) -> Result<Step, Failure> {
         // When each text first appeared. A stuck step may alternate between several.
-        let (mut seen, mut shown) = (BTreeMap::<String, Instant>::new(), BTreeMap::<String, Instant>::new());
+        let mut seen = BTreeMap::<String, Instant>::new();
+        let mut shown = BTreeMap::<String, Instant>::new();
         let mut changed = Instant::now();
         loop {
             let step = failback.advance(self);

@@ -83,7 +83,8 @@ pub fn plan(
     name: &str,
     settings: &BTreeMap<String, String>,
 ) -> Result<Plan, Failure> {
-    let (topic_selection, group_selection) = (Selection::of_topics(settings)?, Selection::of_groups(settings)?);
+    let topic_selection = Selection::of_topics(settings)?;
+    let group_selection = Selection::of_groups(settings)?;
     let mut problems = Vec::new();
     source.reset_deadline();
     source.refresh_all().map_err(at_source)?;
@@ -104,7 +105,8 @@ pub fn plan(
     for mirror in list_mirrors(kafka)?.iter().filter(|mirror| mirror.name == name) {
         taken.retain(|topic| mirror.select(std::slice::from_ref(topic)).is_err());
     }
-    let (brokers, default_factor) = (kafka.cluster.brokers.len(), default_replication_factor(kafka));
+    let brokers = kafka.cluster.brokers.len();
+    let default_factor = default_replication_factor(kafka);
     let chosen_factor =
         settings.get(kq::declared!(Mirror, "replication.factor")).and_then(|text| text.parse::<usize>().ok());
 

@@ -36,7 +36,8 @@ mod tests {
 
     #[test]
     fn the_estimate_follows_the_recent_rate() {
-        let (mut history, start) = (LagHistory::default(), Instant::now());
+        let mut history = LagHistory::default();
+        let start = Instant::now();
         let samples = [(0, 500), (1, 1_000), (2, 900), (3, 800), (40, 700), (80, 600), (120, 600), (121, 0)];
         let left = samples.map(|(seconds, lag)| history.seconds_left(start + Duration::from_secs(seconds), Some(lag)));
         assert_eq!(left, [None, None, Some(9), Some(8), Some(259), Some(240), None, Some(0)]);

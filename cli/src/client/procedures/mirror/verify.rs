@@ -239,7 +239,8 @@ fn compare_logs(
     verified: &mut Verified,
 ) -> Result<(), Failure> {
     let range = verified.range.clone();
-    let (mut position, mut step) = (range.start, 0);
+    let mut position = range.start;
+    let mut step = 0;
     while position < range.end {
         let (theirs, ours) = match (source.at(position).map_err(at_source)?, copy.at(position)?) {
             (Found::StartsAt(start), _) | (_, Found::StartsAt(start)) => {

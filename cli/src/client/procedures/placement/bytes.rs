@@ -32,8 +32,9 @@ pub fn swap_replicas(layout: &mut Layout<'_>) -> bool {
 
 /// Whether `high` has clearly more bytes than `low`, and one of them is outside the tolerance.
 fn is_uneven(layout: &Layout<'_>, high: usize, low: usize, mean: i128) -> bool {
-    let (high, low, tolerance) =
-        (layout.weighted_bytes(high), layout.weighted_bytes(low), mean * TOLERANCE_PERCENT / 100);
+    let high = layout.weighted_bytes(high);
+    let low = layout.weighted_bytes(low);
+    let tolerance = mean * TOLERANCE_PERCENT / 100;
     high - low > tolerance.max(GAIN_BYTES_MIN) && (high > mean + tolerance || low < mean - tolerance)
 }
 

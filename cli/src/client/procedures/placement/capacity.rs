@@ -143,7 +143,8 @@ impl Storage {
     fn limit_for(&self, brokers: &[CandidateBroker]) -> DiskLimit {
         let open = brokers.iter().filter(|broker| !self.cordoned.contains(&broker.id));
         let used = open.map(|broker| self.disks.get(&broker.id).map_or(0, |disk| disk.used * 100 / disk.total));
-        let (least, most) = (used.clone().min().unwrap_or(0), used.max().unwrap_or(0));
+        let least = used.clone().min().unwrap_or(0);
+        let most = used.max().unwrap_or(0);
         if most >= i128::from(self.limit.percent()) && most - least <= 1 { DiskLimit::new(100) } else { self.limit }
     }
 

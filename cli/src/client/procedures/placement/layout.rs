@@ -300,7 +300,8 @@ impl<'a> Layout<'a> {
     /// Returns the lowest rank and its partition among a sample of a broker's partitions. `rank` returns `None` for a
     /// partition that does not qualify.
     pub fn best<R: Ord>(&self, broker: usize, search: Search, rank: impl Fn(usize) -> Option<R>) -> Option<(R, usize)> {
-        let (hosted, cursor) = (&self.hosted[broker], &self.cursors[broker]);
+        let hosted = &self.hosted[broker];
+        let cursor = &self.cursors[broker];
         let start = cursor.get();
         let mut best: Option<(R, usize)> = None;
         for (seen, partition) in hosted.range(start..).chain(hosted.range(..start)).copied().enumerate() {

@@ -48,7 +48,8 @@ impl Storage {
         for (id, dirs) in brokers {
             let online: Vec<&LogDir> = dirs.iter().filter(|dir| dir.error.is_none()).collect();
             for log in online.iter().flat_map(|dir| &dir.parts).filter(|log| !log.is_future) {
-                let (partition, size) = ((log.topic.clone(), log.partition), u64::try_from(log.bytes).unwrap_or(0));
+                let partition = (log.topic.clone(), log.partition);
+                let size = u64::try_from(log.bytes).unwrap_or(0);
                 held.extend(moves.get_key_value(&partition).map(|(moving, _)| ((*id, moving), size)));
                 let largest = storage.sizes.entry(partition).or_default();
                 *largest = size.max(*largest);
@@ -88,7 +89,8 @@ fn space(dirs: &[&LogDir]) -> Option<(i128, i128)> {
     let mut systems: Vec<(i128, i128, i128)> = Vec::new();
     for dir in dirs {
         let total = i128::from(dir.total_bytes.filter(|bytes| *bytes > 0)?);
-        let (used, logs) = ((total - i128::from(dir.usable_bytes?)).max(0), i128::from(dir.bytes));
+        let used = (total - i128::from(dir.usable_bytes?)).max(0);
+        let logs = i128::from(dir.bytes);
         let drift = DRIFT_BYTES_MAX.min(total / 100);
         let shared = systems.iter().position(|&(other_total, other_used, other_logs)| {
             other_total == total && (other_used - used).abs() <= drift && other_logs + logs <= used + drift

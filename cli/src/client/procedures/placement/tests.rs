@@ -35,7 +35,8 @@ impl Case {
         let mut rng = Rng::new(seed);
         let (brokers_max, topics_max, partitions_max) = shape.limits;
         let count = 2 + rng.below(brokers_max - 1);
-        let (drained, used) = (rng.below(3), 1 + rng.below(count));
+        let drained = rng.below(3);
+        let used = 1 + rng.below(count);
         let brokers = (0..count).map(|id| broker(id, shape.racks.then(|| rng.below(3)))).collect();
         let pool: Vec<i32> = (0..used).chain(100..100 + drained).map(|id| id as i32).collect();
         let factor_max = pool.len().min(count).min(4);
@@ -46,7 +47,8 @@ impl Case {
                 factor = 1 + rng.below(factor_max);
             }
             let scale = if shape.sizes { rng.below(4) } else { 0 };
-            let (width, start) = (factor + rng.below(pool.len() - factor + 1), rng.below(pool.len()));
+            let width = factor + rng.below(pool.len() - factor + 1);
+            let start = rng.below(pool.len());
             for index in 0..1 + rng.below(partitions_max) {
                 let mut free: Vec<i32> = pool.iter().copied().cycle().skip(start).take(width).collect();
                 let replicas = (0..factor).map(|taken| free.remove(rng.below(width - taken))).collect();
@@ -248,7 +250,8 @@ fn leaders_are_evened_through_other_brokers_without_copying() {
 
 #[test]
 fn single_replica_partitions_move_to_even_out_leaders() {
-    let (single, pair): (&[i32], &[i32]) = (&[0], &[1, 2]);
+    let single: &[i32] = &[0];
+    let pair: &[i32] = &[1, 2];
     let before = Case::of(&[[(single, 0); 3], [(pair, 0); 3]].concat(), &[None; 3]);
     let after = before.balanced();
     assert_eq!((after.replicas(), after.leaders(), before.moves_to(&after)), (vec![3; 3], vec![2; 3], 2));
@@ -288,7 +291,8 @@ fn the_choice_of_replicas_evens_out_bytes() {
 #[test]
 fn replicas_are_swapped_only_if_it_is_worth_copying() {
     let moves = |sizes: [u64; 4]| {
-        let (first, second): (&[i32], &[i32]) = (&[0], &[1]);
+        let first: &[i32] = &[0];
+        let second: &[i32] = &[1];
         let partitions: Vec<(&[i32], u64)> = [first, first, second, second].into_iter().zip(sizes).collect();
         let before = Case::of(&partitions, &[None; 2]);
         before.moves_to(&before.balanced())
@@ -354,7 +358,8 @@ fn spreading_gives_only_moved_replicas_a_better_rack() {
 
 #[test]
 fn small_topics_are_not_all_spread_to_the_first_broker() {
-    let (single, triple): (&[i32], &[i32]) = (&[9], &[7, 8, 9]);
+    let single: &[i32] = &[9];
+    let triple: &[i32] = &[7, 8, 9];
     assert_eq!(Case::of(&[(single, 0); 6], &[None; 3]).spread().replicas(), [2; 3]);
     assert_eq!(Case::of(&[(triple, 0); 6], &[None; 3]).spread().leaders(), [2; 3]);
     let too_few = Case::of(&[(single, 0), (triple, 0)], &[None; 2]);

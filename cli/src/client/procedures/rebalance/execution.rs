@@ -285,7 +285,9 @@ impl<'a> Execution<'a> {
         let mut topics: Vec<&str> = batch.iter().map(|(partition, _)| partition.0.as_str()).collect();
         topics.dedup();
         kafka.refresh(&topics)?;
-        let (mut origins, mut copying, mut reassignments) = (Assignments::new(), Assignments::new(), BTreeMap::new());
+        let mut origins = Assignments::new();
+        let mut copying = Assignments::new();
+        let mut reassignments = BTreeMap::new();
         let mut factor = ReplicationFactorPolicy::Fixed;
         for &(partition, change) in batch {
             let Some(replicas) = cached_replicas(kafka, partition, change) else { continue };
@@ -397,7 +399,8 @@ impl<'a> Execution<'a> {
     fn elect_leaders(&mut self, kafka: &mut Kafka) -> Result<Status, Failure> {
         kafka.refresh_all()?;
         let demoted = list_demotions(kafka)?;
-        let (mut unelected, mut eligible) = (Vec::new(), Vec::new());
+        let mut unelected = Vec::new();
+        let mut eligible = Vec::new();
         for topic in kafka.cluster.topics.values() {
             for partition in topic.partitions.iter().filter(|one| one.leader != one.replicas.first().copied()) {
                 if partition.replicas.first().is_some_and(|preferred| demoted.contains_key(preferred)) {

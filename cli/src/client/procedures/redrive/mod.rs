@@ -195,7 +195,8 @@ impl Run<'_> {
             kafka.reset_deadline();
             kafka.require_topics(&[&partition.0])?;
             let log = log_offsets(kafka, partition)?;
-            let (group, sent) = (self.group, self.sent.entry(partition.0.clone()).or_default());
+            let group = self.group;
+            let sent = self.sent.entry(partition.0.clone()).or_default();
             self.reader.read(kafka, partition, from.offset.max(log.start)..log.end, &mut |record| {
                 let origin = Origin::parse(record, REDRIVEN, group).filter(|origin| origin.partition.0 == partition.0);
                 sent.extend(origin.map(|origin| origin.fingerprint(record.key, record.value)));
@@ -211,7 +212,8 @@ impl Run<'_> {
         partition: &TopicPartition,
         offsets: Range<i64>,
     ) -> Result<(), Failure> {
-        let (group, mut by_source) = (self.group, BTreeMap::<TopicPartition, Vec<DeadLetter>>::new());
+        let group = self.group;
+        let mut by_source = BTreeMap::<TopicPartition, Vec<DeadLetter>>::new();
         self.reader.read(kafka, partition, offsets, &mut |record| {
             if let Some(origin) = Origin::parse(record, DEAD_LETTER, group) {
                 let copy = Message { headers: Vec::new(), ..to_message(record) };
@@ -330,7 +332,8 @@ fn to_message(record: &Record<'_>) -> Message<'static> {
 /// Writes the messages in as few batches as the topic allows. They get the current time, because retention would soon
 /// remove records with their first timestamp.
 fn write(kafka: &mut Kafka, target: &TopicPartition, messages: &[Message<'_>], codec: Codec) -> Result<(), Failure> {
-    let (mut builder, now) = (Builder::new(codec, None), now_ms());
+    let mut builder = Builder::new(codec, None);
+    let now = now_ms();
     let fits = messages.iter().all(|message| {
         builder.push(now, message.key.as_deref(), message.value.as_deref(), &message.header_refs());
         messages.len() == 1 || builder.size() <= BATCH_BYTES_MAX

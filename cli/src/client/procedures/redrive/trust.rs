@@ -65,7 +65,9 @@ impl<'a> Verifier<'a> {
             self.skipped += 1;
             return Ok(());
         }
-        let (topic, index, offset) = (excerpt(&origin.partition.0), origin.partition.1, origin.offset);
+        let topic = excerpt(&origin.partition.0);
+        let index = origin.partition.1;
+        let offset = origin.offset;
         let why = match reason {
             Unconfirmed::TopicNotRead => format!("group {} has no start offset in that topic", self.group),
             Unconfirmed::RecordMayDiffer => {

@@ -146,7 +146,8 @@ pub fn list_with_points(kafka: &mut Kafka) -> Result<Vec<Backup>, Failure> {
     let mut backups = list(kafka)?;
     for backup in backups.iter_mut().filter(|backup| backup.error.is_none()) {
         let findings = inspect_backup(kafka, backup.id)?;
-        (backup.point_at, backup.copied_from) = (findings.point_at, findings.copied_from);
+        backup.point_at = findings.point_at;
+        backup.copied_from = findings.copied_from;
         backup.damage = findings.gaps.into_iter().map(|gap| gap.reason).collect();
     }
     Ok(backups)
@@ -392,9 +393,11 @@ pub fn await_records(kafka: &mut Kafka, outcomes: &mut [Outcome], reporter: &dyn
     };
     let total = remaining(&open);
     let progress = reporter.progress("restoring records", total);
-    let (timeout, mut advanced_at) = (kafka.settings().timeout, Instant::now());
+    let timeout = kafka.settings().timeout;
+    let mut advanced_at = Instant::now();
     while !open.is_empty() && advanced_at.elapsed() < timeout {
-        let (before, partitions) = (remaining(&open), open.keys().cloned().collect::<Vec<_>>());
+        let before = remaining(&open);
+        let partitions = open.keys().cloned().collect::<Vec<_>>();
         let mut names: Vec<&str> = partitions.iter().map(|(name, _)| name.as_str()).collect();
         names.dedup();
         kafka.reset_deadline();

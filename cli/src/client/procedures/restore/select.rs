@@ -85,7 +85,8 @@ pub fn topic(backups: &[&Backup], wanted: &str, is_renamed: bool) -> Result<Topi
         let topics = backups.iter().filter(|backup| backup.is_own == is_own).flat_map(|backup| &backup.topics);
         topics.filter(|topic| topic.id.to_text() == wanted || topic.name == wanted).collect()
     };
-    let (own, others) = (matching(true), matching(false));
+    let own = matching(true);
+    let others = matching(false);
     let is_eligible = |topic: &&Topic| !topic.is_replaced || topic.name != wanted;
     let mut candidates: Vec<&Topic> =
         own.iter().copied().filter(is_eligible).filter(|topic| is_renamed || topic.deleted_at.is_some()).collect();
@@ -131,7 +132,8 @@ mod tests {
     #[test]
     fn a_name_selects_one_topic_or_is_refused() {
         let check = |own: &[(u8, char)], other: &[(u8, char)], is_renamed: bool| {
-            let (own, other) = (backup(1, true, own), backup(2, false, other));
+            let own = backup(1, true, own);
+            let other = backup(2, false, other);
             topic(&[&own, &other], "t", is_renamed).ok().map(|topic| (topic.backup_id.0[0], topic.id.0[0]))
         };
         assert_eq!(check(&[], &[], false), None);
@@ -147,8 +149,10 @@ mod tests {
 
     #[test]
     fn several_other_clusters_need_a_choice() {
-        let (own, empty) = (backup(1, true, &[(7, 'l')]), backup(2, false, &[]));
-        let (first, second) = (backup(3, false, &[(8, 'l')]), backup(4, false, &[(9, 'l')]));
+        let own = backup(1, true, &[(7, 'l')]);
+        let empty = backup(2, false, &[]);
+        let first = backup(3, false, &[(8, 'l')]);
+        let second = backup(4, false, &[(9, 'l')]);
         assert_eq!(other_cluster(&[&own, &empty, &first]).unwrap().id, first.id);
         assert_eq!(other_cluster(&[&own, &first, &second]).unwrap_err().causes.len(), 2);
         assert_eq!(other_cluster(&[&own]).unwrap_err().code, "BACKUP_NOT_FOUND");

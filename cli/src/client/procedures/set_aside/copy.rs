@@ -40,7 +40,8 @@ pub fn copy(
     let count =
         target.and_then(|topic| kafka.cluster.topics.get(topic)).map_or(1, |topic| topic.partitions.len().max(1));
     // Records return to their own partition, and those without a key stay in order.
-    let (own, keeps_partition) = (entry.partition.max(0) % count as i32, target == Some(&entry.topic));
+    let own = entry.partition.max(0) % count as i32;
+    let keeps_partition = target == Some(&entry.topic);
     let mut summary = Summary::default();
     let invalid = |error: RecordError| Failure::new("CORRUPT_MESSAGE", format!("{}: {error}", entry.path));
     let damaged_bytes = read(kafka, entry, |kafka, bytes| {

@@ -106,7 +106,8 @@ fn list_of(kafka: &mut Kafka, broker: NodeId) -> Result<(Vec<Entry>, bool), Fail
 
 /// All entries, and a failure for each broker that may have more.
 pub fn list(kafka: &mut Kafka) -> Result<(Vec<Entry>, Vec<Failure>), Failure> {
-    let (mut entries, mut failures) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut failures = Vec::new();
     for id in registered(kafka)? {
         let mut result = list_of(kafka, id);
         // A broker lists its directories just after it has started.
@@ -146,10 +147,11 @@ pub fn find(kafka: &mut Kafka, ids: &[String]) -> Result<Vec<Entry>, Failure> {
 /// Returns once the entries are gone.
 pub fn discard(kafka: &mut Kafka, entries: &[Entry]) -> Result<(), Failure> {
     entries.iter().try_for_each(|entry| call(kafka, entry.broker, &entry.request(DISCARD), |_| ()))?;
-    let (mut left, mut progress_at) = (entries.to_vec(), Instant::now());
+    let mut left = entries.to_vec();
+    let mut progress_at = Instant::now();
     while let Some(first) = left.first().cloned() {
-        let (paths, count): (Vec<String>, _) =
-            (list_of(kafka, first.broker)?.0.into_iter().map(|it| it.path).collect(), left.len());
+        let paths: Vec<String> = list_of(kafka, first.broker)?.0.into_iter().map(|it| it.path).collect();
+        let count = left.len();
         left.retain(|entry| entry.broker != first.broker || paths.contains(&entry.path));
         if left.len() < count {
             progress_at = Instant::now();
@@ -169,7 +171,8 @@ fn read(
     entry: &Entry,
     mut visit: impl FnMut(&mut Kafka, &[u8]) -> Result<(), Failure>,
 ) -> Result<i64, Failure> {
-    let (mut request, mut damaged_bytes) = (entry.request(READ), 0);
+    let mut request = entry.request(READ);
+    let mut damaged_bytes = 0;
     while request.segment >= 0 {
         let (batches, next) = call(kafka, entry.broker, &request, |response| {
             damaged_bytes += response.damaged_bytes;

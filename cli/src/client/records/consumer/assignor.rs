@@ -25,7 +25,8 @@ pub fn range(members: &[Subscriber], topics: &BTreeMap<String, i32>) -> BTreeMap
         if count == 0 {
             continue;
         }
-        let (each, more) = (partitions / count, partitions % count);
+        let each = partitions / count;
+        let more = partitions % count;
         let mut next = 0;
         for (at, reader) in (0..).zip(&readers) {
             let end = next + each + i32::from(at < more);

@@ -25,7 +25,8 @@ pub(super) fn deliver_records(
     show: &mut dyn FnMut(Fetched<'_>) -> Result<Next, Failure>,
     unreadable: &mut dyn FnMut(Failure) -> Result<(), Failure>,
 ) -> Result<Next, Failure> {
-    let (topic, partition) = (batch.partition.0.as_str(), batch.partition.1);
+    let topic = batch.partition.0.as_str();
+    let partition = batch.partition.1;
     let mut aborted = AbortedBatches::new(aborted);
     for found in batches(bytes) {
         let damaged = |offset: i64, error: &dyn std::fmt::Display| {
@@ -47,7 +48,8 @@ pub(super) fn deliver_records(
                 continue;
             }
         };
-        let (leader_epoch, timestamp_type) = (header.leader_epoch, header.timestamp_type());
+        let leader_epoch = header.leader_epoch;
+        let timestamp_type = header.timestamp_type();
         for record in &decoded {
             let record = match record {
                 Ok(record) => record,

@@ -280,7 +280,8 @@ impl Fetcher {
                 reporter.warn(&format!("{failure} skipped: {}", failure.causes.join(": ")));
                 Ok(())
             };
-            let (end, keep_aborted) = (reading.end, self.limits.keep_aborted);
+            let end = reading.end;
+            let keep_aborted = self.limits.keep_aborted;
             let next = deliver_records(batch, end, bytes, &aborted, keep_aborted, &mut counted, &mut unreadable);
             // Also advance past trailing control records and aborted records.
             let whole = matches!(next, Ok(Next::More));
@@ -297,7 +298,9 @@ impl Fetcher {
     /// other leaders, send heartbeats and stop.
     fn receive(&mut self, kafka: &mut Kafka, reporter: &dyn Reporter) -> Result<Vec<Response<Fetch>>, Failure> {
         let usual = Duration::from_millis(self.limits.max_wait_ms.unsigned_abs().into()) + OVERDUE;
-        let (mut answers, mut has_overdue, mut failures) = (Vec::new(), false, Vec::new());
+        let mut answers = Vec::new();
+        let mut has_overdue = false;
+        let mut failures = Vec::new();
         let next_poll = Instant::now() + IDLE_POLL_WAIT;
         for (leader, mut sent_at) in std::mem::take(&mut self.in_flight) {
             let Some(link) = self.links.get_mut(&leader) else { continue };

@@ -119,7 +119,8 @@ fn unquoted(text: &str) -> String {
 }
 
 fn compare_numbers(left: &str, right: &str) -> Option<Ordering> {
-    let ((left_sign, left), (right_sign, right)) = (parse_number(left)?, parse_number(right)?);
+    let (left_sign, left) = parse_number(left)?;
+    let (right_sign, right) = parse_number(right)?;
     Some(left_sign.cmp(&right_sign).then(if left_sign < 0 { right.cmp(&left) } else { left.cmp(&right) }))
 }
 

@@ -80,7 +80,8 @@ impl<'k> OffsetResolver<'k> {
         let mut offsets = BTreeMap::new();
         for partition in partitions {
             let at = |of: &BTreeMap<TopicPartition, i64>| of.get(partition).copied().unwrap_or(-1);
-            let (start, end) = (at(&start), at(&end));
+            let start = at(&start);
+            let end = at(&end);
             let offset = match point {
                 Point::Start => start,
                 Point::End => end,

@@ -76,8 +76,11 @@ impl Output {
             Output::Raw => out.extend_from_slice(record.value.unwrap_or_default()),
             Output::Template(template) => template.pieces.iter().for_each(|piece| write_piece(piece, shown, out)),
             Output::Meta => {
-                let (key, value) = (length(record.key), length(record.value));
-                let (offset, timestamp, headers) = (record.offset, record.timestamp, record.headers.len());
+                let key = length(record.key);
+                let value = length(record.value);
+                let offset = record.offset;
+                let timestamp = record.timestamp;
+                let headers = record.headers.len();
                 put(
                     out,
                     format_args!(

@@ -41,7 +41,8 @@ impl Range {
             return Ok(Range { from, to: None });
         }
         for (at, _) in text.match_indices(':') {
-            let (from, to) = (&text[..at], &text[at + 1..]);
+            let from = &text[..at];
+            let to = &text[at + 1..];
             let timed = from.starts_with('@');
             let from = if from.is_empty() { Ok(Point::Start) } else { Point::parse(from, now_ms) };
             let to = match to {

@@ -133,7 +133,8 @@ impl Undecided {
     }
 
     fn mark(&self, fetched: &Fetched<'_>) -> Option<Mark> {
-        let (producer, offset) = (fetched.transactional_producer?, fetched.record.offset);
+        let producer = fetched.transactional_producer?;
+        let offset = fetched.record.offset;
         if offset < self.stable_end(fetched.partition) {
             return fetched.is_aborted.then_some(Mark::Aborted);
         }
@@ -149,21 +150,27 @@ impl Scan<'_> {
     /// A leader is unreachable or refuses, a batch is corrupt, or the first round exceeds the client's timeout.
     pub fn run<T>(&self, kafka: &mut Kafka, select: &mut Select<'_, T>) -> Result<Scanned<T>, Failure> {
         let mut limits = Limits::from_settings(kafka.settings(), None)?;
-        (limits.max_bytes, limits.partition_max_bytes) = (FETCH_BYTES_MAX, PARTITION_FETCH_BYTES_MAX);
-        (limits.min_bytes, limits.keep_aborted) = (1, limits.isolation_level == 0);
+        limits.max_bytes = FETCH_BYTES_MAX;
+        limits.partition_max_bytes = PARTITION_FETCH_BYTES_MAX;
+        limits.min_bytes = 1;
+        limits.keep_aborted = limits.isolation_level == 0;
         let mut states = self.resolve::<T>(kafka, limits.isolation_level)?;
         let ends: Cursor = states.iter().map(|(key, state)| (key.1, state.unread.end)).collect_map();
         let undecided =
             if limits.keep_aborted { Undecided::find(kafka, self.partitions, &ends)? } else { Undecided::default() };
         let mut fetchers =
             [1, 0].map(|isolation_level| Fetcher::at(BTreeMap::new(), None, Limits { isolation_level, ..limits }));
-        let (started, timeout) = (Instant::now(), kafka.settings().timeout);
+        let started = Instant::now();
+        let timeout = kafka.settings().timeout;
         let width = self.records_max.min(FIRST_ROUND_OFFSETS_MAX).div_ceil(states.len().max(1));
         let mut width = i64::try_from(width).unwrap_or(1).max(1);
-        let (mut examined, mut bytes, mut is_first) = (0, 0, true);
+        let mut examined = 0;
+        let mut bytes = 0;
+        let mut is_first = true;
         let mut order = Vec::new();
         let ended_early = loop {
-            let (mut stable, mut unstable) = (Vec::new(), Vec::new());
+            let mut stable = Vec::new();
+            let mut unstable = Vec::new();
             for (key, state) in states.iter().filter(|(_, state)| !state.is_full && !state.unread.is_empty()) {
                 let window = self.window(&state.unread, width);
                 let split = undecided.stable_end(key.1).clamp(window.start, window.end);
@@ -184,7 +191,8 @@ impl Scan<'_> {
                 fetcher.seek(from, windows.into_iter().map(|(key, window)| (key, window.end)).collect_map());
                 while !is_cut {
                     let next = fetcher.poll(kafka, &Silent, &mut |fetched: Fetched<'_>| {
-                        let (offset, timestamp) = (fetched.record.offset, fetched.record.timestamp);
+                        let offset = fetched.record.offset;
+                        let timestamp = fetched.record.timestamp;
                         let mut size = fetched.record.size;
                         if let Some((kept, kept_size)) = select(&fetched, undecided.mark(&fetched)) {
                             size = size.max(kept_size);
@@ -215,7 +223,8 @@ impl Scan<'_> {
             if count - examined < ROUND_RECORDS_TARGET {
                 width = width.saturating_mul(WINDOW_GROWTH);
             }
-            (examined, is_first) = (count, false);
+            examined = count;
+            is_first = false;
         };
         let unread = states.iter().map(|(key, state)| (key.1, state.unread.clone())).collect_map();
         let mut queues: Vec<_> = states.into_values().map(|state| state.found.into_iter()).collect();

@@ -100,11 +100,14 @@ impl Table {
         self.parser.reset();
         // Feed an empty line first. The parser strips a leading byte order mark, which at this point would be data.
         self.parser.read_field(b"\n", &mut [0]);
-        let (mut cells, mut buffer, mut rest) = (Vec::new(), vec![0; row.len() + 1], row);
+        let mut cells = Vec::new();
+        let mut buffer = vec![0; row.len() + 1];
+        let mut rest = row;
         loop {
             let (result, read, written) = self.parser.read_field(rest, &mut buffer);
             let has_delimiter = matches!(result, ReadFieldResult::Field { record_end: false });
-            let (raw, cell) = (&rest[..read - usize::from(has_delimiter)], &buffer[..written]);
+            let raw = &rest[..read - usize::from(has_delimiter)];
+            let cell = &buffer[..written];
             let is_quoted = raw.starts_with(b"\"");
             // The parser is lenient: it would drop a stray quote, or treat the rest of the input as one cell.
             let quotes = cell.iter().filter(|byte| **byte == b'"').count();

@@ -192,7 +192,8 @@ pub fn by_template<'a>(pieces: &[Piece], record: &'a [u8]) -> Result<Message<'a>
         match piece {
             Piece::Bytes(bytes) => {
                 rest = rest.strip_prefix(&bytes[..]).ok_or_else(|| {
-                    let (wanted, record) = (String::from_utf8_lossy(bytes), quoted(record));
+                    let wanted = String::from_utf8_lossy(bytes);
+                    let record = quoted(record);
                     format!("'{wanted}' is missing: '{record}'")
                 })?;
             }
@@ -200,7 +201,8 @@ pub fn by_template<'a>(pieces: &[Piece], record: &'a [u8]) -> Result<Message<'a>
                 let text = match pieces.get(index + 1) {
                     Some(Piece::Bytes(end)) => {
                         let at = find(rest, end).ok_or_else(|| {
-                            let (wanted, record) = (String::from_utf8_lossy(end), quoted(record));
+                            let wanted = String::from_utf8_lossy(end);
+                            let record = quoted(record);
                             format!("'{wanted}' is missing: '{record}'")
                         })?;
                         let (text, tail) = rest.split_at(at);

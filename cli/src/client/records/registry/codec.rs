@@ -166,12 +166,14 @@ impl Decoder {
             }
             match self.read(topic, record, part)? {
                 Some(Reading { json: Ok(json), message, .. }) => {
-                    (*text, decoded.messages[part as usize]) = (Some(json.into_bytes()), message);
+                    *text = Some(json.into_bytes());
+                    decoded.messages[part as usize] = message;
                 }
                 Some(Reading { id, json: Err(why), .. })
                     if self.warned.len() < WARNINGS_MAX && self.warned.insert((part, id)) =>
                 {
-                    let (part, offset) = (part.name(), record.offset);
+                    let part = part.name();
+                    let offset = record.offset;
                     reporter.warn(&format!(
                         "{topic} at offset {offset}: the {part} is not decoded with schema {id}: {why}"
                     ));
@@ -258,7 +260,8 @@ impl Encoder {
         };
         let Some(found) = found else { return Ok(None) };
         found.check_rules()?;
-        let (schema, name) = (registry.parse(&found.schema)?, format!("{}@{}", found.subject, found.version));
+        let schema = registry.parse(&found.schema)?;
+        let name = format!("{}@{}", found.subject, found.version);
         schema.check_message(message).map_err(|why| Failure::usage(format!("{name}: {why}")))?;
         let allows_bare_strings = allows_bare_strings(&schema);
         let encoding = Encoding::Registered { schema, id: found.id };

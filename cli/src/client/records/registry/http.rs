@@ -65,7 +65,8 @@ impl Registry {
         };
         let client =
             builder.build().map_err(|error| Failure::new("HTTP", "cannot create the HTTP client").because(error))?;
-        let (login, settings) = (login(settings)?, settings.clone());
+        let login = login(settings)?;
+        let settings = settings.clone();
         Ok(Some(Registry {
             client,
             urls,
@@ -104,7 +105,8 @@ impl Registry {
         if let Some(name) = path.iter().find(|name| matches!(**name, "" | "." | "..")) {
             return Err(Failure::usage(format!("'{name}' cannot be the name of a subject")));
         }
-        let (deadline, mut attempts) = (Instant::now() + self.settings.timeout, 0);
+        let deadline = Instant::now() + self.settings.timeout;
+        let mut attempts = 0;
         let began = Instant::now();
         loop {
             let index = self.current.load(Ordering::Relaxed);
@@ -210,7 +212,8 @@ fn tls_config(settings: &Settings) -> Result<rustls::ClientConfig, Failure> {
 /// The status, and the body if it is JSON.
 fn send(request: RequestBuilder) -> Result<(u16, Option<Value>), Box<dyn std::error::Error>> {
     let response = request.send().map_err(reqwest::Error::without_url)?;
-    let (status, mut body) = (response.status().as_u16(), Vec::new());
+    let status = response.status().as_u16();
+    let mut body = Vec::new();
     response.take(RESPONSE_BYTES_MAX).read_to_end(&mut body)?;
     Ok((status, serde_json::from_slice(&body).ok()))
 }

@@ -199,7 +199,8 @@ impl Registry {
         normalize: bool,
         (id, version): (Option<i32>, Option<i32>),
     ) -> Result<(i32, Option<i32>), Failure> {
-        let (mut body, query) = (body_of(schema), flag("normalize", normalize));
+        let mut body = body_of(schema);
+        let query = flag("normalize", normalize);
         for (name, number) in [("id", id), ("version", version)] {
             number.into_iter().for_each(|number| body[name] = number.into());
         }
@@ -227,7 +228,8 @@ impl Registry {
         normalize: bool,
         version: Option<i32>,
     ) -> Result<Vec<String>, Failure> {
-        let (body, query) = (body_of(schema), [flag("verbose", true), flag("normalize", normalize)].concat());
+        let body = body_of(schema);
+        let query = [flag("verbose", true), flag("normalize", normalize)].concat();
         let name = version_name(version);
         let path = ["compatibility", "subjects", subject, "versions", name.as_str()];
         let post = |path: &[&str]| self.call(Method::POST, path, &query, Some(&body));

@@ -144,7 +144,8 @@ impl Locks {
     /// Lets the locks of a partition that has moved expire at `deadline`.
     pub fn end_partition_at(&mut self, partition: TopicIdPartition, deadline: Instant) {
         for (_, lock) in self.held.iter_mut().filter(|(key, _)| key.0 == partition) {
-            (lock.expires_at, lock.renew_at) = (lock.expires_at.min(deadline), None);
+            lock.expires_at = lock.expires_at.min(deadline);
+            lock.renew_at = None;
         }
     }
 
@@ -182,7 +183,8 @@ mod tests {
 
     #[test]
     fn only_held_offsets_are_acknowledged_and_the_rest_is_renewed() {
-        let (mut locks, now) = (Locks::default(), Instant::now());
+        let mut locks = Locks::default();
+        let now = Instant::now();
         locks.acquire(id(1), 10, 19, now, DURATION);
         for (offset, kind) in [(15, Release), (10, Accept), (11, Accept), (11, Release), (20, Accept)] {
             locks.acknowledge(id(1), OffsetRange { first: offset, last: offset, kind }, now);
@@ -195,7 +197,8 @@ mod tests {
 
     #[test]
     fn a_lock_outlasts_a_refused_renewal_until_it_expires() {
-        let (mut locks, now) = (Locks::default(), Instant::now());
+        let mut locks = Locks::default();
+        let now = Instant::now();
         locks.acquire(id(1), 0, 0, now, DURATION);
         locks.renewed(&[], now + DURATION / 2, DURATION);
         locks.renewed(&[id(1).partition], now + DURATION, DURATION);

@@ -69,7 +69,8 @@ impl Membership {
     /// Runs until the consumer closes. Then waits for the sessions to close, and leaves the group.
     pub fn run(mut self) {
         let shared = Arc::clone(&self.shared);
-        let (mut heartbeat_at, mut refresh_at) = (Instant::now() + self.interval, Instant::now());
+        let mut heartbeat_at = Instant::now() + self.interval;
+        let mut refresh_at = Instant::now();
         let mut failures = 0;
         loop {
             let mut state = shared.lock();
@@ -132,7 +133,8 @@ impl Membership {
         };
         let answer = self.kafka.call::<ShareGroupHeartbeat>(To::Broker(coordinator), &request)?;
         let response = answer.read()?;
-        let (code, message) = (ErrorCode::from_code(response.error_code), response.error_message.as_deref());
+        let code = ErrorCode::from_code(response.error_code);
+        let message = response.error_message.as_deref();
         let failure = || Failure::from_error_code(code, format!("share group {}", shared.group), message);
         match code {
             ErrorCode::None => {}
@@ -140,7 +142,8 @@ impl Membership {
                 if self.epoch != JOIN_EPOCH =>
             {
                 tracing::debug!("{}; joining again", failure());
-                (self.epoch, self.interval) = (JOIN_EPOCH, RETRY_BACKOFF);
+                self.epoch = JOIN_EPOCH;
+                self.interval = RETRY_BACKOFF;
                 return Ok(());
             }
             ErrorCode::GroupIdNotFound => {

@@ -145,7 +145,8 @@ impl ShareConsumer {
     }
 
     fn acknowledge_ranges(&self, ranges: &mut dyn Iterator<Item = (locks::AcquisitionId, OffsetRange)>) {
-        let (mut state, now) = (self.shared.lock(), Instant::now());
+        let mut state = self.shared.lock();
+        let now = Instant::now();
         let is_ordered = state.is_ordered;
         for (acquisition, range) in ranges {
             if let Some(leader) = state.leaders.get_mut(&acquisition.leader) {
@@ -161,7 +162,8 @@ impl ShareConsumer {
     /// Reports the warnings of the background threads, and returns their failure.
     fn report(&self, reporter: &dyn Reporter) -> Result<(), Failure> {
         let mut state = self.shared.lock();
-        let (warnings, failure) = (std::mem::take(&mut state.warnings), state.failure.clone());
+        let warnings = std::mem::take(&mut state.warnings);
+        let failure = state.failure.clone();
         drop(state);
         warnings.iter().for_each(|warning| reporter.warn(warning));
         failure.map_or(Ok(()), Err)

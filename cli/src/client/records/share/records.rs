@@ -111,7 +111,8 @@ impl Acquisition {
                 Ok(decoded) => {
                     for record in decoded.iter().map_while(|record| record.map_err(|e| corruption = Some(e)).ok()) {
                         let Some(delivery_count) = cursor.take(record.offset) else { continue };
-                        let (leader_epoch, timestamp_type) = (header.leader_epoch, header.timestamp_type());
+                        let leader_epoch = header.leader_epoch;
+                        let timestamp_type = header.timestamp_type();
                         let data = OutputRecord { topic, partition, leader_epoch, timestamp_type, record: &record };
                         let id = RecordId { acquisition: self.id, offset: record.offset };
                         visit(ShareRecord { id, delivery_count, data })?;
@@ -194,7 +195,9 @@ mod tests {
             ranges: vec![range(1, 1), range(3, 10)],
             batches: [batch(0, 4, false), batch(4, 1, true), batch(7, 1, false), corrupt, incomplete].concat(),
         };
-        let (mut offsets, mut metadata, mut warnings) = (Vec::new(), Vec::new(), 0);
+        let mut offsets = Vec::new();
+        let mut metadata = Vec::new();
+        let mut warnings = 0;
         let mut visit = |record: ShareRecord<'_>| {
             offsets.push(record.id.offset);
             metadata = record.metadata().into_iter().filter_map(|(_, value)| value).collect();

@@ -107,7 +107,8 @@ impl Session {
             if state.leaders.get_mut(&self.leader)?.locks.expire(now) {
                 state.warn(format!("locks on broker {} expired; their records will be delivered again", self.leader));
             }
-            let (is_closing, has_failed) = (state.is_closing, state.failure.is_some());
+            let is_closing = state.is_closing;
+            let has_failed = state.failure.is_some();
             let allowance = state.allowance(self.leader, now).filter(|_| !has_failed);
             let leader = state.leaders.get_mut(&self.leader)?;
             let acknowledge_at = leader.locks.pending_since().map(|since| since + ACKNOWLEDGE_LINGER);
@@ -182,8 +183,10 @@ impl Session {
         let response = answer.read()?;
         self.complete(response.error_code, response.error_message.as_deref(), response.acquisition_lock_timeout_ms)?;
         self.partitions = assigned;
-        let (mut state, now) = (shared.lock(), Instant::now());
-        let (mut has_records, mut has_errors) = (false, false);
+        let mut state = shared.lock();
+        let now = Instant::now();
+        let mut has_records = false;
+        let mut has_errors = false;
         for topic in &response.responses {
             for data in &topic.partitions {
                 let partition = (topic.topic_id, data.partition_index);
@@ -213,7 +216,8 @@ impl Session {
                 } else {
                     Duration::ZERO
                 };
-            (leader.reserved, leader.has_records) = (0, has_records);
+            leader.reserved = 0;
+            leader.has_records = has_records;
         }
         Ok(())
     }
@@ -354,7 +358,8 @@ impl Session {
         state.acquired.retain(|acquisition| acquisition.id.leader != self.leader);
         let Some(leader) = state.leaders.get_mut(&self.leader) else { return };
         let locks = std::mem::take(&mut leader.locks);
-        (leader.reserved, leader.has_records) = (0, false);
+        leader.reserved = 0;
+        leader.has_records = false;
         leader.next_fetch_at = Instant::now() + BACKOFF_STEP.saturating_mul(self.failures).min(BACKOFF_MAX);
         if had_acknowledgements || locks.pending_since().is_some() {
             acknowledgement_failed(&mut state, failure.clone());
@@ -365,7 +370,8 @@ impl Session {
     }
 
     fn disconnect(&mut self) {
-        (self.link, self.epoch) = (None, OPEN_EPOCH);
+        self.link = None;
+        self.epoch = OPEN_EPOCH;
         self.partitions.clear();
     }
 

@@ -200,7 +200,8 @@ mod tests {
 
     /// The records that each of three leaders may fetch if they ask in the order 3, 2, 1, twice.
     fn reservations(wanted: usize) -> Vec<usize> {
-        let (mut state, now) = (State { wanted, ..State::default() }, Instant::now());
+        let mut state = State { wanted, ..State::default() };
+        let now = Instant::now();
         for id in 1..=3 {
             let leader = Leader::new(Broker { id, host: String::new(), port: 0, rack: None }, now);
             state.leaders.insert(id, Leader { partitions: [(Uuid::ZERO, id)].into(), is_ready: true, ..leader });

@@ -126,7 +126,8 @@ fn run_row(
     running: &mut RunningBrokers,
 ) -> (Outcome, Option<Failure>) {
     running.shared.begin_row(row.work.presets());
-    let (mut kqd, mut kafka): (Vec<Sample>, Vec<Sample>) = (Vec::new(), Vec::new());
+    let mut kqd: Vec<Sample> = Vec::new();
+    let mut kafka: Vec<Sample> = Vec::new();
     let mut notes: Vec<String> = Vec::new();
     let is_steady = matches!(row.work, Workload::Steady(_) | Workload::Cluster(ClusterWorkload::Steady(_)));
     if (is_steady || row.work == Workload::Cluster(ClusterWorkload::Syncs))

@@ -139,7 +139,8 @@ impl AgentRequest for AwaitCertificate {
             ..TlsSettings::default()
         };
         let config = kq_connect::tls::client_config(&client).map_err(|error| unusable(error.to_string()))?;
-        let (settings, deadline) = (http::settings(&self.deployment)?, Instant::now() + self.within);
+        let settings = http::settings(&self.deployment)?;
+        let deadline = Instant::now() + self.within;
         let listeners = settings.listeners.iter().chain(&settings.cluster.controller_listeners);
         let mut names = Vec::new();
         for (listener, security) in listeners.zip(&settings.security.listeners) {

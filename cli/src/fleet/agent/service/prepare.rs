@@ -62,7 +62,8 @@ impl AgentRequest for Prepare {
             owner => owner.map_err(|error| write_failure(&deployment.deploy_dir, &error))?,
         };
         // A running kqd would lose access to the paths it uses. Their owner is changed before its next start.
-        let (runs, configured) = (kqd(&deployment), log_dirs(&deployment));
+        let runs = kqd(&deployment);
+        let configured = log_dirs(&deployment);
         let in_use = |path: &Path| {
             let is_next =
                 deployment.storage_dirs().iter().any(|dir| dir == path) && !configured.iter().any(|dir| dir == path);
@@ -157,7 +158,8 @@ fn check_not_shared(deployment: &Deployment, dir: &Path, uid: u32) -> Result<(),
         && fs::metadata(dir).map_err(failed)?.uid() != uid
         && let Some(other) = find_foreign_entry(deployment, dir).map_err(failed)?
     {
-        let (dir, user) = (dir.display(), deployment.user.as_deref().unwrap_or_default());
+        let dir = dir.display();
+        let user = deployment.user.as_deref().unwrap_or_default();
         let message = format!(
             "cannot make {user} the owner of {dir}: it contains files that do not belong to kq, such as {}",
             other.display()

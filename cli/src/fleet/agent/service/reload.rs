@@ -50,7 +50,8 @@ impl AgentRequest for InspectConfig {
     type Response = ConfigStatus;
 
     fn handle(self, _: &mut Link) -> Result<ConfigStatus, Failure> {
-        let (deployment, pid) = (&self.0, kqd(&self.0));
+        let deployment = &self.0;
+        let pid = kqd(&self.0);
         let response = pid.and_then(|pid| http::get(&reload_address(deployment, pid)?, ROUTE));
         Ok(ConfigStatus {
             file: fs::read_to_string(deployment.config()).ok(),

@@ -152,7 +152,8 @@ impl ExportMetadata {
     /// The metadata cannot be read, or the connection is broken.
     pub fn fetch(&self, agent: &mut Agent) -> Result<Vec<u8>, Failure> {
         agent.begin(self)?;
-        let (mut content, mut frame) = (Vec::new(), Vec::new());
+        let mut content = Vec::new();
+        let mut frame = Vec::new();
         loop {
             let received = agent.link().receive(&mut frame);
             received.map_err(|error| agent.connection_failure(error))?;
@@ -238,7 +239,9 @@ mod tests {
 
     #[test]
     fn a_replica_survives_only_with_its_directory() {
-        let (topic, kept, lost) = (Uuid([1; 16]), Uuid([7; 16]), Uuid([8; 16]));
+        let topic = Uuid([1; 16]);
+        let kept = Uuid([7; 16]);
+        let lost = Uuid([8; 16]);
         let mut image = Image::default();
         image.apply(&MetadataRecord::topic("orders", topic));
         let partitions = [

@@ -127,7 +127,8 @@ impl AgentRequest for Install {
     fn handle(self, _: &mut Link) -> Result<bool, Failure> {
         let Install { place: deployment, dry_run } = self;
         let path = Path::new(UNITS).join(UNIT);
-        let (old, new) = (fs::read_to_string(&path).unwrap_or_default(), text(&deployment, systemd_version()));
+        let old = fs::read_to_string(&path).unwrap_or_default();
+        let new = text(&deployment, systemd_version());
         if old == new {
             return Ok(false);
         }

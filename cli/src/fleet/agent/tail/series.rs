@@ -56,7 +56,8 @@ pub fn newer(path: &Path, current: &OpenLogFile) -> io::Result<Option<OpenLogFil
 
 /// Copies the last lines of the series to `out`, oldest first, up to `bytes_max`.
 pub fn copy_end(path: &Path, bytes_max: u64, out: &mut dyn Write) -> io::Result<()> {
-    let (mut parts, mut left) = (Vec::new(), bytes_max);
+    let mut parts = Vec::new();
+    let mut left = bytes_max;
     for OpenLogFile { file, .. } in series(path)? {
         let size = file.metadata()?.len();
         let length = size.min(left);

@@ -61,7 +61,8 @@ pub(super) fn restart_under_load(cluster: &mut DayCluster<'_>) -> Result<Sample,
 }
 
 pub(super) fn lagging_consumers(cluster: &DayCluster<'_>) -> Result<Sample, Failure> {
-    let (bootstrap, stop) = (cluster.bootstrap.as_str(), &cluster.bench.stop);
+    let bootstrap = cluster.bootstrap.as_str();
+    let stop = &cluster.bench.stop;
     let stream = WriteJob { interval: STREAM_INTERVAL, ..WriteJob::new(STREAM, STREAM_PARTITIONS, u32::MAX) };
     let import = |done: &AtomicBool| loop {
         let began = Instant::now();
@@ -81,7 +82,8 @@ pub(super) fn lagging_consumers(cluster: &DayCluster<'_>) -> Result<Sample, Fail
 /// Works through a partition of the stream until at most one batch is left.
 fn catch_up(bootstrap: &str, partition: i32, stop: &AtomicBool) -> Result<(), Failure> {
     let mut connection = LeaderConnection::new(bootstrap, STREAM, partition);
-    let (began, mut offset) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut offset = 0;
     loop {
         let mut batches = 0;
         let high_watermark = retry(stop, || connection.fetch(&mut offset, |_| batches += 1))?;

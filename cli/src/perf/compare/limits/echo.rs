@@ -27,7 +27,8 @@ pub fn requests_per_sec(
     in_flight: u16,
     time: Duration,
 ) -> Result<f64, Failure> {
-    let (mut near, mut far) = (Vec::new(), Vec::new());
+    let mut near = Vec::new();
+    let mut far = Vec::new();
     for _ in 0..connections {
         let (one, other) = pair()?;
         near.push((Stream::new(one, None), "the echo server".to_string()));

@@ -92,7 +92,8 @@ fn measure_copy(path: &Path, bytes: u32) -> Result<f64, Failure> {
     });
     let file = File::create(path).map_err(failed)?;
     let mut buffer = vec![0; READ_BYTES];
-    let (mut total, began) = (0u64, Instant::now());
+    let mut total = 0u64;
+    let began = Instant::now();
     loop {
         let got = far.read(&mut buffer).map_err(failed)?;
         if got == 0 {
@@ -111,7 +112,8 @@ fn measure_sendfile(path: &Path, bytes: u32) -> Result<f64, Failure> {
     let file = File::open(path).map_err(failed)?;
     let (mut near, mut far) = pair()?;
     let server = std::thread::spawn(move || {
-        let (mut ask, mut at) = (REQUEST, 0u64);
+        let mut ask = REQUEST;
+        let mut at = 0u64;
         while far.read_exact(&mut ask).is_ok() {
             let mut left = bytes as usize;
             at = if at + u64::from(bytes) > SENT_FILE_BYTES { 0 } else { at };
@@ -124,7 +126,8 @@ fn measure_sendfile(path: &Path, bytes: u32) -> Result<f64, Failure> {
         }
     });
     let mut buffer = vec![0; bytes as usize];
-    let (mut total, began) = (0u64, Instant::now());
+    let mut total = 0u64;
+    let began = Instant::now();
     while began.elapsed() < TIME {
         near.write_all(&REQUEST).and_then(|()| near.read_exact(&mut buffer)).map_err(failed)?;
         total += u64::from(bytes);
@@ -159,7 +162,9 @@ fn measure_sync(dir: &Path, bytes: u32, at_once: u32, files: u32) -> Result<Sync
     let together = if files == 1 { bytes * at_once } else { bytes };
     let chunk = vec![0x5a; together as usize];
     let appends = if files == 1 { 1 } else { at_once };
-    let (mut commits, mut turn, began) = (Histogram::default(), 0usize, Instant::now());
+    let mut commits = Histogram::default();
+    let mut turn = 0usize;
+    let began = Instant::now();
     while began.elapsed() < TIME {
         let start = Instant::now();
         for _ in 0..appends {

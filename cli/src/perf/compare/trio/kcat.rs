@@ -41,7 +41,8 @@ impl KcatProducer {
                      --row create",
             )
         })?;
-        let (acknowledged, ends) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicBool::new(false)));
+        let acknowledged = Arc::new(Mutex::new(Vec::new()));
+        let ends = Arc::new(AtomicBool::new(false));
         if let Some(stderr) = child.stderr.take() {
             let acknowledged = Arc::clone(&acknowledged);
             std::thread::spawn(move || {
@@ -77,7 +78,8 @@ impl Drop for KcatProducer {
 }
 
 fn feed(mut stdin: ChildStdin, ends: &AtomicBool) {
-    let (mut number, mut due) = (0u64, Instant::now());
+    let mut number = 0u64;
+    let mut due = Instant::now();
     while !ends.load(Ordering::Relaxed) && writeln!(stdin, "{}:{number:0VALUE_BYTES$}", number % KEYS).is_ok() {
         number += 1;
         due += RECORD_INTERVAL;

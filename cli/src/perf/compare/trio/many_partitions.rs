@@ -56,7 +56,8 @@ pub fn idle(bench: &Bench<'_>, fleet: &LocalCluster, partitions: u32) -> Result<
     make(bench, fleet, partitions)?;
     fleet.await_in_sync(bench, TOPIC)?;
     pause(SETTLE_TIME, &bench.stop)?;
-    let (before, began): (Vec<f64>, _) = (fleet.up().map(Broker::cpu_seconds).collect(), Instant::now());
+    let before: Vec<f64> = fleet.up().map(Broker::cpu_seconds).collect();
+    let began = Instant::now();
     pause(IDLE_SAMPLE_TIME, &bench.stop)?;
     let used = fleet.up().zip(before).map(|(broker, before)| broker.cpu_seconds() - before).fold(0.0, f64::max);
     Ok(Sample::from([(IdleMemory, memory), (IdleCpu, 100.0 * used / began.elapsed().as_secs_f64())]))

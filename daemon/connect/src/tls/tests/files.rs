@@ -79,7 +79,8 @@ impl Dir {
     }
 
     pub fn keystore(&self, name: &str, password: Option<&str>, key_password: Option<&str>) -> KeyStore {
-        let (password, key_password) = (password.map(Secret::new), key_password.map(Secret::new));
+        let password = password.map(Secret::new);
+        let key_password = key_password.map(Secret::new);
         KeyStore::File { path: self.path(name), password, key_password }
     }
 

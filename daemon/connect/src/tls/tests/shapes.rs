@@ -63,14 +63,16 @@ impl Shape {
 
     /// The reason for the refusal, or "ok".
     fn verdict(&self, role: Role) -> String {
-        let (chain, trusted) = (pem::certificates(&self.chain).unwrap(), pem::certificates(&self.trusted).unwrap());
+        let chain = pem::certificates(&self.chain).unwrap();
+        let trusted = pem::certificates(&self.trusted).unwrap();
         let result = Trust::new(trusted).verify(&chain[0], &chain[1..], role, UnixTime::now());
         result.map_or_else(|error| explain(&rustls::Error::from(error)), |()| "ok".to_owned())
     }
 
     /// Settings for mutual TLS that present this shape and have its trust store.
     fn settings(&self, protocol: &str) -> TlsSettings {
-        let (key, chain) = (Secret::new(self.key.clone()), self.chain.clone());
+        let key = Secret::new(self.key.clone());
+        let chain = self.chain.clone();
         TlsSettings {
             keystore: Some(KeyStore::Pem { key, chain, key_password: None }),
             truststore: Some(TrustStore::Pem(self.trusted.clone())),
@@ -91,7 +93,8 @@ fn verdicts_agree_with_kafka() {
     let mut wrong = Vec::new();
     for shape in rows().map(Shape::parse) {
         let stricter = STRICTER.iter().find(|(name, _)| *name == shape.name);
-        let (client, server) = (shape.verdict(Role::Client), shape.verdict(Role::Server));
+        let client = shape.verdict(Role::Client);
+        let server = shape.verdict(Role::Server);
         let is_expected = match stricter {
             Some((_, reason)) => shape.is_accepted_server && client.contains(*reason) && server.contains(*reason),
             None => (client == "ok", server == "ok") == (shape.is_accepted_client, shape.is_accepted_server),

@@ -16,7 +16,8 @@ struct Comparison<'a> {
 
 impl Avro {
     pub(in crate::format) fn check_reads(&self, writer: &Avro) -> Vec<Incompatibility> {
-        let (queue, queued) = (VecDeque::new(), HashSet::new());
+        let queue = VecDeque::new();
+        let queued = HashSet::new();
         let mut comparison = Comparison { reader: self, writer, queue, queued, steps: 0, found: Vec::new() };
         comparison.compare(&self.root, &writer.root, "");
         while let Some((read, written)) = comparison.queue.pop_front() {
@@ -46,8 +47,10 @@ impl Comparison<'_> {
         if !self.spend(self.cost(read)) {
             return;
         }
-        let (reader, writer) = (self.reader, self.writer);
-        let (read_name, written_name) = (reader.name_of(read), writer.name_of(written));
+        let reader = self.reader;
+        let writer = self.writer;
+        let read_name = reader.name_of(read);
+        let written_name = writer.name_of(written);
         match (&read.kind, &written.kind) {
             (_, Kind::Union(branches)) => branches.iter().for_each(|branch| self.compare(read, branch, path)),
             (Kind::Union(branches), _) => {
@@ -97,7 +100,8 @@ impl Comparison<'_> {
             },
             (Kind::Array(_), Kind::Array(_)) | (Kind::Map(_), Kind::Map(_)) => Some(0),
             (Kind::Named(read), Kind::Named(written)) => {
-                let (read, written) = (&self.reader.named[*read], &self.writer.named[*written]);
+                let read = &self.reader.named[*read];
+                let written = &self.writer.named[*written];
                 let matches = [
                     read.full_name == written.full_name,
                     read.aliases.contains(&written.full_name),

@@ -27,7 +27,8 @@ impl Avro {
     }
 
     pub(in crate::format) fn encode_text(&self, text: &str, out: &mut Vec<u8>) -> Result<(), String> {
-        let (value, mut digits) = (crate::format::parse_json(text)?, Digits::new());
+        let value = crate::format::parse_json(text)?;
+        let mut digits = Digits::new();
         collect_digits(&value, text, &mut digits).map_err(|error| format!("invalid JSON: {error}"))?;
         self.encode_with(&value, digits, out)
     }
@@ -179,7 +180,8 @@ impl Encoder<'_> {
                 self.digits.get(&std::ptr::from_ref(value)).map_or_else(|| value.to_string(), |it| (*it).to_owned());
             plain.sort_by_key(|(index, _)| lost_digits(&branches[*index], &text));
         }
-        let (start, mut furthest) = (self.out.len(), None::<Mismatch>);
+        let start = self.out.len();
+        let mut furthest = None::<Mismatch>;
         for (index, value) in first.into_iter().chain(plain).chain(last) {
             if branches[index].is_null() != value.is_null() {
                 continue;

@@ -53,7 +53,8 @@ impl Temporal {
     pub(super) fn format(self, number: i64) -> Option<String> {
         let nanos = i128::from(number) * self.nanos_per_unit;
         // The range of `Timestamp` ends before 9999-12-31.
-        let (min, max) = (DateTime::MIN.duration_since(EPOCH), DateTime::MAX.duration_since(EPOCH));
+        let min = DateTime::MIN.duration_since(EPOCH);
+        let max = DateTime::MAX.duration_since(EPOCH);
         if !(min.as_nanos()..=max.as_nanos()).contains(&nanos) {
             return None;
         }
@@ -99,7 +100,8 @@ impl Binary {
     /// `size` is that of a fixed type.
     pub(super) fn of(properties: &Properties, size: Option<usize>) -> Binary {
         let number = |name: &str| properties.get(name).and_then(Value::as_u64).and_then(|n| usize::try_from(n).ok());
-        let (precision, scale) = (number("precision").unwrap_or(DECIMAL_LENGTH_MAX), number("scale").unwrap_or(0));
+        let precision = number("precision").unwrap_or(DECIMAL_LENGTH_MAX);
+        let scale = number("scale").unwrap_or(0);
         match properties.get("logicalType").and_then(Value::as_str) {
             // An empty fixed type cannot hold a digit.
             Some("decimal") if size != Some(0) && scale.max(size.unwrap_or(0)) <= DECIMAL_LENGTH_MAX => {

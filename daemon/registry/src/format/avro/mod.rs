@@ -227,7 +227,8 @@ impl Avro {
             }
         };
         let named = &mut self.named[index];
-        (named.body, named.properties) = (body, object);
+        named.body = body;
+        named.properties = object;
         Ok(Type::plain(Kind::Named(index)))
     }
 

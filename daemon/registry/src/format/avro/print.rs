@@ -16,7 +16,8 @@ impl Avro {
     /// The root and each named type that it uses, wherever defined. A flat list keeps long chains off the stack.
     pub(in crate::format) fn meaning(&self) -> String {
         let mut printer = Printer { avro: self, normalize: true, defined: self.named.len(), mentioned: Vec::new() };
-        let (mut parts, mut seen) = (vec![printer.print(&self.root, "")], vec![false; self.named.len()]);
+        let mut parts = vec![printer.print(&self.root, "")];
+        let mut seen = vec![false; self.named.len()];
         while let Some(index) = printer.mentioned.pop() {
             if !std::mem::replace(&mut seen[index], true) {
                 parts.push(printer.define(index, ""));

@@ -68,7 +68,8 @@ impl Avro {
             Kind::Map(_) => json!({}),
             Kind::Union(branches) if branches.iter().any(Type::is_null) => Value::Null,
             Kind::Union(branches) => branches.iter().find_map(|branch| {
-                let (name, value) = (self.name_of(branch), self.sample_of(branch, depth + 1, budget)?);
+                let name = self.name_of(branch);
+                let value = self.sample_of(branch, depth + 1, budget)?;
                 Some(if is_tagged(branches) { json!({ name: value }) } else { value })
             })?,
             Kind::Named(index) => match &self.named[*index].body {

@@ -101,7 +101,8 @@ impl Targets {
         let root = format!("/definitions/{index}");
         self.add(name.trim_end_matches('#').to_owned(), root.clone());
         self.add(join(BASE, name.trim_end_matches('#')), root.clone());
-        let (mut scopes, draft) = (Scopes::new(name), draft_of(document));
+        let mut scopes = Scopes::new(name);
+        let draft = draft_of(document);
         for_each_schema(document, &mut |schema, pointer| {
             if pointer.len() > TARGET_BYTES_MAX {
                 return;
@@ -125,7 +126,9 @@ impl Targets {
 
     /// Replaces the references and removes the identifiers. A reference without a target is removed and returned.
     fn rewrite(&self, name: &str, document: &mut Value, original: &Value) -> Option<String> {
-        let (mut scopes, draft, mut missing) = (Scopes::new(name), draft_of(document), None);
+        let mut scopes = Scopes::new(name);
+        let draft = draft_of(document);
+        let mut missing = None;
         for_each_schema(document, &mut |schema, pointer| {
             let base = scopes.enter(pointer, id_of(schema, draft));
             let mut take = |keyword: &str| match schema.get(keyword) {

@@ -43,8 +43,10 @@ impl JsonSchema {
         if self.bundle == writer.bundle {
             return Vec::new();
         }
-        let (reader, writer) = (&self.bundle, &writer.bundle);
-        let (outcomes, patterns) = (HashMap::new(), HashMap::new());
+        let reader = &self.bundle;
+        let writer = &writer.bundle;
+        let outcomes = HashMap::new();
+        let patterns = HashMap::new();
         let mut comparison = Comparison {
             reader,
             writer,
@@ -212,8 +214,10 @@ impl<'a> Comparison<'a> {
         };
         let is_new = |(name, _): &(&String, &Value)| reader["properties"].get(name.as_str()).is_none();
         for (name, _) in entries(reader, "properties").chain(entries(writer, "properties").filter(is_new)) {
-            let (accepted, written) = (self.schemas_of(reader, name, true)?, self.schemas_of(writer, name, false)?);
-            let (is_removed, is_added) = (accepted.is_empty(), written.is_empty());
+            let accepted = self.schemas_of(reader, name, true)?;
+            let written = self.schemas_of(writer, name, false)?;
+            let is_removed = accepted.is_empty();
+            let is_added = written.is_empty();
             let accepted = if is_removed { vec![additional(reader)] } else { accepted };
             let written = if is_added { vec![additional(writer)] } else { written };
             for schema in accepted {
@@ -328,10 +332,11 @@ impl<'a> Comparison<'a> {
     }
 
     fn compare_items(&mut self, reader: &'a Value, writer: &'a Value) -> Outcome {
-        let ((accepted, other_accepted), (written, other_written)) = (items(reader), items(writer));
+        let (accepted, other_accepted) = items(reader);
+        let (written, other_written) = items(writer);
         for index in 0..accepted.len().max(written.len()) {
-            let (read, written) =
-                (accepted.get(index).unwrap_or(other_accepted), written.get(index).unwrap_or(other_written));
+            let read = accepted.get(index).unwrap_or(other_accepted);
+            let written = written.get(index).unwrap_or(other_written);
             self.compare(read, written, ANY).map_err(|failure| within(&format!("[{index}]"), failure))?;
         }
         self.compare(other_accepted, other_written, ANY).map_err(|failure| within("[]", failure))?;

@@ -133,10 +133,12 @@ fn compare_numbers(reader: &Value, writer: &Value, types: Types) -> Result<(), V
         // The tightest bound as an upper one, and whether the bound itself is allowed. Draft 4 has a flag instead.
         let bound = |schema: &Value| {
             let number = |keyword: &str| schema[keyword].as_f64().map_or(f64::INFINITY, |bound| bound * sign);
-            let (closed, open) = (number(inclusive), number(exclusive));
+            let closed = number(inclusive);
+            let open = number(exclusive);
             if open <= closed { (open, false) } else { (closed, schema[exclusive] != true) }
         };
-        let (accepted, written) = (bound(reader), bound(writer));
+        let accepted = bound(reader);
+        let written = bound(writer);
         if accepted < written {
             let keyword = if reader[exclusive].is_number() && !accepted.1 { exclusive } else { inclusive };
             return Err((rule, stricter(keyword, reader, writer)));

@@ -121,7 +121,8 @@ fn keywords_beside_a_ref_count_since_2019() {
         let a = json!({ "$ref": "#/definitions/text", "maxLength": length });
         parse(&json!({ "$schema": draft, "properties": { "a": a }, "definitions": { "text": { "type": "string" } } }))
     };
-    let (old, new) = ("http://json-schema.org/draft-07/schema#", "https://json-schema.org/draft/2020-12/schema");
+    let old = "http://json-schema.org/draft-07/schema#";
+    let new = "https://json-schema.org/draft/2020-12/schema";
     assert_eq!(summary(&schema(old, 1), &schema(old, 2)), "");
     assert_eq!(summary(&schema(new, 2), &schema(new, 1)), "");
     assert!(!summary(&schema(new, 1), &schema(new, 2)).is_empty());
@@ -152,7 +153,8 @@ fn text_keeps_digits_and_refuses_duplicate_keys() {
 fn a_long_list_of_constants_can_grow() {
     let codes =
         |count: u32| parse(&json!({ "oneOf": (0..count).map(|it| json!({ "const": it })).collect::<Vec<_>>() }));
-    let (old, new) = (codes(30_000), codes(30_001));
+    let old = codes(30_000);
+    let new = codes(30_001);
     assert_eq!(summary(&new, &old), "");
     assert_eq!(summary(&old, &new), "ENUM_ARRAY_NARROWED");
 }

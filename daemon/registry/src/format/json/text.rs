@@ -65,7 +65,8 @@ impl JsonSchema {
 
 /// Refuses valid JSON with a repeated key, of whose values only the last would be validated or written.
 pub(in crate::format) fn check_keys(text: &str) -> Result<(), String> {
-    let (mut objects, mut previous) = (Vec::<HashSet<Value>>::new(), "");
+    let mut objects = Vec::<HashSet<Value>>::new();
+    let mut previous = "";
     for token in tokens(text) {
         if token == "{" {
             objects.push(HashSet::new());

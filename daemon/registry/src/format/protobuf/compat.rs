@@ -19,7 +19,8 @@ struct Comparison {
 
 impl Protobuf {
     pub(in crate::format) fn check_reads(&self, writer: &Protobuf) -> Vec<Incompatibility> {
-        let (read, written) = (self.file.package_name(), writer.file.package_name());
+        let read = self.file.package_name();
+        let written = writer.file.package_name();
         if read != written {
             let detail = format!("the reader's package is \"{read}\", and the writer's is \"{written}\"");
             return vec![Incompatibility::new("PACKAGE_CHANGED", "", detail)];

@@ -101,7 +101,8 @@ fn field_value(kind: &Kind, is_list: bool, is_map: bool, text: &str, depth: usiz
         return items.iter().map(|item| single(kind, item.get(), depth)).collect::<Result<_, _>>().map(Value::List);
     }
     let Some(entry) = kind.as_message().filter(|_| is_map) else { return single(kind, text, depth) };
-    let (key_kind, value_kind) = (entry.map_entry_key_field().kind(), entry.map_entry_value_field().kind());
+    let key_kind = entry.map_entry_key_field().kind();
+    let value_kind = entry.map_entry_value_field().kind();
     let mut map = HashMap::new();
     for (name, raw) in object(text)? {
         let key = scalar(&key_kind, &name, matches!(key_kind, Kind::String)).and_then(Value::into_map_key);

@@ -30,7 +30,8 @@ pub(super) fn check(file: &mut FileDescriptorProto) -> Result<(), String> {
     if !matches!(file.syntax(), "" | "proto2" | "proto3") {
         return Err(format!("the syntax {} is not supported (hint: use proto2 or proto3)", excerpt(file.syntax())));
     }
-    let (mut longest_name, mut deepest_option) = (0, 0);
+    let mut longest_name = 0;
+    let mut deepest_option = 0;
     walk(file, &mut |name_bytes, options| {
         longest_name = longest_name.max(name_bytes);
         for option in options.into_iter().flatten() {
@@ -102,7 +103,9 @@ pub(super) fn remove_unknown(file: &mut FileDescriptorProto, is_missing: impl Fn
 /// The nesting of a value in Protobuf's text format, or more than any limit if it has a comment, which could hide one.
 fn depth(text: &str) -> usize {
     // The parser has removed the outer braces.
-    let (mut depth, mut deepest, mut quote) = (1usize, 1, None);
+    let mut depth = 1usize;
+    let mut deepest = 1;
+    let mut quote = None;
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
         match (quote, byte) {

@@ -45,7 +45,8 @@ fn items(value: &Value, kind: &Kind) -> Vec<String> {
         Value::Map(map) => {
             let value_kind = kind.as_message().and_then(|entry| entry.get_field(2)).map_or(Kind::Bool, |it| it.kind());
             let entry = |(key, value): (&prost_reflect::MapKey, &Value)| {
-                let (key, value) = (items(&key.clone().into(), kind).concat(), items(value, &value_kind).concat());
+                let key = items(&key.clone().into(), kind).concat();
+                let value = items(value, &value_kind).concat();
                 braces(&[("key".to_owned(), key), ("value".to_owned(), value)])
             };
             let mut entries: Vec<String> = map.iter().map(entry).collect();

@@ -49,9 +49,12 @@ struct Scope {
 
 impl Protobuf {
     pub(in crate::format) fn reprint(&self, normalize: bool) -> String {
-        let (file, pool) = (&self.file, self.file.parent_pool());
-        let (package, is_proto3) = (file.package_name(), file.syntax() == Syntax::Proto3);
-        let (names, explicit_entries) = (names_in(pool), &self.explicit_entries);
+        let file = &self.file;
+        let pool = self.file.parent_pool();
+        let package = file.package_name();
+        let is_proto3 = file.syntax() == Syntax::Proto3;
+        let names = names_in(pool);
+        let explicit_entries = &self.explicit_entries;
         let mut printer =
             Printer { pool, package, names, explicit_entries, is_proto3, normalize, text: String::new(), depth: 0 };
         printer.line(&format!("syntax = \"proto{}\";", if is_proto3 { 3 } else { 2 }));
@@ -200,7 +203,8 @@ impl Printer<'_> {
     }
 
     fn message(&mut self, head: &str, message: &MessageDescriptor) {
-        let (proto, name) = (message.descriptor_proto(), message.full_name());
+        let proto = message.descriptor_proto();
+        let name = message.full_name();
         let declared = proto.field.iter().filter_map(|field| message.get_field_by_name(field.name()));
         let mut fields: Vec<Field> = declared.map(Field::of_message).collect();
         if self.normalize {
@@ -283,7 +287,8 @@ impl Printer<'_> {
             settings.push(format!("json_name = {}", options::quote(proto.json_name())));
         }
         settings.extend(self.option_list(&field.options, scope));
-        let (name, end) = (proto.name(), format!("= {}{}", proto.number(), brackets(&settings)));
+        let name = proto.name();
+        let end = format!("= {}{}", proto.number(), brackets(&settings));
         let declaration = match &field.defines {
             Some(group) if proto.r#type() == Type::Group => {
                 return self.message(&format!("{label}group {} {end}", group.name()), group);
@@ -323,7 +328,8 @@ impl Printer<'_> {
     }
 
     fn enumeration(&mut self, one: &EnumDescriptor) {
-        let (proto, scope) = (one.enum_descriptor_proto(), parent(one.full_name()));
+        let proto = one.enum_descriptor_proto();
+        let scope = parent(one.full_name());
         let mut values: Vec<_> = proto.value.iter().filter_map(|value| one.get_value_by_name(value.name())).collect();
         // The first value is the default.
         if self.normalize && !values.is_empty() {

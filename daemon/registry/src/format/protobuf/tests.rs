@@ -187,7 +187,8 @@ fn fields_are_compared_by_number() {
         assert_eq!(summary(&read, &written), expected, "{reader} reads {writer}");
     }
     assert_eq!(summary(&proto3("package p;"), &proto3("package q;")), "PACKAGE_CHANGED");
-    let (without, with) = (parse("message M {}"), parse("message M { required int32 a = 1; }"));
+    let without = parse("message M {}");
+    let with = parse("message M { required int32 a = 1; }");
     assert_eq!(summary(&with, &without), "REQUIRED_FIELD_ADDED M.a");
     assert_eq!(summary(&without, &with), "REQUIRED_FIELD_REMOVED M.a");
 }

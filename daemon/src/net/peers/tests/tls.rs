@@ -13,9 +13,11 @@ type Server = StreamOwned<ServerConnection, TcpStream>;
 
 /// Sends the frame `[1]` to a node whose certificate names `host`, and runs that node's side on a thread.
 fn start<T: Send + 'static>(host: &str, serve: fn(&mut Server) -> T) -> (Harness, JoinHandle<T>) {
-    let (mut world, listener) = (Harness::new(), listener());
+    let mut world = Harness::new();
+    let listener = listener();
     let (settings, contexts, config) = trusting_node(host);
-    (world.settings, world.tls) = (settings, contexts);
+    world.settings = settings;
+    world.tls = contexts;
     world.set_address(Channel::Fetch, &listener);
     world.send(Channel::Fetch, &[1]);
     let accept = move || StreamOwned::new(ServerConnection::new(config).unwrap(), listener.accept().unwrap().0);

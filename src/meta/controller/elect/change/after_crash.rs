@@ -62,7 +62,8 @@ impl PartitionChangeBuilder<'_> {
             are_enough && (has_pair || self.commit_set.is_empty() || Flaw::UnsyncedMemberElected.is_planted());
         let has_waited_for =
             |other: &NodeId| present.iter().any(|id| is_member(id) && logs.has_waited(*id, absence(*other)));
-        let (has_waited, best) = (missing.iter().all(has_waited_for), best.unwrap_or(member));
+        let has_waited = missing.iter().all(has_waited_for);
+        let best = best.unwrap_or(member);
         Some(match self.mode {
             _ if has_waited && are_enough => ElectionResult::Eligible(best),
             ElectionMode::Unclean if has_waited => ElectionResult::Unclean(best),

@@ -66,7 +66,8 @@ impl Waits {
     }
 
     pub fn forget_records(&mut self) {
-        (self.releases, self.key_deliveries) = (BTreeMap::new(), BTreeMap::new());
+        self.releases = BTreeMap::new();
+        self.key_deliveries = BTreeMap::new();
     }
 
     pub fn producing(&mut self, now: Millis, value: &str) {

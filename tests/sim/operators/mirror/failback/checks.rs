@@ -78,7 +78,8 @@ impl Pair {
 
     /// A partition's log, if all nodes run and have the same. `None` if no node has it.
     fn find_log(&mut self, side: Side, topic: &str, index: i32) -> Result<Option<Content>, String> {
-        let (cluster, mut logs) = (self.side(side), Vec::<Content>::new());
+        let cluster = self.side(side);
+        let mut logs = Vec::<Content>::new();
         for host in &mut cluster.hosts {
             let process = host.process.as_mut().filter(|process| process.node.status().is_ready());
             let all = process.ok_or_else(|| format!("a node of the {side:?} is down"))?.store.contents();

@@ -102,10 +102,12 @@ impl Connections<'_> {
     fn abandon(&mut self) {
         let is_cut = self.pair.rng.one_in(2);
         self.pair.trace(&format!("the command is gone; the link is cut: {is_cut}"));
-        (self.pair.link.is_cut, self.pair.reverse_link.is_cut) = (is_cut, is_cut);
+        self.pair.link.is_cut = is_cut;
+        self.pair.reverse_link.is_cut = is_cut;
         let absent_ms = self.pair.rng.below(ABSENT_MS_MAX);
         self.pair.advance(absent_ms);
-        (self.pair.link.is_cut, self.pair.reverse_link.is_cut) = (false, false);
+        self.pair.link.is_cut = false;
+        self.pair.reverse_link.is_cut = false;
     }
 
     fn crash(&mut self) {
@@ -150,11 +152,13 @@ pub(super) fn run_until(pair: &mut Pair, model: &mut Model, goal: Side, wanted: 
         is_rebuilt: false,
         replaced: Vec::new(),
     };
-    let (codec, mut deadline) = (pair.retry(negotiate)?, pair.target.now + COMMAND_MS_MAX);
+    let codec = pair.retry(negotiate)?;
+    let mut deadline = pair.target.now + COMMAND_MS_MAX;
     let stores_plans = model.has_plans || wants_abort || !pair.rng.one_in(6);
     let mut clusters =
         Connections { pair, codec, calls_left: None, stores_plans, steps: std::mem::take(&mut model.plan_steps) };
-    let (mut command, mut is_planned) = (Failback::new(options.clone()), false);
+    let mut command = Failback::new(options.clone());
+    let mut is_planned = false;
     let mut steps = BTreeSet::new();
     loop {
         let result = if is_planned {
@@ -170,7 +174,8 @@ pub(super) fn run_until(pair: &mut Pair, model: &mut Model, goal: Side, wanted: 
         }
         match result {
             Ok(Step::Done) => {
-                (model.is_primary_failing, model.has_plans) = (false, clusters.stores_plans);
+                model.is_primary_failing = false;
+                model.has_plans = clusters.stores_plans;
                 model.plan_steps = clusters.steps;
                 return Ok(Outcome::Moved);
             }
@@ -212,7 +217,9 @@ pub(super) fn run_until(pair: &mut Pair, model: &mut Model, goal: Side, wanted: 
             Err(Error::Refused(why)) => return Err(format!("the move to the {goal:?} is refused: {why}")),
         }
         if clusters.calls_left == Some(0) {
-            (command, is_planned, clusters.calls_left) = (Failback::new(options.clone()), false, None);
+            command = Failback::new(options.clone());
+            is_planned = false;
+            clusters.calls_left = None;
             let began = clusters.pair.target.now;
             clusters.abandon();
             clusters.stores_plans = true;

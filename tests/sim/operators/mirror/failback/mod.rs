@@ -35,7 +35,8 @@ type Place = (&'static str, i32);
 
 pub fn run(scenario: Scenario) -> Result<(), String> {
     let standby = scenario.derive("standby", &[], &[NODE, &[Part::ZooKeeper]].concat());
-    let (mut pair, mut model) = (Pair::new(new_cluster(scenario), new_cluster(standby)), Model::default());
+    let mut pair = Pair::new(new_cluster(scenario), new_cluster(standby));
+    let mut model = Model::default();
     let result = rounds(&mut pair, &mut model);
     crate::coverage::work("records saved by a fail-back", model.saved as u64);
     // A violation stops its cluster, so it is the cause of any other error.

@@ -197,7 +197,8 @@ impl Pair {
     }
 
     pub(super) fn end_transaction(&mut self, transaction: &Transaction, committed: bool) -> Result<(), String> {
-        let (id, (producer_id, producer_epoch)) = (transaction.id.as_str(), transaction.producer);
+        let id = transaction.id.as_str();
+        let (producer_id, producer_epoch) = transaction.producer;
         let request = EndTxnRequest { transactional_id: id.into(), producer_id, producer_epoch, committed };
         let version = if transaction.protocol == Protocol::V1 { 4 } else { 5 };
         self.trace(&format!("ends the transaction of {:?}, committed: {committed}", transaction.records));

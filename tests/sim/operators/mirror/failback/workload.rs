@@ -58,10 +58,8 @@ impl Model {
     /// Does a little of everything on a cluster that accepts writes.
     pub fn work(&mut self, pair: &mut Pair, side: Side) -> Result<(), String> {
         for _ in 0..=pair.rng.below(6_usize) {
-            let (number, place) = (
-                self.new_number(side),
-                *pair.rng.pick(&[PARTITIONS[0], PARTITIONS[0], PARTITIONS[1], PARTITIONS[2], PARTITIONS[2]]),
-            );
+            let number = self.new_number(side);
+            let place = *pair.rng.pick(&[PARTITIONS[0], PARTITIONS[0], PARTITIONS[1], PARTITIONS[2], PARTITIONS[2]]);
             let key = format!("key-{}", pair.rng.below(KEYS));
             pair.produce((side, place), &key, &number.to_string(), None)?;
             if place.0 == COMPACTED {
@@ -88,7 +86,8 @@ impl Model {
 
     /// Writes like a producer that is unaware of the switch. The cluster may refuse.
     pub fn write_once(&mut self, pair: &mut Pair, side: Side) {
-        let (number, place) = (self.new_number(side), *pair.rng.pick(&PARTITIONS));
+        let number = self.new_number(side);
+        let place = *pair.rng.pick(&PARTITIONS);
         let text = number.to_string();
         if pair.try_produce((side, place), &text, &text, None) == Some(ErrorCode::None) {
             pair.trace(&format!("wrote {number} to {place:?} on the {side:?}"));
@@ -105,7 +104,8 @@ impl Model {
 
     pub fn extend(&mut self, pair: &mut Pair, transaction: &mut Transaction) -> Result<(), String> {
         for _ in 0..=pair.rng.below(3_usize) {
-            let (number, place) = (self.new_number(transaction.side), *pair.rng.pick(&PARTITIONS));
+            let number = self.new_number(transaction.side);
+            let place = *pair.rng.pick(&PARTITIONS);
             let text = number.to_string();
             pair.produce((transaction.side, place), &text, &text, Some(&*transaction))?;
             transaction.records.push((number, place));

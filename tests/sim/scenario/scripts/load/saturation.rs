@@ -58,7 +58,8 @@ pub fn busy_rejoin(scenario: Scenario) -> Result<(), String> {
         cluster.hosts[host].stays_down = false;
         cluster.start(host);
 
-        let (started_at, limit_ms) = (cluster.now, REJOIN_FACTOR * (cluster.now - stopped_at));
+        let started_at = cluster.now;
+        let limit_ms = REJOIN_FACTOR * (cluster.now - stopped_at);
         let is_whole = |it: &mut Cluster| it.invariants.last().is_some_and(|it| it.in_sync && it.asked_at > started_at);
         if !cluster.advance_until(limit_ms, is_whole) {
             cluster.oracle.violated(format!("after {limit_ms} ms, {}", cluster.invariants.broken()));

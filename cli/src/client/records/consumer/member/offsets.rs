@@ -28,7 +28,8 @@ impl Member {
             by_topic.entry(topic).or_default().push(*partition);
         }
         // Fill in both request layouts: the single-group one before version 8 and the batched one from version 8.
-        let (mut plain, mut batched) = (Vec::new(), Vec::new());
+        let mut plain = Vec::new();
+        let mut batched = Vec::new();
         for (topic, indexes) in by_topic {
             plain.push(OffsetFetchRequestTopic { name: topic.into(), partition_indexes: indexes.clone() });
             batched.push(OffsetFetchRequestTopics {

@@ -436,7 +436,8 @@ impl Sender {
     }
 
     fn acknowledge(&mut self, at: usize, batch: &Batch, base_offset: i64, append_time_ms: i64) {
-        let (partition, records) = (self.queues[at].index, batch.records());
+        let partition = self.queues[at].index;
+        let records = batch.records();
         self.produced += records;
         if let Some(acknowledgements) = &mut self.acknowledgements {
             acknowledgements.push(Acknowledgement { partition, base_offset, records, append_time_ms });

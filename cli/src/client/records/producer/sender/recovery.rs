@@ -119,7 +119,8 @@ impl Sender {
             Ok(()) => {
                 self.update_leaders(kafka);
                 let led = self.queues.iter().all(|queue| queue.has_leader);
-                (self.sequence_gap, self.leaderless) = (false, false);
+                self.sequence_gap = false;
+                self.leaderless = false;
                 if !led {
                     self.expire(
                         reporter,
