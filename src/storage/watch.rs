@@ -13,7 +13,7 @@ use crate::config::internal::HealingSettings;
 use crate::event::DirUse;
 use crate::log::{Disk, DiskErrorKind};
 use crate::step::Input;
-use crate::types::{META_LOG, Millis};
+use crate::types::{LogId, META_LOG, Millis};
 use std::collections::VecDeque;
 use std::path::Path;
 
@@ -120,6 +120,12 @@ impl<D: Disk> StorageManager<D> {
     /// The first directory that is stalled. [`StorageManager::close`] would wait for it.
     pub fn stalled_dir(&self) -> Option<&Path> {
         self.dirs.iter().find(|dir| dir.health.stalled_since.is_some()).map(|dir| dir.path.as_path())
+    }
+
+    /// The log that self-healing is moving to another log directory, or has just moved.
+    #[doc(hidden)]
+    pub fn relieving_log(&self) -> Option<LogId> {
+        self.moves.relieving_log()
     }
 
     pub fn disks(&self) -> Vec<D> {

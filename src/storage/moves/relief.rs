@@ -28,15 +28,11 @@ fn choose_log(sizes: impl Iterator<Item = (LogId, u64)>, excess: u64) -> Option<
     sizes.min_by_key(|(_, bytes)| (*bytes < excess, bytes.abs_diff(excess)))
 }
 
-impl<D: Disk> crate::storage::StorageManager<D> {
-    /// The log that self-healing is moving to another log directory, or has just moved.
-    #[doc(hidden)]
-    pub fn relieving_log(&self) -> Option<LogId> {
-        self.moves.relief.current.map(|(log, _)| log)
-    }
-}
-
 impl<D: Disk> Moves<D> {
+    pub fn relieving_log(&self) -> Option<LogId> {
+        self.relief.current.map(|(log, _)| log)
+    }
+
     /// Carries out an [`Effect::RelieveDir`](crate::step::Effect::RelieveDir).
     pub fn relieve_dir(&mut self, cx: &mut Cx<'_, D>, now: Millis, from: usize) {
         let Some(usage) = cx.dirs[from].health.space.and_then(usage_of) else { return };
