@@ -177,6 +177,12 @@ impl Cluster {
         self.events.insert((time.max(self.now), self.event_count), Box::new(event));
     }
 
+    /// Delays what is scheduled so far. Before [`Cluster::begin`], that is the start of the clients.
+    pub fn postpone_events(&mut self, ms: Millis) {
+        let events = std::mem::take(&mut self.events).into_iter();
+        self.events = events.map(|((at, number), event)| ((at + ms, number), event)).collect();
+    }
+
     /// Advances time to `until`, or to the first violation.
     pub fn advance(&mut self, until: Millis) {
         while self.oracle.violation.is_none() && self.pass(until) {}

@@ -21,6 +21,9 @@ const SETTINGS: &str = "self.healing.enable=true\n";
 /// The session timeouts after which the controller has acted on a broken link.
 const REACTION_SESSIONS: Millis = 6;
 
+/// The time within which all brokers have registered. A topic that is created earlier has replicas on only the first few.
+const START_MS: Millis = 300;
+
 /// Draws the size. Each rack has one voter.
 fn widen(mut scenario: Scenario) -> Scenario {
     let per_rack = BROKERS_PER_RACK.start + scenario.stream("size").below(BROKERS_PER_RACK.len());
@@ -44,8 +47,9 @@ fn with_wide_topic(scenario: Scenario) -> Cluster {
 }
 
 /// Runs a script while the clients are busy.
-fn play(cluster: Cluster, script: impl FnOnce(&mut Cluster, &mut Rng)) -> Result<(), String> {
+fn play(mut cluster: Cluster, script: impl FnOnce(&mut Cluster, &mut Rng)) -> Result<(), String> {
     let mut rng = cluster.scenario.stream("racks");
+    cluster.postpone_events(START_MS);
     super::run(cluster, SETTINGS, |cluster| {
         cluster.resume_clients(true);
         script(cluster, &mut rng);
@@ -75,6 +79,9 @@ pub fn lost_route(scenario: Scenario) -> Result<(), String> {
 /// No broker of one rack reaches any broker of another. The third rack reaches both.
 pub fn cut_racks(scenario: Scenario) -> Result<(), String> {
     play(with_wide_topic(scenario), |cluster, rng| {
+        if let Some(id) = (1..=cluster.brokers as NodeId).find(|id| cluster.invariants.replicas_on(*id) == 0) {
+            cluster.oracle.violated(format!("n{id} has no replica, so the cut would not affect it"));
+        }
         let first = rng.below(RACKS);
         let others = cluster.rack(first + 1);
         let links_of = |host: usize| others.iter().flat_map(|other| [(host, *other), (*other, host)]).collect();
