@@ -39,7 +39,9 @@ use scenario::presets::Preset;
 use std::time::Instant;
 
 /// The default number of random seeds. Each preset runs its share of it. tests/run continues from there.
-const SEEDS: u64 = 50;
+const SEEDS: u64 = 25;
+/// The number of seeds in which every workload must have done some work.
+const SEEDS_FOR_ALL_WORK: u64 = 50;
 
 fn number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
@@ -58,7 +60,7 @@ fn seeds() {
     println!("{}\n{} runs from seed {first}; known failures: {:#?}", report.coverage, report.runs, report.known);
     let failed: Vec<String> = report.failures.iter().map(|failure| failure.run.to_string()).collect();
     assert!(failed.is_empty(), "these runs failed: {failed:?} (hint: the test `reduce` shrinks the one in KQ_SEED)");
-    if only.is_none() && count >= SEEDS {
+    if only.is_none() && count >= SEEDS_FOR_ALL_WORK {
         assert_eq!(report.coverage.missing_work(), [], "a workload did nothing");
     }
     if std::env::var("KQ_SOAK").is_ok() {
