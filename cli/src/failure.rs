@@ -10,8 +10,53 @@ use std::fmt;
 /// Code of failures that have already been printed to stderr.
 pub const ALREADY_REPORTED: &str = "HOSTS";
 
+/// Code of a wait that has reached its time limit.
+pub const TIMED_OUT: &str = "TIMED_OUT";
+
+/// Code of a command that the user has interrupted.
+pub const INTERRUPTED: &str = "INTERRUPTED";
+
+/// Code of a request that the broker does not support, or of a response that breaks the protocol.
+pub const PROTOCOL_ERROR: &str = "PROTOCOL";
+
+/// Code of input that cannot be turned into a record.
+pub const BAD_INPUT: &str = "BAD_INPUT";
+
+/// Code of log files that are inconsistent with each other.
+pub const FILES_MISMATCH: &str = "MISMATCH";
+
+/// Code of a topology that is invalid, or cannot be read or written.
+pub const TOPOLOGY_ERROR: &str = "TOPOLOGY";
+
+/// Code of a systemd unit that is missing, belongs to another deployment, or cannot be changed.
+pub const UNIT_ERROR: &str = "UNIT";
+
+/// Code of a node that is not safe to stop, or has not caught up.
+pub const PROBE_FAILED: &str = "PROBE";
+
+/// Code of an error response of the schema registry that has no more specific code.
+pub const REGISTRY_ERROR: &str = "REGISTRY";
+
+/// Code of a schema registry that has not responded.
+pub const REGISTRY_UNREACHABLE: &str = "REGISTRY_UNREACHABLE";
+
+/// Code of a login that the schema registry has refused.
+pub const REGISTRY_AUTHENTICATION_FAILED: &str = "REGISTRY_AUTHENTICATION_FAILED";
+
 /// Code of a request that the schema registry has denied.
 pub const REGISTRY_AUTHORIZATION_FAILED: &str = "REGISTRY_AUTHORIZATION_FAILED";
+
+/// Code of a path or a method that the schema registry does not serve.
+pub const ROUTE_NOT_FOUND: &str = "ROUTE_NOT_FOUND";
+
+/// Code of a schema that cannot be parsed.
+pub const INVALID_SCHEMA: &str = "INVALID_SCHEMA";
+
+/// Code of a subject or a version that must be soft-deleted before it can be erased.
+pub const NOT_SOFT_DELETED: &str = "NOT_SOFT_DELETED";
+
+/// Code of a schema with a rule that kq does not apply.
+pub const UNSUPPORTED_RULE: &str = "UNSUPPORTED_RULE";
 
 /// The category of a failure, which determines the exit code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -99,7 +144,7 @@ impl Failure {
         Failure {
             kind: Kind::TimedOut,
             hint: Some("raise --timeout to wait longer".into()),
-            ..Failure::new("TIMED_OUT", message)
+            ..Failure::new(TIMED_OUT, message)
         }
     }
 
@@ -150,6 +195,20 @@ impl Failure {
             ErrorCode::DelegationTokenAuthorizationFailed,
         ];
         self.is_any(&codes) || self.code == REGISTRY_AUTHORIZATION_FAILED
+    }
+
+    /// Whether the code says that something does not exist, such as a subject, a schema, a group or a page. Kafka's
+    /// and kq's own codes for that share a suffix.
+    pub fn is_not_found(&self) -> bool {
+        self.code.ends_with("NOT_FOUND")
+    }
+
+    /// Whether the schema registry itself is the obstacle, and not a particular subject or schema.
+    pub fn is_from_registry(&self) -> bool {
+        matches!(
+            self.code.as_str(),
+            REGISTRY_ERROR | REGISTRY_UNREACHABLE | REGISTRY_AUTHENTICATION_FAILED | REGISTRY_AUTHORIZATION_FAILED
+        )
     }
 
     /// Whether a TLS handshake or a login failed. Such a failure is not retried.
@@ -305,7 +364,7 @@ impl From<WireError> for Failure {
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
-        Failure::new("PROTOCOL", error.to_string())
+        Failure::new(PROTOCOL_ERROR, error.to_string())
     }
 }
 

@@ -6,7 +6,7 @@
 use crate::args::VerbosityArgs;
 use crate::client::records::console::decoder::Decoder;
 use crate::cmd::Ctx;
-use crate::failure::Failure;
+use crate::failure::{FILES_MISMATCH, Failure};
 use crate::output::Ui;
 use crate::output::dump::{DumpOptions, IndexOptions, print_file};
 use std::path::PathBuf;
@@ -111,7 +111,7 @@ pub fn run(ui: &mut Ui, _ctx: &Ctx, args: &DumpArgs) -> Result<(), Failure> {
     ui.flush()?;
     problems.iter().for_each(|problem| eprintln!("{problem}"));
     if !problems.is_empty() {
-        failures.push(Failure::new("MISMATCH", "the files are inconsistent (see above)"));
+        failures.push(Failure::new(FILES_MISMATCH, "the files are inconsistent (see above)"));
     }
     Failure::of_many(failures, args.files.len())
 }

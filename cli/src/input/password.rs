@@ -1,6 +1,6 @@
 //! Reads a new password from a hidden prompt or standard input.
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::output::{Ui, printable};
 use crate::password::{read, unreadable};
 use kq::config::security::Secret;
@@ -47,7 +47,7 @@ fn read_hidden(question: &str) -> Result<Secret, Failure> {
     eprintln!();
     let line = &buffer[..length.map_err(|error| unreadable(SOURCE, error))?];
     if line.last() == Some(&interrupt) {
-        let failure = Failure::new("INTERRUPTED", "interrupted; nothing was changed");
+        let failure = Failure::new(INTERRUPTED, "interrupted; nothing was changed");
         return Err(Failure { kind: Kind::Interrupted, ..failure });
     }
     read(line, SOURCE)

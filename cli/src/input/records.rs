@@ -3,7 +3,7 @@
 use crate::client::records::producer::csv;
 use crate::client::records::producer::message::find;
 use crate::client::records::producer::sender::Sender;
-use crate::failure::Failure;
+use crate::failure::{BAD_INPUT, Failure};
 use csv_core::ReadFieldResult;
 use kq::config::text::{Utf16, strip_bom};
 use kq_connect::input::refuse_cut_lines;
@@ -230,7 +230,7 @@ impl Source {
                 Ok(0) => self.ended = true,
                 Ok(n) => {
                     refuse_cut_lines(&self.file, &self.buffer[before..before + n]).map_err(|error| {
-                        Failure::new("BAD_INPUT", "a long line and the input after it were not sent").because(error)
+                        Failure::new(BAD_INPUT, "a long line and the input after it were not sent").because(error)
                     })?;
                     self.end += n;
                     self.read_bytes += n as u64;
@@ -257,7 +257,7 @@ impl Source {
             pending.extend_from_slice(&self.buffer[from..self.end]);
             self.buffer.truncate(from);
             let used = order.decode(pending, &mut self.buffer).filter(|used| !self.ended || *used == pending.len());
-            pending.drain(..used.ok_or_else(|| Failure::new("BAD_INPUT", "the input is not valid UTF-16"))?);
+            pending.drain(..used.ok_or_else(|| Failure::new(BAD_INPUT, "the input is not valid UTF-16"))?);
             self.end = self.buffer.len();
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! One playground broker, which is this executable in daemon mode. It runs in its own process group, so that it is
 //! signalled only once on Ctrl-C, by the playground, and stops cleanly.
 
-use crate::failure::Failure;
+use crate::failure::{Failure, INTERRUPTED};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
@@ -79,7 +79,7 @@ impl Daemon {
                 Err(RecvTimeoutError::Disconnected) => std::thread::sleep(Duration::from_millis(20)),
             }
             if stop.load(Ordering::Relaxed) {
-                return Err(Failure::new("INTERRUPTED", "interrupted"));
+                return Err(Failure::new(INTERRUPTED, "interrupted"));
             }
             if let Some(status) = self.exited()? {
                 return Err(self.exit_failure("the broker did not start", status));

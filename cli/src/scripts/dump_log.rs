@@ -3,7 +3,7 @@
 use super::{admin, options};
 use crate::cmd::Ctx;
 use crate::cmd::dump_log::{self, DumpArgs};
-use crate::failure::Failure;
+use crate::failure::{FILES_MISMATCH, Failure};
 use crate::output::Ui;
 use clap::{Arg, Parser};
 use std::ffi::OsString;
@@ -33,7 +33,7 @@ pub fn main(words: &[OsString]) -> u8 {
 fn run(ui: &mut Ui, args: &DumpArgs) -> Result<(), Failure> {
     match dump_log::run(ui, &Ctx::default(), args) {
         // Kafka's tool lists inconsistencies on stderr, and succeeds.
-        Err(failure) if failure.code == "MISMATCH" => Ok(()),
+        Err(failure) if failure.code == FILES_MISMATCH => Ok(()),
         result => result,
     }
 }

@@ -2,7 +2,7 @@
 
 use super::brokers::other_default_address;
 use super::locate::{default_cluster, find};
-use crate::failure::Failure;
+use crate::failure::{Failure, TOPOLOGY_ERROR};
 use crate::fleet::known_cluster::KnownCluster;
 use crate::fleet::topology::{HostArgs, Target, Topology};
 use crate::report::Reporter;
@@ -44,7 +44,7 @@ pub fn optional_topology(
     cluster: Option<&str>,
 ) -> Result<Option<Topology>, Failure> {
     match load(reporter, flag, cluster) {
-        Err(failure) if flag.is_some() || failure.code == "TOPOLOGY" => Err(failure),
+        Err(failure) if flag.is_some() || failure.code == TOPOLOGY_ERROR => Err(failure),
         result => Ok(result.ok()),
     }
 }
@@ -65,7 +65,7 @@ pub fn hosts(reporter: &dyn Reporter, args: &HostArgs) -> Result<Vec<Target>, Fa
 
     let is_required = args.nodes.is_empty() || flag.is_some() || cluster.is_some();
     match loaded {
-        Err(failure) if is_required || failure.code == "TOPOLOGY" => Err(failure),
+        Err(failure) if is_required || failure.code == TOPOLOGY_ERROR => Err(failure),
         result => args.choose(result.as_ref().ok()),
     }
 }

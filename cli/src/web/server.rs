@@ -9,9 +9,9 @@ use super::overview::{self, Monitor};
 use super::pages;
 use super::request::{NOTICE, Request};
 use super::route::Reply;
-use super::templates::{asset, environment, internal_failure, template_failure};
+use super::templates::{INTERNAL, asset, environment, internal_failure, template_failure};
 use crate::client::connection::Settings;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, REGISTRY_AUTHENTICATION_FAILED, REGISTRY_UNREACHABLE};
 use axum::Router;
 use axum::extract::{self, ConnectInfo, DefaultBodyLimit, Form, FromRequest, Query, State};
 use axum::http::{HeaderValue, Method, StatusCode, header};
@@ -32,6 +32,8 @@ const BODY_BYTES_MAX: usize = 4 << 20;
 /// Pages that are rendered at the same time. Further requests wait.
 const WORKER_THREADS_MAX: usize = 16;
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Failure code for a change that a read-only console refuses.
+const READ_ONLY: &str = "READ_ONLY";
 
 const RESPONSE_HEADERS: [(&str, &str); 5] = [
     (
@@ -177,7 +179,7 @@ async fn respond(console: Arc<Console>, peer: IpAddr, request: extract::Request)
         // Relative links need the slash after the token.
         Ok(None) => return Redirect::to(&console.guard.root()).into_response(),
         Err(Refusal::ReadOnly) => {
-            return console.error_page(&method, "", &Failure::new("READ_ONLY", Refusal::ReadOnly.message()));
+            return console.error_page(&method, "", &Failure::new(READ_ONLY, Refusal::ReadOnly.message()));
         }
         Err(Refusal::Login) => {
             // A browser's first request has no credentials.
@@ -264,9 +266,9 @@ impl Console {
 /// Returns the status and the heading of a failure's error page.
 fn classify(failure: &Failure) -> (StatusCode, &'static str) {
     let code = failure.code.as_str();
-    if code == "REGISTRY_UNREACHABLE" {
+    if code == REGISTRY_UNREACHABLE {
         (StatusCode::SERVICE_UNAVAILABLE, "The schema registry is not responding")
-    } else if code == "REGISTRY_AUTHENTICATION_FAILED" {
+    } else if code == REGISTRY_AUTHENTICATION_FAILED {
         (StatusCode::BAD_GATEWAY, "Cannot log in to the schema registry")
     } else if is_broker_lost(failure) {
         (StatusCode::SERVICE_UNAVAILABLE, "A broker is not responding")
@@ -274,11 +276,11 @@ fn classify(failure: &Failure) -> (StatusCode, &'static str) {
         (StatusCode::BAD_GATEWAY, "Cannot log in to the cluster")
     } else if failure.kind == Kind::Usage {
         (StatusCode::BAD_REQUEST, "The input is not valid")
-    } else if failure.is(ErrorCode::UnknownTopicOrPartition) || code.ends_with("NOT_FOUND") {
+    } else if failure.is(ErrorCode::UnknownTopicOrPartition) || failure.is_not_found() {
         (StatusCode::NOT_FOUND, "Not found")
-    } else if code == "READ_ONLY" || failure.is_authorization() {
+    } else if code == READ_ONLY || failure.is_authorization() {
         (StatusCode::FORBIDDEN, "Not allowed")
-    } else if code == "INTERNAL" {
+    } else if code == INTERNAL {
         (StatusCode::INTERNAL_SERVER_ERROR, "Internal error")
     } else {
         (StatusCode::UNPROCESSABLE_ENTITY, "The request failed")

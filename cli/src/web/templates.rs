@@ -5,6 +5,9 @@ use crate::client::connection::{Settings, host_port};
 use crate::failure::Failure;
 use minijinja::{AutoEscape, Environment, Value, context, escape_formatter};
 
+/// Failure code for a bug in the console.
+pub const INTERNAL: &str = "INTERNAL";
+
 const TEMPLATES: &[(&str, &str)] = &[
     ("layout.html", include_str!("templates/layout.html")),
     ("macros.html", include_str!("templates/macros.html")),
@@ -64,7 +67,7 @@ pub fn template_failure(error: minijinja::Error) -> Failure {
 
 /// The failure for a bug in the console.
 pub fn internal_failure() -> Failure {
-    Failure::new("INTERNAL", "cannot render the page").hint("this is a bug in kq; please report it")
+    Failure::new(INTERNAL, "cannot render the page").hint("this is a bug in kq; please report it")
 }
 
 #[cfg(test)]

@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The kind of problem of a node that has not answered.
 pub const NO_RESPONSE: &str = "no_response";
+/// The kind of problem of a broker that finds the cluster's metadata missing from ZooKeeper.
+pub const METADATA_LOST: &str = "metadata_lost";
 
 /// See [`kq::health::Problem`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use super::configs::{Documented, Entity, describe_configs};
 use crate::client::connection::{Kafka, To, is_no_response};
-use crate::failure::Failure;
+use crate::failure::{Failure, PROTOCOL_ERROR};
 use kq::api::describe_quorum::{
     DescribeQuorum, DescribeQuorumRequest, DescribeQuorumResponse, PartitionData, PartitionResult, TopicData,
 };
@@ -107,7 +107,8 @@ fn describe_at(kafka: &mut Kafka, to: To) -> Result<Description, Failure> {
     };
     failed(response.error_code, response.error_message.as_deref())?;
     let quorum = response.topics.first().and_then(|topic| topic.partitions.first());
-    let quorum = quorum.ok_or_else(|| Failure::new("PROTOCOL", "the response does not include the metadata quorum"))?;
+    let quorum =
+        quorum.ok_or_else(|| Failure::new(PROTOCOL_ERROR, "the response does not include the metadata quorum"))?;
     failed(quorum.error_code, quorum.error_message.as_deref())?;
     // Only the ZooKeeper backend adds a message to a successful response.
     let elsewhere = response.error_message.as_deref().filter(|words| !words.is_empty()).map(str::to_owned);

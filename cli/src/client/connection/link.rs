@@ -5,7 +5,7 @@
 
 use super::security::{SECURITY_PROTOCOL_MISMATCH, handshake_failure, unauthenticated};
 use super::{DISCONNECTED, Settings, Stream, UNREACHABLE, host_port, probe};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, INTERRUPTED, Kind, PROTOCOL_ERROR};
 use crate::signal::is_stopping;
 use crate::stall;
 use kq::api::Api;
@@ -381,7 +381,7 @@ impl Link {
             return Ok(());
         }
         let message = format!("interrupted while {} was throttling this client", self.address);
-        let failure = Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", message) };
+        let failure = Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, message) };
         Err(failure.hint("the requests that were already sent may still take effect"))
     }
 
@@ -485,7 +485,7 @@ impl Link {
     }
 
     fn protocol_failure(&self, error: &ClientError) -> Failure {
-        Failure::new("PROTOCOL", format!("{}: {error}", self.address))
+        Failure::new(PROTOCOL_ERROR, format!("{}: {error}", self.address))
     }
 }
 

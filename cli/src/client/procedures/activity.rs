@@ -9,6 +9,9 @@ use crate::failure::Failure;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
+/// The state of a broker that is registered but sends no heartbeats.
+pub const FENCED: &str = "fenced";
+
 /// Timeout for the metadata of one sample, and again for its groups.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -108,7 +111,7 @@ impl Sampler {
         let broker_rows = brokers.iter().map(|row| Broker {
             id: row.broker.id,
             host: row.broker.host.clone(),
-            state: if row.fenced { "fenced" } else { "up" },
+            state: if row.fenced { FENCED } else { "up" },
             leaders: row.leaders,
             out_of_sync: row.out_of_sync,
             bytes: reading.broker_sizes.get(&row.broker.id).copied(),

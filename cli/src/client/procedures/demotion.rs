@@ -3,7 +3,7 @@
 use super::handover::{Pending, await_handovers};
 use crate::client::admin::demotion::{Mark, alter_demotion, list_demotions};
 use crate::client::connection::{Kafka, TopicPartition};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, TIMED_OUT};
 use kq::client::Partition;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +27,7 @@ pub(crate) fn set_demoted(kafka: &mut Kafka, id: i32, is_demoted: bool) -> Resul
     while list_demotions(kafka)?.get(&id).copied() != is_demoted.then_some(Mark::Manual) {
         if !retry.pause(format_args!("the metadata does not show the change to broker {id} yet")) {
             let state = if is_demoted { "does not appear as demoted yet" } else { "still appears as demoted" };
-            let failure = Failure::new("TIMED_OUT", format!("broker {id} {state}"));
+            let failure = Failure::new(TIMED_OUT, format!("broker {id} {state}"));
             return Err(Failure { kind: Kind::TimedOut, ..failure }.hint("see `kq cluster health`"));
         }
     }

@@ -2,11 +2,11 @@
 
 use crate::client::admin::moves::{moves_if_under_replicated, under_replicated};
 use crate::client::connection::{
-    BOOTSTRAP_DEFAULT, FETCH_VERSION_MAX, Kafka, Link, PRODUCE_VERSION_MAX, Settings, To, TopicPartition, host_port,
-    probe, profile,
+    BOOTSTRAP_DEFAULT, DISCONNECTED, FETCH_VERSION_MAX, Kafka, Link, PRODUCE_VERSION_MAX, Settings, To, TopicPartition,
+    UNREACHABLE, host_port, probe, profile,
 };
 use crate::client::records::offsets::{LATEST, list_offsets};
-use crate::failure::Failure;
+use crate::failure::{Failure, TIMED_OUT};
 use crate::time::{format_time, now_ms};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
 use kq::api::produce::{PartitionProduceData, Produce, ProduceRequest, TopicProduceData};
@@ -228,11 +228,11 @@ fn seeds(report: &mut Report, kafka: &Kafka) -> bool {
             Err(failure) => {
                 let start = settings.start_command().map(|start| format!("start the broker with `{start}`"));
                 let fix = match failure.code.as_str() {
-                    "UNREACHABLE" if failure.hint.is_none() => start
+                    UNREACHABLE if failure.hint.is_none() => start
                         .as_deref()
                         .unwrap_or("start the broker, or correct the port; see listeners in its configuration"),
-                    "UNREACHABLE" | "TIMED_OUT" => &no_route_fix(settings, port),
-                    "DISCONNECTED" => "check that security.protocol matches the listener, and the broker's log",
+                    UNREACHABLE | TIMED_OUT => &no_route_fix(settings, port),
+                    DISCONNECTED => "check that security.protocol matches the listener, and the broker's log",
                     _ => "the port does not use the Kafka protocol: correct the address",
                 };
                 report.failure(check, &failure, fix);
@@ -271,7 +271,7 @@ fn cluster(report: &mut Report, kafka: &mut Kafka, topic: Option<&str>) {
                         let network = failure
                             .hint
                             .as_deref()
-                            .filter(|_| failure.code == "UNREACHABLE" || failure.code == "TIMED_OUT");
+                            .filter(|_| failure.code == UNREACHABLE || failure.code == TIMED_OUT);
                         let network = network.map(|hint| format!("{hint}; otherwise ")).unwrap_or_default();
                         format!("{network}set advertised.listeners to an address that clients can reach")
                     }

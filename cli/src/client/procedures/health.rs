@@ -6,7 +6,7 @@ use crate::client::admin::moves::{Reassignments, is_under_min_isr, moves_if_supp
 use crate::client::admin::problems::{NO_RESPONSE, Problem, list_problems};
 use crate::client::admin::{quorum, remote_logs};
 use crate::client::connection::Kafka;
-use crate::failure::Failure;
+use crate::failure::{Failure, PROTOCOL_ERROR};
 use kq::collections::CollectMap;
 use kq::config::setting::parse_bool;
 use kq::group::OFFSETS_TOPIC;
@@ -144,7 +144,7 @@ pub fn fetch_health(kafka: &mut Kafka) -> Result<Health, Failure> {
 pub fn fetch_health_and_brokers(kafka: &mut Kafka) -> Result<(Health, Vec<Row>), Failure> {
     // This comes first, because it may lead to a broker with newer metadata.
     let leader = match quorum::leader(kafka) {
-        Err(failure) if failure.code != "PROTOCOL" => return Err(failure),
+        Err(failure) if failure.code != PROTOCOL_ERROR => return Err(failure),
         leader => leader,
     };
     let brokers = rows(kafka)?;

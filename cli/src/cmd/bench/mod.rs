@@ -8,7 +8,7 @@ mod flags;
 mod produce;
 
 use super::{Ctx, perform};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::output::{Settings, Verbosity};
 use clap::Subcommand;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -61,7 +61,7 @@ fn interrupted(stop: &AtomicBool) -> Result<(), Failure> {
     if stop.load(Ordering::Relaxed) {
         return Err(Failure {
             kind: Kind::Interrupted,
-            ..Failure::new("INTERRUPTED", "interrupted: the results are partial")
+            ..Failure::new(INTERRUPTED, "interrupted: the results are partial")
         });
     }
     Ok(())

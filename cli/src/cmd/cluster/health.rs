@@ -2,10 +2,11 @@
 
 use super::fleet::connect_to_topology;
 use crate::args::CommonArgs;
+use crate::client::admin::problems::METADATA_LOST;
 use crate::client::admin::quorum::ZOOKEEPER_HINT;
 use crate::client::procedures::health::{Health, fetch_health};
 use crate::cmd::Ctx;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::output::{Column, Format, OutputSchema, Ui, section};
 use crate::shell::quoted;
 use crate::signal::stop_flag_on;
@@ -173,7 +174,7 @@ fn verdict(health: &Health) -> Result<(), Failure> {
             None => "`kq topic describe -r '.*' --under-replicated --unavailable` lists the partitions",
         },
         None if health.awaits_zookeeper => {
-            let loss = health.problems.iter().find(|problem| problem.kind == "metadata_lost");
+            let loss = health.problems.iter().find(|problem| problem.kind == METADATA_LOST);
             loss.map_or(ZOOKEEPER_HINT, |problem| problem.hint.as_str())
         }
         None => {
@@ -222,8 +223,7 @@ fn sleep_until_next_check(
     }
     while Instant::now() < next {
         if stop.load(Ordering::Relaxed) {
-            let stopped_waiting =
-                Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", "stopped watching") };
+            let stopped_waiting = Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, "stopped watching") };
             return Err(if args.watch { Failure::stopped_watching() } else { stopped_waiting });
         }
         std::thread::sleep(Duration::from_millis(50).min(next.saturating_duration_since(Instant::now())));

@@ -2,7 +2,7 @@
 
 use crate::args::VerbosityArgs;
 use crate::client::connection::zookeeper::parse_connect;
-use crate::failure::Failure;
+use crate::failure::{Failure, TOPOLOGY_ERROR};
 use crate::fleet::topology::{
     FILE, NEW_CLUSTER_SECTION, Starter, Topology, begin_migration, expand_hosts, host_ranges, import,
 };
@@ -167,7 +167,7 @@ pub fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
         File::options().write(true).create_new(true).mode(if has_secrets { 0o600 } else { 0o666 }).open(&args.file);
     let written = created.and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| {
-        let failure = Failure::new("TOPOLOGY", format!("cannot write {}", args.file.display()));
+        let failure = Failure::new(TOPOLOGY_ERROR, format!("cannot write {}", args.file.display()));
         match error.kind() {
             ErrorKind::AlreadyExists => {
                 failure.because("the file already exists").hint("remove it, or choose another path with --file")

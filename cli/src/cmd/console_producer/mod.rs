@@ -16,7 +16,7 @@ use crate::client::records::registry::{Encoder, Part};
 pub use args::ProducerArgs;
 
 use crate::cmd::Ctx;
-use crate::failure::Failure;
+use crate::failure::{BAD_INPUT, Failure};
 use crate::input::records::{Delimiter, Source};
 use crate::output::{Ui, no_reader};
 use crate::signal::stop_flag;
@@ -83,7 +83,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &ProducerArgs) -> Result<(), Failure> {
     let sending = args.producer_config(kafka.settings())?;
     let linger = sending.linger;
     let is_transactional = sending.transaction.is_some();
-    let encoders = args.encoders(kafka.settings()).map_err(|failure| match failure.code.starts_with("REGISTRY") {
+    let encoders = args.encoders(kafka.settings()).map_err(|failure| match failure.is_from_registry() {
         true => failure.and_hint("--no-registry writes the input as it is"),
         false => failure,
     })?;
@@ -247,7 +247,7 @@ impl Job<'_> {
                     self.take_plain(ui, kafka, sender, source.bytes(range))?;
                 } else {
                     match self.take(ui, kafka, sender, source.bytes(range)) {
-                        Err(failure) if prompts && self.skips_mistakes && failure.code == "BAD_INPUT" => {
+                        Err(failure) if prompts && self.skips_mistakes && failure.code == BAD_INPUT => {
                             ui.error(&failure);
                             self.mistakes += 1;
                         }
@@ -321,7 +321,7 @@ impl Job<'_> {
             return Ok(());
         }
         let message = self.reader.read(bytes).map_err(|why| {
-            let failure = Failure::new("BAD_INPUT", format!("record {} of the input: {why}", self.number));
+            let failure = Failure::new(BAD_INPUT, format!("record {} of the input: {why}", self.number));
             match self.reader {
                 Reader::Lines(_) => {
                     failure.hint("use --reader-property ignore.error=true to accept lines without separators")
@@ -394,7 +394,7 @@ impl Job<'_> {
                 encoder.encode_as(message.protobuf_messages[part as usize].as_deref(), text).map_err(|why| {
                     let what =
                         format!("record {} of the input: the {} does not fit {schema}", self.number, part.name());
-                    let failure = Failure::new("BAD_INPUT", format!("{what}: {why}"));
+                    let failure = Failure::new(BAD_INPUT, format!("{what}: {why}"));
                     match self.args.proto.proto {
                         Some(_) => failure,
                         None => failure

@@ -3,6 +3,7 @@
 use crate::args::{ChangeArgs, CommonArgs};
 use crate::client::admin::groups::delete_groups;
 use crate::client::admin::groups::describe::describe_any_groups;
+use crate::client::admin::state_enum::state_enum;
 use crate::client::connection::coordinator::explain;
 use crate::cmd::Ctx;
 use crate::failure::Failure;
@@ -30,9 +31,21 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+state_enum! {
+    /// The result for one group. `Other` holds the code of a failure.
+    pub enum Outcome {
+        Deleted = "deleted",
+        Absent = "absent",
+        /// A dry run found that the group can be deleted.
+        Empty = "empty",
+        /// A dry run found that the group has members.
+        Active = "active",
+    }
+}
+
 struct Row {
     group: String,
-    result: String,
+    result: Outcome,
 }
 
 const COLUMNS: &[Column<Row>] = &[
@@ -51,35 +64,34 @@ pub fn schema() -> OutputSchema {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let groups: Vec<String> = args.groups.iter().chain(&args.more).cloned().collect();
     let mut kafka = ctx.kafka(ui, &args.common.connect, args.common.timeout.get())?;
-    let results: Vec<(String, Result<String, Failure>)> = if args.change.dry_run {
+    let results: Vec<(String, Result<Outcome, Failure>)> = if args.change.dry_run {
         let mut results = describe_any_groups(&mut kafka, &groups)?;
         let one = |group: &String| {
             let found = results.remove(group)?;
-            Some((group.clone(), found.map(|found| if found.is_inactive() { "empty" } else { "active" }.to_string())))
+            Some((group.clone(), found.map(|found| if found.is_inactive() { Outcome::Empty } else { Outcome::Active })))
         };
         groups.iter().filter_map(one).collect()
     } else {
         args.change.confirm_delete(ui, "group", &groups, "all offsets")?;
         kafka.reset_deadline();
         let mut results = delete_groups(&mut kafka, &groups)?;
-        let one = |group: &String| Some((group.clone(), results.remove(group)?.map(|()| "deleted".to_string())));
+        let one = |group: &String| Some((group.clone(), results.remove(group)?.map(|()| Outcome::Deleted)));
         groups.iter().filter_map(one).collect()
     };
     let mut rows = Vec::new();
     let mut failures = Vec::new();
     for (group, result) in results {
         let result = match result {
-            Ok(word) => {
-                failures.extend(
-                    (word == "active").then(|| explain(ErrorCode::NonEmptyGroup, format!("group {group}"), None)),
-                );
-                word
+            Ok(Outcome::Active) => {
+                failures.push(explain(ErrorCode::NonEmptyGroup, format!("group {group}"), None));
+                Outcome::Active
             }
-            Err(failure) if failure.is(ErrorCode::GroupIdNotFound) && args.if_exists => "absent".into(),
+            Ok(outcome) => outcome,
+            Err(failure) if failure.is(ErrorCode::GroupIdNotFound) && args.if_exists => Outcome::Absent,
             Err(failure) => {
                 let code = failure.code.clone();
                 failures.push(failure);
-                code
+                Outcome::Other(code)
             }
         };
         rows.push(Row { group, result });

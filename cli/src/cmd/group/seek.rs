@@ -58,6 +58,9 @@ pub struct Args {
     pub common: CommonArgs,
 }
 
+/// The result of a partition whose offset was committed.
+const MOVED: &str = "moved";
+
 struct Row {
     group: String,
     partition: TopicPartition,
@@ -109,7 +112,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     if args.yes {
         let offsets: Offsets =
             plan.iter().map(|(partition, offset)| (partition.clone(), Committed::at(*offset))).collect_map();
-        results = commit_all(&mut kafka, group, kind, &offsets, "moved", &mut failures)?;
+        results = commit_all(&mut kafka, group, kind, &offsets, MOVED, &mut failures)?;
     }
     let rows: Vec<Row> = plan
         .iter()
@@ -119,7 +122,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
             before: before(partition),
             after: *after,
             result: match results.get(partition).map(String::as_str) {
-                Some("moved") if before(partition) == Some(*after) => "same".into(),
+                Some(MOVED) if before(partition) == Some(*after) => "same".into(),
                 Some(word) => word.into(),
                 None => "planned".into(),
             },

@@ -7,7 +7,7 @@ use crate::client::admin::topics::create::{NewTopics, create};
 use crate::client::connection::profile::{Profile, Profiles};
 use crate::client::connection::{Kafka, Settings, URL_SETTING};
 use crate::cmd::perform;
-use crate::failure::Failure;
+use crate::failure::{Failure, INTERRUPTED};
 use crate::output::{Format, OutputSchema, Ui};
 use crate::playground::cluster::{ClusterOptions, LocalCluster};
 use crate::playground::dir::PlaygroundDir;
@@ -129,7 +129,7 @@ fn run(ui: &mut Ui, args: &Args) -> Result<(), Failure> {
     });
     match result {
         // An interrupt during startup is not an error.
-        Err(failure) if failure.code == "INTERRUPTED" => {
+        Err(failure) if failure.code == INTERRUPTED => {
             ui.note("stopping");
             Ok(())
         }

@@ -3,7 +3,7 @@
 use super::parse_scope;
 use crate::args::{ConnectArgs, RegistryArgs, TimeoutArgs, VerbosityArgs};
 use crate::cmd::Ctx;
-use crate::failure::Failure;
+use crate::failure::{Failure, PROTOCOL_ERROR};
 use crate::output::Ui;
 use crate::pattern::Regex;
 use crate::resources::export::export;
@@ -33,7 +33,7 @@ pub struct Args {
 pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut target = Target::new(ctx.kafka(ui, &args.registry.add_to(args.connect.clone()), args.timeout.get())?);
     let text = export(ui, &mut target, args.only.as_deref(), args.scope.as_ref()).map_err(|failure| {
-        let is_of_one_kind = failure.is_authorization() || failure.code == "PROTOCOL";
+        let is_of_one_kind = failure.is_authorization() || failure.code == PROTOCOL_ERROR;
         if is_of_one_kind && args.only.is_none() {
             failure.and_hint("--only and --scope export a part")
         } else {

@@ -1,7 +1,7 @@
 //! `kq schema config`.
 
 use super::TargetArgs;
-use crate::client::records::registry::{Config, parse_level};
+use crate::client::records::registry::{Config, IMPORT, READONLY, READONLY_OVERRIDE, READWRITE, parse_level};
 use crate::cmd::Ctx;
 use crate::failure::Failure;
 use crate::output::{Column, OutputSchema, Ui};
@@ -46,7 +46,7 @@ const COLUMNS: &[Column<(Option<String>, Config)>] = &[
 
 fn parse_mode(text: &str) -> Result<String, String> {
     let mode = text.replace('-', "_").to_uppercase();
-    let is_known = matches!(mode.as_str(), "READWRITE" | "READONLY" | "READONLY_OVERRIDE" | "IMPORT");
+    let is_known = matches!(mode.as_str(), READWRITE | READONLY | READONLY_OVERRIDE | IMPORT);
     is_known.then_some(mode).ok_or_else(|| "expected readwrite, readonly, readonly_override or import".to_owned())
 }
 
@@ -59,7 +59,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let subject = args.subject.as_deref();
     let set_mode = |mode: Option<&str>| mode.map_or(Ok(()), |mode| registry.set_mode(subject, mode, args.force));
     // A read-only subject takes no config, so that mode is set last and left first.
-    let is_read_only = |mode: &&str| mode.starts_with("READONLY");
+    let is_read_only = |mode: &&str| matches!(*mode, READONLY | READONLY_OVERRIDE);
     set_mode(args.mode.as_deref().filter(|mode| !is_read_only(mode)))?;
     if args.compatibility.is_some() || args.normalize.is_some() {
         registry.set_config(subject, args.compatibility.map(Level::name), args.normalize)?;

@@ -4,7 +4,7 @@
 use super::{AgentRequest, Link};
 use crate::client::admin::users::list_credentials;
 use crate::client::connection::{Kafka, To, UNREACHABLE};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, TIMED_OUT};
 use crate::fleet::secrets::{ADMIN, ADMIN_MECHANISM};
 use crate::fleet::topology::BrokerAccess;
 use kq::api::alter_user_scram_credentials::{
@@ -58,7 +58,7 @@ impl AgentRequest for CreateAdminUser {
         let mut retry = kafka.retry();
         for id in brokers.into_keys() {
             while !exists(kafka, To::Broker(id))? {
-                let failure = Failure::new("TIMED_OUT", format!("broker {id} does not know the user {ADMIN} yet"));
+                let failure = Failure::new(TIMED_OUT, format!("broker {id} does not know the user {ADMIN} yet"));
                 if !retry.after(&failure) {
                     return Err(Failure { kind: Kind::TimedOut, ..failure }.hint("raise --wait to wait longer"));
                 }

@@ -8,7 +8,7 @@ use crate::client::admin::quorum;
 use crate::client::connection::{Kafka, TopicPartition, UNREACHABLE};
 use crate::client::procedures::handover::{Pending, await_elections};
 use crate::client::procedures::topics::elect;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, TIMED_OUT};
 use crate::fleet::topology::BrokerAccess;
 use kq::error::ErrorCode;
 use serde::{Deserialize, Serialize};
@@ -98,7 +98,7 @@ impl AgentRequest for Elect {
                 Err(failure) if waited > self.within => return Err(failure),
                 Ok(None) if waited > self.within => {
                     let message = format!("the metadata does not show the new leaders after {:?}", self.within);
-                    return Err(Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) }
+                    return Err(Failure { kind: Kind::TimedOut, ..Failure::new(TIMED_OUT, message) }
                         .hint("`kq cluster health` shows the state of the cluster; raise --wait to wait longer"));
                 }
                 _ => sleep(RETRY_INTERVAL),

@@ -8,6 +8,7 @@ use kq::log::checkpoint::{META_PROPERTIES, WRITE_AHEAD_PREFIX};
 use kq::meta::feature::{SHARE, STREAMS, TRANSACTION};
 use kq::share::SHARE_STATE_TOPIC;
 use kq::txn::STATE_TOPIC;
+use reqwest::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -68,7 +69,7 @@ impl AgentRequest for MissingFeatures {
 fn read_metrics(deployment: &Deployment) -> Option<String> {
     let address = http::listener_address(deployment, &http::settings(deployment).ok()?)?;
     let address = (http::local(&address.0).to_owned(), address.1);
-    let get = |page: &str| http::get(&address, page).filter(|(status, _)| *status == 200);
+    let get = |page: &str| http::get(&address, page).filter(|(status, _)| *status == StatusCode::OK);
     get("/readyz")?;
     Some(get("/metrics")?.1)
 }

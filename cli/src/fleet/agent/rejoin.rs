@@ -4,7 +4,7 @@
 use super::{AgentRequest, Link};
 use crate::client::admin::quorum::{self, MemberRole};
 use crate::client::connection::Kafka;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, TIMED_OUT};
 use crate::fleet::topology::BrokerAccess;
 use serde::{Deserialize, Serialize};
 use std::thread::sleep;
@@ -63,7 +63,7 @@ impl AgentRequest for AwaitRejoin {
                 }
                 Err(failure) if is_late => {
                     let message = format!("the nodes have not caught up after {:?}", self.within);
-                    return Err(Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) }
+                    return Err(Failure { kind: Kind::TimedOut, ..Failure::new(TIMED_OUT, message) }
                         .because(failure)
                         .hint("they keep copying in the background; `kq cluster health` shows the progress"));
                 }

@@ -1,7 +1,7 @@
 //! Gives a cluster's hosts everything that `kq cluster start` needs. Unlike a plan, it goes on without a host that fails.
 
 use super::{Copied, Row, with_progress};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, UNIT_ERROR};
 use crate::fleet::agent::service::CONFIG_MODE;
 use crate::fleet::config_change::hide_secrets;
 use crate::fleet::downgrade::check_features;
@@ -157,7 +157,9 @@ impl<'a> ClusterFiles<'a> {
         outcome.count(host.ensure(&PushConfig, dry_run)?, &format!("change {}", config.display()));
         match set_up(host, &Service) {
             // The operator may run the distributed files with a unit of their own.
-            Err(failure) if failure.code == "UNIT" && failure.kind == Kind::Preflight => host.report(&failure.message),
+            Err(failure) if failure.code == UNIT_ERROR && failure.kind == Kind::Preflight => {
+                host.report(&failure.message)
+            }
             result => result?,
         }
         if let Some(Release { version, .. }) = &self.release {

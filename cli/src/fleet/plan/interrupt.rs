@@ -1,7 +1,7 @@
 //! Ctrl-C and SIGTERM during a run. The first signal lets the steps in progress finish, so that no broker is left half
 //! restarted. A second Ctrl-C exits immediately.
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::fleet::topology::{Node, Role};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag::register_conditional_default;
@@ -113,7 +113,7 @@ impl Interrupt {
 
 /// A failure with exit code 130.
 pub fn interrupted(message: impl Into<String>) -> Failure {
-    Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", message) }
+    Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, message) }
 }
 
 #[cfg(test)]

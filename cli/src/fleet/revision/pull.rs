@@ -2,7 +2,7 @@
 
 use super::deploy_dir::candidates;
 use super::{Revision, digest};
-use crate::failure::Failure;
+use crate::failure::{Failure, TOPOLOGY_ERROR};
 use crate::fleet::agent::service::{ReadRevision, ReadSecrets};
 use crate::fleet::host::{Agent, ConnectOptions, connect, each};
 use crate::fleet::known_cluster::KnownCluster;
@@ -128,8 +128,11 @@ impl Pull<'_> {
         loop {
             let members: Vec<String> = latest.topology()?.hosts().map(|(_, host)| host.to_owned()).collect();
             if self.host != "local" && members.iter().any(|host| host == "local") {
-                return Err(Failure::refusal("TOPOLOGY", "the cluster has a node with host = \"local\"".to_owned())
-                    .hint("on that machine, give the node its hostname and run `kq cluster apply`"));
+                return Err(Failure::refusal(
+                    TOPOLOGY_ERROR,
+                    "the cluster has a node with host = \"local\"".to_owned(),
+                )
+                .hint("on that machine, give the node its hostname and run `kq cluster apply`"));
             }
             let new: Vec<&String> = members.iter().filter(|host| !asked.contains_key(*host)).collect();
             if new.is_empty() {

@@ -3,7 +3,7 @@
 use super::hook::Hooks;
 use super::restart::{Restart, RestartPolicy};
 use super::start::{start, start_with};
-use crate::failure::Failure;
+use crate::failure::{Failure, PROBE_FAILED};
 use crate::fleet::agent::service::{AcceptsLostLogs, StartAcceptingLostLogs, Stop};
 use crate::fleet::plan::{HostContext, Step};
 use crate::fleet::topology::Role;
@@ -98,7 +98,7 @@ impl AcceptLostLogs {
             hooks: Hooks::default(),
         };
         restart.stop(host).map_err(|failure| match failure.code.as_str() {
-            "PROBE" => failure.hint(format!("to stop it anyway, run `kq cluster stop -N {}`", host.node.host)),
+            PROBE_FAILED => failure.hint(format!("to stop it anyway, run `kq cluster stop -N {}`", host.node.host)),
             _ => failure,
         })
     }

@@ -4,7 +4,7 @@
 use super::hook::Hooks;
 use super::start::start;
 use super::switch::switch;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, PROBE_FAILED};
 use crate::fleet::agent::inspect::TryConnect;
 use crate::fleet::agent::maintenance::MarkMaintenance;
 use crate::fleet::agent::service::{BAD_CONFIG, Deployment, LastLines, Probe, Ready, Running, Stop};
@@ -120,7 +120,7 @@ impl Restart {
             if began.elapsed() > self.within.max(GRACE_PERIOD) {
                 let message =
                     format!("stopping this node would leave {there} of {all} controllers, which is not a majority");
-                let failure = Failure { kind: Kind::TimedOut, ..Failure::new("PROBE", message) };
+                let failure = Failure { kind: Kind::TimedOut, ..Failure::new(PROBE_FAILED, message) };
                 return Err(failure.hint("`kq cluster status` shows which controllers are down; start them first"));
             }
             if on_interrupt == OnInterrupt::Stop {

@@ -4,7 +4,7 @@ use super::read::{plain_name, without_brackets};
 use super::security::MIGRATION_SECTION;
 use super::{Node, Role, Topology};
 use crate::client::connection::host_port;
-use crate::failure::Failure;
+use crate::failure::{Failure, TOPOLOGY_ERROR};
 use kq::config::listener::split_host_port;
 use std::fs;
 use std::io::{self, Write};
@@ -131,7 +131,7 @@ pub fn write_file(path: &Path, text: &str, has_secrets: bool) -> Result<(), Fail
 }
 
 fn unwritable(path: &Path, error: &io::Error) -> Failure {
-    Failure::new("TOPOLOGY", format!("cannot write {}", path.display()))
+    Failure::new(TOPOLOGY_ERROR, format!("cannot write {}", path.display()))
         .because(error)
         .hint("make the file and its directory writable")
 }

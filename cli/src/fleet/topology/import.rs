@@ -2,7 +2,7 @@
 
 use super::read::{check_replication, plain_name};
 use super::{CLIENT_PORT, CONTROLLER_PORT, Starter};
-use crate::failure::Failure;
+use crate::failure::{Failure, TOPOLOGY_ERROR};
 use kq::collections::{CollectMap, SharedSort};
 use kq::config::{BrokerSettings, ConfigError, Entry, Listener, excerpt, table};
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ pub fn import(path: &Path, starter: &mut Starter) -> Result<Vec<String>, Failure
         Err(errors) => {
             let mut messages = errors.iter().map(located);
             let mut failure = Failure::usage(messages.next().unwrap_or_default());
-            failure.code = "TOPOLOGY".into();
+            failure.code = TOPOLOGY_ERROR.into();
             failure.causes.extend(messages.take(MORE_ERRORS_MAX).map(|message| format!("also {message}")));
             failure.hint = errors.first().and_then(|error| error.hint.clone());
             Err(failure)

@@ -30,7 +30,7 @@ pub use select::{HostArgs, Target, expand_hosts};
 pub use starter::Starter;
 pub use voters::{racks_of, voter_count};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, TOPOLOGY_ERROR};
 use kq::config::Entry;
 use kq::config::security::Secret;
 use std::path::{Path, PathBuf};
@@ -226,7 +226,7 @@ impl Topology {
     pub fn require_secrets(&self) -> Result<(), Failure> {
         let Some(Entry { line, key, .. }) = self.hidden.first() else { return Ok(()) };
         let message = format!("{}:{line}: the value of {key} is missing", self.path.display());
-        Err(Failure { code: "TOPOLOGY".into(), ..Failure::usage(message) }
+        Err(Failure { code: TOPOLOGY_ERROR.into(), ..Failure::usage(message) }
             .hint("enter each hidden value, or copy them from the hosts with `kq cluster pull HOST --with-secrets`"))
     }
 

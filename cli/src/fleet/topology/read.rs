@@ -5,7 +5,7 @@ use super::security::SecurityTable;
 use super::shared::is_placeholder;
 use super::{Global, Node, Role, Service, Topology, ZOOKEEPER_CONNECT, zookeeper_entry};
 use crate::client::connection::host_port;
-use crate::failure::Failure;
+use crate::failure::{Failure, TOPOLOGY_ERROR};
 use kq::config::security::Secret;
 use kq::config::text::{LineIndex, with_pasted_cause};
 use kq::config::{BrokerSettings, ConfigError, Entry, excerpt};
@@ -84,7 +84,7 @@ impl Source<'_> {
     }
 
     fn error(&self, line: usize, what: impl std::fmt::Display) -> Failure {
-        Failure { code: "TOPOLOGY".into(), ..Failure::usage(format!("{}:{line}: {what}", self.path.display())) }
+        Failure { code: TOPOLOGY_ERROR.into(), ..Failure::usage(format!("{}:{line}: {what}", self.path.display())) }
     }
 
     /// Entries that are derived from the topology have line 0.

@@ -2,7 +2,7 @@
 //! hold secrets too. Each secret is replaced by a keyed fingerprint, which shows a change but not the value.
 
 use super::read::{plain_name, text};
-use crate::failure::Failure;
+use crate::failure::{Failure, TOPOLOGY_ERROR};
 use crate::fleet::release::keys::hex;
 use aws_lc_rs::hmac;
 use kq::collections::CollectSet;
@@ -108,7 +108,7 @@ impl Shared {
 
 /// The parser's error is dropped, because it may quote a secret.
 fn not_toml() -> Failure {
-    Failure::new("TOPOLOGY", "the topology is not valid TOML")
+    Failure::new(TOPOLOGY_ERROR, "the topology is not valid TOML")
 }
 
 /// Whether `value` is a URL that may hold a password or a token.

@@ -1,7 +1,7 @@
 //! The live terminal view. A background thread samples the cluster, so that key presses are handled immediately.
 
 use super::sample::{BROKERS, GROUPS, Sort, TOPICS};
-use crate::client::procedures::activity::Sample;
+use crate::client::procedures::activity::{FENCED, Sample};
 use crate::failure::Failure;
 use crate::output::{Section, printable_field, section};
 use ratatui::Frame;
@@ -170,7 +170,7 @@ fn table(frame: &mut Frame<'_>, area: Rect, rows: &Section, above: usize) {
     let widths: Vec<Constraint> = widths.collect();
     let body = cells.iter().map(|row| {
         Row::new(row.iter().zip(&names).map(|(text, name)| {
-            let alarm = (name == "OUT-OF-SYNC" && text != "0") || (name == "STATE" && text == "fenced");
+            let alarm = (name == "OUT-OF-SYNC" && text != "0") || (name == "STATE" && text == FENCED);
             let style = if alarm { Style::new().fg(Color::Red) } else { Style::new() };
             Cell::from(text.as_str()).style(style)
         }))

@@ -1,6 +1,6 @@
 //! Runs child processes with a timeout, and kills them when it expires or the user interrupts.
 
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, INTERRUPTED, Kind};
 use std::io::Read;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,7 +32,7 @@ impl Drop for KillOnDrop {
 }
 
 pub fn interrupted() -> Failure {
-    Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", "interrupted") }
+    Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, "interrupted") }
 }
 
 /// Checks whether the user has interrupted the command.

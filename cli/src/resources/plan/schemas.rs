@@ -3,7 +3,7 @@
 use super::owners::{COMPATIBILITY, NORMALIZE, WHOLE};
 use super::schema_graph::Graph;
 use super::{Options, Plan};
-use crate::client::records::registry::{Registry, SubjectVersion, optional};
+use crate::client::records::registry::{READWRITE, Registry, SubjectVersion, optional};
 use crate::failure::Failure;
 use crate::resources::Kind;
 use crate::resources::change::{Action, Change, Field, Phase, Step};
@@ -153,7 +153,7 @@ fn check_new_versions(
     let refusal = |index: usize, code, why: String| {
         graph.versions[index].at.locate(Failure::refusal(code, format!("schema {}: {why}", excerpt(name))))
     };
-    if let Some(mode) = config.mode.filter(|mode| mode != "READWRITE") {
+    if let Some(mode) = config.mode.filter(|mode| mode != READWRITE) {
         return Ok(Some(refusal(first, "NOT_PERMITTED", format!("the mode is {mode}")).hint("see `kq schema config`")));
     }
     let declared_level = |name: Option<String>| declared.subjects.get(&name).and_then(|(it, _)| it.compatibility);

@@ -12,7 +12,7 @@ use crate::client::connection::Kafka;
 use crate::client::records::consumer::fetcher::{Fetched, Next};
 use crate::client::records::consumer::limits::Limits;
 use crate::client::records::consumer::output::{Output, OutputRecord};
-use crate::failure::Failure;
+use crate::failure::{Failure, TIMED_OUT};
 use crate::output::stdout::{OUT_BYTES, is_stdout_closed, write_out};
 use crate::output::{Settings as UiSettings, Ui, no_reader};
 use options::{Options, offset_reset};
@@ -103,7 +103,7 @@ impl Consumer<'_> {
                 result = Err(no_reader());
             } else if let Some(timeout) = idle_timeout.filter(|timeout| active_at.elapsed() >= *timeout) {
                 let message = format!("TimeoutException: no record arrived for {} ms", timeout.as_millis());
-                result = result.and(Err(Failure::new("TIMED_OUT", message)));
+                result = result.and(Err(Failure::new(TIMED_OUT, message)));
             }
         }
         if let Err(failure) = reader.close(kafka, written) {

@@ -11,7 +11,7 @@ use crate::client::records::producer::config::ProducerConfig;
 use crate::client::records::producer::message::{LineReader, Message};
 use crate::client::records::producer::sender::Sender;
 use crate::cmd::console_producer::args::ProducerArgs;
-use crate::failure::Failure;
+use crate::failure::{BAD_INPUT, Failure};
 use crate::input::records::{Delimiter, Source};
 use crate::output::{Settings as UiSettings, Ui};
 use crate::time::now_ms;
@@ -111,7 +111,7 @@ impl Producer<'_> {
                 line_number += 1;
                 let message = reader
                     .parse(source.bytes(range))
-                    .map_err(|why| Failure::new("BAD_INPUT", format!("line {line_number} of the input: {why}")))?;
+                    .map_err(|why| Failure::new(BAD_INPUT, format!("line {line_number} of the input: {why}")))?;
                 self.send(ui, &message)?;
                 if self.options.sync && self.sender.as_ref().is_some_and(|sender| sender.failed > 0) {
                     return Ok(());

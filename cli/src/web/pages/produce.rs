@@ -6,8 +6,8 @@ use super::schemas::required_registry;
 use crate::client::connection::Kafka;
 use crate::client::records::producer::message::{Message, Text};
 use crate::client::records::producer::single::produce_one;
-use crate::client::records::registry::{Encoder, Part, Registry, is_not_found};
-use crate::failure::Failure;
+use crate::client::records::registry::{Encoder, Part, Registry};
+use crate::failure::{Failure, UNSUPPORTED_RULE};
 use crate::web::clients::registry;
 use crate::web::request::Request;
 use crate::web::route::Reply;
@@ -23,7 +23,7 @@ pub fn produce(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
         && let Some(registry) = registry(kafka)?
     {
         schemas = encode(request, &registry, name, &mut message).map_err(|failure| {
-            match failure.code == "UNSUPPORTED_RULE" {
+            match failure.code == UNSUPPORTED_RULE {
                 true => failure,
                 false => failure.and_hint("nothing was produced; choose Text under Records to send it as it is"),
             }
@@ -68,7 +68,7 @@ pub fn sample_form(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failur
 /// A sample of the latest schema of the key or the value, with the Protobuf messages to choose from.
 fn sample(request: &Request, registry: &Registry, topic: &str, part: Part) -> Result<Value, Failure> {
     let found = match registry.version(&format!("{topic}-{}", part.name()), None, false) {
-        Err(failure) if is_not_found(&failure) => return Ok(context! { part => part.name() }),
+        Err(failure) if failure.is_not_found() => return Ok(context! { part => part.name() }),
         found => found?,
     };
     let parsed = registry.parse(&found.schema)?;

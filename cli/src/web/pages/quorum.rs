@@ -2,7 +2,7 @@
 
 use crate::client::admin::quorum::{Member, NO_CONTROLLER, describe_with_short_timeout};
 use crate::client::connection::{Kafka, host_port};
-use crate::failure::Failure;
+use crate::failure::{Failure, PROTOCOL_ERROR};
 use crate::web::paging::table;
 use crate::web::request::Request;
 use crate::web::route::Reply;
@@ -26,7 +26,7 @@ pub fn show(request: &Request, kafka: &mut Kafka) -> Result<Reply, Failure> {
             return Ok(Reply::page("quorum.html", context! { problem => failure }));
         }
         // Kafka with ZooKeeper has no DescribeQuorum.
-        Err(failure) if failure.code == "PROTOCOL" => {
+        Err(failure) if failure.code == PROTOCOL_ERROR => {
             let note = "The brokers report no metadata quorum.";
             return Ok(Reply::page("quorum.html", context! { note, leader => kafka.cluster.controller }));
         }

@@ -3,7 +3,7 @@
 use super::matches_search;
 use super::payload::{Field, Payload, Style};
 use crate::client::connection::Kafka;
-use crate::client::records::registry::{Registry, difference, is_not_found};
+use crate::client::records::registry::{Registry, difference};
 use crate::failure::Failure;
 use crate::output::printable;
 use crate::web::clients::registry;
@@ -109,7 +109,7 @@ impl<'a> Subject<'a> {
         let name = request.require("subject")?;
         let mut versions = registry.versions(name, true)?;
         let mut live = match registry.versions(name, false) {
-            Err(failure) if is_not_found(&failure) => Vec::new(),
+            Err(failure) if failure.is_not_found() => Vec::new(),
             live => live?,
         };
         versions.sort_unstable();

@@ -12,7 +12,7 @@ use crate::client::procedures::placement::Assignments;
 use crate::client::procedures::reassignment::format_partitions;
 use crate::client::procedures::throttle;
 use crate::client::procedures::topics::reassign::{Throttle, start};
-use crate::failure::{Failure, Kind, unless_denied};
+use crate::failure::{Failure, INTERRUPTED, Kind, unless_denied};
 use crate::report::Reporter;
 use kq::collections::{CollectMap, CollectSet, SharedSort};
 use kq::error::ErrorCode;
@@ -190,7 +190,7 @@ impl<'a> Execution<'a> {
             Scope::Topics { .. } => "the change of the replication factor",
         };
         let message = format!("{what} was interrupted after {partitions_done} of {partitions} partitions");
-        Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", message) }
+        Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, message) }
     }
 
     fn rate(&self) -> Option<u64> {

@@ -7,6 +7,8 @@ use crate::time::format_time;
 use kq::collections::CollectSet;
 use std::collections::BTreeSet;
 
+/// Failure code for a selection that matches no backup.
+const BACKUP_NOT_FOUND: &str = "BACKUP_NOT_FOUND";
 const LIST_HINT: &str = "`kq restore --list` shows what the bucket holds";
 
 /// The backups that `from` names by backup id or cluster id, or all of them.
@@ -17,7 +19,7 @@ pub fn backups<'a>(all: &'a [Backup], from: Option<&str>) -> Result<Vec<&'a Back
     let Some(from) = from else { return Ok(all.iter().collect()) };
     let named: Vec<&Backup> = all.iter().filter(|one| one.id.to_text() == from || one.cluster_id == from).collect();
     if named.is_empty() {
-        return Err(Failure::new("BACKUP_NOT_FOUND", format!("the bucket has no backup {from}")).hint(LIST_HINT));
+        return Err(Failure::new(BACKUP_NOT_FOUND, format!("the bucket has no backup {from}")).hint(LIST_HINT));
     }
     Ok(named)
 }
@@ -32,7 +34,7 @@ pub fn preferring<'a, T>(
     choose: impl Fn(&[&'a Backup]) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     match choose(preferred) {
-        Err(failure) if failure.code == "BACKUP_NOT_FOUND" => choose(all),
+        Err(failure) if failure.code == BACKUP_NOT_FOUND => choose(all),
         chosen => chosen,
     }
 }
@@ -48,7 +50,7 @@ pub fn other_cluster<'a>(backups: &[&'a Backup]) -> Result<&'a Backup, Failure> 
         others.retain(may_have_topics);
     }
     match others[..] {
-        [] => Err(Failure::new("BACKUP_NOT_FOUND", "the bucket has no backup of another cluster")
+        [] => Err(Failure::new(BACKUP_NOT_FOUND, "the bucket has no backup of another cluster")
             .hint("check remote.log.storage.url; to undo a deletion in this cluster, name the topic")),
         [only] => match &only.error {
             None => Ok(only),
@@ -98,7 +100,7 @@ pub fn topic(backups: &[&Backup], wanted: &str, is_renamed: bool) -> Result<Topi
         candidates.extend(own.iter().copied().filter(is_eligible));
     }
     match candidates[..] {
-        [] => Err(Failure::new("BACKUP_NOT_FOUND", format!("no backup has a topic {wanted}")).hint(LIST_HINT)),
+        [] => Err(Failure::new(BACKUP_NOT_FOUND, format!("no backup has a topic {wanted}")).hint(LIST_HINT)),
         [only] => Ok(only.clone()),
         _ => {
             let failure = Failure::usage(format!("the bucket has {} topics named {wanted}", candidates.len()));

@@ -1,7 +1,7 @@
 //! Decodes the keys and values of records to JSON, and encodes JSON, with the schemas of a registry or of files.
 
-use super::{Registry, is_not_found, optional};
-use crate::failure::{Failure, REGISTRY_AUTHORIZATION_FAILED};
+use super::{Registry, optional};
+use crate::failure::{Failure, INVALID_SCHEMA, REGISTRY_AUTHORIZATION_FAILED, ROUTE_NOT_FOUND};
 use crate::report::Reporter;
 use kq::record::Record;
 use kq_registry::frame::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
@@ -189,13 +189,13 @@ impl Decoder {
 fn load(registry: &Registry, subject: &str, id: SchemaId) -> Result<Result<Parsed, String>, Failure> {
     // Some registries find an ID only under a subject that has it, and others only in the subject's context.
     let schema = match registry.schema(id, Some(subject)) {
-        Err(failure) if is_not_found(&failure) => registry.schema(id, None),
+        Err(failure) if failure.is_not_found() => registry.schema(id, None),
         schema => schema,
     };
     match schema.and_then(|schema| registry.parse(&schema)) {
         Ok(parsed) => Ok(Ok(parsed)),
-        Err(failure) if is_not_found(&failure) && failure.code != "ROUTE_NOT_FOUND" => Ok(Err(failure.message)),
-        Err(failure) if matches!(failure.code.as_str(), "INVALID_SCHEMA" | REGISTRY_AUTHORIZATION_FAILED) => {
+        Err(failure) if failure.is_not_found() && failure.code != ROUTE_NOT_FOUND => Ok(Err(failure.message)),
+        Err(failure) if matches!(failure.code.as_str(), INVALID_SCHEMA | REGISTRY_AUTHORIZATION_FAILED) => {
             Ok(Err(failure.message))
         }
         Err(failure) => Err(failure),
@@ -254,7 +254,7 @@ impl Encoder {
             Some(choice) => Some(registry.version(&choice.subject, choice.version, false)?),
             None if message.is_some() => Some(registry.version(&part.subject(topic), None, false)?),
             None => match registry.version(&part.subject(topic), None, false) {
-                Err(failure) if failure.code == "ROUTE_NOT_FOUND" => return Err(failure),
+                Err(failure) if failure.code == ROUTE_NOT_FOUND => return Err(failure),
                 found => optional(found)?,
             },
         };

@@ -1,14 +1,17 @@
 //! Requests to a schema registry: its URLs, TLS and credentials, retries, and its errors as failures.
 
 use crate::client::connection::{Settings, URL_SETTING};
-use crate::failure::{Failure, Kind, REGISTRY_AUTHORIZATION_FAILED};
+use crate::failure::{
+    Failure, INVALID_SCHEMA, Kind, NOT_SOFT_DELETED, REGISTRY_AUTHENTICATION_FAILED, REGISTRY_AUTHORIZATION_FAILED,
+    REGISTRY_ERROR, REGISTRY_UNREACHABLE, ROUTE_NOT_FOUND,
+};
 use kq::config::excerpt;
 use kq::config::security::{Credentials, Secret, TlsSettings, TrustStore};
 use kq_registry::Error;
 use reqwest::blocking::{Client, RequestBuilder};
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::redirect::Policy;
-use reqwest::{Method, Url};
+use reqwest::{Method, StatusCode, Url};
 use serde_json::Value;
 use std::io::Read;
 use std::sync::Arc;
@@ -220,7 +223,7 @@ fn send(request: RequestBuilder) -> Result<(u16, Option<Value>), Box<dyn std::er
 
 fn unreachable_registry(origin: &str, error: &dyn std::error::Error) -> Failure {
     let cause = std::iter::successors(Some(error), |error| error.source()).last().unwrap_or(error);
-    Failure::new("REGISTRY_UNREACHABLE", format!("cannot reach the schema registry at {origin}"))
+    Failure::new(REGISTRY_UNREACHABLE, format!("cannot reach the schema registry at {origin}"))
         .because(cause)
         .hint("check the URL, and that the brokers have schema.registry.listener")
 }
@@ -235,24 +238,24 @@ fn refusal(origin: &str, status: u16, answer: Option<Value>) -> Failure {
         (Error::SUBJECT_SOFT_DELETED | Error::VERSION_SOFT_DELETED, _) => {
             ("SOFT_DELETED", "add --permanent to erase it")
         }
-        (Error::SUBJECT_NOT_SOFT_DELETED | Error::VERSION_NOT_SOFT_DELETED, _) => ("NOT_SOFT_DELETED", ""),
-        (Error::INVALID_SCHEMA, _) => ("INVALID_SCHEMA", ""),
+        (Error::SUBJECT_NOT_SOFT_DELETED | Error::VERSION_NOT_SOFT_DELETED, _) => (NOT_SOFT_DELETED, ""),
+        (Error::INVALID_SCHEMA, _) => (INVALID_SCHEMA, ""),
         (Error::NOT_PERMITTED, _) => ("NOT_PERMITTED", "`kq schema config` shows and sets the mode"),
         (Error::REFERENCED, _) => ("REFERENCED", "delete the versions that reference it first"),
         (_, 401) => (
-            "REGISTRY_AUTHENTICATION_FAILED",
+            REGISTRY_AUTHENTICATION_FAILED,
             "set basic.auth.user.info=USER:PASSWORD, or basic.auth.credentials.source=SASL_INHERIT",
         ),
         (_, 403) => (REGISTRY_AUTHORIZATION_FAILED, "on kq's registry, a subject has the ACLs of its topic"),
-        (_, 404 | 405) => ("ROUTE_NOT_FOUND", ""),
+        (_, 404 | 405) => (ROUTE_NOT_FOUND, ""),
         (_, 409) => ("INCOMPATIBLE_SCHEMA", "change the schema, or the level with `kq schema config`"),
-        _ => ("REGISTRY", ""),
+        _ => (REGISTRY_ERROR, ""),
     };
     let message = match answer["message"].as_str() {
         Some(message) if code >= 10_000 => message.chars().take(MESSAGE_CHARS_MAX).collect(),
         Some(message) => format!("the schema registry at {origin} answered: {}", excerpt(message)),
         None => format!("the response of {origin}, with status {status}, is not that of a schema registry"),
     };
-    let kind = if status == 401 { Kind::Unauthenticated } else { Kind::Failed };
+    let kind = if status == StatusCode::UNAUTHORIZED { Kind::Unauthenticated } else { Kind::Failed };
     Failure { kind, hint: (!hint.is_empty()).then(|| hint.to_owned()), ..Failure::new(name, message) }
 }

@@ -8,7 +8,7 @@ pub use codec::{Decoded, Decoder, Encoder, Part, SchemaChoice};
 pub use http::Registry;
 pub use text::{difference, guess_type, parse_level, parse_type, read_schema, readable};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, INVALID_SCHEMA, NOT_SOFT_DELETED, UNSUPPORTED_RULE};
 use kq::collections::CollectMap;
 use kq_registry::frame::SchemaId;
 use kq_registry::{Error, Origin, Parsed, Schema};
@@ -17,6 +17,15 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// The mode of a subject or a registry that accepts new schemas.
+pub const READWRITE: &str = "READWRITE";
+/// The mode that accepts no changes.
+pub const READONLY: &str = "READONLY";
+/// Like [`READONLY`]. As the registry's mode, it also applies to subjects that have their own.
+pub const READONLY_OVERRIDE: &str = "READONLY_OVERRIDE";
+/// The mode in which schemas are registered with their IDs.
+pub const IMPORT: &str = "IMPORT";
 
 /// A version of a subject.
 #[derive(Clone, Debug)]
@@ -40,7 +49,7 @@ impl SubjectVersion {
         let Some(rule) = self.schema.rules().find(applies) else { return Ok(()) };
         let message = format!("{}@{} has a rule that kq does not apply", self.subject, self.version);
         let why = format!("the rule {} of type {} must run on write", rule["name"], rule["type"]);
-        Err(Failure::new("UNSUPPORTED_RULE", message)
+        Err(Failure::new(UNSUPPORTED_RULE, message)
             .because(kq::config::excerpt(&why))
             .hint("produce with a serializer that runs the rule"))
     }
@@ -56,14 +65,9 @@ pub struct Config {
     pub is_inherited: bool,
 }
 
-/// Whether a failure says that a subject, version, schema, setting or route does not exist.
-pub fn is_not_found(failure: &Failure) -> bool {
-    failure.code.ends_with("NOT_FOUND")
-}
-
 /// Turns "not found" into `None`.
 pub fn optional<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
-    result.map(Some).or_else(|failure| if is_not_found(&failure) { Ok(None) } else { Err(failure) })
+    result.map(Some).or_else(|failure| if failure.is_not_found() { Ok(None) } else { Err(failure) })
 }
 
 fn bad_answer(why: impl std::fmt::Display) -> Failure {
@@ -188,7 +192,7 @@ impl Registry {
                 .map(|found| Arc::new(found.schema))
                 .map_err(|failure| Error::new(0, failed.insert(failure).to_string()))
         });
-        parsed.map_err(|error| failed.unwrap_or_else(|| Failure::new("INVALID_SCHEMA", error.message)))
+        parsed.map_err(|error| failed.unwrap_or_else(|| Failure::new(INVALID_SCHEMA, error.message)))
     }
 
     /// Registers a schema, unless the subject has it. An import gives its ID and perhaps its version.
@@ -237,7 +241,7 @@ impl Registry {
             Some(_) => Some(post(&path)?),
             // A registry without the route for all versions checks against the latest. A new subject takes any schema.
             None => match post(&path[..4]) {
-                Err(failure) if is_not_found(&failure) => optional(post(&path))?,
+                Err(failure) if failure.is_not_found() => optional(post(&path))?,
                 answer => Some(answer?),
             },
         };
@@ -256,7 +260,7 @@ impl Registry {
         let path = if version.is_some() { &path[..] } else { &path[..2] };
         let delete = |permanent: bool| self.call(Method::DELETE, path, &flag("permanent", permanent), None);
         let answer = match delete(permanent) {
-            Err(failure) if failure.code == "NOT_SOFT_DELETED" => delete(false).and_then(|_| delete(true))?,
+            Err(failure) if failure.code == NOT_SOFT_DELETED => delete(false).and_then(|_| delete(true))?,
             answer => answer?,
         };
         typed(if answer.is_array() { answer } else { json!([answer]) })

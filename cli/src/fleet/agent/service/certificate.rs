@@ -3,7 +3,7 @@
 use super::prepare::replace_private;
 use super::state::kqd;
 use super::{Deployment, http};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, TIMED_OUT};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::secrets::{AUTHORITY_FILE, KEY_STORE_FILE, Trust};
 use kq::collections::CollectSet;
@@ -152,7 +152,7 @@ impl AgentRequest for AwaitCertificate {
                 if Instant::now() > deadline {
                     let message =
                         format!("{} does not serve the new certificate after {:?}", listener.name, self.within);
-                    return Err(Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) }
+                    return Err(Failure { kind: Kind::TimedOut, ..Failure::new(TIMED_OUT, message) }
                         .because(why)
                         .hint("`kq logs` shows why kqd rejects a store; a new listener needs `kq cluster apply`"));
                 }

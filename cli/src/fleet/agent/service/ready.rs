@@ -3,10 +3,11 @@
 use super::http::{self, local};
 use super::state::{kqd, supervisor_pid};
 use super::{Deployment, ServiceStatus, unit};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, PROBE_FAILED, TIMED_OUT};
 use crate::fleet::agent::{AgentRequest, Link};
 use kq::collections::CollectSet;
 use kq::placement::redundancy::WAITING_DOES_NOT_HELP;
+use reqwest::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -49,8 +50,9 @@ impl AgentRequest for Ready {
             let pid = kqd(&deployment);
             let ready = match &pages {
                 // An isolated node has started, and may be waiting for the nodes that this plan starts next.
-                Some(address) => http::get(address, "/readyz")
-                    .is_some_and(|(status, text)| status == 200 || text.starts_with(kq::health::OUT_OF_SERVICE)),
+                Some(address) => http::get(address, "/readyz").is_some_and(|(status, text)| {
+                    status == StatusCode::OK || text.starts_with(kq::health::OUT_OF_SERVICE)
+                }),
                 None => settings.listeners.iter().all(|l| http::connect(local(&l.host), l.port).is_some()),
             };
             if ready && pid.is_some() && kqd(&deployment) == pid {
@@ -72,7 +74,7 @@ impl AgentRequest for Ready {
             }
             if Instant::now() > deadline {
                 let message = format!("kqd is not ready after {within:?}");
-                let failure = Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) };
+                let failure = Failure { kind: Kind::TimedOut, ..Failure::new(TIMED_OUT, message) };
                 return Err(failure.because(why_not_ready(pages.as_ref())).hint(
                     "`kq logs` shows its progress, and `kq cluster check` tests the network; raise --wait to wait longer",
                 ));
@@ -153,7 +155,7 @@ impl AgentRequest for Probe {
         let settings = http::settings(&self.place)?;
         let Some(address) = http::listener_address(&self.place, &settings) else {
             return Err(Failure::new(
-                "PROBE",
+                PROBE_FAILED,
                 "cannot probe kqd: http.listener is empty, or was empty when kqd started",
             )
             .hint("set http.listener to 127.0.0.1:9644; until then, apply or upgrade with --skip-probe, or restart without --rolling"));
@@ -170,7 +172,7 @@ impl AgentRequest for Probe {
             let why = if reasons.is_empty() { "kqd does not respond".to_owned() } else { reasons.join("; ") };
             if Instant::now() > deadline {
                 let message = format!("kqd's {} still fails after {:?}", self.page, self.within);
-                let failure = Failure { kind: Kind::TimedOut, ..Failure::new("PROBE", message) };
+                let failure = Failure { kind: Kind::TimedOut, ..Failure::new(PROBE_FAILED, message) };
                 return Err(failure.because(why).hint(probe_hint(&report.unwrap_or_default())));
             }
             link.explain_wait(|| why);

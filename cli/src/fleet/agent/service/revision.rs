@@ -1,7 +1,7 @@
 //! Reads and writes a host's revision of the topology.
 
 use super::{CONFIG, Deployment};
-use crate::failure::Failure;
+use crate::failure::{Failure, TOPOLOGY_ERROR};
 use crate::fleet::agent::{AgentRequest, Link};
 use crate::fleet::revision::Revision;
 use crate::fleet::topology::shared::placeholder;
@@ -27,7 +27,7 @@ impl AgentRequest for ReadRevision {
         match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             result => result.map_err(|error| {
-                Failure::new("TOPOLOGY", format!("cannot read {}: {error}", path.display()))
+                Failure::new(TOPOLOGY_ERROR, format!("cannot read {}: {error}", path.display()))
                     .hint("use another host; `kq cluster apply` writes the file again")
             }),
         }
@@ -52,7 +52,7 @@ impl AgentRequest for WriteRevision {
             return Ok(());
         }
         super::prepare::replace_private(&self.deployment, &path, &text)
-            .map_err(|error| Failure::new("TOPOLOGY", format!("cannot write {}: {error}", path.display())))
+            .map_err(|error| Failure::new(TOPOLOGY_ERROR, format!("cannot write {}: {error}", path.display())))
     }
 }
 

@@ -6,7 +6,7 @@ use super::state::{kqd, proc, supervisor_pid};
 use super::stored::has_partitions;
 use super::unit::{UNIT, is_ours, systemctl};
 use super::{Deployment, http};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, TIMED_OUT};
 use crate::fleet::agent::{AgentRequest, Link};
 use kq::log::checkpoint::CLEAN_SHUTDOWN;
 use kq_connect::mounts::Mount;
@@ -82,7 +82,7 @@ impl AgentRequest for Stop {
             return Ok(if has_clean_markers(&deployment) { StopOutcome::Clean } else { StopOutcome::Unconfirmed });
         }
         let message = format!("kqd is still running after {within:?}");
-        let late = Failure { kind: Kind::TimedOut, ..Failure::new("TIMED_OUT", message) };
+        let late = Failure { kind: Kind::TimedOut, ..Failure::new(TIMED_OUT, message) };
         if !force {
             return Err(late.hint(
                 "raise --wait to wait longer, or add --force to kill it after the timeout (its \

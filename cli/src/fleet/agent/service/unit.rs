@@ -1,7 +1,7 @@
 //! Runs kqd under systemd: generates its unit file and calls `systemctl`.
 
 use super::Deployment;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, UNIT_ERROR};
 use crate::fleet::agent::{AgentRequest, Link};
 use kq::collections::CollectSet;
 use serde::{Deserialize, Serialize};
@@ -134,12 +134,12 @@ impl AgentRequest for Install {
         }
         if !old.is_empty() && !old.contains(&format!("# {}\n", owner(&deployment))) {
             let message = format!("{} belongs to another kqd deployment", path.display());
-            return Err(Failure { kind: Kind::Preflight, ..Failure::new("UNIT", message) }
+            return Err(Failure { kind: Kind::Preflight, ..Failure::new(UNIT_ERROR, message) }
                 .hint("remove it, or set service = \"process\" in the topology"));
         }
         if !dry_run {
             let written = fs::write(&path, new);
-            written.map_err(|e| Failure::new("UNIT", format!("cannot write {}", path.display())).because(e))?;
+            written.map_err(|e| Failure::new(UNIT_ERROR, format!("cannot write {}", path.display())).because(e))?;
             systemctl(&["daemon-reload"])?;
         }
         Ok(true)
@@ -158,7 +158,7 @@ impl Install {
         }
         systemctl(&["disable", UNIT])?;
         let removed = fs::remove_file(&path);
-        removed.map_err(|e| Failure::new("UNIT", format!("cannot remove {}", path.display())).because(e))?;
+        removed.map_err(|e| Failure::new(UNIT_ERROR, format!("cannot remove {}", path.display())).because(e))?;
         systemctl(&["daemon-reload"])
     }
 }
@@ -219,7 +219,7 @@ pub fn start_unit(deployment: &Deployment, flag: Option<&str>) -> Result<(), Fai
         .parent()
         .map_or(Ok(()), fs::create_dir_all)
         .and_then(|()| fs::write(SINGLE_START, text))
-        .map_err(|error| Failure::new("UNIT", format!("cannot write {SINGLE_START}")).because(error))
+        .map_err(|error| Failure::new(UNIT_ERROR, format!("cannot write {SINGLE_START}")).because(error))
         .and_then(|()| systemctl(&["daemon-reload"]))
         .and_then(|()| systemctl(&["start", UNIT]));
     remove_single_start().and(started)
@@ -234,7 +234,7 @@ fn remove_private_tmp(deployment: &Deployment) -> Result<(), Failure> {
         return Ok(());
     }
     let written = fs::write(&path, text.replace(LINE, "\n"));
-    written.map_err(|error| Failure::new("UNIT", format!("cannot write {}", path.display())).because(error))?;
+    written.map_err(|error| Failure::new(UNIT_ERROR, format!("cannot write {}", path.display())).because(error))?;
     systemctl(&["daemon-reload"])
 }
 
@@ -243,7 +243,7 @@ fn remove_single_start() -> Result<(), Failure> {
         return Ok(());
     }
     let removed = fs::remove_file(SINGLE_START);
-    removed.map_err(|error| Failure::new("UNIT", format!("cannot remove {SINGLE_START}")).because(error))?;
+    removed.map_err(|error| Failure::new(UNIT_ERROR, format!("cannot remove {SINGLE_START}")).because(error))?;
     systemctl(&["daemon-reload"])
 }
 
@@ -279,7 +279,7 @@ pub fn is_active(deployment: &Deployment) -> bool {
 /// The failure for a unit that is missing or belongs to another deployment.
 pub fn missing() -> Failure {
     let message = format!("{UNITS}/{UNIT} is missing or belongs to another kqd deployment");
-    Failure { kind: Kind::Preflight, ..Failure::new("UNIT", message) }.hint("`kq cluster deploy` installs it")
+    Failure { kind: Kind::Preflight, ..Failure::new(UNIT_ERROR, message) }.hint("`kq cluster deploy` installs it")
 }
 
 /// The reason why the unit failed, if it did.

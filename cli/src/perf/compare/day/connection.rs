@@ -1,7 +1,7 @@
 //! A connection to a partition's leader. It only copies records, so that even an unoptimized kq can fill a link.
 
 use crate::client::connection::{DISCONNECTED, FETCH_VERSION_MAX, Kafka, PRODUCE_VERSION_MAX};
-use crate::failure::Failure;
+use crate::failure::{Failure, PROTOCOL_ERROR};
 use crate::perf::compare::child::{check_interrupt, pause};
 use crate::perf::frame::{decode, encode};
 use kq::api::fetch::{Fetch, FetchPartition, FetchRequest, FetchTopic};
@@ -164,5 +164,5 @@ fn disconnected(error: io::Error) -> Failure {
 }
 
 fn missing_partition() -> Failure {
-    Failure::new("PROTOCOL", "the response lacks the requested partition")
+    Failure::new(PROTOCOL_ERROR, "the response lacks the requested partition")
 }

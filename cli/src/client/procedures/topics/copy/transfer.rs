@@ -7,7 +7,7 @@ use crate::client::records::consumer::fetcher::{Fetched, Fetcher, Next};
 use crate::client::records::producer::config::ProducerConfig;
 use crate::client::records::producer::partitioner;
 use crate::client::records::producer::sender::{Acknowledgement, Sender};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::report::Reporter;
 use kq::record::builder::Builder;
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,7 +97,7 @@ pub fn transfer(
     let began = Instant::now();
     while progress.remaining_offsets() > 0 {
         if stop.load(Ordering::Relaxed) {
-            return Err(Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", "the copy was interrupted") });
+            return Err(Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, "the copy was interrupted") });
         }
         let done = total - progress.remaining_offsets();
         let mut written = Vec::new();

@@ -8,7 +8,7 @@ mod offsets;
 
 use crate::client::connection::coordinator::explain;
 use crate::client::connection::{Kafka, Link, Settings, TopicPartition};
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, PROTOCOL_ERROR};
 use crate::shell::quoted;
 use crate::stall;
 use kq::api::Api;
@@ -359,7 +359,7 @@ impl Member {
                 self.link = None;
                 Ok(CoordinatorReply::Interrupted)
             }
-            Err(failure) if failure.code == "PROTOCOL" || is_final(&failure) => Err(failure),
+            Err(failure) if failure.code == PROTOCOL_ERROR || is_final(&failure) => Err(failure),
             Err(failure) => {
                 self.link = None;
                 Ok(CoordinatorReply::Failed(failure))

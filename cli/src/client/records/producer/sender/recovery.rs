@@ -10,7 +10,7 @@ use crate::client::connection::Kafka;
 use crate::client::records::producer::queue::Batch;
 use crate::client::records::producer::startup::request_producer_id;
 use crate::client::records::transactions::explain;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, INTERRUPTED, Kind};
 use crate::report::Reporter;
 use crate::stall;
 use kq::client::{Verdict, verdict};
@@ -100,7 +100,7 @@ impl Sender {
         self.check_failures()?;
         if self.interrupt.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
             let message = format!("interrupted while records for {} were being retried", self.topic);
-            return Err(Failure { kind: Kind::Interrupted, ..Failure::new("INTERRUPTED", message) });
+            return Err(Failure { kind: Kind::Interrupted, ..Failure::new(INTERRUPTED, message) });
         }
         std::thread::sleep(self.config.backoff);
         for (at, batch) in std::mem::take(&mut self.to_retry) {
