@@ -11,6 +11,7 @@ use crate::release::{OWN, next, pack, pack_next};
 use crate::rolling::{eventually, leaders, on_terminal};
 use crate::scale::{rows, voters};
 use crate::stage::Stage;
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 pub const STORIES: &[Story] =
@@ -36,7 +37,7 @@ fn restart(stage: &mut Stage) {
 
     // A topic that cannot spare a replica stops the run before its first rack.
     let before = pids(stage);
-    stage.run("topic create -C prod pair -p 1 -r 2").exits_with(0);
+    stage.run("topic create -C prod pair -p 1 -r 2 --wait").exits_with(0);
     let refused = stage.run("cluster restart --by-rack").exits_with(3);
     refused.prints("partition pair-0 would keep fewer replicas").prints("kq topic alter TOPIC --replication-factor");
     assert_eq!(pids(stage), before);
@@ -66,9 +67,22 @@ fn jump_host(stage: &mut Stage) {
     let options = "-o UsePAM=no -o StrictModes=no -o PidFile=none -o MaxStartups=1";
     on(stage, "kq1", &format!("/usr/sbin/sshd -p 2222 -h /etc/ssh/kq_host_key -E /root/jump.log {options}"));
     stage.write("ssh_config", &format!("Host kq2 kq3 kq4 kq5\n  ProxyJump kq1:2222\n{}", stage.read("ssh_config")));
+
+    // sshd detaches before it listens. The idle connection causes a drop even if kq's own logins do not overlap.
+    let mut idle = None;
+    eventually("the jump host listens", || {
+        idle = TcpStream::connect((address(1), 2222)).ok();
+        idle.is_some()
+    });
+    let log = stage.machines[0].path("/root/jump.log");
+    let holder = std::thread::spawn(move || {
+        let has_dropped = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("MaxStartups"));
+        eventually("the jump host drops a connection", has_dropped);
+        drop(idle);
+    });
     stage.kq(&["xcall", "-N", "kq[2-5]", "--connect-timeout", "20s", "--", "echo ran >>/root/runs"]).exits_with(0);
 
-    assert!(stage.machines[0].read("/root/jump.log").contains("MaxStartups"), "no connection was dropped");
+    holder.join().expect("a dropped connection");
     for machine in &stage.machines[1..] {
         assert_eq!(machine.read("/root/runs"), "ran\n", "{}", machine.name);
     }
