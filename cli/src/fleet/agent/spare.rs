@@ -4,7 +4,7 @@ use super::{AgentRequest, Link};
 use crate::client::admin::quorum::{self, Member, MemberRole};
 use crate::client::connection::Kafka;
 use crate::client::procedures::health::min_isr;
-use crate::failure::{Failure, Kind};
+use crate::failure::{Failure, Kind, PROBE_FAILED};
 use crate::fleet::topology::BrokerAccess;
 use serde::{Deserialize, Serialize};
 use std::thread::sleep;
@@ -64,7 +64,7 @@ impl AgentRequest for AwaitSpare {
         let began = Instant::now();
         loop {
             kafka.reset_deadline();
-            let found = self.check(&mut kafka).unwrap_or_else(|failure| Findings {
+            let found = self.check(&mut kafka, began.elapsed()).unwrap_or_else(|failure| Findings {
                 passing: vec![crate::stall::describe(&failure)],
                 ..Findings::default()
             });
@@ -80,7 +80,7 @@ impl AgentRequest for AwaitSpare {
             };
             if began.elapsed() > within {
                 let message = format!("the cluster still cannot do without {} after {within:?}", self.subject);
-                return Err(Failure { kind: Kind::TimedOut, causes: found.passing, ..Failure::new("PROBE", message) }
+                return Err(Failure { kind: Kind::TimedOut, causes: found.passing, ..Failure::new(PROBE_FAILED, message) }
                     .hint("start brokers that are down with `kq cluster start`, or raise --wait for replicas that are catching up"));
             }
             link.explain_wait(|| found.passing.join("; "));
@@ -90,12 +90,13 @@ impl AgentRequest for AwaitSpare {
 }
 
 impl AwaitSpare {
-    fn check(&self, kafka: &mut Kafka) -> Result<Findings, Failure> {
+    fn check(&self, kafka: &mut Kafka, waited: Duration) -> Result<Findings, Failure> {
         let (summaries, members) = quorum::describe_with_short_timeout(kafka)?;
         kafka.refresh_all()?;
         let topics: Vec<String> = kafka.cluster.topics.keys().cloned().collect();
         let min_isrs = min_isr(kafka, &topics)?;
 
+        let is_up = |id: i32| kafka.cluster.brokers.contains_key(&id);
         let mut found = Findings::default();
         let mut passing = Vec::new();
         let mut lasting = Vec::new();
@@ -105,7 +106,6 @@ impl AwaitSpare {
                 continue;
             };
             for partition in &topic.partitions {
-                let is_up = |id: i32| kafka.cluster.brokers.contains_key(&id);
                 let names =
                     match impact_on_partition(&partition.replicas, &partition.isr, min_isr, &self.node_ids, is_up) {
                         Impact::None => continue,
@@ -123,24 +123,30 @@ impl AwaitSpare {
         found.lasting.extend(reason(&lasting, "replicas"));
 
         if summaries.iter().all(|summary| summary.zookeeper_message.is_none()) {
-            self.check_quorum(&members, &mut found);
+            check_quorum(&members, &self.node_ids, |voter| is_available(voter, is_up(voter.id), waited), &mut found);
         }
         Ok(found)
     }
+}
 
-    fn check_quorum(&self, members: &[Member], found: &mut Findings) {
-        let voters: Vec<&Member> = members.iter().filter(|member| member.role != MemberRole::Observer).collect();
-        let others: Vec<&Member> = voters.iter().copied().filter(|voter| !self.node_ids.contains(&voter.id)).collect();
-        let is_in_sync = |voter: &&&Member| !voter.is_down_voter() && voter.lag.is_some();
-        let available = others.iter().filter(is_in_sync).count();
-        let reason = |count: usize| {
-            format!("the metadata quorum would keep {count} of {} voters, which is not a majority", voters.len())
-        };
-        if 2 * others.len() <= voters.len() {
-            found.lasting.push(reason(others.len()));
-        } else if 2 * available <= voters.len() {
-            found.passing.push(reason(available));
-        }
+/// The quorum takes seconds to count a stopped voter as down. So a voter must also be an active broker, or have been heard from
+/// during the wait.
+fn is_available(voter: &Member, is_active_broker: bool, waited: Duration) -> bool {
+    let was_heard = voter.silent_ms.is_none_or(|ms| Duration::from_millis(ms.unsigned_abs()) <= waited);
+    voter.lag.is_some() && (is_active_broker || was_heard)
+}
+
+fn check_quorum(members: &[Member], stopping: &[i32], is_available: impl Fn(&Member) -> bool, found: &mut Findings) {
+    let voters: Vec<&Member> = members.iter().filter(|member| member.role != MemberRole::Observer).collect();
+    let others: Vec<&Member> = voters.iter().copied().filter(|voter| !stopping.contains(&voter.id)).collect();
+    let available = others.iter().filter(|voter| is_available(voter)).count();
+    let reason = |count: usize| {
+        format!("the metadata quorum would keep {count} of {} voters, which is not a majority", voters.len())
+    };
+    if 2 * others.len() <= voters.len() {
+        found.lasting.push(reason(others.len()));
+    } else if 2 * available <= voters.len() {
+        found.passing.push(reason(available));
     }
 }
 
@@ -181,6 +187,26 @@ fn describe_partitions(names: &[String]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_voter_that_has_just_stopped_does_not_count() {
+        let voter = Member {
+            id: 2,
+            role: MemberRole::Follower,
+            end: Some(7),
+            lag: Some(0),
+            listener: None,
+            directory: kq::types::Uuid::ZERO,
+            last_fetch_ms: None,
+            last_caught_up_ms: None,
+            silent_ms: Some(600),
+            is_up: Some(true),
+        };
+        assert!(!is_available(&voter, false, Duration::from_millis(500)));
+        assert!(is_available(&voter, false, Duration::from_secs(1)));
+        assert!(is_available(&voter, true, Duration::ZERO));
+        assert!(!is_available(&Member { lag: None, ..voter }, true, Duration::from_secs(1)));
+    }
 
     #[test]
     fn a_partition_must_keep_its_minimum_outside_the_rack() {
