@@ -40,7 +40,8 @@ const STALE_AGE: Duration = Duration::from_secs(600);
 const NO_ANSWER: [&str; 4] = ["timed out", "No route to host", "Connection refused", "is unreachable"];
 
 /// What ssh prints if a server closes the connection before the login, as one does beyond its `MaxStartups`.
-const DROPPED: [&str; 4] = ["_exchange_identification", "Connection closed by", "Connection reset by", "MaxStartups"];
+const DROPPED: [&str; 5] =
+    ["_exchange_identification", "Connection closed by", "Connection reset by", "Broken pipe", "MaxStartups"];
 /// What it prints in addition if a jump host had a reason that another attempt does not change.
 const REFUSED: [&str; 5] = ["open failed", "Permission denied", "verification failed", "resolve", "Too many auth"];
 /// The longest pause after each dropped connection.
@@ -368,6 +369,7 @@ mod tests {
         let closed =
             "kex_exchange_identification: Connection closed by remote host\nConnection closed by UNKNOWN port 65535";
         assert!(is_dropped(closed) && !is_dropped("Host key verification failed."));
+        assert!(is_dropped("banner exchange: Connection to UNKNOWN port 65535: Broken pipe"));
         for of_jump_host in ["channel 0: open failed: connect failed", "alice@jump: Permission denied (publickey)."] {
             assert!(!is_dropped(&format!("{of_jump_host}\n{closed}")));
         }
