@@ -2,6 +2,7 @@
 
 use super::Endpoint;
 use super::continuation::{ControllerCall, StorageCall};
+use super::log_sizes::LogSizes;
 use super::purgatory::{Callback, Completion, PartitionStatus, Purgatory, Token, Waiting, WakeReason};
 use super::remote::ReadResult;
 use super::security::{AllowedCache, AuditLog};
@@ -63,8 +64,7 @@ pub struct NodeState {
     pub(crate) changes: RefCell<ChangeLog>,
     /// By the index of the log directory. Empty if the driver does not watch them.
     pub(crate) dir_health: SmallMap<usize, crate::health::DirHealth>,
-    /// See [`Input::LogSizes`](crate::step::Input::LogSizes).
-    pub(crate) log_sizes: Vec<(LogId, u64)>,
+    pub(crate) log_sizes: LogSizes,
     pub(crate) tuning: crate::flow::Tuning,
     /// When each broker was last fenced without a controlled shutdown.
     pub(super) failed_at: BTreeMap<NodeId, Millis>,

@@ -182,7 +182,7 @@ impl Broker {
                 self.report_dir_changes(out);
                 self.events.push_back(super::Event::DirHealth(dir));
             }
-            Input::LogSizes(sizes) => self.state.log_sizes = sizes,
+            Input::LogSizes(sizes) => self.state.log_sizes = super::LogSizes::new(&sizes, replicas),
             Input::Answer { token, answer } => {
                 if let Some(Waiting::Storage(operation)) = cx.purgatory.take(token) {
                     operation.complete(self, answer, out);

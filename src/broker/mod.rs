@@ -20,6 +20,7 @@ mod health_of_shares;
 pub(crate) mod in_flight;
 mod inputs;
 pub(crate) mod lag;
+pub(crate) mod log_sizes;
 mod metadata_changes;
 mod metadata_log;
 mod metrics;
@@ -94,6 +95,7 @@ use crate::wire::{Chunk, Message, Writer, header};
 use cluster::Cluster;
 use connection::Connections;
 use context::{Event, Status};
+use log_sizes::LogSizes;
 use metrics::{Counters, EndOffsets, Sources};
 use purgatory::Purgatory;
 use security::Security;
@@ -256,7 +258,7 @@ impl Broker {
                 allowed: RefCell::default(),
                 changes: RefCell::default(),
                 dir_health: Default::default(),
-                log_sizes: Vec::new(),
+                log_sizes: LogSizes::default(),
                 tuning: crate::flow::Tuning::DEFAULT,
                 failed_at: Default::default(),
                 internal: crate::config::internal::InternalSettings::of(&settings),

@@ -72,7 +72,7 @@ impl HealthReporter {
         let (written, sent) = replicas.network_bytes();
         report.moved = MovedBytes { written, sent, disk: self.count_disk_bytes(state, replicas) };
         let recipient = (cx.status.controller, cx.status.broker_epoch);
-        let knows_sizes = !state.log_sizes.is_empty() || replicas.all_hosted().next().is_none();
+        let knows_sizes = !state.log_sizes.all().is_empty() || replicas.all_hosted().next().is_none();
         let has_sizes = knows_sizes && cx.status.is_ready();
         if has_sizes && (self.sizes_sent_to != recipient || self.sizes_due <= state.now) {
             self.sizes_sent_to = recipient;
@@ -98,7 +98,7 @@ impl HealthReporter {
 }
 
 fn add_largest_sizes(state: &NodeState, replicas: &ReplicaManager, report: &mut HealthReport) {
-    let mut sizes = state.log_sizes.clone();
+    let mut sizes: Vec<_> = state.log_sizes.all().iter().map(|size| (size.log, size.bytes)).collect();
     if sizes.len() > REPORTED_REPLICAS_MAX {
         sizes.select_nth_unstable_by_key(REPORTED_REPLICAS_MAX, |&(log, bytes)| (Reverse(bytes), log));
     }

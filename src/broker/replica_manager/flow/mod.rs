@@ -289,8 +289,7 @@ impl ReplicaManager {
         let Some(hosted) = self.hosted(log) else { return 0 };
         let whole_log = || {
             let (replica, _) = hosted.open_replica()?;
-            let index = state.log_sizes.binary_search_by_key(&log, |(other, _)| *other).ok()?;
-            Some((state.log_sizes[index].1, replica.end().abs_diff(replica.start())))
+            Some((state.log_sizes.get(log)?.bytes, replica.end().abs_diff(replica.start())))
         };
         let sample = Some(hosted.flow.last_append).filter(|(_, count)| *count > 0).or_else(whole_log);
         sample.map_or(0, |sample| bytes_of(records, sample))

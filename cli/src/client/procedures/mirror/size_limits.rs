@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 /// The promotion itself explains a copy that gains nothing for this long.
 const PROGRESS_WAIT: Duration = Duration::from_secs(5);
-/// A leader measures its logs every 5 s, and reports every second.
-const REPORT_WAIT: Duration = Duration::from_secs(7);
+/// A leader measures its logs every 5 s, and reports every second. This is time for two measurements.
+const REPORT_WAIT: Duration = Duration::from_secs(12);
 
 /// The mirror's warnings about the size of these topics.
 pub fn warnings(mirror: &Mirror, topics: &[&MirrorTopic]) -> Vec<String> {

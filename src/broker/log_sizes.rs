@@ -1,0 +1,36 @@
+//! [`LogSizes`]: the latest measurement of the open logs.
+
+use super::ReplicaManager;
+use crate::types::{LogId, Offset};
+use std::ops::Range;
+
+#[derive(Debug)]
+pub(crate) struct LogSize {
+    pub log: LogId,
+    pub bytes: u64,
+    /// The offsets that the log had when it was measured.
+    pub offsets: Range<Offset>,
+}
+
+/// Ordered by log.
+#[derive(Debug, Default)]
+pub(crate) struct LogSizes(Vec<LogSize>);
+
+impl LogSizes {
+    /// Takes the content of [`Input::LogSizes`](crate::step::Input::LogSizes).
+    pub(super) fn new(sizes: &[(LogId, u64)], replicas: &ReplicaManager) -> LogSizes {
+        let with_offsets = |&(log, bytes): &(LogId, u64)| {
+            let open = replicas.hosted(log).and_then(|hosted| hosted.open_replica());
+            LogSize { log, bytes, offsets: open.map_or(0..0, |(replica, _)| replica.start()..replica.end()) }
+        };
+        LogSizes(sizes.iter().map(with_offsets).collect())
+    }
+
+    pub fn get(&self, log: LogId) -> Option<&LogSize> {
+        self.0.get(self.0.binary_search_by_key(&log, |size| size.log).ok()?)
+    }
+
+    pub fn all(&self) -> &[LogSize] {
+        &self.0
+    }
+}
