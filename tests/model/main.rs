@@ -7,7 +7,8 @@
 //!   member may be unsynced only while the two are equal, and no change of the set is in flight.
 //! - Only the leader clears or replaces the set, whatever the settings say. It does so when the ISR has its minimum size,
 //!   and has synced the high watermark and the start of the leader's epoch. A replica joins the ISR when it has synced both.
-//! - A replica that returns with an empty disk leaves the set. A reassignment removes no member of the set.
+//! - A replica that returns with an empty disk leaves the set before it counts in an election. A reassignment removes no
+//!   member of the set.
 //! - A replica counts as crashed until it leads, or has the high watermark and the start of the leader's epoch again.
 //! - With a set, an election needs the replica's report to the current controller. A crashed replica leads only if its log
 //!   is the longer of two members of the set, which need not be in the ISR or the ELR.

@@ -401,13 +401,17 @@ impl Controller {
         let available = self.available_brokers(id);
         let offers = self.stop_offers.remove(&id).unwrap_or_default();
         let alter = |change: &mut PartitionChangeBuilder<'_>, rules: &ReplicationPolicy| {
-            let lost = match leave {
+            let records = match leave {
                 RemovalReason::UncleanRestart(before, registration) => {
-                    !has_acknowledged_records(before, registration, rules, change.directory(id))
+                    acknowledged_records(before, registration, rules, change.directory(id))
                 }
-                RemovalReason::Fenced | RemovalReason::ControlledShutdown | RemovalReason::CleanRestart(_) => false,
+                RemovalReason::Fenced | RemovalReason::ControlledShutdown | RemovalReason::CleanRestart(_) => {
+                    Acknowledged::Kept
+                }
             };
+            let lost = records != Acknowledged::Kept;
             change.lost = lost.then_some(id);
+            change.may_return = records == Acknowledged::InMissingDirectory;
             change.offer = offers.get(&change.partition()).cloned();
             // All replicas may have crashed together. They stay in the ISR until an election has compared their logs.
             let is_sound = |other: &NodeId| available.contains(other) && !change.has_crashed(*other);
@@ -442,19 +446,30 @@ impl Controller {
     }
 }
 
-/// Whether a crashed broker still has every record it acknowledged for a partition: the records were flushed, and the
-/// log directory is the same.
-fn has_acknowledged_records(
+/// What has become of the records that a replica has acknowledged.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Acknowledged {
+    Kept,
+    /// They return if the disk does.
+    InMissingDirectory,
+    MayBeLost,
+}
+
+/// A crashed broker still has the records if they were flushed, and the log directory is the same.
+fn acknowledged_records(
     before: Option<&BrokerImage>,
     registration: &Registration,
     rules: &ReplicationPolicy,
     dir: Uuid,
-) -> bool {
-    let Some(before) = before else { return false };
+) -> Acknowledged {
+    let were_flushed =
+        |before: &&BrokerImage| rules.flushed_before_ack(before) || Flaw::UncleanStopTrusted.is_planted();
+    let Some(before) = before.filter(were_flushed) else { return Acknowledged::MayBeLost };
     let is_online = |dir: &Uuid| registration.log_dirs.contains(dir);
-    let same = match directory::is_known(dir) {
-        true => is_online(&dir),
-        false => !before.log_dirs.is_empty() && before.log_dirs.iter().all(is_online),
-    };
-    same && (rules.flushed_before_ack(before) || Flaw::UncleanStopTrusted.is_planted())
+    match directory::is_known(dir) {
+        true if is_online(&dir) => Acknowledged::Kept,
+        true => Acknowledged::InMissingDirectory,
+        false if !before.log_dirs.is_empty() && before.log_dirs.iter().all(is_online) => Acknowledged::Kept,
+        false => Acknowledged::MayBeLost,
+    }
 }

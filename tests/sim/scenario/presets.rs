@@ -118,6 +118,7 @@ pub const PRESETS: &[Preset] = &[
     script(preset("lagging-cut", &[DedicatedControllers], &[NODE, &[ZooKeeper]], 6), commit_sets::cut_while_lagging),
     script(preset("lagging-shrink", &[DedicatedControllers], &[NODE], 12), commit_sets::shrink_while_lagging),
     script(preset("lagging-unknown", &[DedicatedControllers], &[NODE], 8), commit_sets::crash_unknown_to_controller),
+    script(preset("unmounted-cut", &[DedicatedControllers], &[NODE], 12), commit_sets::cut_and_unmount),
     script(preset("below-min-isr", &[DedicatedControllers], &[NODE], 8), replication::below_min_isr),
     script(
         preset("lost-page-cache", &[DedicatedControllers, RandomSettings, PageCache], &[NODE], 10),

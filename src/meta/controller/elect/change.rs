@@ -70,6 +70,8 @@ pub(in crate::meta::controller) struct PartitionChangeBuilder<'a> {
     pub recovering: bool,
     /// A broker whose data cannot be trusted because it restarted after an unclean shutdown.
     pub lost: Option<NodeId>,
+    /// The lost replica's log directory is only missing. It stays in the commit set, to be compared if the directory returns.
+    pub may_return: bool,
     /// Log directory assignments that are not in the image yet.
     pub new_directories: Vec<(NodeId, Uuid)>,
     /// A broker that is being fenced or registers again, which the image does not show yet.
@@ -103,6 +105,7 @@ impl<'a> PartitionChangeBuilder<'a> {
             removing: was.removing.clone(),
             recovering: was.recovering,
             lost: None,
+            may_return: false,
             new_directories: Vec::new(),
             leaving: None,
             offer: None,
@@ -145,7 +148,7 @@ impl<'a> PartitionChangeBuilder<'a> {
 
     /// Returns `None` if nothing changes. `may_lead` takes a broker and the log directory of its replica.
     pub fn build(mut self, may_lead: &dyn Fn(NodeId, Uuid) -> bool) -> Option<BuiltChange> {
-        let lost = self.lost;
+        let lost = self.lost.filter(|_| !self.may_return);
         self.retain_in_commit_set(|id| Some(id) != lost);
         let successor = self.awaited_successor(may_lead);
         if successor.is_none() || !self.removing.contains(&self.current.leader) {

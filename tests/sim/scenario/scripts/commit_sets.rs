@@ -1,9 +1,12 @@
 //! Crashes while one member of the ISR has committed records only in its page cache.
 
 use super::{NODES, one_partition, run};
+use crate::checks::oracle::Cleanup;
 use crate::faults::Condition;
 use crate::operators::reassigner::Reassigner;
 use crate::scenario::Scenario;
+use crate::workloads::client::Purpose;
+use crate::workloads::topic;
 use crate::world::client_conn::AnyClient;
 use crate::world::host::StopKind;
 use crate::world::{Cluster, FOREVER_MS};
@@ -77,6 +80,27 @@ pub fn cut_while_lagging(scenario: Scenario) -> Result<(), String> {
         cluster.start(second);
         cluster.busy = true;
         cluster.await_service("after two brokers have returned");
+    })
+}
+
+/// All brokers lose power, and two of them first start without their second disk. Its logs count again once it is mounted.
+pub fn cut_and_unmount(mut scenario: Scenario) -> Result<(), String> {
+    scenario.dirs[..NODES].fill(2);
+    let mounted = scenario.stream("mounted").below(NODES);
+    let mut cluster = one_partition(scenario);
+    // Each disk gets one of the two partitions.
+    cluster.add_topic(topic(&cluster.scenario, "topic-1", Purpose::Records, 1, Cleanup::Delete));
+    cluster.add_producers(1, 0);
+    run(cluster, SETTINGS, |cluster| {
+        cluster.expect("the partition gets no commit set", |cluster| commits(cluster).is_some_and(|it| it.1 == NODES));
+        cluster.write_for(election_ms(cluster));
+        cut_power(cluster, &[0, 1, 2]);
+        for host in 0..NODES {
+            cluster.hosts[host].loses_mount = host != mounted;
+            cluster.start(host);
+        }
+        cluster.busy = true;
+        cluster.await_service("after the disks have been mounted");
     })
 }
 
