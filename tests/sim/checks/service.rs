@@ -81,6 +81,7 @@ impl Cluster {
         let moved_before = self.moved_bytes();
         while self.oracle.violation.is_none() {
             let (latency_ms, entries) = self.watch_writes(&mut acks);
+            self.trace(|| format!("writes take {latency_ms:?} ms, and the metadata log has gained {entries} records"));
             let is_overdue = self.now > started_at + SETTLE_MS_MAX;
             let failure = match (latency_ms, usual_ms) {
                 _ if self.now < started_at + REACTION_MS => continue,

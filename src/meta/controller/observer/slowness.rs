@@ -122,7 +122,17 @@ impl Observer {
         leader.round_trips_ms.iter().filter_map(move |(id, ms)| Some((*id, disk_ms(self.report(cx, *id)?).max(*ms))))
     }
 
-    /// Whether its own commits, or those of most leaders that have waited for it, wait much less for another follower.
+    /// A long wait may be the fault of the leader's link. It counts if most leaders agree, or if the follower is known to have a
+    /// fault. One slow disk among several delays only a few leaders.
+    fn is_wait_confirmed(&self, cx: &dyn Context, id: NodeId, waits: &FollowerWaits) -> bool {
+        let is_demoted = || cx.image().tables().demotions.get(&id).is_some_and(|mark| mark.cause.is_some());
+        match waits.long.len() {
+            0 => false,
+            count => count * 2 > waits.leaders || is_demoted() || self.slow_probes(cx, id).is_some(),
+        }
+    }
+
+    /// Whether its own commits, or those of the leaders that it follows, wait much less for another follower.
     fn slow_member(&self, cx: &dyn Context, waits: &LongWaits, id: NodeId, own: &HealthReport) -> Option<Slowness> {
         let mut peers = BTreeSet::new();
         let mut add_faster = |report: &HealthReport, slow_ms: Millis| {
@@ -134,7 +144,7 @@ impl Observer {
         let waits = waits.0.get(&id);
         let cause = match is_own_disk_slow {
             true => "its synced writes took much longer than those of its followers",
-            false if waits.is_some_and(|waits| waits.long.len() * 2 > waits.leaders) => {
+            false if waits.is_some_and(|waits| self.is_wait_confirmed(cx, id, waits)) => {
                 "it took much longer to acknowledge records than other followers"
             }
             false => return None,

@@ -191,6 +191,25 @@ fn a_slow_follower_leaves_the_isr() {
 }
 
 #[test]
+fn one_of_two_leaders_suffices_if_the_follower_has_a_slow_disk() {
+    for (probe_ms, expected) in [(0, vec![]), (1_200, vec![3])] {
+        let mut controller = trio();
+        for second in 1..=12 {
+            for id in 1..=3 {
+                let mut report = HealthReport { dirs: vec![DirReport::default()], ..HealthReport::default() };
+                match id {
+                    1 => waits_for_third(&mut report),
+                    2 => report.round_trips_ms.extend([(1, 0), (3, 0)]),
+                    _ => report.dirs[0].probe_ms = probe_ms,
+                }
+                controller.on_health_report(second * 1_000, id, 1, report);
+            }
+        }
+        assert_eq!(controller.state().tables().demotions.iter().map(|(id, _)| *id).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
 fn a_slow_disk_that_no_client_waits_for_gives_only_a_warning() {
     let controller = &mut trio();
     assert_eq!(run(controller, 100, &[3], slow_probes), (1, 0, 3));
