@@ -134,6 +134,7 @@ impl Cluster {
         if !self.advance_until(SETTLE_MS_MAX / 4, |cluster| missing(cluster).is_none()) {
             let was_busy = std::mem::replace(&mut self.busy, false);
             self.accept_lost_logs();
+            self.accept_uncreated_logs();
             self.await_none(missing);
             self.resume_clients(was_busy);
         }

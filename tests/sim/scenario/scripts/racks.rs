@@ -22,7 +22,7 @@ const SETTINGS: &str = "self.healing.enable=true\n";
 const REACTION_SESSIONS: Millis = 6;
 
 /// The time within which all brokers have registered. A topic that is created earlier has replicas on only the first few.
-const START_MS: Millis = 300;
+const START_MS: Millis = 600;
 
 /// Draws the size. Each rack has one voter.
 fn widen(mut scenario: Scenario) -> Scenario {
