@@ -491,12 +491,13 @@ impl ReplicaFetcher {
                 max_bytes = max_bytes.min(i32::try_from(second).unwrap_or(i32::MAX));
             }
             let key = (hosted.name.topic_id, hosted.name.partition);
-            let sent_part = state.positions.get(&key);
-            if sent_part
-                .is_none_or(|sent_part| (sent_part.position, sent_part.broker_epoch) != (position, broker_epoch))
-            {
+            let generation = hosted.generation;
+            // The syncs of a reopened log are reported only for a position of its own.
+            let is_current = |sent: &FetchPart| {
+                sent.position == position && sent.broker_epoch == broker_epoch && sent.generation == generation
+            };
+            if !state.positions.get(&key).is_some_and(is_current) {
                 let (topic, partition) = key;
-                let generation = hosted.generation;
                 let request_seq = state.request_seq;
                 let log = *log;
                 parts.push(FetchPart {
