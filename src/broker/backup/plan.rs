@@ -150,8 +150,8 @@ pub(super) fn warnings(topic: &TopicBackup, partitions: &[PartitionPlan], cuts: 
         ),
         (
             rebuilt,
-            "lost manifest(s) are rebuilt from the segments; if a failback followed the restore point, groups may \
-             skip records there, so check their offsets",
+            "lost manifest(s) are rebuilt from the segments; trimmed records may come back, so repeat any `kq topic trim`; \
+             if a failback followed the restore point, groups may skip records there, so check their offsets",
         ),
         (
             later,

@@ -93,6 +93,10 @@ pub fn run(mut lost: Cluster) -> Result<(), String> {
     let ends = cluster.uploaded_ends(&former);
     let gap = cluster.damage_bucket(disaster, (ids[0], 0));
     lost.oracle.partitions.entry((ids[0], 0)).and_modify(|expected| expected.lose(&gap));
+    if disaster == Disaster::LostManifest {
+        // Only the manifest has the log start offset. The plan warns of that.
+        lost.oracle.partitions.entry((ids[0], 0)).and_modify(|expected| expected.trimmed_to = 0);
+    }
     let objects = cluster.partition_objects();
     cluster.store().gap = gap;
     cluster.store().foreign = objects.iter().map(|(key, _)| key.clone()).collect();
