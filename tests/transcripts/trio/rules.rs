@@ -1,9 +1,11 @@
 //! Replication rules as clients see them, through error codes. `src/replica/tests` tests the state machines.
 
+use super::world::Hold;
 use super::*;
 use kq::api::delete_records::*;
 use kq::api::list_offsets::*;
 use kq::api::offset_for_leader_epoch::*;
+use kq::engine::{Input, ScrubEvent};
 use kq::event::Tombstones;
 
 impl World {
@@ -218,4 +220,31 @@ fn a_follower_fetches_other_partitions_while_it_persists_one() {
     });
     world.release();
     assert!(world.run(5, |world| conns.iter().all(|conn| world.has_reply(*conn))));
+}
+
+#[test]
+fn a_follower_that_reopens_its_log_still_reports_its_sync() {
+    const GENERATION_MAX: u32 = 9;
+    let world = &mut cluster();
+    assert_eq!(world.create(1, "events", 1, 3), ErrorCode::None);
+    let (leader, _) = world.await_leader(1, "events", 3);
+    assert_eq!(world.produce(leader, "events", "first"), Ok(0));
+    let followers: Vec<NodeId> = (1..=3).filter(|id| *id != leader).collect();
+
+    followers.iter().for_each(|id| world.hold(Hold::Syncs(*id)));
+    let conn = world.connect(leader);
+    let request = world.produce_request((-1, -1), "events", "second");
+    world.send(conn, 9, &request);
+    assert!(!world.run(100, |world| world.has_reply(conn)));
+
+    // Only the event with the log's generation has an effect.
+    for id in followers {
+        let log = world.disk(id).logs["events-0"];
+        for generation in (1..=GENERATION_MAX).rev() {
+            world.step(id, Input::Scrub(Box::new(ScrubEvent::StateOutdated { log, generation })));
+        }
+    }
+    world.release();
+    assert!(world.run(1_000, |world| world.has_reply(conn)));
+    assert_eq!(world.consume(leader, "events"), ["first", "second"]);
 }
