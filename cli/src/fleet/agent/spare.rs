@@ -129,8 +129,8 @@ impl AwaitSpare {
     }
 }
 
-/// The quorum takes seconds to count a stopped voter as down. So a voter must also be an active broker, or have been heard from
-/// during the wait.
+/// The quorum takes seconds to count a stopped voter as down. So a voter must also be an active broker, or have contacted the
+/// leader during the wait.
 fn is_available(voter: &Member, is_active_broker: bool, waited: Duration) -> bool {
     let was_heard = voter.silent_ms.is_none_or(|ms| Duration::from_millis(ms.unsigned_abs()) <= waited);
     voter.lag.is_some() && (is_active_broker || was_heard)
