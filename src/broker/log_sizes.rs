@@ -8,7 +8,7 @@ use std::ops::Range;
 pub(crate) struct LogSize {
     pub log: LogId,
     pub bytes: u64,
-    /// The offsets that the log had when it was measured.
+    /// The offsets that were written when the log was measured. Queued appends are not in its size.
     pub offsets: Range<Offset>,
 }
 
@@ -21,7 +21,7 @@ impl LogSizes {
     pub(super) fn new(sizes: &[(LogId, u64)], replicas: &ReplicaManager) -> LogSizes {
         let with_offsets = |&(log, bytes): &(LogId, u64)| {
             let open = replicas.hosted(log).and_then(|hosted| hosted.open_replica());
-            LogSize { log, bytes, offsets: open.map_or(0..0, |(replica, _)| replica.start()..replica.end()) }
+            LogSize { log, bytes, offsets: open.map_or(0..0, |(replica, _)| replica.start()..replica.appended()) }
         };
         LogSizes(sizes.iter().map(with_offsets).collect())
     }

@@ -205,20 +205,48 @@ def test_the_runbook_finds_the_clients_that_kqd_refuses(old):
     until("the log has the requests", lambda: follow(old.dir, search).split(), lambda found: found == ["6", "127.0.0.1", "raw"])
 
 
-def test_a_copy_that_outgrows_retention_bytes_keeps_its_records_and_names_its_need(old, tmp_path):
-    create(old, "clicks", 1, {"retention.bytes": "4000000", "segment.bytes": "1048576"})
+def fill_almost_to_retention_bytes(old, topic):
+    create(old, topic, 1, {"retention.bytes": "4000000", "segment.bytes": "1048576"})
     for _ in range(10):
-        write(old, "clicks", [(None, bytes(30))] * 6000)
+        write(old, topic, [(None, bytes(30))] * 6000)
+
+
+def with_prompt_retention(directory):
     checks = {"log.retention.check.interval.ms": 50, "log.initial.task.delay.ms": 0}
-    with contextlib.closing(Broker("kqd", tmp_path / "new", SMALL | checks)) as new:
+    return contextlib.closing(Broker("kqd", directory, SMALL | checks))
+
+
+def set_the_advised_limit(new):
+    def warnings():
+        return [problem["reason"] for problem in status(new, "old")["problems"] if "retention.bytes" in problem["reason"]]
+
+    [warning] = until("the status names the limit", warnings)
+    run(new, *warning.split("`")[1].split()[1:])
+
+
+def test_a_copy_that_outgrows_retention_bytes_keeps_its_records_and_names_its_need(old, tmp_path):
+    fill_almost_to_retention_bytes(old, "clicks")
+    with with_prompt_retention(tmp_path / "new") as new:
         start_mirror(old, new.start(), "clicks")
         assert "retention.bytes" in run(new, "mirror", "promote", "old", "-y", code=1)["stderr"]
-        [warning] = [problem["reason"] for problem in status(new, "old")["problems"] if "retention.bytes" in problem["reason"]]
         assert ranges(new, "clicks") == ranges(old, "clicks")
 
-        run(new, *warning.split("`")[1].split()[1:])
+        set_the_advised_limit(new)
         run(new, "mirror", "promote", "old", "-y")
         assert ranges(new, "clicks") == ranges(old, "clicks")
+
+
+def test_a_limit_that_is_advised_during_the_first_copy_holds_all_of_it(old, tmp_path):
+    fill_almost_to_retention_bytes(old, "views")
+    with with_prompt_retention(tmp_path / "new") as new:
+        run(new.start(), "mirror", "create", "old", "--from", old.bootstrap, "--topics", "views", "--max-rate", "20K", *FAST_SYNC)
+        set_the_advised_limit(new)
+        assert ranges(new, "views") != ranges(old, "views")
+
+        run(new, "mirror", "update", "old", "--max-rate", "100M")
+        await_copy(old, new, "views", 1)
+        run(new, "mirror", "promote", "old", "-y")
+        assert ranges(new, "views") == ranges(old, "views")
 
 
 def test_fetches_that_end_inside_messages_give_the_same_batches(old, new):
