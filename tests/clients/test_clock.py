@@ -3,7 +3,7 @@ import contextlib
 import time
 
 import pytest
-from backups import create, kq
+from backups import create, kq, until
 from conftest import KIND
 from kdc import shifted_clock
 
@@ -25,5 +25,5 @@ def test_timestamps_follow_a_corrected_clock(tmp_path):
         kq(broker, "produce stamped", "after")
         stamps = kq(broker, r"consume stamped --from-beginning -e -f %T\n").split()
         assert [round((int(stamp) / 1000 - time.time()) / 3600) for stamp in stamps] == [8, 0]
-        assert "the system clock was changed" in broker.tail(50)
+        until(lambda: "the system clock was changed" in broker.tail(50), "the broker logs the change")
         broker.stop()

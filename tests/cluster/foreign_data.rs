@@ -1,6 +1,6 @@
 //! Data that kqd did not write is never deleted.
 
-use crate::broker::{Broker, command, eventually, read_server_log, run_to_exit};
+use crate::broker::{Broker, command, eventually, run_to_exit};
 use crate::client::batch;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use std::fs;
@@ -69,7 +69,7 @@ fn a_copied_partition_is_renamed_when_its_name_is_needed() {
     assert_eq!(strays.len(), 2, "{strays:?}");
     for stray in strays {
         assert_eq!(fs::read(data.join(&stray).join(SEGMENT)).unwrap(), records);
-        assert!(read_server_log(dir.path()).contains(&format!("was renamed to {stray}")));
+        broker.wait_for_log(&format!("was renamed to {stray}"));
     }
 }
 

@@ -124,9 +124,11 @@ fn server_log_is_rotated() {
         names.sort();
         names
     };
-    // Exactly two rotated files, even while another rotation is in progress.
     eventually("server.log is rotated", || names() == ["server.log", "server.log.1", "server.log.2"]);
     eventually("all protocol errors are counted", || broker.metric("kqd_protocol_errors_total") == Some(2000.0));
+
+    // Another rotation may be in progress until a stop has flushed the log.
+    assert_eq!(broker.stop(), Some(0));
     let names = names();
     assert_eq!(names, ["server.log", "server.log.1", "server.log.2"]);
     for name in names {

@@ -288,7 +288,7 @@ def test_outdated_metadata_takes_the_settings_and_topics_of_the_bucket(start, bu
     assert "3600000" not in kq(broker, "config get topic early retention.ms")
     kq(broker, "restore late -y")
     assert values(broker, "late") == list(range(10))
-    assert "topic early has 1 partition(s), but the bucket has 2" in broker.tail(200)
+    until(lambda: "topic early has 1 partition(s), but the bucket has 2" in broker.tail(200), "the broker logs the loss")
     kq(broker, "restore early --as whole -y")
     assert values(broker, "whole") == list(range(10))
 
