@@ -109,6 +109,8 @@ fn json_numbers_stay_as_written_and_typed_fields_are_used() {
     assert_eq!(consume("files-numbers", "%v"), value);
     let typed = r#"{"key":"a","value":"x","partition":"1","timestamp":"1700000000000"}
                    {"key":"b","value":"y","partition":1.0,"timestamp":"2023-11-14T22:13:20Z"}"#;
+    // The default retention would delete records of that age.
+    stdout(&mut command("topic create files-typed -p 2 -c retention.ms=-1 --wait"));
     produce("files-typed", "--input json", typed);
     assert_eq!(consume("files-typed", "%k %p %T;"), "a 1 1700000000000;b 1 1700000000000;");
 }

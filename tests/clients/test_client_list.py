@@ -158,7 +158,7 @@ def test_refusals_and_rights(tmp_path):
 def test_unused_topics_across_restarts_and_failures(tmp_path):
     with contextlib.closing(Cluster("kqd", tmp_path, {"broker.session.timeout.ms": "3000"})) as cluster:
         first, _, third = cluster.start().seats.values()
-        run(first, "topic", "create", "never", "read", "written", "--replica-assignment", "3:1:2", "--wait")
+        run(first, "topic", "create", "never", "read", "written", "--replica-assignment", "3:1:2", "-c", "retention.ms=-1", "--wait")
         assert {row["usage"] for row in unused(first, "30d").values()} == {"unknown"}
         until("all are unused", lambda: [row["usage"] for row in unused(first, "2s").values()] == ["unused"] * 3)
 

@@ -66,7 +66,7 @@ def server(tmp_path_factory, kind):
         broker.start()
         with raw.Conn(broker) as connection:
             for name, partitions in TOPICS.items():
-                raw.create(connection, name, partitions)
+                raw.create(connection, name, partitions, {"retention.ms": "-1"})
         producer = confluent_kafka.Producer({"bootstrap.servers": broker.bootstrap})
         for i in range(10):
             producer.produce("orders", b"value", partition=i % 2, timestamp=FIRST_TIMESTAMP_MS + 1000 * i)
