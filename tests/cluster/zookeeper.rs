@@ -370,9 +370,11 @@ fn the_leader_of_an_ensemble_of_three_dies_and_then_again_together_with_the_cont
 /// node for a full session timeout, so no other broker could become the controller during that time.
 #[test]
 fn the_controller_keeps_its_session_after_an_outage() {
-    const LONG_MS: u64 = 5_000;
+    // A restarted server must accept the session within this time, also on a busy machine.
+    const LONG_MS: u64 = 12_000;
     let dir = tempfile::tempdir().unwrap();
-    let mut zookeeper = start_zookeeper(dir.path());
+    let mut zookeeper = launch(dir.path(), vec![format!("maxSessionTimeout={LONG_MS}")]);
+    zookeeper.wait();
     let mut cluster = Cluster::with_session(dir.path(), connect_to(&zookeeper), LONG_MS);
     eventually("three brokers are live", || (1..=3).all(|id| cluster.live_brokers(id) == 3));
     let controller = cluster.wait_for_controller(None);
@@ -380,8 +382,9 @@ fn the_controller_keeps_its_session_after_an_outage() {
     cluster.produce(5);
     zookeeper.restart(Duration::from_millis(LONG_MS * 7 / 5 + 1_500));
     cluster.create(controller % 3 + 1, "made-after-the-outage");
-    assert_eq!(cluster.wait_for_controller(None), controller);
+    let current = cluster.wait_for_controller(None);
     let log = read_server_log(&dir.path().join(format!("node-{controller}")));
+    assert_eq!(current, controller, "{log}");
     assert!(!log.contains("in ZooKeeper with epoch 2"), "the controller epoch should not change: {log}");
     cluster.produce(5);
     cluster.check();
