@@ -7,6 +7,7 @@ mod blocking;
 mod old_tools;
 mod order;
 mod patches;
+mod retry;
 mod security;
 mod version;
 
@@ -24,6 +25,7 @@ use kq::event::{ZkCreateMode, ZkError, ZkEvent, ZkOp, ZkRequest, ZkResponse};
 use kq::meta::zookeeper::{CLUSTER_ID, broker_address_of, broker_path, cluster_id_node, cluster_id_of};
 use kq::types::{NodeId, Uuid};
 use order::after_earlier_responses;
+use retry::{is_transient, retry};
 use security::{acls, explain, restrict_znodes, tls_failure};
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
@@ -142,7 +144,7 @@ async fn read_cluster(
     let connected = async {
         loop {
             match connect_to(settings, security, None).await {
-                Err(Error::Timeout | Error::NoHosts | Error::ConnectionLoss) => tokio::time::sleep(RETRY_BACKOFF).await,
+                Err(error) if is_transient(&error) => tokio::time::sleep(RETRY_BACKOFF).await,
                 other => break other,
             }
         }
@@ -159,14 +161,14 @@ async fn read_cluster(
         )
     })?;
     let client = client.map_err(failed)?;
-    check_zookeeper_version(&client).await.map_err(failed)?;
-    let found = find_id(&client, acls(security), stored, new_id).await;
+    retry(timeout, async || check_zookeeper_version(&client).await).await.map_err(failed)?;
+    let found = find_id(&client, acls(security), timeout, stored, new_id).await;
     let is_own_cluster = found.as_ref().is_ok_and(|id| stored.id.is_none_or(|known| known == *id));
     let restricted = match security.set_acl && is_own_cluster {
-        true => restrict_znodes(&client, !settings.chroot.is_empty()).await,
+        true => retry(timeout, async || restrict_znodes(&client, !settings.chroot.is_empty()).await).await,
         false => Ok(()),
     };
-    let registration = client.get_data(&broker_path(node)).await.ok();
+    let registration = retry(timeout, async || client.get_data(&broker_path(node)).await).await.ok();
     let broker_address = registration.and_then(|(json, _)| broker_address_of(&json));
     close(client).await;
     restricted.map_err(|e| format!("cannot set the ACLs of the znodes in ZooKeeper at {connect}: {}", explain(&e)))?;
@@ -197,11 +199,14 @@ impl ClusterIdError {
 async fn find_id(
     client: &Client,
     acls: Acls<'static>,
+    timeout: Duration,
     stored: StoredCluster,
     new_id: impl FnOnce() -> Result<Uuid, String>,
 ) -> Result<Uuid, ClusterIdError> {
-    let exists =
-        async |path| client.check_stat(path).await.map(|stat| stat.is_some()).map_err(ClusterIdError::ZooKeeper);
+    let exists = async |path: &str| {
+        let stat = retry(timeout, async || client.check_stat(path).await).await;
+        stat.map(|stat| stat.is_some()).map_err(ClusterIdError::ZooKeeper)
+    };
     if exists(KAFKA_MARKER_PATH).await? && !exists(KQ_MARKER_PATH).await? {
         return Err(ClusterIdError::Other(
             "this ZooKeeper path holds an Apache Kafka cluster, which kqd cannot join (hint: give kqd its own \
@@ -212,7 +217,7 @@ async fn find_id(
     let mut cluster_id = stored.id;
     let mut new_id = cluster_id.is_none().then_some(new_id);
     loop {
-        match client.get_data(CLUSTER_ID).await {
+        match retry(timeout, async || client.get_data(CLUSTER_ID).await).await {
             Ok((json, _)) => {
                 let id = cluster_id_of(&json).ok_or_else(|| {
                     ClusterIdError::Other(format!(
@@ -238,7 +243,8 @@ async fn find_id(
         let Some(id) = cluster_id else { continue };
         let parent = CLUSTER_ID.rsplit_once('/').map_or("/", |(parent, _)| parent);
         for (path, data) in [(parent, Vec::new()), (CLUSTER_ID, cluster_id_node(id))] {
-            match client.create(path, &data, &CreateMode::Persistent.with_acls(acls)).await {
+            let options = CreateMode::Persistent.with_acls(acls);
+            match retry(timeout, async || client.create(path, &data, &options).await).await {
                 Ok(_) | Err(Error::NodeExists) => {}
                 Err(error) => return Err(ClusterIdError::ZooKeeper(error)),
             }

@@ -18,9 +18,10 @@ use kq::wire::{Message, Reader, Records};
 use rustix::process::{Signal, kill_process};
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use zookeeper_client::{Acls, Client, CreateMode};
 
@@ -388,6 +389,52 @@ fn the_controller_keeps_its_session_after_an_outage() {
     assert!(!log.contains("in ZooKeeper with epoch 2"), "the controller epoch should not change: {log}");
     cluster.produce(5);
     cluster.check();
+}
+
+/// Forwards connections to `server`, but breaks one at the first request that names each of `paths`.
+fn proxy_that_breaks_at(
+    server: &Server,
+    paths: &'static [&'static str],
+) -> (SocketAddr, Arc<Mutex<Vec<&'static str>>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let pending = Arc::new(Mutex::new(paths.to_vec()));
+    let target = server.address.clone();
+    let shared = Arc::clone(&pending);
+    std::thread::spawn(move || {
+        for mut client in listener.incoming().map_while(Result::ok) {
+            let mut upstream = TcpStream::connect(&target).unwrap();
+            let mut responses = upstream.try_clone().unwrap();
+            let mut to_client = client.try_clone().unwrap();
+            std::thread::spawn(move || std::io::copy(&mut responses, &mut to_client));
+
+            let pending = Arc::clone(&shared);
+            std::thread::spawn(move || {
+                let mut buffer = [0; 4096];
+                while let Ok(length @ 1..) = client.read(&mut buffer) {
+                    let text = String::from_utf8_lossy(&buffer[..length]);
+                    let is_first = pending.lock().unwrap().extract_if(.., |path| text.contains(*path)).count() > 0;
+                    if is_first || upstream.write_all(&buffer[..length]).is_err() {
+                        break;
+                    }
+                }
+                let _ = client.shutdown(Shutdown::Both);
+                let _ = upstream.shutdown(Shutdown::Both);
+            });
+        }
+    });
+    (address, pending)
+}
+
+#[test]
+fn a_start_outlasts_broken_connections() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = start_zookeeper(dir.path());
+    let (proxy, pending) = proxy_that_breaks_at(&zookeeper, &["/kq/test", "/brokers/topics", "/cluster/id"]);
+    let connect = format!("zookeeper.connect={proxy}/kq/test");
+    let broker = Broker::run(command(dir.path(), &["node.id=1", &connect]), dir.path());
+    assert!(pending.lock().unwrap().is_empty(), "{pending:?}");
+    assert_eq!(broker.stop(), Some(0));
 }
 
 #[test]
