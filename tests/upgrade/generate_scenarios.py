@@ -13,6 +13,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import commit_sets
+import comparison
 import demotion
 import directory_epochs
 import failback
@@ -32,7 +34,7 @@ import topic_usage
 import waiting
 import write_ahead
 from generate_services import in_the_past
-from nodes import fixture_ports
+from nodes import DEDICATED, fixture_ports
 from services import ServiceCluster
 
 # The producers' clock is years ahead of the release's.
@@ -60,9 +62,11 @@ def node_with_bucket(binaries: Path, directory: Path) -> Expected:
         return grace_copies.write(cluster) | {"settings": settings}
 
 
-def three_nodes(write: Callable[[ServiceCluster], Expected], more: dict[str, str], binaries: Path, directory: Path) -> Expected:
+def three_nodes(
+    write: Callable[[ServiceCluster], Expected], more: dict[str, str], binaries: Path, directory: Path, layout: str = "raft"
+) -> Expected:
     settings = SETTINGS | more
-    with fixture_ports() as ports, in_the_past(ServiceCluster(binaries, directory, settings, None, "raft", ports)) as cluster:
+    with fixture_ports() as ports, in_the_past(ServiceCluster(binaries, directory, settings, None, layout, ports)) as cluster:
         return write(cluster) | {"settings": settings}
 
 
@@ -97,6 +101,10 @@ SCENARIOS: dict[str, Callable[[Path, Path], Expected]] = {
     "directory-epochs": partial(one_node, directory_epochs.write, {}),
     "metadata-dir": partial(one_node, metadata_dir.write, metadata_dir.SETTINGS),
     "handover": partial(three_nodes, handover.write, handover.SETTINGS),
+    # These need release 0.7.0 or later.
+    "commit-sets": partial(three_nodes, commit_sets.write, commit_sets.SETTINGS, layout=DEDICATED),
+    "comparison-dedicated": partial(three_nodes, comparison.write, comparison.SETTINGS, layout=DEDICATED),
+    "comparison-zookeeper": partial(three_nodes, comparison.write, comparison.SETTINGS, layout="zookeeper"),
 }
 MEMBERS = ("expected.json", "data", "standby/data", "bucket", resource_file.FILE, owners.DIRECTORY, directory_epochs.COPIES)
 

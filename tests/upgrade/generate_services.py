@@ -56,7 +56,7 @@ def in_the_past(cluster: ServiceCluster, days_later: int = 0) -> ServiceCluster:
     library = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
     assert library, "the Debian package libfaketime is not installed"
     offset_s = PAST_MS // 1000 + 3600 + days_later * DAY_S - int(time.time())
-    for node in cluster.nodes.values():
+    for node in cluster.all_nodes():
         node.environment |= generate.CLOCK | {"FAKETIME": f"{offset_s:+}", "LD_PRELOAD": str(library)}
     return cluster
 

@@ -16,6 +16,8 @@ from server import Process, Server
 
 CURRENT = Path(os.environ.get("KQ_BIN", Path(__file__).parents[2] / "target/ci")).resolve()
 LAYOUTS = ("single", "raft", "zookeeper")
+# Three brokers, and a dedicated controller with this ID. Only scenarios use this layout.
+DEDICATED, CONTROLLER_ID = "dedicated", 4
 TIMEOUT_S = 60
 ZOOKEEPER_SCRIPT = Path(__file__).resolve().parents[1] / "support/zookeeper.sh"
 # A fixture's metadata holds the addresses of its voters and brokers, and kqd connects to them at startup. Fixtures
@@ -83,7 +85,7 @@ class Node(Server):
 
 
 class Cluster:
-    """One of LAYOUTS, with all persistent state below `directory`/data.
+    """One of LAYOUTS or DEDICATED, with all persistent state below `directory`/data.
 
     `ports` has six entries, and three more for SASL listeners if `settings` enables a mechanism.
     """
@@ -92,6 +94,20 @@ class Cluster:
         ids = [1] if layout == "single" else [1, 2, 3]
         self.data = directory / "data"
         self.zookeeper = ZooKeeper(directory) if layout == "zookeeper" else None
+        # The IDs of the nodes that `start` leaves down.
+        self.held_back: set[int] = set()
+        self.controller: Node | None = None
+        quorum = {"controller.listener.names": "CONTROLLER", "controller.quorum.voters": f"{CONTROLLER_ID}@{host}:{ports[3]}"}
+        if layout == DEDICATED:
+            own = {
+                "node.id": str(CONTROLLER_ID),
+                "process.roles": "controller",
+                "log.dirs": "data/controller",
+                "listeners": f"CONTROLLER://{host}:{ports[3]}",
+                "http.listener": "",
+                "min.insync.replicas": "2",
+            }
+            self.controller = Node(directory, CONTROLLER_ID, host, ports[3], own | quorum | settings)
         self.nodes: dict[int, Node] = {}
         for node_id in ids:
             client, internal = ports[node_id - 1], ports[node_id + 2]
@@ -110,6 +126,8 @@ class Cluster:
                 own["listeners"] += f",CONTROLLER://{host}:{internal}"
                 own["controller.listener.names"] = "CONTROLLER"
                 own["controller.quorum.voters"] = ",".join(f"{n}@{host}:{ports[n + 2]}" for n in ids)
+            if self.controller:
+                own |= quorum | {"process.roles": "broker"}
             if self.zookeeper:
                 own["listeners"] += f",INTERNAL://{host}:{internal}"
                 own["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT"
@@ -132,31 +150,35 @@ class Cluster:
     def running(self) -> list[Node]:
         return [node for node in self.nodes.values() if node.process]
 
+    def all_nodes(self) -> list[Node]:
+        """The brokers, and the dedicated controller if there is one."""
+        return [*self.nodes.values(), *filter(None, [self.controller])]
+
     def start(self, binaries: Path) -> None:
-        """Starts every process that is not running, and waits until all nodes accept clients."""
+        """Starts every process that is not running or held back, and waits until those nodes accept clients."""
         if self.zookeeper and not self.zookeeper.process:
             self.zookeeper.start()
-        for node in self.nodes.values():
-            if not node.process:
+        for node in self.all_nodes():
+            if not node.process and node.id not in self.held_back:
                 node.binaries = binaries
                 node.launch()
         for node in self.running():
             node.wait_ready()
 
     def stop(self) -> None:
-        """Shuts the nodes down cleanly. ZooKeeper keeps running."""
+        """Shuts the nodes down cleanly. ZooKeeper or a dedicated controller keeps running."""
         for node in self.running():
             assert node.stop() == 0, f"{node.name} did not shut down cleanly"
 
     def errors(self) -> list[str]:
-        lines = (f"{node.name}: {line}" for node in self.nodes.values() for line in node.lines())
+        lines = (f"{node.name}: {line}" for node in self.all_nodes() for line in node.lines())
         return [line for line in lines if " ERROR " in line or "panicked" in line]
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
-        for process in [*self.nodes.values(), *filter(None, [self.zookeeper])]:
+        for process in [*self.all_nodes(), *filter(None, [self.zookeeper])]:
             with suppress(subprocess.TimeoutExpired):
                 process.kill()
             if failure:

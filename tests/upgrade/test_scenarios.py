@@ -1,9 +1,12 @@
 """The current build continues the states that releases from 0.4.0 on can leave behind. generate_scenarios.py writes them."""
 
 import json
+import shutil
 import subprocess
 
 import bucket
+import commit_sets
+import comparison
 import demotion
 import directory_epochs
 import failback
@@ -23,19 +26,29 @@ import start_reasons
 import topic_usage
 import waiting
 import write_ahead
+from cluster_client import batch
 from features import JOBS, PAYMENTS
-from nodes import CURRENT, TIMEOUT_S, eventually, fixture_ports
+from nodes import CURRENT, DEDICATED, TIMEOUT_S, eventually, fixture_ports
 from services import ServiceCluster
-from test_fixtures import FIXTURES, RELEASES, check, check_retries, write_more
+from test_fixtures import (
+    FIXTURES,
+    NEW_RECORD_MS,
+    RELEASES,
+    check,
+    check_retries,
+    write_more,
+)
 from test_services import POLICY_VIOLATION, RELEASES_BEFORE_0_5, empty_cluster
 
 import mirror
 
 RELEASES_WITHOUT_SCENARIOS = ("8bd6161", "f8c150d9", "3b140b85")
 RELEASES_BEFORE_0_6 = (*RELEASES_BEFORE_0_5, "2703051e")
+RELEASES_BEFORE_0_7 = (*RELEASES_BEFORE_0_6, "52c000a6")
 
 since_0_5 = pytest.mark.parametrize("unpack", [release for release in RELEASES if release not in RELEASES_BEFORE_0_5], indirect=True)
 since_0_6 = pytest.mark.parametrize("unpack", [release for release in RELEASES if release not in RELEASES_BEFORE_0_6], indirect=True)
+since_0_7 = pytest.mark.parametrize("unpack", [release for release in RELEASES if release not in RELEASES_BEFORE_0_7], indirect=True)
 
 
 @pytest.fixture(params=[release for release in RELEASES if release not in RELEASES_WITHOUT_SCENARIOS])
@@ -53,6 +66,15 @@ def unpack(request, tmp_path):
 def check_refuses_writes(cluster):
     with pytest.raises(AssertionError, match=f"'error': {POLICY_VIOLATION}"):
         mirror.append(cluster, failback.TOPIC, "refused")
+
+
+def append_to_each_partition(cluster, topic, logs):
+    """Writes one record with acks=all to each partition. Updates `logs` to match."""
+    record = [NEW_RECORD_MS, None, "after the upgrade", []]
+    for partition, log in enumerate(logs):
+        assert cluster.client.produce(topic, partition, batch([record])) == log["end"]
+        log["records"].append([log["end"], *record])
+        log["end"] += 1
 
 
 def test_write_ahead_log_is_replayed(unpack, tmp_path):
@@ -414,3 +436,82 @@ def test_pending_handover_loses_no_record_and_blocks_no_write(unpack, tmp_path):
         eventually("the successor leads", lambda: handover.leader(cluster) == expected["successor"])
         assert cluster.client.read(topic, 0) == log
         assert mirror.append(cluster, topic, "after the upgrade") == log["end"]
+
+
+@since_0_7
+def test_partitions_keep_their_commit_rules(unpack, tmp_path):
+    expected = unpack("commit-sets")
+    state = expected["state"]
+    with fixture_ports() as ports, ServiceCluster(CURRENT, tmp_path, expected["settings"], None, DEDICATED, ports) as cluster:
+        check(cluster.client, state)
+        commit_sets.wait_count(cluster, commit_sets.PARTITIONS)
+        assert commit_sets.rule(cluster, commit_sets.TOPIC) == commit_sets.ALL_BUT_ONE
+        assert commit_sets.rule(cluster, commit_sets.SYNCED_TOPIC) == commit_sets.ALL
+
+        for name, topic in state["topics"].items():
+            append_to_each_partition(cluster, name, topic["logs"])
+        cluster.crash_and_restart()
+        check(cluster.client, state)
+
+        # No setting chooses the rule of this topic, so only the cluster's stored default gives it a commit set.
+        cluster.client.create("later", 1)
+        commit_sets.wait_count(cluster, commit_sets.PARTITIONS + 1)
+
+
+@since_0_7
+@pytest.mark.parametrize("layout", [DEDICATED, "zookeeper"])
+def test_crashed_member_of_a_commit_set_waits_for_a_second(unpack, tmp_path, layout):
+    expected = unpack(f"comparison-{layout}")
+    topic, logs = commit_sets.TOPIC, expected["logs"]
+    with fixture_ports() as ports:
+        cluster = ServiceCluster(CURRENT, tmp_path, expected["settings"], None, layout, ports, is_whole=False)
+        cluster.held_back = {2, 3}
+
+        def read_all():
+            return [cluster.client.read(topic, partition) for partition in range(len(logs))]
+
+        with cluster:
+            # One log is now enough for a partition without a commit set, so only the stored sets prevent an election.
+            cluster.kq(f"config set topic {topic} min.insync.replicas=1")
+            comparison.check_stays_leaderless(cluster)
+            cluster.kq(f"config unset topic {topic} min.insync.replicas")
+
+            cluster.held_back = {3}
+            cluster.start(CURRENT)
+            cluster.client.wait_in_sync()
+            assert read_all() == logs
+            append_to_each_partition(cluster, topic, logs)
+
+            cluster.held_back = set()
+            cluster.start(CURRENT)
+            cluster.client.wait_in_sync()
+            commit_sets.wait_count(cluster, commit_sets.PARTITIONS)
+
+            # This makes a broker lead that had to copy records.
+            assert cluster.nodes[2].stop() == 0
+            cluster.client.wait_in_sync()
+            assert read_all() == logs
+
+
+@since_0_7
+def test_backup_keeps_the_default_commit_rule(unpack, tmp_path):
+    """A restore from a backup without the rule would change the new cluster's default to `all`."""
+    with empty_cluster(unpack("restore-points"), tmp_path, "raft") as cluster:
+        cluster.kq("restore --all -y")
+        cluster.client.create("later", 1, {"min.insync.replicas": "2"})
+        assert commit_sets.rule(cluster, "later") == commit_sets.ALL_BUT_ONE
+
+
+@since_0_7
+def test_directory_with_old_dot_files_is_not_outdated(unpack, tmp_path):
+    """Only broker-epoch-checkpoint has the latest epoch, as when `mv` has taken the logs away for a run and brought them back."""
+    expected = unpack("directory-epochs")
+    directory_epochs.mount(tmp_path, "complete")
+    for path in (tmp_path / directory_epochs.COPIES / "old").glob(".*"):
+        shutil.copy(path, directory_epochs.second_directory(tmp_path))
+
+    cluster = ServiceCluster(CURRENT, tmp_path, expected["settings"], None)
+    # The release has run with an outdated copy, so the replica has left the ISR.
+    cluster.expected_errors.append("unclean election: broker 1 is the new leader")
+    with cluster:
+        assert [cluster.client.read(directory_epochs.TOPIC, n) for n in range(directory_epochs.PARTITIONS)] == expected["logs"]

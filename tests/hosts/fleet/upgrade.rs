@@ -24,6 +24,7 @@ pub const STORIES: &[Story] = &[
     ("soak_upgrade_from_0_4", 3, from_fourth_release),
     ("soak_upgrade_from_0_5", 3, from_fifth_release),
     ("soak_upgrade_from_0_6", 3, from_sixth_release),
+    ("soak_upgrade_from_0_7", 3, from_seventh_release),
 ];
 
 /// Installs two releases locally and starts a cluster with the first.
@@ -150,6 +151,12 @@ fn from_fifth_release(stage: &mut Stage) {
 
 fn from_sixth_release(stage: &mut Stage) {
     upgrade_released(stage, "52c000a6", "0.6.0");
+}
+
+/// This release creates a cluster with commit sets. It can read them, so they do not prevent the rollback.
+fn from_seventh_release(stage: &mut Stage) {
+    upgrade_released(stage, "81c761be", "0.7.0");
+    stage.run("topic describe -C prod java").exits_with(0).prints("on disk on all in-sync replicas but one");
 }
 
 /// Deploys with the real kq and kqd of a release. Under load, this build then upgrades the cluster, rolls it back,
