@@ -97,7 +97,7 @@ def main(commit, checker, artifacts):
         status = 0
         for name in PACKAGES:
             print(f"-- {name}", flush=True)
-            # By their versions alone, 0.7.0 would be allowed to break 0.6.0.
+            # By their versions alone, 0.8.0 would be allowed to break 0.7.0.
             status |= subprocess.call([checker, "semver-checks", "--release-type=minor", "--baseline-rustdoc",
                                        old[name].result(), "--current-rustdoc", new[name].result()])
     if status != 0:
