@@ -101,6 +101,18 @@ flaws! {
     FetchedTakenForSynced,
     /// The leader gives up its commit set before all members have synced the committed records.
     CommitSetDroppedEarly,
+    /// In a comparison, a log without records counts as having the latest epoch that any member has reported.
+    EmptyLogBorrowsEpoch,
+    /// A log that is created at startup counts as complete if the broker has stopped cleanly.
+    RecreatedLogTrusted,
+    /// A leader spares a sync although a member acknowledges from its page cache.
+    PageCacheMemberCounted,
+    /// Tombstones and markers expire although a member of the commit set has not synced them.
+    UnsyncedTombstoneExpires,
+    /// A leader below `min.insync.replicas` keeps its commit set although the ELR is empty.
+    SetOfOneKept,
+    /// An overdue stop names the follower that has synced most, and not the one with the longest log.
+    MostSyncedSucceeds,
     /// A broker reports only the leaders that it cannot fetch from, and not the brokers that it cannot call.
     FailedCallsIgnored,
     /// A coordinator answers OffsetFetch without confirming that it still leads.

@@ -3,6 +3,9 @@
 //! The cursor in the response marks the start of the next page. Topics without DESCRIBE are removed before paging,
 //! so the cursor never names one.
 
+#[doc(hidden)]
+pub mod awaited;
+
 use super::metadata::is_internal;
 use super::{Api, Context};
 use crate::broker::{Access, Broker, LiveBroker};
@@ -82,7 +85,7 @@ pub(super) fn handle(
     let caller = broker.security.caller(cx.to.conn, cx.to.slot, cx.peer);
     let access = Access::new(&broker.state, &caller).for_request(DescribeTopicPartitions::NAME, cx.peer.listener);
     let response = build_response(broker, &access, &request, &broker.cache().live_brokers(cx.peer.listener));
-    cx.to.reply(&response, out);
+    cx.to.reply(&awaited::add_awaited(&broker.state.image, response), out);
 }
 
 fn build_response(

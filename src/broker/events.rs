@@ -4,7 +4,7 @@ use super::cluster::NodeView;
 use super::context::Event;
 use super::continuation::ControllerCall;
 use super::purgatory::{Callback, Waiting};
-use super::{Broker, ShareCoordinator, cx, write_markers};
+use super::{Broker, cx, write_markers};
 use crate::event::{DisconnectReason, Level, QueryResult, StorageQuery};
 use crate::meta::{Command, Reply};
 use crate::step::{Channel, Effect};
@@ -112,7 +112,7 @@ impl Broker {
                 self.persister.submit(cx!(self, out), &mut self.share_coordinator, &mut self.replicas, call, operation);
             }
             Event::ShareStateRedundant { log, offset } => {
-                ShareCoordinator::prune(cx!(self, out), &mut self.replicas, log, offset);
+                self.share_coordinator.prune(cx!(self, out), &mut self.replicas, log, offset);
             }
             Event::DriveQuorum => self.drive_quorum(out),
             Event::ImageLoaded(image) => self.load_image(*image, out),

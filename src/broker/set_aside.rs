@@ -197,7 +197,10 @@ fn release_of_replaced(cx: &Cx<'_, '_>, hosted: &HostedReplica, stray: &Stray) -
     }
     let (replica, epochs) = hosted.open_replica()?;
     let last_epoch = stray.last_epoch?;
-    Removal::of_replaced_log((last_epoch, stray.offsets.end), epochs.end_of(last_epoch, replica.high_watermark())?)
+    Removal::of_replaced_log(
+        (last_epoch, stray.offsets.end),
+        epochs.end_of(last_epoch, replica.durable_high_watermark())?,
+    )
 }
 
 fn send(cx: &mut Cx<'_, '_>, command: SetAsideCommand) {

@@ -52,6 +52,8 @@ pub struct CompactionPlan<D: Disk> {
     cleaned_to: Offset,
     keys_bytes_max: usize,
     tombstones: Tombstones,
+    /// No tombstone or marker expires from this offset on.
+    tombstones_upto: Offset,
     /// The first offset of each aborted transaction in the sources, by producer and marker offset.
     aborted: BTreeMap<(ProducerId, Offset), Offset>,
     /// The round fails at a damaged batch, so that it is repaired where it is.
@@ -147,6 +149,7 @@ impl<D: Disk> Log<D> {
             cleaned_to,
             keys_bytes_max,
             tombstones,
+            tombstones_upto: Offset::MAX,
             aborted,
             fails_at_damage,
         }))
@@ -238,6 +241,17 @@ impl<D: Disk> CompactionPlan<D> {
     pub fn with_tombstones(mut self, tombstones: Tombstones) -> Self {
         self.tombstones = tombstones;
         self
+    }
+
+    /// Keeps the tombstones and markers from `offset` on, whatever the policy.
+    pub(crate) fn with_tombstones_upto(mut self, offset: Offset) -> Self {
+        self.tombstones_upto = offset;
+        self
+    }
+
+    /// Whether the tombstones or the marker of the batch that ends at `last_offset` may go once their horizon has passed.
+    fn lets_expire(&self, last_offset: Offset) -> bool {
+        self.tombstones == Tombstones::Expire && last_offset < self.tombstones_upto
     }
 
     /// Writes the compacted segments. The log may be read and appended to concurrently.

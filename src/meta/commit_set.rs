@@ -56,7 +56,7 @@ pub(crate) struct CommitSetChange {
     pub takes_isr: bool,
 }
 
-/// Where the log of a member ends while its partition has no leader. It cannot change in that leader epoch.
+/// Where the log of a replica ends while its partition has no leader. It cannot change in that leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FinalEnd {
     pub leader_epoch: Epoch,
@@ -68,7 +68,8 @@ pub(crate) type FinalEnds = BTreeMap<(TopicId, Partition), FinalEnd>;
 
 impl Image {
     /// Empty if every member of the ISR has synced all committed records.
-    pub(crate) fn commit_set(&self, topic: TopicId, partition: Partition) -> &[NodeId] {
+    #[doc(hidden)]
+    pub fn commit_set(&self, topic: TopicId, partition: Partition) -> &[NodeId] {
         let members = self.tables().commit_sets.get_or_default(&topic).members.get(&partition);
         members.map_or(&[], |members| &members.0)
     }
@@ -101,7 +102,7 @@ impl Image {
     }
 }
 
-pub(crate) fn commit_set_record(topic: TopicId, partition: Partition, members: &[NodeId]) -> MetadataRecord {
+pub fn commit_set_record(topic: TopicId, partition: Partition, members: &[NodeId]) -> MetadataRecord {
     let members = (!members.is_empty()).then(|| Members(members.to_vec()));
     CommitSets::record(topic, CommitSetField::Members((partition, members)))
 }

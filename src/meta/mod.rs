@@ -7,10 +7,14 @@ pub(crate) mod backup_state;
 mod cluster_id;
 pub(crate) mod codec;
 pub(crate) mod commit_set;
+#[doc(hidden)]
+pub mod comparison;
 pub(crate) mod controller;
 pub(crate) mod delegation_token;
 mod dir_epochs;
 pub mod directory;
+#[doc(hidden)]
+pub mod election_waits;
 pub mod feature;
 mod first_use;
 pub(crate) mod guard_rails;
@@ -55,6 +59,8 @@ pub use security::{InitialCredential, SCRAM_MECHANISMS, SecurityChange};
 
 #[doc(hidden)]
 pub use codec::{decode_records, encode_records};
+#[doc(hidden)]
+pub use commit_set::commit_set_record;
 #[doc(hidden)]
 pub use metadata_record::MetadataRecord;
 

@@ -23,6 +23,8 @@ pub struct Cleanup {
     upto: Offset,
     /// `retention.bytes` removes no record from this offset on.
     by_size_upto: Offset,
+    /// No tombstone or transaction marker expires from this offset on.
+    tombstones_upto: Offset,
     /// The longest retention among the partition's replicas.
     longest: Retention,
 }
@@ -62,19 +64,19 @@ impl Retention {
 impl Cleanup {
     /// See [`Removal::unchecked`](super::Removal::unchecked).
     pub fn unchecked(upto: Offset) -> Cleanup {
-        Cleanup { upto, by_size_upto: upto, longest: Retention { ms: 0, bytes: 0 } }
+        Cleanup { upto, by_size_upto: upto, tombstones_upto: upto, longest: Retention { ms: 0, bytes: 0 } }
     }
 
     /// A topic's settings apply to the records that are committed and durable. Storage has those settings with the log.
     pub(crate) fn of_topic(log: &impl CommittedLog, longest: Retention) -> Cleanup {
         let upto = log.durable_high_watermark();
-        Cleanup { upto, by_size_upto: upto, longest }
+        Cleanup { upto, by_size_upto: upto, tombstones_upto: upto, longest }
     }
 
     /// For the segments that `trim` covers, as far as storage has checkpointed the new log start offset.
     pub(crate) fn of_trimmed_segments(trim: Trim, durable_start: Offset) -> Cleanup {
         let upto = trim.start().min(durable_start);
-        Cleanup { upto, by_size_upto: upto, longest: Retention::UNLIMITED }
+        Cleanup { upto, by_size_upto: upto, tombstones_upto: upto, longest: Retention::UNLIMITED }
     }
 
     /// Exempts the records from `offset` on.
@@ -85,6 +87,15 @@ impl Cleanup {
     /// Exempts the records from `offset` on from `retention.bytes`.
     pub(crate) fn sparing_by_size(self, offset: Offset) -> Cleanup {
         Cleanup { by_size_upto: self.by_size_upto.min(offset), ..self }
+    }
+
+    /// Keeps the tombstones and transaction markers from `offset` on.
+    pub(crate) fn sparing_tombstones(self, offset: Offset) -> Cleanup {
+        Cleanup { tombstones_upto: self.tombstones_upto.min(offset), ..self }
+    }
+
+    pub(crate) fn tombstones_upto(self) -> Offset {
+        self.tombstones_upto
     }
 
     pub(crate) fn by_size_upto(self) -> Offset {

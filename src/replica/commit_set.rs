@@ -5,6 +5,7 @@
 //! the set can be replaced once they have synced what was committed before.
 
 use super::leader::{Durability, Leader};
+use super::progress::Progress;
 use crate::planted::Flaw;
 use crate::types::{NodeId, Offset};
 
@@ -19,6 +20,8 @@ pub(crate) struct CommitSet {
     pub is_allowed: bool,
     /// This node has proposed a change in the current partition epoch.
     pub is_changing: bool,
+    /// The latest broker epoch that `is_allowed` accounts for. A broker that has registered since may be in page-cache mode.
+    pub last_broker_epoch: i64,
 }
 
 /// A member's position, as far as the leader knows.
@@ -53,25 +56,25 @@ impl Leader {
 
     /// Whether the ISR is to become the set, or there is to be none. `None` until a change is due and safe.
     ///
-    /// Below the minimum, the ELR has members that may never have synced the last records. `drops_elr` says that they are
-    /// about to be removed.
-    pub(crate) fn commit_set_change(&self, drops_elr: bool) -> Option<bool> {
-        if !self.has_outdated_commit_set() || self.isr.is_changing() || (self.isr.is_under_min() && !drops_elr) {
+    /// Below the minimum, the ELR has members that may never have synced the last records. `keeps_elr` says that there are
+    /// any, and that they are not about to be removed.
+    pub(crate) fn commit_set_change(&self, keeps_elr: bool) -> Option<bool> {
+        if !self.has_outdated_commit_set() || self.isr.is_changing() || (self.isr.is_under_min() && keeps_elr) {
             return None;
         }
         // A new leader's high watermark may be stale.
         let committed = self.local.high_watermark.max(self.epoch_start);
-        let is_synced = self.local.safe() >= committed && self.isr.have_members_synced(committed);
+        let is_synced = self.local.synced() >= committed && self.isr.have_members_synced(committed);
         (is_synced || Flaw::CommitSetDroppedEarly.is_planted()).then(|| self.wants_commit_set())
     }
 
     /// The positions of all replicas. `node` is this one.
     pub(crate) fn positions(&self, node: NodeId) -> impl Iterator<Item = Reached> {
-        let own = Reached { node, appended: self.local.appended, synced: self.local.safe(), is_awaited: true };
+        let own = Reached { node, appended: self.local.appended, synced: self.local.synced(), is_awaited: true };
         let followers = self.isr.followers().iter().map(|follower| Reached {
             node: follower.node,
             appended: follower.appended,
-            synced: follower.fetched,
+            synced: follower.synced,
             is_awaited: self.waits_for(follower.node),
         });
         followers.chain([own])
@@ -96,10 +99,17 @@ impl Leader {
         self.commit_set.is_allowed && self.local.durability == Durability::Disk && self.isr.can_spare_sync()
     }
 
+    /// The end of the committed records that this replica and all members of the set have synced.
+    pub(super) fn lowest_synced(&self) -> Offset {
+        let members = self.isr.followers().iter().filter(|follower| self.commit_set.members.contains(&follower.node));
+        members.map(|follower| follower.synced).fold(self.local.durable_high_watermark(), Offset::min)
+    }
+
     /// How far the high watermark may advance.
     pub(super) fn committable(&self) -> Option<Offset> {
-        let own = self.local.safe();
-        if !self.spares_sync {
+        let own = self.local.synced();
+        let is_new = |follower: &Progress| follower.broker_epoch > self.commit_set.last_broker_epoch;
+        if !self.spares_sync || self.isr.followers().iter().any(is_new) {
             return self.isr.committed(own, &self.commit_set.members);
         }
 
@@ -110,10 +120,10 @@ impl Leader {
         for follower in self.isr.followers() {
             if self.commit_set.members.contains(&follower.node) {
                 limit = limit.min(follower.appended);
-                second = second.min(lowest.max(follower.fetched));
-                lowest = lowest.min(follower.fetched);
+                second = second.min(lowest.max(follower.synced));
+                lowest = lowest.min(follower.synced);
             } else if self.isr.counts(follower) {
-                limit = limit.min(follower.fetched);
+                limit = limit.min(follower.synced);
             }
         }
         Some(second.min(limit))

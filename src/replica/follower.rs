@@ -215,7 +215,7 @@ impl Follower {
 
     /// Like [`Follower::position`] as soon as everything is written, with the offset that meets the durability setting.
     pub(crate) fn position_ahead(&self, now: Millis) -> Option<(Position, Offset)> {
-        self.written_position().filter(|_| now >= self.not_before).map(|position| (position, self.local.safe()))
+        self.written_position().filter(|_| now >= self.not_before).map(|position| (position, self.local.synced()))
     }
 
     /// Makes the leader answer the next fetch even if it has no records, by forgetting its high watermark.
@@ -234,7 +234,7 @@ impl Follower {
     }
 
     fn current_position(&self) -> Option<Position> {
-        self.written_position().filter(|position| self.local.safe() >= position.offset)
+        self.written_position().filter(|position| self.local.synced() >= position.offset)
     }
 
     fn written_position(&self) -> Option<Position> {
@@ -329,6 +329,11 @@ impl Follower {
         })
     }
 
+    /// Takes the leader's report of what every member has synced.
+    pub(crate) fn set_synced_by_all(&mut self, offset: Offset) {
+        self.local.synced_by_all = self.local.synced_by_all.max(offset);
+    }
+
     /// Reports that the log start could not be advanced. It is retried after the next response.
     pub fn trim_failed(&mut self) {
         self.trim_requested = self.local.start;
@@ -386,7 +391,7 @@ impl Follower {
         self.local.commit(self.leader_high_watermark.min(if is_ahead {
             self.local.appended
         } else {
-            self.local.safe()
+            self.local.synced()
         }))
     }
 

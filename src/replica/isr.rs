@@ -99,7 +99,7 @@ impl Isr {
     /// The log start offset and fetch offset that an ISR member reported in this leader epoch.
     pub(super) fn member_range(&self, node: NodeId) -> Option<(Offset, Offset)> {
         let has_reported_range =
-            |follower: &&Progress| follower.node == node && follower.fetched >= 0 && follower.start >= 0;
+            |follower: &&Progress| follower.node == node && follower.synced >= 0 && follower.start >= 0;
         let follower = self.followers.iter().find(has_reported_range)?;
         self.members.contains(&node).then_some((follower.start, follower.appended))
     }
@@ -144,7 +144,7 @@ impl Isr {
     }
 
     pub(super) fn have_members_synced(&self, offset: Offset) -> bool {
-        self.member_followers().all(|follower| follower.fetched >= offset)
+        self.member_followers().all(|follower| follower.synced >= offset)
     }
 
     /// The lowest offset reached by the maximal ISR and by `others`, where this node has reached `own`. `None` while the ISR
@@ -154,20 +154,21 @@ impl Isr {
             return None;
         }
         let counts = |follower: &&Progress| self.counts(follower) || others.contains(&follower.node);
-        Some(self.followers.iter().filter(counts).map(|follower| follower.fetched).fold(own, Offset::min))
+        Some(self.followers.iter().filter(counts).map(|follower| follower.synced).fold(own, Offset::min))
     }
 
     pub(super) fn set_follower_start(&mut self, node: NodeId, start: Offset) {
         self.followers.iter_mut().filter(|follower| follower.node == node).for_each(|follower| follower.start = start);
     }
 
-    pub(super) fn lowest_start(&self, own: Offset) -> Offset {
+    pub(super) fn lowest_start(&self, own: Offset, commit_set: &[NodeId]) -> Offset {
         if self.is_under_min() {
             // A replica that left the ISR may still be elected (KIP-966).
             return -1;
         }
-        let in_sync = self.followers.iter().filter(|follower| self.is_maximal_member(follower.node));
-        in_sync.map(|follower| follower.start).fold(own, Offset::min)
+        let may_lead =
+            |follower: &&Progress| self.is_maximal_member(follower.node) || commit_set.contains(&follower.node);
+        self.followers.iter().filter(may_lead).map(|follower| follower.start).fold(own, Offset::min)
     }
 
     pub(super) fn counts(&self, follower: &Progress) -> bool {
@@ -188,7 +189,7 @@ impl Isr {
     }
 
     /// Records a follower's fetch offset, and how far it has synced.
-    pub(super) fn fetched(
+    pub(super) fn record_fetch(
         &mut self,
         now: Millis,
         node: NodeId,
@@ -202,17 +203,17 @@ impl Isr {
             Some(follower) if broker_epoch < follower.broker_epoch => Err(ErrorCode::NotLeaderOrFollower),
             None => Err(ErrorCode::NotLeaderOrFollower),
             Some(follower) => {
-                follower.fetched(now, broker_epoch, offsets, end);
+                follower.record_fetch(now, broker_epoch, offsets, end);
                 Ok(())
             }
         }
     }
 
     /// Only the records that its last fetch has shown to match count.
-    pub(super) fn synced(&mut self, now: Millis, node: NodeId, broker_epoch: i64, synced: Offset, end: Offset) {
+    pub(super) fn record_sync(&mut self, now: Millis, node: NodeId, broker_epoch: i64, synced: Offset, end: Offset) {
         if let Some(follower) = self.followers.iter_mut().find(|it| (it.node, it.broker_epoch) == (node, broker_epoch))
         {
-            follower.fetched = follower.fetched.max(synced.min(follower.appended));
+            follower.synced = follower.synced.max(synced.min(follower.appended));
             follower.confirm(now, end);
         }
     }
@@ -220,7 +221,7 @@ impl Isr {
     /// Called when a write at `end` ends. Followers at `end` were caught up until now, even if they have not fetched
     /// recently.
     pub(super) fn on_append(&mut self, now: Millis, end: Offset) {
-        for follower in self.followers.iter_mut().filter(|follower| follower.fetched == end) {
+        for follower in self.followers.iter_mut().filter(|follower| follower.synced == end) {
             follower.caught_up_at = follower.caught_up_at.max(now);
         }
     }
@@ -251,7 +252,7 @@ impl Isr {
     pub(super) fn may_grow_by(&self, node: NodeId, high_watermark: Offset, epoch_start: Offset) -> bool {
         let follower = self.followers.iter().find(|follower| follower.node == node);
         let is_eligible =
-            |f: &Progress| f.fetched >= high_watermark.max(epoch_start) || (f.nearly_caught_up && !f.joining);
+            |f: &Progress| f.synced >= high_watermark.max(epoch_start) || (f.nearly_caught_up && !f.joining);
         follower.is_some_and(|f| !self.is_maximal_member(node) && is_eligible(f))
     }
 
@@ -298,7 +299,7 @@ impl Isr {
                 && (follower.backoff_ms == 0 || isr.len() == kept)
                 && !follower.is_behind(at.now, at.lag_max_ms, at.end)
                 && may_join(follower.node, follower.broker_epoch);
-            let joins = may && follower.fetched >= floor;
+            let joins = may && follower.synced >= floor;
             follower.joining = if joins { busy } else { may && follower.nearly_caught_up };
             if joins {
                 has_refused = follower.backoff_ms > 0;

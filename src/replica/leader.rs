@@ -220,7 +220,7 @@ impl Leader {
     /// the records of this epoch.
     pub(crate) fn follower_lags(&self) -> impl Iterator<Item = (NodeId, Offset)> {
         self.isr.followers().iter().map(|follower| {
-            let reached = if follower.fetched < 0 { self.epoch_start } else { follower.fetched };
+            let reached = if follower.synced < 0 { self.epoch_start } else { follower.synced };
             (follower.node, (self.local.end - reached).max(0))
         })
     }
@@ -391,13 +391,13 @@ impl Leader {
     ) -> Result<Moved, ErrorCode> {
         assert!(offset <= self.local.end, "a follower cannot be ahead of its leader");
         // Compare with the appended offset: a follower cannot fetch batches that are still being written.
-        self.isr.fetched(now, node, broker_epoch, (offset, synced), self.local.appended)?;
+        self.isr.record_fetch(now, node, broker_epoch, (offset, synced), self.local.appended)?;
         Ok(self.advance())
     }
 
     /// Records a sync that a follower has completed since its last fetch.
     pub(crate) fn synced_by(&mut self, now: Millis, node: NodeId, broker_epoch: i64, synced: Offset) -> Moved {
-        self.isr.synced(now, node, broker_epoch, synced, self.local.appended);
+        self.isr.record_sync(now, node, broker_epoch, synced, self.local.appended);
         self.advance()
     }
 
@@ -411,9 +411,9 @@ impl Leader {
         self.isr.set_follower_start(node, start);
     }
 
-    /// The lowest log start offset in the ISR. No future leader has records below it.
+    /// The lowest log start offset in the ISR and the commit set. No future leader has records below it.
     pub fn lowest_start(&self) -> Offset {
-        self.isr.lowest_start(self.local.log_start())
+        self.isr.lowest_start(self.local.log_start(), &self.commit_set.members)
     }
 
     /// Whether [`Leader::isr_change`] may add this follower after its latest fetch.
@@ -521,8 +521,9 @@ impl Leader {
     }
 
     fn advance(&mut self) -> Moved {
-        let upto = if self.isr.has_no_followers() { Some(self.local.safe()) } else { self.committable() };
+        let upto = if self.isr.has_no_followers() { Some(self.local.synced()) } else { self.committable() };
         let high_watermark = upto.is_some_and(|upto| self.local.commit(upto));
+        self.local.synced_by_all = self.local.synced_by_all.max(self.lowest_synced());
         Moved { high_watermark, sync: false }
     }
 }

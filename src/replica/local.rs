@@ -1,7 +1,7 @@
 //! The local replica state shared by leaders and followers: the appended, synced and committed offsets.
 //!
 //! Invariants, after every call:
-//! - `start <= last_stable_offset <= high_watermark <= appended <= end`, and `synced <= appended`;
+//! - `start <= last_stable_offset <= high_watermark <= appended <= end`, and `on_disk <= appended`;
 //! - the high watermark, the last stable offset and the log start offset never decrease;
 //! - at most one sync is in flight.
 
@@ -20,8 +20,11 @@ pub(super) struct Local {
     /// For a tiered partition: its log start offset as far as it is known.
     pub remote_start: Option<Offset>,
     pub high_watermark: Offset,
-    pub synced: Offset,
+    /// The end of what a power cut leaves. See also [`Local::synced`].
+    pub on_disk: Offset,
     pub appended: Offset,
+    /// No member lacks a committed record below this offset, even after a crash. -1 until that is known.
+    pub synced_by_all: Offset,
     /// The next offset to assign.
     pub end: Offset,
     pub epochs: Epochs,
@@ -44,8 +47,9 @@ impl Local {
             start: opened.start,
             remote_start: None,
             high_watermark: high_watermark.clamp(opened.start, opened.end),
-            synced: opened.synced.min(opened.end),
+            on_disk: opened.synced.min(opened.end),
             appended: opened.end,
+            synced_by_all: -1,
             end: opened.end,
             epochs: Epochs::new(opened.epochs),
             producers: opened.producers,
@@ -63,10 +67,10 @@ impl Local {
 
     pub(super) fn check_invariants(&self) {
         let offsets = [self.start, self.last_stable_offset(), self.high_watermark, self.appended, self.end];
-        assert!(offsets.is_sorted() && self.synced <= self.appended, "{offsets:?} and {} are in order", self.synced);
+        assert!(offsets.is_sorted() && self.on_disk <= self.appended, "{offsets:?} and {} are in order", self.on_disk);
         let epochs = self.epochs.entries();
         assert!(epochs.is_sorted_by(|a, b| a.0 < b.0 && a.1 <= b.1), "the leader epochs {epochs:?} increase");
-        assert!(self.unsynced_markers.iter().all(|marker| (self.synced..self.end).contains(marker)));
+        assert!(self.unsynced_markers.iter().all(|marker| (self.on_disk..self.end).contains(marker)));
     }
 
     /// Adds a batch at `base` to the producer state. It may be a transaction marker.
@@ -83,11 +87,11 @@ impl Local {
         self.producers.last_stable_offset(self.high_watermark).max(self.start)
     }
 
-    /// The offset below which records meet the durability setting. A marker must be on disk under any setting, because
-    /// its coordinator does not send it again, and the producer's next marker would then decide its transaction.
-    pub(super) fn safe(&self) -> Offset {
+    /// The end of the records that count as synced. In page-cache mode, only a marker must be on disk for that, because its
+    /// coordinator does not send it again, and the producer's next marker would then decide its transaction.
+    pub(super) fn synced(&self) -> Offset {
         match self.durability {
-            Durability::Disk => self.synced,
+            Durability::Disk => self.on_disk,
             Durability::PageCache { .. } => self.first_unsynced_marker().unwrap_or(self.appended),
         }
     }
@@ -95,7 +99,7 @@ impl Local {
     /// The high watermark, as far as this replica meets the durability setting. Others may have synced more.
     pub(super) fn durable_high_watermark(&self) -> Offset {
         match self.durability {
-            Durability::Disk => self.high_watermark.min(self.synced.max(self.start)),
+            Durability::Disk => self.high_watermark.min(self.on_disk.max(self.start)),
             Durability::PageCache { .. } => self.high_watermark,
         }
     }
@@ -138,10 +142,10 @@ impl Local {
     /// Reports that everything below `end` is on disk.
     pub(super) fn synced_to(&mut self, now: Millis, end: Offset) {
         self.sync_in_flight = false;
-        self.synced = self.synced.max(end.min(self.appended));
-        self.unsynced_markers.retain(|marker| *marker >= self.synced);
-        self.dirty_from = self.synced;
-        self.dirty_since = (self.synced < self.appended).then_some(now);
+        self.on_disk = self.on_disk.max(end.min(self.appended));
+        self.unsynced_markers.retain(|marker| *marker >= self.on_disk);
+        self.dirty_from = self.on_disk;
+        self.dirty_since = (self.on_disk < self.appended).then_some(now);
     }
 
     /// Advances the high watermark to `upto`, capped at the appended offset. Returns whether it moved.
@@ -158,7 +162,7 @@ impl Local {
 
     /// Whether a sync should start now. If so, it is marked as in flight.
     pub(super) fn wants_sync(&mut self) -> bool {
-        if self.sync_in_flight || self.synced >= self.appended {
+        if self.sync_in_flight || self.on_disk >= self.appended {
             return false;
         }
         let is_due = match self.durability {
@@ -176,7 +180,7 @@ impl Local {
 
     /// Like `wants_sync`, whatever the durability setting.
     pub(super) fn request_sync(&mut self) -> bool {
-        let is_due = !self.sync_in_flight && self.synced < self.appended;
+        let is_due = !self.sync_in_flight && self.on_disk < self.appended;
         self.sync_in_flight |= is_due;
         is_due
     }

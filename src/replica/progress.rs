@@ -10,10 +10,10 @@ const NEARLY_CAUGHT_UP_MS: Millis = 1_000;
 pub(super) struct Progress {
     pub node: NodeId,
     pub broker_epoch: i64,
-    /// The offset below which its log meets the durability setting. -1 before its first fetch.
-    pub fetched: Offset,
-    /// Its latest fetch offset. That is higher while it fetches ahead of its disk.
+    /// The end of its log, which is its latest fetch offset. -1 before its first fetch.
     pub appended: Offset,
+    /// The end of what it has synced. In page-cache mode, only transaction markers need a sync to count.
+    pub synced: Offset,
     /// The first fetch offset with which it would have caught up if it were synced, and the time that it then stands for.
     pub unconfirmed: Option<(Offset, Millis)>,
     /// Its log start offset. -1 before its first fetch.
@@ -38,8 +38,8 @@ impl Progress {
         Progress {
             node,
             broker_epoch: -1,
-            fetched: -1,
             appended: -1,
+            synced: -1,
             unconfirmed: None,
             start: -1,
             caught_up_at,
@@ -52,7 +52,7 @@ impl Progress {
     }
 
     /// Records a fetch at `offset`. `end` is the leader's log end offset.
-    pub fn fetched(&mut self, now: Millis, broker_epoch: i64, (offset, synced): (Offset, Offset), end: Offset) {
+    pub fn record_fetch(&mut self, now: Millis, broker_epoch: i64, (offset, synced): (Offset, Offset), end: Offset) {
         if broker_epoch > self.broker_epoch {
             self.end_backoff();
         }
@@ -63,7 +63,7 @@ impl Progress {
         let reached_previous_end = offset >= self.leader_end_at_fetch.0 && self.leader_end_at_fetch.0 >= 0;
         self.nearly_caught_up = false;
         self.appended = offset;
-        self.fetched = synced.min(offset);
+        self.synced = synced.min(offset);
         self.broker_epoch = broker_epoch;
         self.confirm(now, end);
         if offset >= end || reached_previous_end {
@@ -76,8 +76,8 @@ impl Progress {
 
     /// Lag is judged by what is synced.
     pub fn confirm(&mut self, now: Millis, end: Offset) {
-        let confirmed = self.unconfirmed.take_if(|(offset, _)| *offset <= self.fetched).map(|(_, since)| since);
-        if let Some(since) = if self.fetched >= end { Some(now) } else { confirmed } {
+        let confirmed = self.unconfirmed.take_if(|(offset, _)| *offset <= self.synced).map(|(_, since)| since);
+        if let Some(since) = if self.synced >= end { Some(now) } else { confirmed } {
             self.caught_up_at = self.caught_up_at.max(since);
             self.nearly_caught_up = now.saturating_sub(since) <= NEARLY_CAUGHT_UP_MS;
         }
@@ -85,7 +85,7 @@ impl Progress {
 
     /// Makes it fetch again before it can join.
     pub fn forget_position(&mut self) {
-        self.fetched = -1;
+        self.synced = -1;
         self.appended = -1;
         self.unconfirmed = None;
         self.nearly_caught_up = false;
@@ -98,6 +98,6 @@ impl Progress {
     }
 
     pub fn is_behind(&self, now: Millis, lag_max_ms: i64, end: Offset) -> bool {
-        self.fetched != end && now.saturating_sub(self.caught_up_at) > lag_max_ms
+        self.synced != end && now.saturating_sub(self.caught_up_at) > lag_max_ms
     }
 }

@@ -1,6 +1,8 @@
 //! Which followers could take over from a leader without losing a record.
 
 use super::Leader;
+use super::progress::Progress;
+use crate::planted::Flaw;
 use crate::types::{Millis, NodeId, Offset};
 
 /// Where the producers' batches end in a leader's log.
@@ -45,6 +47,14 @@ impl Leader {
         let ends = self.isr.followers().iter().filter_map(|follower| self.in_sync_range(follower.node));
         let reached = ends.map(|(_, end)| end).fold(self.high_watermark(), Offset::max);
         (self.acknowledged_end() - reached).max(0)
+    }
+
+    /// The members of the ISR that have the most records, synced or not.
+    pub(crate) fn longest_followers(&self) -> Vec<NodeId> {
+        let members = || self.isr.followers().iter().filter(|follower| self.isr().contains(&follower.node));
+        let end = |it: &Progress| if Flaw::MostSyncedSucceeds.is_planted() { it.synced } else { it.appended };
+        let longest = members().map(end).max();
+        members().filter(|follower| Some(end(follower)) == longest).map(|follower| follower.node).collect()
     }
 
     /// An earlier leader may have acknowledged any record from before this epoch.

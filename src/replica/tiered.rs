@@ -38,8 +38,8 @@ impl Leader {
     }
 
     /// The first offset that is not known to be on disk.
-    pub(crate) fn synced(&self) -> Offset {
-        self.local.synced
+    pub(crate) fn on_disk(&self) -> Offset {
+        self.local.on_disk
     }
 
     /// Whether the caller should start a sync that the durability setting does not require.

@@ -57,9 +57,15 @@ impl ReplicaView<'_> {
         self.local().durable_high_watermark()
     }
 
-    /// The offset below which records meet the durability setting.
-    pub(crate) fn safe(&self) -> Offset {
-        self.local().safe()
+    /// The end of the records that count as synced under the durability setting.
+    pub(crate) fn synced(&self) -> Offset {
+        self.local().synced()
+    }
+
+    /// The end of the committed records that every member has synced, if this replica has learned it.
+    pub(crate) fn synced_by_all(&self) -> Option<Offset> {
+        let offset = self.local().synced_by_all;
+        if offset < 0 { None } else { Some(offset) }
     }
 
     /// Producer state, with the open and aborted transactions.

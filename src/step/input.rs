@@ -194,6 +194,8 @@ pub enum Input<'a> {
 /// What a log was found to lack when it was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
+    /// It was created, and no clean shutdown shows that it had no records before.
+    pub is_new: bool,
     /// It ends before records that were synced.
     pub is_short: bool,
     /// The producer state lacks batches that are damaged.

@@ -333,7 +333,10 @@ impl<D: Disk> StorageManager<D> {
             || self.cleaner.running.values().any(|other| other.dir_name == dir_name);
         match planned {
             Ok(Some(plan)) if !is_busy => {
-                let plan = plan.with_tombstones(request.tombstones).with_keys_bytes_max(limits.keys_bytes_max);
+                let plan = plan
+                    .with_tombstones(request.tombstones)
+                    .with_tombstones_upto(request.cleanup.tombstones_upto())
+                    .with_keys_bytes_max(limits.keys_bytes_max);
                 let running = RunningRound {
                     generation,
                     dir_name,

@@ -245,7 +245,7 @@ impl<D: Disk> StorageManager<D> {
                     let result = Err(self.dirs[dir].offline_error());
                     self.out.inputs.push(Input::Opened { log, generation, result });
                 }
-                Ok((open, opened)) => self.install(log, generation, dir, open, opened),
+                Ok((open, opened)) => self.install(log, generation, open, opened, done.is_new),
                 Err(error) => {
                     self.make_room_after(dir, &error);
                     self.disk_failed(dir, &error);
@@ -260,8 +260,8 @@ impl<D: Disk> StorageManager<D> {
         self.moves.start_deferred(cx!(self), log);
     }
 
-    fn install(&mut self, log: LogId, generation: u32, dir: usize, mut open: Log<D>, mut opened: Opened) {
-        let state = &mut self.dirs[dir];
+    fn install(&mut self, log: LogId, generation: u32, mut open: Log<D>, mut opened: Opened, is_new: bool) {
+        let state = &mut self.dirs[opened.dir];
         let key = checkpoint_key(open.name());
         let replayed_end = state.replayed.missing_logs.remove(&(open.name().topic_id, open.name().partition));
         let lacks_appends =
@@ -309,6 +309,7 @@ impl<D: Disk> StorageManager<D> {
         let entry = self.entries[log.0 as usize].as_mut().expect("only a log with an entry is installed");
         let recovery_point = entry.recovery_point.take().unwrap_or(0);
         let findings = Findings {
+            is_new: is_new && log != META_LOG,
             is_short: lacks_appends || (opened.damaged && opened.end < recovery_point),
             lacks_batches: open.needs_replay(),
             state_gap_end: open.state_gap_end(),

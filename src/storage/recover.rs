@@ -44,6 +44,8 @@ pub(super) struct OpenResult<D: Disk> {
     pub result: DiskResult<(Log<D>, Opened)>,
     /// The log had been set aside for another topic's, and was restored.
     pub restored: bool,
+    /// The log was created, and no clean shutdown shows that it had no records before.
+    pub is_new: bool,
     /// After a move: the source directory, and the name of the old copy that is left to remove.
     pub moved_from: Option<(usize, String)>,
     pub warnings: Vec<String>,
@@ -51,7 +53,8 @@ pub(super) struct OpenResult<D: Disk> {
 
 impl<D: Disk> OpenResult<D> {
     pub fn new(log: LogId, generation: u32, name: LogName, dir: usize, result: DiskResult<(Log<D>, Opened)>) -> Self {
-        OpenResult { log, generation, name, dir, result, restored: false, moved_from: None, warnings: Vec::new() }
+        let warnings = Vec::new();
+        OpenResult { log, generation, name, dir, result, restored: false, is_new: false, moved_from: None, warnings }
     }
 }
 
@@ -66,12 +69,13 @@ impl<D: Disk> OpenJob<D> {
         let request = self.request.clone();
         let dir = self.dir;
         let mut restored = false;
+        let mut is_new = false;
         let mut warnings = Vec::new();
-        let Some(result) = self.open(&mut restored, &mut warnings).transpose() else {
+        let Some(result) = self.open(&mut restored, &mut is_new, &mut warnings).transpose() else {
             return Outcome::Foreign { dir, request };
         };
         let done = OpenResult::new(request.log, request.generation, request.name, dir, result);
-        Outcome::Opened(Box::new(OpenResult { restored, warnings, ..done }))
+        Outcome::Opened(Box::new(OpenResult { restored, is_new, warnings, ..done }))
     }
 
     /// Whether the checkpoints say nothing about the log.
@@ -81,7 +85,12 @@ impl<D: Disk> OpenJob<D> {
     }
 
     /// `None`: see [`Outcome::Foreign`].
-    fn open(self, restored: &mut bool, warnings: &mut Vec<String>) -> DiskResult<Option<(Log<D>, Opened)>> {
+    fn open(
+        self,
+        restored: &mut bool,
+        is_new: &mut bool,
+        warnings: &mut Vec<String>,
+    ) -> DiskResult<Option<(Log<D>, Opened)>> {
         let has_entries = !self.is_empty_by_checkpoints();
         let OpenJob { disk, dir, request, mode, now, metadata_is_current, checks, has_candidates, checkpoint_error } =
             self;
@@ -147,6 +156,7 @@ impl<D: Disk> OpenJob<D> {
                     warnings
                         .push(format!("{dir_name}: the directory is missing, but was flushed up to offset {point}"));
                 }
+                *is_new = !opening.clean;
                 let log = Log::create(disk, name, Arc::clone(&request.config), now)?;
                 return Ok(Some((log, Opened { dir, damaged: is_lost, ..Opened::default() })));
             };

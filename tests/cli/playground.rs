@@ -27,6 +27,10 @@ fn start(home: &str, args: &[&str]) -> (Child, Vec<String>) {
 pub fn start_several(home: &str, brokers: &str) -> Child {
     let _ = std::fs::remove_dir_all(scratch(home));
     let (child, lines) = start(home, &["-n", brokers]);
+    if lines.is_empty() {
+        let output = child.wait_with_output().unwrap();
+        panic!("the playground did not start: {}", String::from_utf8_lossy(&output.stderr));
+    }
     assert!(lines[0].starts_with(&format!("{brokers} brokers are ready on 127.0.0.1:")), "{lines:?}");
     child
 }

@@ -1,6 +1,6 @@
 //! What must hold in every state. No check reads the commit set, so none can pass by repeating a rule.
 
-use crate::controller::elections;
+use crate::election::elections;
 use crate::model::Model;
 use crate::replicas::Replicas;
 use crate::state::State;
@@ -26,16 +26,21 @@ pub fn violation(model: &Model, state: &State) -> Option<Violation> {
 
     let replicas = state.metadata.replicas;
     let copies = replicas.filter(|id| state.disks[id].starts_with(state.committed)).len();
-    if copies + usize::from(state.has_lost_disk) < 2 {
+    if copies + usize::from(state.lost_disks) < 2 {
         return Some(Violation::SingleCopy);
     }
 
-    let awaits_election = state.metadata.leader.is_none() && state.unreported.is_empty();
-    let survives = match state.has_lost_disk {
-        true => !awaits_election || can_elect(model, state, replicas),
-        false => !awaits_election || replicas.iter().all(|down| can_elect(model, state, replicas.without(down))),
+    if state.metadata.leader.is_some() || !state.unreported.is_empty() {
+        return None;
+    }
+    // With fewer replicas than the minimum, nothing could be committed anyway.
+    let is_stuck = |live: Replicas| live.len() >= usize::from(state.metadata.min_isr) && !can_elect(model, state, live);
+    let lacks_leader = match state.lost_disks {
+        0 => replicas.iter().any(|down| is_stuck(replicas.without(down))),
+        1 => is_stuck(replicas),
+        _ => false,
     };
-    (!survives).then_some(Violation::NoElection)
+    if lacks_leader { Some(Violation::NoElection) } else { None }
 }
 
 /// Whether an election is possible even if all `live` replicas have crashed.

@@ -1,5 +1,6 @@
 //! The steps of the controller. It may fence or depose a broker at any time, and elect any replica that the rules allow.
 
+use crate::election::elections;
 use crate::log::Log;
 use crate::model::{Flaw, Model, Next, Step};
 use crate::replica::leave_deposed_leader;
@@ -22,7 +23,9 @@ pub fn steps(model: &Model, state: &State, next: &mut Next<'_>) {
     } else {
         elections(model, state, state.metadata.replicas, next);
         // A new controller matters only for the next election.
-        next(Step::ChangeController, State { unreported: state.crashed, ..*state });
+        if model.changes_controller {
+            next(Step::ChangeController, State { unreported: state.crashed, ..*state });
+        }
     }
 
     for id in state.unreported.iter() {
@@ -36,38 +39,7 @@ pub fn steps(model: &Model, state: &State, next: &mut Next<'_>) {
     }
 }
 
-/// The elections that are possible among the `live` replicas.
-pub fn elections(model: &Model, state: &State, live: Replicas, next: &mut Next<'_>) {
-    let Members { isr, commit_set } = state.metadata.members;
-    let eligible = isr | state.metadata.elr;
-    // Without a commit set, every eligible replica has synced all committed records, so even a lone crashed one may lead.
-    let complete = match (commit_set.is_empty(), model.has(Flaw::ElectsBeforeReport)) {
-        (true, _) => eligible,
-        (false, false) => eligible - state.crashed,
-        (false, true) => eligible - (state.crashed - state.unreported),
-    };
-    for id in (complete & live).iter() {
-        next(Step::Elect(id), elect(model, *state, id, isr.contains(id)));
-    }
-
-    let comparable = match model.flaw {
-        Some(Flaw::ComparesOnlyEligible) => commit_set & eligible,
-        Some(Flaw::ComparesAnyReplica) if !commit_set.is_empty() => state.metadata.replicas,
-        _ => commit_set,
-    };
-    let reported = (comparable & live) - state.unreported;
-    for winner in reported.iter() {
-        for loser in reported.without(winner).iter().filter(|id| state.logs[*id].rank() <= state.logs[winner].rank()) {
-            // The logs are those that the two have reported after they stopped fetching.
-            let mut after = *state;
-            leave_deposed_leader(&mut after, winner);
-            leave_deposed_leader(&mut after, loser);
-            next(Step::ElectByComparison { winner, loser }, elect(model, after, winner, false));
-        }
-    }
-}
-
-fn elect(model: &Model, mut state: State, id: Id, keeps_isr: bool) -> State {
+pub fn elect(model: &Model, mut state: State, id: Id, keeps_isr: bool) -> State {
     if !keeps_isr {
         state = change_members(state, Members { isr: Replicas::only(id), ..state.metadata.members });
     }

@@ -36,6 +36,7 @@ pub fn start_leading(mut state: State, id: Id) -> State {
 fn read_metadata(mut state: State, mut leader: Leader) -> State {
     leader.members = state.metadata.members;
     leader.min_isr = state.min_isr_for(leader.id) as u8;
+    leader.has_elr = !state.metadata.elr.is_empty();
     leader.proposal = None;
     leader.is_stale = false;
     state.leader = Some(leader).filter(|leader| !leader.is_deposed);
@@ -105,7 +106,9 @@ fn propose(model: &Model, state: &State, leader: Leader, next: &mut Next<'_>) {
 
     for isr in expanded.chain(shrunk).chain([current.isr]) {
         // Below the minimum, the ELR has members that may never have synced the last records.
-        let has_no_elr = isr.len() >= usize::from(leader.min_isr) || model.has(Flaw::ClearsBelowMinIsr);
+        let stays_without_elr = !leader.has_elr && (current.isr - isr).is_empty();
+        let has_no_elr =
+            isr.len() >= usize::from(leader.min_isr) || stays_without_elr || model.has(Flaw::ClearsBelowMinIsr);
         let may_change = (isr - synced).is_empty() && has_no_elr;
         let may_replace = may_change && isr.len() > SYNCED_MIN && leader.min_isr >= 2;
         let choices = [Some(current.commit_set), may_change.then_some(Replicas::NONE), may_replace.then_some(isr)];

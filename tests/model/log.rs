@@ -16,9 +16,9 @@ impl Log {
         u8::from(self.0[0] != 0) + u8::from(self.0[1] != 0)
     }
 
-    /// Elections compare the last epoch, and then the end offset.
-    pub fn rank(self) -> (u8, u8) {
-        (self.0[0].max(self.0[1]), self.end())
+    /// The epoch of the last record, or 0.
+    pub fn last_epoch(self) -> u8 {
+        self.0[0].max(self.0[1])
     }
 
     pub fn appended(mut self, epoch: u8) -> Log {

@@ -5,19 +5,24 @@
 //!
 //! - The high watermark waits for the maximal ISR and for the commit set, including members that have left the ISR. One
 //!   member may be unsynced only while the two are equal, and no change of the set is in flight.
-//! - Only the leader clears or replaces the set, whatever the settings say. It does so when the ISR has its minimum size,
-//!   and has synced the high watermark and the start of the leader's epoch. A replica joins the ISR when it has synced both.
+//! - Only the leader clears or replaces the set, whatever the settings say. It does so when there is no ELR, and the ISR
+//!   has synced the high watermark and the start of the leader's epoch. A replica joins the ISR when it has synced both.
 //! - A replica that returns with an empty disk leaves the set before it counts in an election. A reassignment removes no
 //!   member of the set.
 //! - A replica counts as crashed until it leads, or has the high watermark and the start of the leader's epoch again.
 //! - With a set, an election needs the replica's report to the current controller. A crashed replica leads only if its log
 //!   is the longer of two members of the set, which need not be in the ISR or the ELR.
+//! - A former member leads in place of the best member only if it has synced a log that extends that member's final one.
 //! - A follower's truncation is on disk before its next fetch.
 //!
-//! Each [`Flaw`] replaces one rule with a simpler one, and must be found. `KQ_SOAK=1` adds the larger models.
+//! The comparison of logs is the controller's own code. Each [`Flaw`] replaces one rule with a simpler one, and must be found.
+//! `KQ_SOAK=1` adds the larger models.
+
+#![allow(clippy::disallowed_methods, reason = "each search prints its time")]
 
 mod checks;
 mod controller;
+mod election;
 mod leader;
 mod log;
 mod model;
@@ -28,24 +33,42 @@ mod state;
 
 use checks::Violation;
 use model::{Flaw, Model};
-use search::search;
+use search::{Covered, search};
 
 const THREE: Model = Model {
     replicas: 3,
     records: 1,
     epochs: 1,
-    loses_disk: false,
+    lost_disks: 0,
+    changes_controller: true,
     reassigns: false,
     min_isr: &[2],
     has_own_min_isr: false,
     flaw: None,
+    steps_max: None,
 };
 
-const LARGER: [Model; 2] = [Model { min_isr: &[2, 3], ..THREE }, Model { replicas: 4, ..THREE }];
+/// Two leaders append, and a log has up to two records.
+const TWO_OFFSETS: Model = Model { records: 2, epochs: 2, changes_controller: false, ..THREE };
+
+/// A change of the controller needs only one record to matter, so the models with more leave it out.
+const LARGER: [Model; 7] = [
+    Model { min_isr: &[2, 3], ..THREE },
+    Model { lost_disks: 2, ..THREE },
+    TWO_OFFSETS,
+    Model { lost_disks: 1, ..TWO_OFFSETS },
+    Model { replicas: 4, changes_controller: false, ..THREE },
+    Model { reassigns: true, changes_controller: false, ..THREE },
+    Model { reassigns: true, lost_disks: 1, steps_max: Some(14), ..TWO_OFFSETS },
+];
 
 fn check_holds(model: Model) {
+    let began = std::time::Instant::now();
     match search(&model) {
-        Ok(states) => println!("{states} states: {model:?}"),
+        Ok(Covered { states, steps, is_exhaustive }) => {
+            let extent = if is_exhaustive { "all schedules" } else { "only schedules" };
+            println!("{states} states, {extent} of up to {steps} steps, in {:.0?}: {model:?}", began.elapsed());
+        }
         Err(counterexample) => panic!("{model:?}\n{counterexample:?}"),
     }
 }
@@ -63,7 +86,7 @@ fn the_rules_hold_when_two_leaders_append() {
 
 #[test]
 fn the_rules_hold_when_a_disk_is_lost() {
-    check_holds(Model { loses_disk: true, ..THREE });
+    check_holds(Model { lost_disks: 1, ..THREE });
 }
 
 #[test]
@@ -77,6 +100,19 @@ fn the_rules_hold_when_the_minimum_changes_and_in_the_larger_models() {
     if std::env::var_os("KQ_SOAK").is_some() {
         LARGER.into_iter().for_each(check_holds);
     }
+}
+
+#[test]
+fn an_empty_log_must_not_borrow_the_epoch_of_an_absent_member() {
+    let _planted = kq::engine::Flaw::EmptyLogBorrowsEpoch.plant();
+    let counterexample = search(&TWO_OFFSETS).expect_err("the flaw breaks a check");
+    println!("{counterexample:?}");
+    assert_eq!(counterexample.violation, Violation::LostRecord);
+}
+
+#[test]
+fn a_former_member_must_have_synced_its_longer_log() {
+    check_finds(Flaw::ElectsUnsyncedFormerMember, Model { epochs: 1, ..TWO_OFFSETS }, Violation::LostRecord);
 }
 
 #[test]
@@ -132,7 +168,7 @@ fn a_new_leaders_high_watermark_is_too_low_to_end_a_crash() {
 
 #[test]
 fn an_empty_disk_settles_no_comparison() {
-    check_finds(Flaw::KeepsLostDisk, Model { loses_disk: true, ..THREE }, Violation::LostRecord);
+    check_finds(Flaw::KeepsLostDisk, Model { lost_disks: 1, ..THREE }, Violation::LostRecord);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::replicas::{Id, Replicas};
 use crate::state::{Members, Metadata, State};
 use crate::{controller, leader, replica};
 
-/// Crashes, fencing, elections and changes of the controller or the ISR are unlimited in every model.
+/// Crashes, fencing, elections and changes of the ISR are unlimited in every model.
 #[derive(Clone, Copy, Debug)]
 pub struct Model {
     pub replicas: usize,
@@ -13,7 +13,10 @@ pub struct Model {
     pub records: u8,
     /// The number of leaders that append.
     pub epochs: u8,
-    pub loses_disk: bool,
+    /// The number of disks that may be replaced with empty ones.
+    pub lost_disks: u8,
+    /// Another controller may take over, which has no reports yet.
+    pub changes_controller: bool,
     /// A reassignment is adding one more replica, and may remove any one.
     pub reassigns: bool,
     /// The values among which an operator changes `min.insync.replicas`. The first applies at the start.
@@ -21,6 +24,8 @@ pub struct Model {
     /// One broker has `min.insync.replicas=1` in its own file.
     pub has_own_min_isr: bool,
     pub flaw: Option<Flaw>,
+    /// The longest schedule. `None` visits every state.
+    pub steps_max: Option<u32>,
 }
 
 /// A simpler version of one rule.
@@ -30,6 +35,8 @@ pub enum Flaw {
     ComparesOnlyEligible,
     /// A comparison counts any replica.
     ComparesAnyReplica,
+    /// A former member whose log is the longest is elected before it has synced that.
+    ElectsUnsyncedFormerMember,
     /// A new controller takes a replica that has not reported for one that has not crashed.
     ElectsBeforeReport,
     /// Joining the ISR and changing the commit set need only the high watermark to be synced, not the epoch's start.
@@ -57,6 +64,7 @@ pub enum Step {
     // A replica.
     Sync(Id),
     Truncate(Id),
+    /// The first fetch after a crash. Every other position reaches the leader at once.
     Fetch(Id),
     Copy(Id),
     Crash(Id),
@@ -72,7 +80,10 @@ pub enum Step {
     Fence(Id),
     Depose,
     Elect(Id),
-    ElectByComparison { winner: Id, loser: Id },
+    ElectByComparison {
+        winner: Id,
+        live: Replicas,
+    },
     ChangeController,
     Heartbeat(Id),
     RemoveReplica(Id),
@@ -103,6 +114,10 @@ impl Model {
     }
 
     pub fn steps(&self, state: &State, next: &mut Next<'_>) {
+        let next = &mut |step, mut after: State| {
+            replica::report_positions(self, &mut after);
+            next(step, after);
+        };
         replica::steps(self, state, next);
         leader::steps(self, state, next);
         controller::steps(self, state, next);

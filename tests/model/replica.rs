@@ -4,7 +4,7 @@ use crate::controller;
 use crate::log::Log;
 use crate::model::{Flaw, Model, Next, Step};
 use crate::replicas::Id;
-use crate::state::{Leader, State};
+use crate::state::{Leader, Position, State};
 
 pub fn steps(model: &Model, state: &State, next: &mut Next<'_>) {
     for id in state.metadata.replicas.iter() {
@@ -16,7 +16,7 @@ pub fn steps(model: &Model, state: &State, next: &mut Next<'_>) {
         if let Some(leader) = state.leader.filter(|leader| leader.id != id && !leader.departed.contains(id)) {
             follow(model, state, leader, id, next);
         }
-        if model.loses_disk && !state.has_lost_disk {
+        if state.lost_disks < model.lost_disks {
             next(Step::LoseDisk(id), lose_disk(model, *state, id));
         }
     }
@@ -35,7 +35,13 @@ fn follow(model: &Model, state: &State, leader: Leader, id: Id, next: &mut Next<
         return next(Step::Truncate(id), truncate(model, *state, id, own.common_prefix(of_leader)));
     }
 
-    next(Step::Fetch(id), fetch(model, *state, leader, id));
+    if leader.restarted.contains(id) {
+        let mut leader = leader;
+        leader.restarted = leader.restarted.without(id);
+        leader.outdated = leader.outdated.without(id);
+        leader.positions[id] = Position::default();
+        next(Step::Fetch(id), State { leader: Some(leader), ..*state });
+    }
     if own != of_leader {
         let mut after = *state;
         after.logs[id] = of_leader.prefix(own.end() + 1);
@@ -51,22 +57,28 @@ fn truncate(model: &Model, mut state: State, id: Id, kept: Log) -> State {
     state
 }
 
-/// Reports both positions. A new leader's high watermark may be stale, but no committed record follows its epoch's start
-/// without raising it.
-fn fetch(model: &Model, mut state: State, mut leader: Leader, id: Id) -> State {
-    leader.positions[id] = state.position(id);
-    leader.outdated = leader.outdated.without(id);
-    state.leader = Some(leader);
-
+/// Gives the leader the highest positions that each follower has had since its start, and ends crashes as early as possible.
+/// A later or a lower report would only rule out steps, so the searches need not visit those states.
+pub fn report_positions(model: &Model, state: &mut State) {
+    let Some(mut leader) = state.leader else { return };
+    // A new leader's high watermark may be stale, but no committed record follows its epoch's start without raising it.
     let complete_at = match model.has(Flaw::CatchesUpToHighWatermark) {
         true => leader.high_watermark,
         false => leader.high_watermark.max(leader.epoch_start),
     };
-    if state.logs[id].end() >= complete_at {
-        state.crashed = state.crashed.without(id);
-        state.unreported = state.unreported.without(id);
+
+    let followers = state.metadata.replicas.without(leader.id) - leader.departed - leader.restarted;
+    for id in followers.filter(|id| state.logs[leader.id].starts_with(state.logs[id])).iter() {
+        let Position { appended, synced } = state.position(id);
+        let known = &mut leader.positions[id];
+        known.appended = known.appended.max(appended);
+        known.synced = known.synced.max(synced);
+        if appended >= complete_at {
+            state.crashed = state.crashed.without(id);
+            state.unreported = state.unreported.without(id);
+        }
     }
-    state
+    state.leader = Some(leader);
 }
 
 /// The broker registers again and reads the metadata. The leader keeps the positions of its last fetch.
@@ -78,11 +90,14 @@ fn crash(mut state: State, id: Id) -> State {
         controller::depose(&mut state);
     }
     leave_deposed_leader(&mut state, id);
+    if let Some(leader) = state.leader.as_mut().filter(|leader| !leader.departed.contains(id)) {
+        leader.restarted = leader.restarted.with(id);
+    }
     state
 }
 
 fn lose_disk(model: &Model, mut state: State, id: Id) -> State {
-    state.has_lost_disk = true;
+    state.lost_disks += 1;
     state.disks[id] = Log::default();
     state = crash(state, id);
     if let Some(leader) = &mut state.leader {
@@ -96,7 +111,10 @@ fn lose_disk(model: &Model, mut state: State, id: Id) -> State {
 pub fn leave_deposed_leader(state: &mut State, id: Id) {
     match &mut state.leader {
         Some(leader) if leader.id == id && leader.is_deposed => state.leader = None,
-        Some(leader) if leader.is_deposed => leader.departed = leader.departed.with(id),
+        Some(leader) if leader.is_deposed => {
+            leader.departed = leader.departed.with(id);
+            leader.restarted = leader.restarted.without(id);
+        }
         _ => {}
     }
 }

@@ -51,6 +51,10 @@ impl Replicas {
         (0..REPLICAS_MAX).filter(move |id| self.contains(*id))
     }
 
+    pub fn subsets(self) -> impl Iterator<Item = Replicas> {
+        (0..=self.0).filter(move |bits| bits & !self.0 == 0).map(Replicas)
+    }
+
     pub fn filter(self, is_wanted: impl Fn(Id) -> bool) -> Replicas {
         self.iter().filter(|id| is_wanted(*id)).fold(Replicas::NONE, Replicas::with)
     }

@@ -19,18 +19,34 @@ pub struct Counterexample {
 #[derive(Clone, Copy)]
 struct Origin {
     parent: u32,
-    step: u8,
+    step: u16,
 }
 
-/// Returns the number of states.
-pub fn search(model: &Model) -> Result<usize, Box<Counterexample>> {
+/// What a search has visited without finding a violation.
+#[derive(Debug)]
+pub struct Covered {
+    pub states: usize,
+    /// The longest of the shortest schedules.
+    pub steps: u32,
+    /// No state is left beyond [`Model::steps_max`].
+    pub is_exhaustive: bool,
+}
+
+pub fn search(model: &Model) -> Result<Covered, Box<Counterexample>> {
     let start = model.start();
     let mut seen = Seen::from([start.key()]);
     let mut origins = vec![Origin { parent: 0, step: 0 }];
     let mut pending = VecDeque::from([start]);
     let mut parent = 0;
+    let mut steps = 0;
+    // The states from this index on need one more step.
+    let mut level_end = 1;
 
     while let Some(state) = pending.pop_front() {
+        if parent as usize == level_end {
+            steps += 1;
+            level_end = origins.len();
+        }
         if let Some(violation) = violation(model, &state) {
             return Err(Box::new(Counterexample {
                 violation,
@@ -38,17 +54,19 @@ pub fn search(model: &Model) -> Result<usize, Box<Counterexample>> {
                 last: state,
             }));
         }
-        let mut step = 0;
-        model.steps(&state, &mut |_, after| {
-            if seen.insert(after.key()) {
-                origins.push(Origin { parent, step });
-                pending.push_back(after);
-            }
-            step += 1;
-        });
+        if model.steps_max != Some(steps) {
+            let mut step = 0;
+            model.steps(&state, &mut |_, after| {
+                if seen.insert(after.key()) {
+                    origins.push(Origin { parent, step });
+                    pending.push_back(after);
+                }
+                step += 1;
+            });
+        }
         parent += 1;
     }
-    Ok(origins.len())
+    Ok(Covered { states: origins.len(), steps, is_exhaustive: model.steps_max != Some(steps) })
 }
 
 fn schedule(model: &Model, origins: &[Origin], mut index: u32) -> Vec<Step> {

@@ -20,7 +20,7 @@ pub struct State {
     pub leader: Option<Leader>,
     /// The number of epochs that have records.
     pub epochs: u8,
-    pub has_lost_disk: bool,
+    pub lost_disks: u8,
     /// The records that any leader has committed. Only the checks read this.
     pub committed: Log,
 }
@@ -49,6 +49,7 @@ pub struct Leader {
     /// The members and the minimum, as the leader has last read them.
     pub members: Members,
     pub min_isr: u8,
+    pub has_elr: bool,
     pub proposal: Option<Members>,
     /// The partition epoch has moved on, so the controller rejects the proposal or has accepted it already.
     pub is_stale: bool,
@@ -60,6 +61,8 @@ pub struct Leader {
     pub epoch_start: u8,
     /// The positions in each follower's latest fetch.
     pub positions: [Position; REPLICAS_MAX],
+    /// The followers that have not fetched since a crash.
+    pub restarted: Replicas,
     /// The followers whose latest fetch came from a disk that is lost. Their broker epoch keeps them out of the ISR.
     pub outdated: Replicas,
 }
@@ -101,6 +104,7 @@ impl State {
             proposal.isr,
             proposal.commit_set,
             leader.departed,
+            leader.restarted,
             leader.outdated,
         ];
         let memberships = sets.iter().fold(0, |bits, set| bits << 1 | set.spread());
@@ -116,7 +120,8 @@ impl State {
         let numbers = [
             self.metadata.min_isr,
             self.epochs,
-            u8::from(self.has_lost_disk),
+            self.lost_disks,
+            u8::from(leader.has_elr),
             leader.min_isr,
             leader.high_watermark,
             leader.epoch_start,

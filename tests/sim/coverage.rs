@@ -47,6 +47,7 @@ pub const WORK: &[&str] = &[
     "assignments",
     "transactions committed",
     "aborted records dropped",
+    "keys deleted",
     "dead letters",
     "dropped jobs",
     "retries after a back-off",
@@ -79,6 +80,8 @@ pub enum Counter {
     Path(&'static str),
     Work(&'static str),
     Exempt(Exemption),
+    /// A check has met the known failure with this name.
+    Known(&'static str),
     /// The sum of the hashes of all responses, which shows whether two runs are the same.
     Fingerprint,
 }

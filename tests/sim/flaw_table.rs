@@ -1,6 +1,6 @@
 //! Measures the simulator: the runs and the CPU time that the ordinary mix of seeds needs to catch each planted flaw.
 
-use crate::flaws::{named, new_failure};
+use crate::flaws::named;
 use crate::number;
 use crate::run::{Run, mix, on_all_cores};
 use crate::scenario::presets::Preset;
@@ -39,7 +39,7 @@ fn measure(flaw: Flaw, runs: impl Iterator<Item = Run>) -> Row {
     for run in runs {
         let started_at = thread_cpu_time();
         let planted = flaw.plant();
-        let has_failed = new_failure(&run).is_some();
+        let has_failed = run.attempt().is_err();
         drop(planted);
 
         row.runs += 1;

@@ -1,8 +1,7 @@
 //! Mutation tests: each breaks one safety rule on purpose. The simulator must detect that in one of the first seeds of a
 //! preset, and the same run must pass without the flaw. `KQ_FLAW` plants one in the other tests.
 
-use crate::known_failures;
-use crate::run::{Failure, Run};
+use crate::run::Run;
 use crate::scenario::presets::Preset;
 use kq::engine::{Flaw, Planted};
 
@@ -21,21 +20,16 @@ pub fn named(name: &str) -> Flaw {
     *flaw.unwrap_or_else(|| panic!("KQ_FLAW has {name:?}, which is none of {all:?}"))
 }
 
-/// Attempts a run, and returns its failure unless that is a known one.
-pub fn new_failure(run: &Run) -> Option<Box<Failure>> {
-    run.attempt().err().filter(|failure| known_failures::find(failure).is_none())
-}
-
 fn detect(flaw: Flaw, preset: &str) -> Run {
     let fails_with_flaw = |run: &Run| {
         let _planted = flaw.plant();
-        new_failure(run).inspect(|failure| println!("{failure}")).is_some()
+        run.attempt().inspect_err(|failure| println!("{failure}")).is_err()
     };
     let mut runs = (0..SEEDS_MAX).map(|seed| Run::new(Preset::named(preset), seed));
     let Some(run) = runs.find(fails_with_flaw) else {
         panic!("{SEEDS_MAX} seeds of {preset} miss {flaw:?} (hint: script its state in tests/sim/scenario/scripts)");
     };
-    if let Some(failure) = new_failure(&run) {
+    if let Err(failure) = run.attempt() {
         panic!("the run also fails without {flaw:?}: {failure}");
     }
     run
@@ -68,6 +62,12 @@ flaws! {
     flaw_elected_before_report: ElectedBeforeReport, "lagging-unknown";
     flaw_fetched_taken_for_synced: FetchedTakenForSynced, "replication";
     flaw_commit_set_dropped_early: CommitSetDroppedEarly, "lagging-shrink";
+    flaw_empty_log_borrows_epoch: EmptyLogBorrowsEpoch, "lagging-empty";
+    flaw_recreated_log_trusted: RecreatedLogTrusted, "lagging-folder";
+    flaw_page_cache_member_counted: PageCacheMemberCounted, "lagging";
+    flaw_unsynced_tombstone_expires: UnsyncedTombstoneExpires, "lagging-tombstones";
+    flaw_set_of_one_kept: SetOfOneKept, "set-of-one";
+    flaw_most_synced_succeeds: MostSyncedSucceeds, "lagging-stop";
     flaw_failed_calls_ignored: FailedCallsIgnored, "one-way-firewall";
     flaw_offsets_unconfirmed: OffsetsUnconfirmed, "deposed-coordinator";
     flaw_start_offset_unchecked: StartOffsetUnchecked, "lost-jobs";

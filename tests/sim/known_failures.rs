@@ -1,7 +1,8 @@
-//! The faults of the product that the simulation finds and that are not fixed yet. A run that fails in one of these ways
-//! is counted, and fails no test. The fix of a fault removes its entry.
+//! The faults of the product that the simulation finds and that are not fixed yet. A run that meets one counts it and goes
+//! on, so that its other checks still apply. The fix of a fault removes its entry.
 
-use crate::run::{Failure, Run};
+use crate::coverage::Counter;
+use crate::run::Run;
 
 /// The number of seeds of its preset that are tried when a change has outdated a known failure's run.
 const SEEDS_MAX: u64 = 2_000;
@@ -10,43 +11,63 @@ pub struct Known {
     pub name: &'static str,
     /// A run that fails in this way. Only runs of its preset match.
     run: &'static str,
-    /// The message contains one of these.
-    signs: &'static [&'static str],
+    /// A part of the message that no other fault causes.
+    sign: &'static str,
+    /// The share of the preset's runs that meet it, measured over at least a hundred seeds.
+    percent: f64,
 }
 
-const KNOWN: &[Known] = &[
+pub const KNOWN: &[Known] = &[
     Known {
-        name: "a follower that hangs costs heavy acks=1 producers between a third and half of their rate",
+        name: "a follower that hangs costs heavy acks=1 producers a third of their rate or more",
         run: "hung-follower:33",
-        signs: &["a hung follower leaves acks=1 less than two thirds"],
+        sign: "a hung follower leaves acks=1 less than two thirds",
+        percent: 12.5,
     },
     Known {
         name: "a replica gains too slowly on a leader whose link is full of large batches",
         run: "busy-rejoin:63",
-        signs: &["ms, topic-1-"],
+        sign: "the broker does not rejoin in time behind a full link",
+        percent: 4.0,
     },
     Known {
         name: "a leader with a full link is demoted, because its peers send more than half as much with ease",
         run: "busy-rejoin:59",
-        signs: &["its records took long to reach each of its followers"],
+        sign: "its records took long to reach each of its followers",
+        percent: 6.0,
     },
 ];
 
-pub fn find(failure: &Failure) -> Option<&'static Known> {
-    KNOWN.iter().find(|known| {
-        let is_alike = Run::parse(known.run).preset.name == failure.run.preset.name;
-        is_alike && known.signs.iter().any(|sign| failure.message.contains(sign))
-    })
+impl Known {
+    pub fn preset(&self) -> &'static str {
+        Run::parse(self.run).preset.name
+    }
+
+    /// Whether `count` of the preset's `runs` is over four standard deviations more than the recorded share explains.
+    pub fn is_too_frequent(&self, count: u64, runs: u64) -> bool {
+        let expected = runs as f64 * self.percent / 100.0;
+        count as f64 > expected + 4.0 * expected.sqrt() + 2.0
+    }
+}
+
+pub fn find(preset: &str, message: &str) -> Option<&'static Known> {
+    KNOWN.iter().find(|known| message.contains(known.sign) && known.preset() == preset)
 }
 
 #[test]
 fn known_failures_still_occur() {
     for known in KNOWN {
-        let is_same = |failure: Box<Failure>| find(&failure).is_some_and(|found| found.name == known.name);
         let recorded = Run::parse(known.run);
         let preset = recorded.preset;
         let mut runs = [recorded].into_iter().chain((0..SEEDS_MAX).map(|seed| Run::new(preset, seed)));
-        let run = runs.find(|run| run.attempt().is_err_and(is_same));
-        assert!(run.is_some(), "no seed shows \"{}\": remove it from {}", known.name, file!());
+        let meets_it = |run: Run| run.attempt().is_ok_and(|coverage| coverage.get(Counter::Known(known.name)) > 0);
+        assert!(runs.any(meets_it), "no seed shows \"{}\": remove it from {}", known.name, file!());
     }
+}
+
+#[test]
+fn a_known_failure_that_becomes_frequent_fails() {
+    let known = Known { name: "", run: "", sign: "", percent: 3.0 };
+    assert!(!known.is_too_frequent(2, 3) && !known.is_too_frequent(45, 1_000));
+    assert!(known.is_too_frequent(4, 4) && known.is_too_frequent(60, 1_000));
 }

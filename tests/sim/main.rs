@@ -60,6 +60,7 @@ fn seeds() {
     println!("{}\n{} runs from seed {first}; known failures: {:#?}", report.coverage, report.runs, report.known);
     let failed: Vec<String> = report.failures.iter().map(|failure| failure.run.to_string()).collect();
     assert!(failed.is_empty(), "these runs failed: {failed:?} (hint: the test `reduce` shrinks the one in KQ_SEED)");
+    assert_eq!(report.frequent_failures(), [""; 0], "known failures occur more often than is recorded");
     if only.is_none() && count >= SEEDS_FOR_ALL_WORK {
         assert_eq!(report.coverage.missing_work(), [], "a workload did nothing");
     }

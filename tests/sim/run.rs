@@ -1,8 +1,8 @@
 //! Runs seeds: the course of one run, its name for a replay, many runs on all cores, and the reduction of a failure.
 
-use crate::coverage::Coverage;
+use crate::coverage::{Counter, Coverage};
 use crate::flaws;
-use crate::known_failures;
+use crate::known_failures::{KNOWN, Known};
 use crate::operators::{mirror, restore};
 use crate::scenario::presets::{PRESETS, Preset};
 use crate::scenario::{Part, Scenario};
@@ -17,6 +17,8 @@ use std::sync::Mutex;
 thread_local! {
     /// Whether the run on this thread prints every event.
     pub static IS_TRACING: Cell<bool> = const { Cell::new(false) };
+    /// The preset of the run on this thread.
+    pub static PRESET: Cell<&'static str> = const { Cell::new("") };
 }
 
 /// Names a run, as `[PRESET:]SEED[,-PART…]`. The parts are dropped from its scenario.
@@ -87,6 +89,7 @@ impl Run {
     }
 
     pub fn attempt(&self) -> Result<Coverage, Box<Failure>> {
+        PRESET.set(self.preset.name);
         let result = catch_unwind(AssertUnwindSafe(|| (self.preset.run)(self.scenario()))).unwrap_or_else(|panic| {
             let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
             Err(format!("panic: {}", text.unwrap_or_default()))
@@ -140,9 +143,36 @@ impl Display for Failure {
 pub struct Report {
     pub runs: u64,
     pub coverage: Coverage,
-    /// How often each known failure occurred.
+    /// The number of runs that have met each known failure.
     pub known: BTreeMap<&'static str, u64>,
+    runs_by_preset: BTreeMap<&'static str, u64>,
     pub failures: Vec<Failure>,
+}
+
+impl Report {
+    /// The known failures that have occurred clearly more often than is recorded.
+    pub fn frequent_failures(&self) -> Vec<&'static str> {
+        let is_frequent = |known: &&Known| {
+            let count = self.known.get(known.name).copied().unwrap_or(0);
+            known.is_too_frequent(count, self.runs_by_preset.get(known.preset()).copied().unwrap_or(0))
+        };
+        KNOWN.iter().filter(is_frequent).map(|known| known.name).collect()
+    }
+
+    fn add(&mut self, run: &Run, result: Result<Coverage, Box<Failure>>) {
+        self.runs += 1;
+        *self.runs_by_preset.entry(run.preset.name).or_default() += 1;
+        let coverage = result.as_ref().unwrap_or_else(|failure| &failure.coverage);
+        self.coverage.merge(coverage);
+        for known in KNOWN.iter().filter(|known| coverage.get(Counter::Known(known.name)) > 0) {
+            *self.known.entry(known.name).or_default() += 1;
+        }
+
+        if let Err(failure) = result {
+            println!("{failure}");
+            self.failures.push(*failure);
+        }
+    }
 }
 
 /// Attempts the runs on all cores.
@@ -154,17 +184,7 @@ pub fn attempt_all(runs: impl Iterator<Item = Run> + Send) -> Report {
         while let Some(run) = next() {
             let _planted = flaws::from_env();
             let result = run.attempt();
-            let mut report = report.lock().expect("no thread panics");
-            report.runs += 1;
-            report.coverage.merge(result.as_ref().unwrap_or_else(|failure| &failure.coverage));
-            let Err(failure) = result else { continue };
-            match known_failures::find(&failure) {
-                Some(known) => *report.known.entry(known.name).or_default() += 1,
-                None => {
-                    println!("{failure}");
-                    report.failures.push(*failure);
-                }
-            }
+            report.lock().expect("no thread panics").add(&run, result);
         }
     };
     on_all_cores(work);

@@ -89,6 +89,11 @@ pub fn plan(reporter: &dyn Reporter, topology: &Topology, options: &RecoverOptio
             &loss.out_of_sync,
             "survive only on out-of-sync replicas and lose their last records",
         );
+        warn_of_partitions(
+            reporter,
+            &loss.unsynced,
+            "survive on one in-sync replica, and lose the acknowledged records that it had not synced at a crash",
+        );
     }
     warn_of_rejoin(reporter, &survey);
     let version = choose_release(reporter, &survey, topology, &actions)?;
@@ -270,11 +275,19 @@ fn warn_of_rebuild(reporter: &dyn Reporter, survey: &Survey<'_>, source: &Node, 
 }
 
 fn warn_of_partitions(reporter: &dyn Reporter, sample: &PartitionSample, outcome: &str) {
-    let more = sample.count - sample.names.len();
-    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    if sample.count > 0 {
-        reporter.warn(&format!("these partitions {outcome}: {}{more}", sample.names.join(", ")));
+    if sample.count == 0 {
+        return;
     }
+    let mut warning = format!("these partitions {outcome}: {}", sample.names.join(", "));
+    if sample.count > sample.names.len() {
+        warning += &format!(" and {} more", sample.count - sample.names.len());
+    }
+    if !sample.brokers.is_empty() {
+        let brokers: Vec<String> = sample.brokers.iter().map(i32::to_string).collect();
+        warning +=
+            &format!(" (hint: broker {} can save them, if it returns with its disks first)", brokers.join(" or "));
+    }
+    reporter.warn(&warning);
 }
 
 fn warn_of_rejoin(reporter: &dyn Reporter, survey: &Survey<'_>) {

@@ -1,6 +1,6 @@
 //! Handles follower fetches, which always use a session. `broker::fetch` holds the session state.
 
-use super::replication::{FetchRequest, FetchResponse, PartitionStart, SyncedOffset};
+use super::replication::{FetchRequest, FetchResponse, PartitionStart, SyncedByAll, SyncedOffset};
 use super::{EpochEndOffset, FetchableTopicResponse, PartitionData};
 use crate::api::Context;
 use crate::broker::WakeReason;
@@ -10,7 +10,7 @@ use crate::broker::{
 };
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, Read, StorageQuery};
-use crate::replica::Leader;
+use crate::replica::{Leader, ReplicaView};
 use crate::step::Effect;
 use crate::types::{LogId, NodeId, Offset};
 use crate::wire::Records;
@@ -42,6 +42,7 @@ pub(super) fn handle(
             epoch: part.current_leader_epoch,
             start: part.log_start_offset,
             known_offsets: (part.high_watermark, part.log_start_offset),
+            known_synced_by_all: None,
             max_bytes: part.partition_max_bytes.max(0) as u32,
         })
     });
@@ -361,7 +362,15 @@ fn has_news(broker: &Broker, log: LogId, position: &FetchPosition, data: &Partit
     // A trim may cover records that only the follower still has.
     let may_delete =
         || start_to_send(broker, log, position, data).is_some_and(|start| start.agreed_offset > position.start);
-    position.known_offsets != known_offsets(data) || (position.start < data.log_start_offset && may_delete())
+    position.known_offsets != known_offsets(data)
+        || (position.start < data.log_start_offset && may_delete())
+        || position.known_synced_by_all < synced_by_all(broker, log)
+}
+
+/// What every member has synced, if the follower needs that to compact the log.
+fn synced_by_all(broker: &Broker, log: LogId) -> Option<Offset> {
+    let hosted = broker.replicas.hosted(log).filter(|hosted| hosted.settings.compact)?;
+    ReplicaView::Leader(hosted.leader().ok()?).synced_by_all()
 }
 
 /// Without a reason, the follower would take this node for an earlier release, and obey.
@@ -388,6 +397,12 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
     }
     for PartitionResult { log, pending: open, data, more, is_backlog, .. } in fetch.parts {
         let start = start_to_send(broker, log, &open.position, &data);
+        let synced_offset = synced_by_all(broker, log);
+        let synced = synced_offset.map(|offset| SyncedByAll {
+            topic_id: open.position.topic,
+            partition_index: open.position.partition,
+            offset,
+        });
         if completes_fetch(&data) {
             broker.replicas.record_bytes_sent(cx!(broker, out), log, node, super::bytes_of(&data));
             broker.fetch.followers.complete(node, log);
@@ -398,15 +413,17 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
             }
             add(&mut response, &open.position, data);
             response.kq_log_starts.extend(start);
+            response.kq_synced_by_all.extend(synced);
             continue;
         }
         if more {
             broker.fetch.followers.mark_due(node, log);
         }
         if has_news(broker, log, &open.position, &data) {
-            broker.fetch.followers.set_known_offsets(node, log, known_offsets(&data));
+            broker.fetch.followers.set_known_offsets(node, log, known_offsets(&data), synced_offset);
             add(&mut response, &open.position, data);
             response.kq_log_starts.extend(start);
+            response.kq_synced_by_all.extend(synced);
         }
     }
     fetch.request.to.reply(&response, out);

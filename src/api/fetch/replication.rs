@@ -70,6 +70,13 @@ message! {
         kq_log_starts: Vec<PartitionStart<'a>> [12.., tag 27505],
         // Set in the first response of a session. Without it, a follower must fetch only from what it has synced.
         kq_reads_synced: bool [12.., tag 27506],
+        // In the order of `responses`, for compacted topics: what every member of the commit set has synced.
+        kq_synced_by_all: Vec<SyncedByAll> [12.., tag 27507],
+    }
+    struct SyncedByAll {
+        topic_id: Uuid [12..],
+        partition_index: i32 [12..],
+        offset: i64 [12..],
     }
     struct PartitionStart<'a> {
         topic_id: Uuid [12..],

@@ -129,13 +129,18 @@ fn handle_response<'a>(
     }
     broker.fetch.fetcher.set_fetch_session_id(node, sent, fetched.session_id, fetched.kq_reads_synced);
     let mut starts = fetched.kq_log_starts.into_iter().peekable();
+    let mut synced_ends = fetched.kq_synced_by_all.into_iter().peekable();
     for topic in fetched.responses {
         for data in topic.partitions {
             let key = (topic.topic_id, data.partition_index);
             let given = starts.next_if(|start| (start.topic_id, start.partition_index) == key);
             let start = leader_start(data.log_start_offset, given);
+            let synced = synced_ends.next_if(|synced| (synced.topic_id, synced.partition_index) == key);
             match broker.fetch.fetcher.match_fetch_response(node, sent, key) {
                 Some(ResponseFreshness::Current(part)) => {
+                    if let Some(synced) = synced {
+                        broker.replicas.set_synced_by_all(part.log, part.position.epoch, synced.offset);
+                    }
                     handle_partition(broker, node, &part, data, start, is_verified, out)
                 }
                 Some(ResponseFreshness::Stale) => {}

@@ -36,6 +36,8 @@ pub struct FetchPosition {
     /// The high watermark and log start offset that the follower knows: initially from its request, then as last sent
     /// to it.
     pub known_offsets: (Offset, Offset),
+    /// The offset that every member has synced, as last sent to the follower.
+    pub known_synced_by_all: Option<Offset>,
     pub max_bytes: u32,
 }
 
@@ -214,10 +216,17 @@ impl FollowerFetchSessions {
         }
     }
 
-    /// Records the high watermark and log start offset sent to the follower.
-    pub fn set_known_offsets(&mut self, node: NodeId, log: LogId, offsets: (Offset, Offset)) {
+    /// Records the offsets that were sent to the follower. The pair has the high watermark and the log start offset.
+    pub fn set_known_offsets(
+        &mut self,
+        node: NodeId,
+        log: LogId,
+        offsets: (Offset, Offset),
+        synced_by_all: Option<Offset>,
+    ) {
         if let Some(pending) = self.by_node.get_mut(&node).and_then(|follower| follower.pending.get_mut(&log)) {
             pending.position.known_offsets = offsets;
+            pending.position.known_synced_by_all = synced_by_all;
         }
     }
 
@@ -400,6 +409,7 @@ mod tests {
             epoch: 0,
             start: 0,
             known_offsets: (0, 0),
+            known_synced_by_all: None,
             max_bytes: 1,
         };
         sessions.set_position(2, LogId(1), position, 0);

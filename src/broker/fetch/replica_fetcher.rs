@@ -220,7 +220,7 @@ impl LeaderFetchState {
             let hosted = replicas.hosted(log)?;
             let State::Following(follower) = &hosted.state else { return None };
             let sent = self.positions.get_mut(&(hosted.name.topic_id, hosted.name.partition))?;
-            let offset = ReplicaView::Follower(follower).safe().min(sent.position.offset);
+            let offset = ReplicaView::Follower(follower).synced().min(sent.position.offset);
             let is_current = (sent.generation, sent.position.epoch) == (hosted.generation, follower.epoch);
             (is_current && offset > sent.synced && !hosted.suspension.is_stalled).then(|| {
                 sent.synced = offset;

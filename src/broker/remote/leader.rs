@@ -342,7 +342,7 @@ impl RemoteLogManager {
         if remote.is_backed_up && now >= overdue_at && manifest.end < last_stable {
             state.goal.get_or_insert((last_stable, now));
         }
-        let stable = last_stable.min(leader.synced());
+        let stable = last_stable.min(leader.on_disk());
         let reversal = cx.image.mirrored_row_of(hosted.name.topic_id);
         let grace = grace_rules(cx, hosted, settings, state);
         if grace.records_time() {

@@ -9,6 +9,7 @@ use crate::config::guard_rails::is_protected;
 use crate::event::Tombstones;
 use crate::meta::ResourceType;
 use crate::meta::backup::RestoredTopic;
+use crate::planted::Flaw;
 use crate::removal::{Cleanup, CommittedLog};
 use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset};
@@ -121,6 +122,10 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedRe
     let tombstones = if all_in_sync && !awaits_backup { Tombstones::Expire } else { Tombstones::Stay };
     let mut cleanup = Cleanup::of_topic(hosted, hosted.longest_retention(cx.state));
     cleanup = cleanup.sparing(hosted.cleanable_end(cx.state));
+    if !Flaw::UnsyncedTombstoneExpires.is_planted() {
+        // A member that loses a tombstone in a crash must be able to fetch it again.
+        cleanup = cleanup.sparing_tombstones(hosted.synced_by_all(cx.state));
+    }
     if hosted.has_copied_size_limit(cx.image) {
         cleanup = cleanup.sparing_by_size(hosted.source_start);
     }

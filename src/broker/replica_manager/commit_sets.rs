@@ -7,9 +7,11 @@ use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, Event, NodeState};
 use crate::config::internal::CommitRule;
 use crate::meta::commit_set::{CommitSetChange, FinalEnd, FinalEnds};
-use crate::meta::{NO_LEADER, PartitionImage};
-use crate::replica::{CommitSet, Durability, can_spare_sync};
-use crate::types::LogId;
+use crate::meta::controller::selects_page_cache;
+use crate::meta::{NO_LEADER, PartitionImage, directory};
+use crate::planted::Flaw;
+use crate::replica::{CommitSet, Durability, ReplicaView, can_spare_sync};
+use crate::types::{LogId, NodeId, Offset};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
@@ -20,6 +22,20 @@ pub(super) struct CommitSets {
     changes: BTreeMap<LogId, CommitSetChange>,
     /// Every node supports commit sets.
     is_supported: bool,
+}
+
+impl HostedReplica {
+    /// The end of the committed records that every member has synced. A leader of release 0.7.0 does not report it.
+    pub(crate) fn synced_by_all(&self, state: &NodeState) -> Offset {
+        let Some((replica, _)) = self.open_replica() else { return 0 };
+        match replica.synced_by_all() {
+            Some(offset) => offset,
+            None if state.image.commit_set(self.name.topic_id, self.name.partition).is_empty() => {
+                replica.durable_high_watermark()
+            }
+            None => 0,
+        }
+    }
 }
 
 impl ReplicaManager {
@@ -37,6 +53,7 @@ impl ReplicaManager {
             members: state.image.commit_set(hosted.name.topic_id, hosted.name.partition).to_vec(),
             is_allowed: self.allows_commit_set(state, hosted, known),
             is_changing: self.commit_sets.changes.get(&log).is_some_and(|change| is_pending(state, change)),
+            last_broker_epoch: state.image.last_broker_epoch(),
         }
     }
 
@@ -51,6 +68,7 @@ impl ReplicaManager {
             && !is_ending
             // Nor may a new replica join it, because a cancellation drops that at once.
             && !known.adding.iter().any(|id| known.isr.contains(id))
+            && known.isr.iter().all(|id| is_fit_for_commit_set(state, hosted, known, *id))
     }
 
     /// Whether the partition commits without this replica's syncs, as long as the other members keep up.
@@ -89,10 +107,10 @@ impl ReplicaManager {
         leader.set_commit_set(commit_set.clone());
         let moved = leader.recount();
 
-        let drops_elr = !known.removing.is_empty()
-            && known.elr.iter().all(|id| known.removing.contains(id))
-            && known.adding.iter().all(|id| known.isr.contains(id));
-        let change = leader.commit_set_change(drops_elr).map(|takes_isr| {
+        let is_ending = known.adding.iter().all(|id| known.isr.contains(id));
+        let keeps_elr = known.elr.iter().any(|id| !(is_ending && known.removing.contains(id)));
+        let keeps_elr = keeps_elr || Flaw::SetOfOneKept.is_planted();
+        let change = leader.commit_set_change(keeps_elr).map(|takes_isr| {
             leader.set_commit_set(CommitSet { is_changing: true, ..commit_set });
             CommitSetChange { topic, partition, partition_epoch: leader.partition_epoch(), takes_isr }
         });
@@ -111,20 +129,29 @@ impl ReplicaManager {
     /// The ends of the intact logs that an election may have to compare.
     pub(crate) fn final_ends(&self, state: &NodeState) -> FinalEnds {
         let mut ends = FinalEnds::new();
-        for (_, hosted) in
-            self.all_hosted().filter(|(_, it)| !it.integrity.is_damaged() && it.integrity.loss().is_none())
-        {
+        for (_, hosted) in self.all_hosted() {
+            let State::Following(follower) = &hosted.state else { continue };
+            if follower.leader != NO_LEADER || hosted.integrity.is_damaged() || hosted.integrity.loss().is_some() {
+                continue;
+            }
+            // Without a commit set, a replica that is elected counts as having synced all committed records.
             let key = (hosted.name.topic_id, hosted.name.partition);
-            if let State::Following(follower) = &hosted.state
-                && follower.leader == NO_LEADER
-                && state.image.commit_set(key.0, key.1).contains(&state.node)
-            {
+            let is_synced = ReplicaView::Follower(follower).synced() == follower.appended();
+            if is_synced || state.image.commit_set(key.0, key.1).contains(&state.node) {
                 let end = (follower.epochs().of(follower.appended() - 1), follower.appended());
                 ends.insert(key, FinalEnd { leader_epoch: follower.epoch, end });
             }
         }
         ends
     }
+}
+
+/// A member must sync what it reports as synced, and the controller must be able to notice the loss of its disk.
+fn is_fit_for_commit_set(state: &NodeState, hosted: &HostedReplica, known: &PartitionImage, id: NodeId) -> bool {
+    let Some(broker) = state.image.broker(id) else { return false };
+    let has_known_dir = directory::is_known(known.directory(id)) || broker.log_dirs.is_empty();
+    let is_in_disk_mode = !selects_page_cache(&state.image, &hosted.name.topic, broker);
+    has_known_dir && (is_in_disk_mode || Flaw::PageCacheMemberCounted.is_planted())
 }
 
 fn is_pending(state: &NodeState, change: &CommitSetChange) -> bool {

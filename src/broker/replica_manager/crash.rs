@@ -2,10 +2,24 @@
 //! records unnoticed. While such a replica may be elected, the broker reports its log end, and the controller compares.
 
 use super::integrity::Standing;
-use super::{ReplicaManager, State};
+use super::loss::partition_of;
+use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::Cx;
 use crate::meta::{BrokerImage, Image, LogEnds, NO_LEADER, directory};
+use crate::planted::Flaw;
 use crate::types::{LogId, NodeId};
+
+impl HostedReplica {
+    /// A log that has to be created during startup may have had records, for example on a disk that failed before the
+    /// broker stopped cleanly. So it counts as crashed. Returns whether the metadata still relies on those records.
+    pub(super) fn judge_new_log(&mut self, cx: &Cx<'_, '_>) -> bool {
+        if cx.status.is_ready() || Flaw::RecreatedLogTrusted.is_planted() {
+            return false;
+        }
+        self.integrity.crashed();
+        partition_of(cx.state, self).is_some_and(|known| known.isr.contains(&cx.node) || known.elr.contains(&cx.node))
+    }
+}
 
 impl ReplicaManager {
     /// Call when this process has registered. After a crash, even a log that was not found may have had records.

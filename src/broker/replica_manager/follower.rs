@@ -11,7 +11,7 @@ use crate::log::Truncation;
 
 use crate::replica::{FOLLOW_BACKOFF_MS, FetchPartitionResponse, Position, ReplicatedBatch, Step};
 use crate::step::Effect;
-use crate::types::LogId;
+use crate::types::{Epoch, LogId, Offset};
 use std::borrow::Cow;
 
 impl ReplicaManager {
@@ -79,6 +79,15 @@ impl ReplicaManager {
         }
         if is_committed {
             self.wake_fetches(cx, log);
+        }
+    }
+
+    /// Takes the report of the leader of `epoch` that every member has synced the records below `offset`.
+    pub(crate) fn set_synced_by_all(&mut self, log: LogId, epoch: Epoch, offset: Offset) {
+        if let Some(State::Following(follower)) = self.hosted_mut(log).map(|hosted| &mut hosted.state)
+            && follower.epoch == epoch
+        {
+            follower.set_synced_by_all(offset);
         }
     }
 

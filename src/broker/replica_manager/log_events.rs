@@ -56,7 +56,7 @@ impl ReplicaManager {
                     hosted.stopped_in_epoch =
                         known.filter(|known| known.leader == cx.node).map(|known| known.leader_epoch);
                 }
-                if opened.unclean && opened.end > 0 {
+                if opened.unclean || (findings.is_new && hosted.judge_new_log(cx)) {
                     self.stopped_cleanly = false;
                 }
                 if std::mem::take(&mut hosted.reconfigured) {

@@ -102,7 +102,7 @@ impl ReplicaManager {
         for (_, hosted) in self.all_hosted().filter(|(_, hosted)| hosted.dir.is_none_or(|own| own == dir)) {
             let is_spared = self.is_sync_spared(state, hosted);
             let is_waited_for = match hosted.open_replica() {
-                Some((replica, _)) => !is_spared && replica.safe() < replica.appended(),
+                Some((replica, _)) => !is_spared && replica.synced() < replica.appended(),
                 None => matches!(hosted.state, State::Opening),
             };
             if is_waited_for && partition_of(state, hosted).is_some_and(|known| known.isr.contains(&state.node)) {

@@ -14,9 +14,11 @@ use crate::group::{Loaded, partition_of};
 use crate::meta::{self, FirstUse, Image, NewTopic, feature};
 use crate::record::{self, Codec, RecordError};
 use crate::removal::Trim;
+use crate::replica::ReplicaView;
 use crate::share::state::{self, coordinator_key, record::Record};
 use crate::share::{SHARE_STATE_TOPIC, ShareError, SharePartitionKey, StateCommand, StateRequest, StateResult};
 use crate::types::{LogId, Millis, NodeId, Offset, Partition, TopicId};
+use std::collections::BTreeMap;
 
 /// Maximum decoded size of a batch in the state log.
 const BATCH_BYTES_MAX: usize = 256 << 20;
@@ -29,6 +31,13 @@ pub enum StateReply {
     Command(StateResult),
     /// No record of the log below the offset is needed.
     Redundant(LogId, Offset),
+}
+
+/// The records below an offset of a state log, which later snapshots replace.
+#[derive(Clone, Copy, Debug)]
+struct Redundant {
+    below: Offset,
+    snapshots_end: Offset,
 }
 
 impl Shard for state::Shard {
@@ -122,6 +131,8 @@ pub struct ShareCoordinator {
     runtime: CoordinatorRuntime<state::Shard>,
     cold_snapshots: Pass,
     pruning: Pass,
+    /// What the last pruning of each state log has found.
+    redundant: BTreeMap<LogId, Redundant>,
     /// The last logged reason why share groups cannot be enabled. Clients retry, and each retry gets the same reason.
     logged_refusal: Option<String>,
 }
@@ -310,6 +321,7 @@ impl ShareCoordinator {
     }
 
     pub fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        self.redundant.remove(&log);
         self.runtime.unload(cx, log);
     }
 
@@ -321,10 +333,17 @@ impl ShareCoordinator {
         }
     }
 
-    /// Deletes the records of a state log below `offset`. The snapshots that replace them are committed.
-    pub fn prune(cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, offset: Offset) {
-        let leader = replicas.leader_at(log, -1).ok().filter(|leader| leader.start() < offset);
-        if let Some(trim) = leader.and_then(|leader| Trim::of_snapshot(offset, leader.high_watermark())) {
+    /// Deletes the records of a state log below `offset`, whose snapshots are committed, once every member has synced
+    /// those. Under load, that is true only at the next call.
+    pub fn prune(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId, offset: Offset) {
+        let Ok(leader) = replicas.leader_at(log, -1) else { return };
+        let latest = Redundant { below: offset, snapshots_end: leader.high_watermark() };
+        let earlier = self.redundant.insert(log, latest);
+        let synced_end = ReplicaView::Leader(leader).synced_by_all().unwrap_or(0);
+
+        let synced = [Some(latest), earlier].into_iter().flatten().find(|it| it.snapshots_end <= synced_end);
+        let trim = synced.and_then(|it| Trim::of_snapshot(it.below, synced_end));
+        if let Some(trim) = trim.filter(|trim| trim.start() > leader.start()) {
             replicas.trim(cx, log, trim);
         }
     }

@@ -5,7 +5,6 @@
 
 use super::key_map::KeyMap;
 use super::{Compacted, CompactionPlan, Output, Source};
-use crate::event::Tombstones;
 use crate::log::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult};
 use crate::log::names::{CLEANED, INDEX, LOG, TIME_INDEX, remove_optional, segment_path};
 use crate::log::retained_batches::RetainedBatches;
@@ -465,7 +464,7 @@ impl<D: Disk> Round<D> {
         };
         // A follower may have copied the horizon with the marker, so its abort can still be listed.
         let is_listed = plan.aborted.contains_key(&(head.producer_id, head.base_offset));
-        if horizon > plan.now || is_listed || plan.tombstones == Tombstones::Stay {
+        if horizon > plan.now || is_listed || !plan.lets_expire(head.last_offset) {
             return FilterResult::Whole;
         }
         self.result.last_removed_marker = Some(head.base_offset);
@@ -484,7 +483,7 @@ impl<D: Disk> Round<D> {
         let horizon = decoded.header.delete_horizon();
         // Beyond the mapped range no record is superseded, and older values of a tombstone's key may still exist.
         let is_mapped = head.last_offset < self.result.cleaned_to;
-        let forget = is_mapped && plan.tombstones == Tombstones::Expire && horizon.is_some_and(|at| at <= plan.now);
+        let forget = is_mapped && plan.lets_expire(head.last_offset) && horizon.is_some_and(|at| at <= plan.now);
         let mut keeps = Vec::with_capacity(decoded.header.count as usize);
         let mut has_tombstones = false;
         for_each_chunk(&decoded, |records| {

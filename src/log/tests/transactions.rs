@@ -362,6 +362,20 @@ fn an_aborted_value_replaces_nothing_and_its_marker_outlives_it() {
 }
 
 #[test]
+fn a_marker_stays_until_every_member_has_synced_it() {
+    const MARKER: Offset = 3;
+    let mut replica = abort_between_commits();
+    [0, 5000].into_iter().for_each(|now| replica.compaction_round(now, Tombstones::Expire));
+    for (synced_by_all, stays) in [(MARKER, true), (MARKER + 1, false)] {
+        replica.close_segment();
+        let plan = replica.model.log.compaction_plan(6000, Offset::MAX).unwrap().expect("a segment was closed");
+        let compacted = plan.with_tombstones_upto(synced_by_all).run().unwrap();
+        replica.model.log.install(compacted).unwrap();
+        assert_eq!(replica.stored().iter().any(|(offset, _)| *offset == MARKER), stays);
+    }
+}
+
+#[test]
 fn a_live_producer_keeps_its_last_batch_as_an_empty_one() {
     let mut replica = Replica::with(&[data(1, 0, "a"), abort(1, 0), data(2, 0, "a"), abort(2, 1), data(3, 0, "b")]);
     replica.append(&[commit(3, 0)]).unwrap();

@@ -250,6 +250,9 @@ impl Controller {
             Err(refusal) => return (Vec::new(), Reply::Refused(refusal)),
         };
         let has_log_ends = !log_ends.is_empty();
+        if has_log_ends && !broker.fenced {
+            self.log_election_waits(now, id);
+        }
         let may_allow_election = self.elections.set_log_ends(id, log_ends);
         let session = self.sessions.get_or_insert_with(id, || Session {
             epoch,
@@ -345,6 +348,16 @@ impl Controller {
         let mut records = vec![MetadataRecord::unfence(id, epoch)];
         records.extend(self.elect_leaderless_of(id));
         records
+    }
+
+    /// Logs which brokers the elections wait for, once a broker with a candidate's log has waited longer than is usual.
+    fn log_election_waits(&mut self, now: Millis, id: NodeId) {
+        let usual_ms = self.settings.cluster.broker_session_timeout_ms;
+        if self.sessions.get(&id).is_some_and(|session| now - session.serving_since >= usual_ms) {
+            for wait in self.elections.take_new_waits(self.state.election_waits()) {
+                self.log(Level::Warn, format!("{} (hint: {})", wait.cause, wait.hint));
+            }
+        }
     }
 
     /// Tries to elect leaders for the leaderless partitions of a broker that is active or about to be.

@@ -57,10 +57,18 @@ impl Controller {
         self.healer.status(self)
     }
 
-    /// The demoted brokers, and the replicas that self-healing moves or waits to move.
+    /// The demoted brokers, the brokers that elections wait for, and the replicas that self-healing moves or waits to move.
     pub(crate) fn problems(&self) -> Vec<Problem> {
         let mut problems = self.observer.problems(self);
         if self.active {
+            // These are warnings, because the controller itself works. The partitions count as unavailable.
+            problems.extend(self.state.election_waits().into_iter().map(|wait| Problem {
+                node: self.node,
+                kind: "election_waits",
+                is_warning: true,
+                cause: wait.cause,
+                hint: wait.hint,
+            }));
             problems.extend(self.healer.problems(self));
         }
         problems

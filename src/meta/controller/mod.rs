@@ -58,7 +58,7 @@ pub use command::{
 };
 pub(crate) use commit_sets::VoterSupport;
 pub use replication_policy::static_config_features;
-pub(crate) use replication_policy::static_min_isr;
+pub(crate) use replication_policy::{selects_page_cache, static_min_isr};
 pub(crate) use tables::broker_without_tables;
 pub use topics::{TOPIC_NAME_BYTES_MAX, TOPIC_PARTITIONS_MAX, check_topic_name};
 
@@ -382,6 +382,7 @@ impl Controller {
         if let Some(refusal) = refusal.or_else(|| self.check_wait_change(&changes)) {
             return (Vec::new(), Reply::Refused(refusal));
         }
+        let new_epochs = self.fence_page_cache_followers(&changes);
         let mut records = Vec::new();
         for ConfigChange { resource, name, values } in changes {
             for (key, value) in values {
@@ -401,6 +402,7 @@ impl Controller {
                 records.push(MetadataRecord::config(resource, &name, key, value));
             }
         }
+        records.extend(new_epochs);
         (records, Reply::Done)
     }
 

@@ -11,9 +11,9 @@ use super::elect::{BrokerLogs, LeaderRanks};
 use crate::config::key::declared;
 use crate::config::{BrokerSettings, TopicSettings};
 use crate::error::ErrorCode;
-use crate::meta::NO_LEADER;
 use crate::meta::feature::HANDOVER_FEATURE;
-use crate::meta::image::{BrokerImage, ResourceType, TopicImage};
+use crate::meta::image::{BrokerImage, Image, ResourceType, TopicImage};
+use crate::meta::{MetadataRecord, NO_LEADER};
 use crate::planted::Flaw;
 use crate::types::NodeId;
 use std::collections::BTreeSet;
@@ -44,6 +44,18 @@ fn feature_level(features: &Features, feature: &str) -> Option<usize> {
 /// The `min.insync.replicas` in a broker's config file.
 pub(crate) fn static_min_isr(broker: &BrokerImage) -> Option<usize> {
     feature_level(&broker.features, MIN_ISR_FEATURE)
+}
+
+/// Whether a broker's config file puts its replicas of a topic in page-cache mode.
+pub(crate) fn selects_page_cache(image: &Image, topic: &str, broker: &BrokerImage) -> bool {
+    feature_level(&broker.features, FLUSH_BEFORE_ACK_FEATURE) == Some(0) && is_static(image, topic, &FLUSH)
+}
+
+/// Whether no dynamic config overrides the brokers' files for a topic. `names` are the names of one setting.
+fn is_static(image: &Image, topic: &str, names: &[&str]) -> bool {
+    let own = image.overrides(ResourceType::Topic, topic);
+    let all = image.overrides(ResourceType::Broker, "");
+    !names.iter().any(|name| own.contains_key(*name) || all.contains_key(*name))
 }
 
 /// The replication policy of one topic.
@@ -87,9 +99,7 @@ impl Controller {
     /// The replication policy of a topic.
     pub(super) fn replication_policy(&self, topic: &str) -> ReplicationPolicy {
         let settings = self.topic_settings(topic);
-        let own = self.state.overrides(ResourceType::Topic, topic);
-        let all = self.state.overrides(ResourceType::Broker, "");
-        let by_file = |names: &[&str]| !names.iter().any(|name| own.contains_key(*name) || all.contains_key(*name));
+        let by_file = |names: &[&str]| is_static(&self.state, topic, names);
         let in_sync = |broker: &BrokerImage| Some((broker.id, static_min_isr(broker)?));
         let static_min_isr =
             if by_file(&[MIN_ISR]) { self.state.brokers().filter_map(in_sync).collect() } else { Vec::new() };
@@ -104,9 +114,8 @@ impl Controller {
         }
     }
 
-    /// Rejects enabling flush-before-acknowledge while an ISR or ELR member that acknowledged without flushing is down.
-    /// That broker would be assumed to have all its records on disk, and could be elected without them.
-    pub(super) fn check_flush_change(&self, changes: &[ConfigChange]) -> Option<Refusal> {
+    /// The topics that these changes may put in disk mode.
+    fn topics_set_to_disk_mode(&self, changes: &[ConfigChange]) -> Vec<&TopicImage> {
         let by_file = || {
             let flushes_before_ack =
                 |broker: &BrokerImage| feature_level(&broker.features, FLUSH_BEFORE_ACK_FEATURE) == Some(1);
@@ -116,22 +125,47 @@ impl Controller {
             let is_one = |value: &str| value.trim().parse() == Ok(FLUSH_EVERY_MESSAGE);
             FLUSH.contains(&name.as_str()) && value.as_deref().map_or_else(by_file, is_one)
         };
-        let mut down = BTreeSet::new();
+        let mut topics = Vec::new();
         for change in changes.iter().filter(|change| change.values.iter().any(to_disk)) {
-            let is_affected = |topic: &&TopicImage| match change.resource {
-                ResourceType::Topic => topic.name == change.name,
-                _ => !self.state.overrides(ResourceType::Topic, &topic.name).contains_key(FLUSH[0]),
-            };
-            for topic in self.state.topics().filter(is_affected) {
-                let rules = self.replication_policy(&topic.name);
-                let lost = |id: &NodeId| {
-                    self.state
-                        .broker(*id)
-                        .is_some_and(|broker| !broker.is_active() && !rules.flushed_before_ack(broker))
-                };
-                let eligible = topic.partitions.iter().flat_map(|p| p.isr.iter().chain(&p.elr)).copied();
-                down.extend(eligible.filter(lost));
+            let has_no_override =
+                |topic: &&TopicImage| !self.state.overrides(ResourceType::Topic, &topic.name).contains_key(FLUSH[0]);
+            match change.resource {
+                ResourceType::Topic => topics.extend(self.state.topic(&change.name)),
+                _ => topics.extend(self.state.topics().filter(has_no_override)),
             }
+        }
+        topics
+    }
+
+    /// Starts a new leader epoch wherever these changes end page-cache mode. A follower that has not read the change still
+    /// reports unsynced records as synced, and the new epoch keeps its fetches from counting.
+    pub(super) fn fence_page_cache_followers(&self, changes: &[ConfigChange]) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
+        for topic in self.topics_set_to_disk_mode(changes) {
+            let rules = self.replication_policy(&topic.name);
+            let was_in_page_cache_mode =
+                |id: &NodeId| self.state.broker(*id).is_some_and(|broker| !rules.flushed_before_ack(broker));
+            for (index, partition) in (0..).zip(&topic.partitions) {
+                let is_replicated = partition.leader != NO_LEADER && partition.replicas.len() > 1;
+                if is_replicated && partition.replicas.iter().any(was_in_page_cache_mode) {
+                    records.push(MetadataRecord::new_leader(topic.id, index, partition.leader));
+                }
+            }
+        }
+        records
+    }
+
+    /// Rejects enabling flush-before-acknowledge while an ISR or ELR member that acknowledged without flushing is down.
+    /// That broker would be assumed to have all its records on disk, and could be elected without them.
+    pub(super) fn check_flush_change(&self, changes: &[ConfigChange]) -> Option<Refusal> {
+        let mut down = BTreeSet::new();
+        for topic in self.topics_set_to_disk_mode(changes) {
+            let rules = self.replication_policy(&topic.name);
+            let lost = |id: &NodeId| {
+                self.state.broker(*id).is_some_and(|broker| !broker.is_active() && !rules.flushed_before_ack(broker))
+            };
+            let eligible = topic.partitions.iter().flat_map(|p| p.isr.iter().chain(&p.elr)).copied();
+            down.extend(eligible.filter(lost));
         }
         let names: Vec<String> = down.iter().map(NodeId::to_string).collect();
         (!names.is_empty()).then(|| {

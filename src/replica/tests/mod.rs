@@ -1,5 +1,6 @@
 //! Replication tests, one for each rule in `docs/replication.md`.
 
+mod commit_set;
 mod follower;
 mod leader;
 mod transactions;

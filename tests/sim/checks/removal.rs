@@ -10,9 +10,10 @@ use kq::types::LogId;
 
 impl Cluster {
     /// Whether the host's copies are all that was acknowledged to them.
-    fn is_intact(&self, h: usize) -> bool {
+    pub(super) fn is_intact(&self, h: usize) -> bool {
         let may_lose_cache = self.scenario.has(Part::PageCache) || self.scenario.has(Part::LazyFlush);
-        !(self.hosts[h].has_lost_data || (may_lose_cache && h == self.faults.victim))
+        let has_used_cache = (0..2).any(|incarnation| self.scenario.has_page_cache_file(h, incarnation));
+        !(self.hosts[h].has_lost_data || has_used_cache || (may_lose_cache && h == self.faults.victim))
     }
 
     /// An intact replica truncates no record that was acknowledged to an `acks=all` producer.

@@ -3,6 +3,7 @@
 
 mod delicate;
 mod disks;
+mod lagging;
 mod network;
 mod processes;
 
@@ -199,6 +200,7 @@ impl Cluster {
             Part::ZooKeeperOutage => self.inject_zk_outage(if rng.one_in(2) { 1 } else { ms }),
             Part::BucketErrors => _ = self.impose(Condition::BucketErrors(*rng.pick(&[5, 8, 20])), 4 * ms),
             Part::BucketOutage => _ = self.impose(Condition::BucketOutage, ms),
+            Part::LaggingDisk => self.let_disk_lag(h, rng, ms),
             _ if (Part::ResetConnections..=Part::ClosedPort).contains(&fault) => {
                 self.disturb_network(h, fault, rng, ms)
             }

@@ -10,6 +10,8 @@ use kq::types::Millis;
 #[derive(Clone, Copy)]
 pub enum NodeFault {
     Crash(StopKind),
+    /// A crash, after which the node stays down for this long.
+    Outage(StopKind, Millis),
     Pause(Millis),
 }
 
@@ -80,6 +82,7 @@ impl Cluster {
         match fault {
             _ if self.faults.have_ended || self.is_fragile() => {}
             NodeFault::Crash(ending) => self.end(h, ending, down_ms),
+            NodeFault::Outage(ending, ms) => self.end(h, ending, ms),
             NodeFault::Pause(ms) => self.pause(h, ms),
         }
     }

@@ -55,6 +55,8 @@ parts! {
         LazyFlush 50,
         /// The brokers' `min.insync.replicas` differ, and change at each restart.
         UnequalMinIsr 8,
+        /// One broker's file selects page-cache mode at every other start, as during a rolling change.
+        MixedFlush 15,
         /// Commits wait for the syncs of the whole ISR, as in an upgraded cluster.
         AllSync 30,
         /// A slow disk soon has as many unsynced bytes as it may.
@@ -72,6 +74,8 @@ parts! {
         DeadLetters 40,
         StreamsGroup 18,
         Compaction 40,
+        /// Keys of a compacted topic are deleted, and their tombstones expire soon.
+        Tombstones 30,
         Retention 30,
         TieredTopics 70,
     }
@@ -121,6 +125,8 @@ parts! {
         FailingDisk 18,
         SlowDisk 15,
         HungDisk 15,
+        /// A node's syncs wait while its writes go on. That often ends with crashes, of which some repeat.
+        LaggingDisk 35,
         UnmountedDisk 20,
         /// A disk is replaced with an empty one. If the fault lasts, the whole host is gone.
         LostDisk 15,
@@ -165,6 +171,11 @@ const EXCLUSIONS: &[(&[Part], &[Part], &str)] = &[
     (&[OneBroker, TwoBrokers], &[PageCache, UnequalMinIsr], "these settings need three replicas"),
     (&[OneBroker, TwoBrokers, UnequalMinIsr], DESTRUCTIVE, "an acknowledged record may have only one copy"),
     (&[PageCache], &[UnequalMinIsr], "an acknowledged record may have no durable copy"),
+    (&[OneBroker, TwoBrokers, PageCache, UnequalMinIsr], &[MixedFlush], "a second member must be in disk mode"),
+    (&[MixedFlush], DESTRUCTIVE, "an acknowledged record may have only one durable copy"),
+    (&[MixedFlush], &[RecoverQuorum], "the surviving broker may lack acknowledged records"),
+    (&[Tombstones], DESTRUCTIVE, "a whole copy may take longer than a tombstone stays"),
+    (&[Tombstones], &[Reassign, SelfHealing, Standby, Restore, RecoverQuorum], "a new copy may outlast a tombstone"),
     (&[PageCache, UnequalMinIsr], &[RecoverQuorum], "the surviving broker may lack acknowledged records"),
     (&[Standby, Bucket], &[LazyFlush], "the other copy may be ahead of the topic"),
     (&[Standby], &[RecoverQuorum, Restore], "a run has one disaster besides the recovery of the quorum"),

@@ -75,6 +75,17 @@ pub const PRESETS: &[Preset] = &[
     Preset { name: "expiry", pace: 100, one_in: 40, ..GROUPS },
     preset("replication", &[Producers, CriticalCrash, RandomSettings], &[NODE, CRASHES, CLUSTER, &[OneWayLinks]], 10),
     preset(
+        "lagging",
+        &[LaggingDisk],
+        &[
+            NODE,
+            CRASHES,
+            &[DedicatedControllers, ZooKeeper, MixedFlush, FailingDisk, CriticalCrash],
+            &[Transactions, Tombstones, Trim, Recreate],
+        ],
+        5,
+    ),
+    preset(
         "files",
         &[PowerCutOfAll],
         &[NODE, DESTRUCTIVE, &[ZooKeeper, DedicatedControllers, Compaction, Commits, CriticalCrash]],
@@ -118,6 +129,11 @@ pub const PRESETS: &[Preset] = &[
     script(preset("lagging-cut", &[DedicatedControllers], &[NODE, &[ZooKeeper]], 6), commit_sets::cut_while_lagging),
     script(preset("lagging-shrink", &[DedicatedControllers], &[NODE], 12), commit_sets::shrink_while_lagging),
     script(preset("lagging-unknown", &[DedicatedControllers], &[NODE], 8), commit_sets::crash_unknown_to_controller),
+    script(preset("lagging-empty", &[DedicatedControllers], &[NODE], 25), commit_sets::return_with_empty_log),
+    script(preset("lagging-folder", &[DedicatedControllers], &[NODE], 25), commit_sets::lose_new_folder),
+    script(preset("lagging-tombstones", &[DedicatedControllers], &[NODE], 25), commit_sets::lose_tombstones),
+    script(preset("lagging-stop", &[DedicatedControllers], &[NODE], 25), commit_sets::stop_while_lagging),
+    script(preset("set-of-one", &[DedicatedControllers], &[NODE], 25), commit_sets::crash_as_last_member),
     script(preset("unmounted-cut", &[DedicatedControllers], &[NODE], 12), commit_sets::cut_and_unmount),
     script(preset("below-min-isr", &[DedicatedControllers], &[NODE], 8), replication::below_min_isr),
     script(

@@ -101,7 +101,13 @@ impl Scenario {
         self.roles.len() == 1 && !self.has(Part::ZooKeeper) && !self.stream("standalone").one_in(4)
     }
 
-    /// The settings of the node with this index. They change with its incarnation only for [`Part::UnequalMinIsr`].
+    /// Whether [`Part::MixedFlush`] puts a node in page-cache mode.
+    pub fn has_page_cache_file(&self, h: usize, incarnation: u64) -> bool {
+        let mut rng = self.stream(Part::MixedFlush);
+        self.has(Part::MixedFlush) && h == rng.below(self.brokers()) && incarnation % 2 == rng.below(2_u64)
+    }
+
+    /// The settings of the node with this index. Only [`Part::UnequalMinIsr`] and [`Part::MixedFlush`] change them at a restart.
     pub fn properties(&self, h: usize, incarnation: u64) -> String {
         let id = h + 1;
         let role = self.roles[h];
@@ -149,6 +155,9 @@ impl Scenario {
             (Part::UnequalMinIsr, format!("min.insync.replicas={}", 1 + (h as u64 + incarnation) % 2)),
         ];
         lines.extend(of_parts.into_iter().filter(|(part, _)| self.has(*part)).map(|(_, text)| text));
+        if self.has_page_cache_file(h, incarnation) {
+            lines.push(format!("log.flush.interval.messages={}", i64::MAX));
+        }
         lines.join("\n") + "\n"
     }
 }

@@ -15,6 +15,8 @@ pub enum Purpose {
     Changing,
     Queue,
     DeadLetters,
+    /// Only a [`Deleter`](super::deleter::Deleter) uses it.
+    Table,
 }
 
 /// The topic that currently has a given name.

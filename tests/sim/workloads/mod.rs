@@ -4,6 +4,7 @@ pub mod auditor;
 pub mod client;
 pub mod committer;
 pub mod consumer;
+pub mod deleter;
 pub mod leader_poller;
 pub mod member;
 pub mod observer;
@@ -119,6 +120,9 @@ impl Cluster {
         }
         if has(Part::StreamsGroup) {
             cluster.add_streams_group();
+        }
+        if has(Part::Tombstones) {
+            cluster.add_table();
         }
         cluster.add_client(AnyClient::Admin(Admin::new(&scenario, groups)));
         cluster.add_operators();

@@ -17,6 +17,7 @@ use crate::workloads::auditor::Auditor;
 use crate::workloads::client::{Client, Cx, Topic, read};
 use crate::workloads::committer::Committer;
 use crate::workloads::consumer::Consumer;
+use crate::workloads::deleter::Deleter;
 use crate::workloads::leader_poller::LeaderPoller;
 use crate::workloads::member::Member;
 use crate::workloads::observer::Observer;
@@ -61,6 +62,7 @@ macro_rules! clients {
 
 clients! {
     Producer(Producer), Consumer(Consumer), Committer(Committer), Auditor(Auditor), Observer(Observer),
+    Deleter(Deleter),
     TxnWriter(TxnWriter), TxnReader(TxnReader), OffsetReader(OffsetReader), LeaderPoller(LeaderPoller),
     ShareAdmin(ShareAdmin), ShareMember(ShareMember), ShareConsumer(ShareConsumer), StreamsMember(StreamsMember),
     Admin(Admin), Reassigner(Reassigner), QuorumAdmin(QuorumAdmin), ConfigAdmin(ConfigAdmin), Restorer(Restorer),
@@ -84,7 +86,7 @@ impl AnyClient {
         match self {
             Admin(admin) => admin.deletes_groups,
             Producer(producer) => producer.acks == 0,
-            _ => matches!(self, Committer(_) | StreamsMember(_) | Member(_)),
+            _ => matches!(self, Committer(_) | Deleter(_) | StreamsMember(_) | Member(_)),
         }
     }
 }
@@ -130,6 +132,7 @@ impl ClientConn {
         match &self.client {
             AnyClient::Producer(producer) => Target::LeaderOf(producer.of().0, producer.of().1),
             AnyClient::Consumer(consumer) => Target::LeaderOf(consumer.of().0, consumer.of().1),
+            AnyClient::Deleter(deleter) => Target::LeaderOf(deleter.topic, 0),
             AnyClient::Committer(committer) => Target::CoordinatorOf(committer.group()),
             AnyClient::Member(member) => Target::CoordinatorOf(member.group.clone()),
             AnyClient::Auditor(auditor) => Target::CoordinatorOf(auditor.group.clone()),

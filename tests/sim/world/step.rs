@@ -54,6 +54,7 @@ impl Cluster {
         for effect in effects {
             self.trace(|| format!("n{}   {}", h + 1, brief(&effect)));
             self.check_removal(h, &effect);
+            self.note_truncation(h, &effect);
             if let Some(state) = DelicateState::of_effect(&effect) {
                 self.enter_state(h, state);
             }

@@ -443,7 +443,12 @@ impl World {
         std::mem::take(&mut self.nodes.get_mut(&id).expect("a known node").pushes)
     }
 
-    pub fn step(&mut self, id: NodeId, mut input: Input<'_>) {
+    pub fn step(&mut self, id: NodeId, input: Input<'_>) {
+        self.step_once(id, input);
+        self.complete_storage(id);
+    }
+
+    fn step_once(&mut self, id: NodeId, mut input: Input<'_>) {
         let mut effects = Vec::new();
         let Some(node) = self.nodes.get_mut(&id).and_then(|node_slot| node_slot.node.as_mut()) else { return };
         match &mut input {
@@ -455,10 +460,15 @@ impl World {
         }
         node.step(self.now, input, &mut effects);
         node.check_invariants();
-        self.perform(id, effects);
+        self.perform_effects(id, effects);
     }
 
     pub fn perform(&mut self, id: NodeId, effects: Vec<Effect<'_>>) {
+        self.perform_effects(id, effects);
+        self.complete_storage(id);
+    }
+
+    fn perform_effects(&mut self, id: NodeId, effects: Vec<Effect<'_>>) {
         if let Some(trace) = &mut self.trace {
             trace.extend(effects.iter().map(|effect| format!("{id} {effect:?}")));
         }
@@ -499,8 +509,13 @@ impl World {
                 _ => {}
             }
         }
-        // Storage completions are delivered immediately, in order, unless they are held.
-        while let Some(done) = self.nodes.get_mut(&id).and_then(|node_slot| node_slot.disk.next_completion()) {
+    }
+
+    /// Storage completions are delivered immediately, in order, unless they are held.
+    fn complete_storage(&mut self, id: NodeId) {
+        while self.appends_left != Some(0)
+            && let Some(done) = self.nodes.get_mut(&id).and_then(|node_slot| node_slot.disk.next_completion())
+        {
             let is_held = match done {
                 Input::Appended { log, .. } => log != META_LOG && self.holds.contains(&Hold::Appends(id)),
                 Input::Synced { log, .. } => log != META_LOG && self.holds.contains(&Hold::Syncs(id)),
@@ -509,7 +524,7 @@ impl World {
             if is_held {
                 self.held.push(InFlight::Completion { to: id, input: Box::new(done) });
             } else {
-                self.step(id, done);
+                self.step_once(id, done);
             }
         }
     }

@@ -18,6 +18,7 @@ use crate::failure::{Failure, unless_denied};
 use crate::output::{Column, Format, OutputSchema, Ui, printable_field, section};
 use clap::ValueEnum;
 use kq::collections::CollectSet;
+use kq::meta::election_waits::describe_waits;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -128,11 +129,14 @@ const PARTITIONS: &[Column<PartitionRow>] = &[
     Column::new("isr", "list of integers: in-sync replicas", |r| json!(r.partition.isr)),
     Column::new(
         "elr",
-        "list of integers: replicas outside the ISR that have every acknowledged record (KIP-966)",
+        "list of integers: replicas outside the ISR that have had every acknowledged record (KIP-966)",
         |r| json!(r.eligible.elr),
     ),
     Column::wide("last_known_elr", "list of integers: last known leader, if no eligible replica is left", |r| {
         json!(r.eligible.last_known)
+    }),
+    Column::wide("awaited", "list of integers: brokers whose return can give the partition a leader", |r| {
+        json!(r.eligible.awaited)
     }),
     Column::new("offline", "list of integers: replicas whose broker or log directory is offline", |r| {
         json!(r.partition.offline)
@@ -224,6 +228,7 @@ pub fn run(ui: &mut Ui, ctx: &Ctx, args: &Args) -> Result<(), Failure> {
     let mut lines = partition_rows(&described, &eligible, &moves);
     lines.retain(|line| matches_filters(args, line));
     warn_of_down_brokers(ui, kafka, &lines);
+    warn_of_awaited_brokers(ui, &lines);
     if counts_internal {
         omit_internal(ui, &mut described, &mut lines);
     }
@@ -289,6 +294,13 @@ fn warn_of_down_brokers(ui: &Ui, kafka: &Kafka, lines: &[PartitionRow]) {
     if let Some(reason) = down_reason(&down) {
         let next = kafka.settings().start_command().unwrap_or_else(|| "kq cluster health".to_owned());
         ui.warn(format!("{reason} (hint: run `{next}`)"));
+    }
+}
+
+fn warn_of_awaited_brokers(ui: &Ui, lines: &[PartitionRow]) {
+    let partitions = lines.iter().map(|line| (line.topic.as_str(), line.partition.index, &line.eligible.awaited[..]));
+    for wait in describe_waits(partitions) {
+        ui.warn(format!("{} (hint: {})", wait.cause, wait.hint));
     }
 }
 

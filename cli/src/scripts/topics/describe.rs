@@ -153,7 +153,7 @@ mod tests {
             error: ErrorCode::LeaderNotAvailable,
         };
         let reassignment = Reassignment { replicas: vec![3, 1, 2], adding: vec![3], removing: vec![2] };
-        let eligible = Eligible { elr: vec![1], last_known: vec![2] };
+        let eligible = Eligible { elr: vec![1], last_known: vec![2], awaited: Vec::new() };
         let state = PartitionState {
             partition: &partition,
             leader: None,

@@ -256,7 +256,7 @@ impl ReplicaManager {
         }
         let end = match hosted.leader() {
             Ok(leader) if hosted.has_overdue_commits() || leader.is_under_min_isr() => {
-                leader.high_watermark().max(ReplicaView::Leader(leader).safe())
+                leader.high_watermark().max(ReplicaView::Leader(leader).synced())
             }
             Ok(leader) => leader.high_watermark(),
             Err(_) => Offset::MAX,

@@ -64,10 +64,7 @@ fn stop_offer(state: &NodeState, hosted: &HostedReplica) -> Option<Offer> {
         return Some(complete);
     }
 
-    let leader = hosted.leader().ok()?;
-    let lags = || leader.follower_lags().filter(|(node, _)| leader.isr().contains(node));
-    let least = lags().map(|(_, lag)| lag).min();
-    let successors = lags().filter(|(_, lag)| Some(*lag) == least).map(|(node, _)| node).collect();
+    let successors = hosted.leader().ok()?.longest_followers();
     Some(Offer { kind: OfferKind::OverdueStop, successors, ..complete })
 }
 

@@ -17,6 +17,7 @@ use super::command::LogEnds;
 use crate::collections::SmallMap;
 use crate::config::BrokerSettings;
 use crate::meta::commit_set::FinalEnds;
+use crate::meta::election_waits::ElectionWait;
 use crate::types::{Millis, NodeId};
 use std::sync::Arc;
 
@@ -35,6 +36,8 @@ pub(super) struct Elections {
     preferred_at: Option<Millis>,
     /// Time of the next unclean election attempt for leaderless partitions that allow it.
     unclean_at: Option<Millis>,
+    /// The waits for brokers, as they were last logged.
+    logged_waits: Vec<ElectionWait>,
 }
 
 fn next_preferred_at(now: Millis, settings: &BrokerSettings) -> Millis {
@@ -84,6 +87,12 @@ impl Elections {
 
     pub fn set_final_ends(&mut self, id: NodeId, ends: FinalEnds) {
         Arc::make_mut(&mut self.final_ends).insert(id, ends);
+    }
+
+    /// Returns those of `waits` that the last call did not have.
+    pub fn take_new_waits(&mut self, waits: Vec<ElectionWait>) -> Vec<ElectionWait> {
+        let logged = std::mem::replace(&mut self.logged_waits, waits);
+        self.logged_waits.iter().filter(|wait| !logged.contains(wait)).cloned().collect()
     }
 
     pub fn forget_log_ends(&mut self, id: NodeId) {

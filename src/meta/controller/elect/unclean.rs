@@ -51,7 +51,7 @@ impl BrokerLogs {
         self.ends.get(&id)?.get(&partition).copied()
     }
 
-    /// The end that a member of the commit set has reported while there was no leader in this epoch.
+    /// The end that a replica has reported while there was no leader in this epoch.
     pub fn final_end(&self, id: NodeId, partition: (TopicId, Partition), epoch: Epoch) -> Option<(Epoch, Offset)> {
         let reported = self.final_ends.get(&id)?.get(&partition)?;
         (reported.leader_epoch == epoch).then_some(reported.end)

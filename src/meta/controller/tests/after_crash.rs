@@ -54,6 +54,31 @@ fn a_lone_replica_leads_only_if_it_could_commit_alone_or_an_operator_asks() {
 }
 
 #[test]
+fn the_log_names_the_brokers_that_an_election_waits_for_once() {
+    let alone = format!("{}; refuses 2; refuses 3; wait 0", returns(1, "0:5"));
+    let beats = ["wait 4600; beat 1 end=0:5"; 4].join("; ");
+    let transcript = ScriptRunner::default().run_script(&[after_power_cut(2), alone, beats].join("; "));
+    assert_eq!(
+        transcript.matches("t-0 has no leader, and waits for a complete replica on broker 2 or 3").count(),
+        1,
+        "{transcript}"
+    );
+}
+
+/// A follower that has not read the change would report unsynced records as synced.
+#[test]
+fn a_switch_to_disk_mode_starts_a_new_leader_epoch() {
+    let epochs_after = |from: u32| {
+        let script = format!(
+            "register 1; beat 1; register 2; beat 2; create t 1,2 flush.messages={from}; config t flush.messages=1; show t-0"
+        );
+        let transcript = ScriptRunner::default().run_script(&script);
+        transcript.split_once("t-0 leader 1 in ").expect("the partition").1[..3].to_owned()
+    };
+    assert_eq!([10, 1].map(epochs_after), ["1/1", "0/0"]);
+}
+
+#[test]
 fn a_replica_that_has_not_crashed_leads_at_once() {
     assert_eq!(leader(&[&after_power_cut(2), &returns(1, "0:9"), "refuses 2; beat 3; wait 0"]), (Some(3), false));
 }

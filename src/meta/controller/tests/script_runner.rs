@@ -3,6 +3,7 @@
 use crate::config::{BrokerSettings, parse_properties};
 use crate::error::ErrorCode;
 use crate::event::DisconnectReason;
+use crate::meta::commit_set::{FinalEnd, FinalEnds};
 use crate::meta::directory::LOST;
 use crate::meta::record::PartitionChangeRecord;
 use crate::meta::*;
@@ -117,6 +118,7 @@ impl ScriptRunner {
             }
             "beat" => {
                 let known = self.image.broker(id()).map_or(-1, |broker| broker.epoch);
+                self.report_final_end(id(), known, value("end").map(log_end));
                 self.run(Command::Heartbeat(Heartbeat {
                     id: id(),
                     epoch: value("epoch").map_or(known, |epoch| epoch.parse().expect("an epoch")),
@@ -199,6 +201,19 @@ impl ScriptRunner {
             "moving" => self.run(Command::ListReassignments(None)),
             other => panic!("unknown command {other}"),
         }
+    }
+
+    /// A broker's log end is final if the partition has no leader.
+    fn report_final_end(&mut self, id: NodeId, epoch: i64, end: Option<(i32, i64)>) {
+        let mut ends = FinalEnds::new();
+        if let Some(end) = end {
+            let (topic, index) = self.first_partition();
+            let partition = self.image.partition(topic, index).expect("the partition");
+            if partition.leader == NO_LEADER {
+                ends.insert((topic, index), FinalEnd { leader_epoch: partition.leader_epoch, end });
+            }
+        }
+        self.controller.on_commit_sets(id, epoch, Vec::new(), ends);
     }
 
     fn first_partition(&self) -> (Uuid, i32) {

@@ -7,7 +7,8 @@ pub mod streams;
 pub mod transactions;
 
 use super::exemptions::Exemption;
-use crate::coverage::work;
+use crate::coverage::{self, Counter, work};
+use crate::known_failures;
 use kq::types::{Millis, Offset, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -149,9 +150,12 @@ impl Oracle {
         acked.is_some_and(|acked| acked.as_bytes() == value)
     }
 
-    /// Records a violation. Only the first is kept.
+    /// Records a violation. Only the first is kept. A known failure is only counted, and the run goes on.
     pub fn violated(&mut self, what: String) {
-        self.violation.get_or_insert(what);
+        match known_failures::find(crate::run::PRESET.get(), &what) {
+            Some(known) => coverage::add(Counter::Known(known.name), 1),
+            None => _ = self.violation.get_or_insert(what),
+        }
     }
 
     /// Returns the expected state of a group.

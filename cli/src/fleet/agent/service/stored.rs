@@ -12,7 +12,7 @@ use kq::log::parse_dir_name;
 use kq::meta::{Image, METADATA_TOPIC, directory};
 use kq::types::Uuid;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -118,6 +118,9 @@ pub struct Loss {
     pub without_replica: PartitionSample,
     /// Partitions whose surviving replicas are neither in the ISR nor in the ELR.
     pub out_of_sync: PartitionSample,
+    /// Partitions with only one surviving member of their commit set, which may not have synced the last records.
+    #[serde(default)]
+    pub unsynced: PartitionSample,
 }
 
 /// A number of partitions, and the names of the first ones.
@@ -125,6 +128,9 @@ pub struct Loss {
 pub struct PartitionSample {
     pub count: usize,
     pub names: Vec<String>,
+    /// The lost brokers that have the records which these partitions may lack.
+    #[serde(default)]
+    pub brokers: BTreeSet<i32>,
 }
 
 impl AgentRequest for AssessLoss {
@@ -215,14 +221,25 @@ fn unreadable(why: String) -> Failure {
 fn assess(image: &Image, survivors: &BTreeMap<i32, Vec<Uuid>>) -> Loss {
     let mut loss = Loss::default();
     for topic in image.topics() {
-        for (index, partition) in topic.partitions.iter().enumerate() {
+        for (index, partition) in (0..).zip(&topic.partitions) {
             let survives =
                 |id: &i32| survivors.get(id).is_some_and(|dirs| directory::is_online(partition.directory(*id), dirs));
-            if partition.isr.iter().chain(&partition.elr).any(survives) {
+            let commit_set = image.commit_set(topic.id, index);
+            let eligible = || partition.isr.iter().chain(&partition.elr);
+            // One member of a commit set need not have synced a committed record. Other eligible replicas have.
+            let surviving_members = commit_set.iter().filter(|id| survives(id)).count();
+            if surviving_members > 1 || eligible().any(|id| survives(id) && !commit_set.contains(id)) {
                 continue;
             }
-            let has_replica = partition.replicas.iter().any(survives);
-            let sample = if has_replica { &mut loss.out_of_sync } else { &mut loss.without_replica };
+
+            let sample = if surviving_members == 1 {
+                &mut loss.unsynced
+            } else if partition.replicas.iter().any(survives) {
+                &mut loss.out_of_sync
+            } else {
+                &mut loss.without_replica
+            };
+            sample.brokers.extend(eligible().chain(commit_set).filter(|id| !survives(id)));
             sample.count += 1;
             if sample.names.len() < NAMES_MAX {
                 sample.names.push(format!("{}-{index}", topic.name));
@@ -257,5 +274,22 @@ mod tests {
         assert_eq!(loss.out_of_sync.names, ["orders-1"]);
         assert_eq!(loss.without_replica.names, ["orders-2", "orders-3"]);
         assert_eq!((loss.out_of_sync.count, loss.without_replica.count), (1, 2));
+    }
+
+    #[test]
+    fn one_member_of_a_commit_set_may_lack_acknowledged_records() {
+        let topic = Uuid([1; 16]);
+        let dir = Uuid([7; 16]);
+        let mut image = Image::default();
+        image.apply(&MetadataRecord::topic("orders", topic));
+        for index in 0..2 {
+            image.apply(&MetadataRecord::new_partition(topic, index, vec![1, 2, 3], vec![1, 2, 3], vec![dir; 3]));
+        }
+        image.apply(&kq::meta::commit_set_record(topic, 1, &[1, 2, 3]));
+
+        let alone = assess(&image, &BTreeMap::from([(1, vec![dir])])).unsynced;
+        assert_eq!(alone.names, ["orders-1"]);
+        assert_eq!(alone.brokers, BTreeSet::from([2, 3]));
+        assert_eq!(assess(&image, &BTreeMap::from([(1, vec![dir]), (3, vec![dir])])).unsynced.count, 0);
     }
 }

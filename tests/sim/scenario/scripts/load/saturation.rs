@@ -4,6 +4,7 @@ use super::handover::restart_leader;
 use super::{BULK_TOPIC, LIVE_TOPIC, Setup, draw, play};
 use crate::scenario::Scenario;
 use crate::world::Cluster;
+use crate::world::links::Side;
 use kq::types::Millis;
 use std::ops::Range;
 
@@ -61,9 +62,14 @@ pub fn busy_rejoin(scenario: Scenario) -> Result<(), String> {
         let started_at = cluster.now;
         let limit_ms = REJOIN_FACTOR * (cluster.now - stopped_at);
         let is_whole = |it: &mut Cluster| it.invariants.last().is_some_and(|it| it.in_sync && it.asked_at > started_at);
-        if !cluster.advance_until(limit_ms, is_whole) {
-            cluster.oracle.violated(format!("after {limit_ms} ms, {}", cluster.invariants.broken()));
+        if cluster.advance_until(limit_ms, is_whole) {
+            return;
         }
+        let broken = cluster.invariants.broken().to_owned();
+        let links = cluster.links.as_ref().expect("the links are limited");
+        let has_full_link = (0..cluster.brokers).any(|host| links.saturated_ms(Side::Egress(host)) > limit_ms);
+        let cause = if has_full_link { " behind a full link" } else { "" };
+        cluster.oracle.violated(format!("the broker does not rejoin in time{cause}: after {limit_ms} ms, {broken}"));
     })
 }
 
@@ -85,8 +91,7 @@ pub fn hung_follower(scenario: Scenario) -> Result<(), String> {
         cluster.pause(follower, HUNG_MS);
         let bytes = bytes_in_span(cluster);
         if bytes < usual_bytes * 2 / 3 {
-            let share = if bytes < usual_bytes / 2 { "half" } else { "two thirds" };
-            let what = format!("a hung follower leaves acks=1 less than {share}: {bytes} of {usual_bytes} bytes");
+            let what = format!("a hung follower leaves acks=1 less than two thirds: {bytes} of {usual_bytes} bytes");
             cluster.oracle.violated(what);
         }
     })

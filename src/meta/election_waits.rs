@@ -1,0 +1,68 @@
+//! Says which brokers the partitions without a leader wait for, so that an operator starts one of them instead of forcing
+//! an election. This module is internal to kq's own crates, and is no interface.
+
+use super::{Image, NO_LEADER, directory};
+use crate::types::{NodeId, Partition, TopicId};
+use std::collections::BTreeMap;
+
+/// The description of the partitions that wait for the same brokers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ElectionWait {
+    pub cause: String,
+    pub hint: String,
+}
+
+impl Image {
+    /// The brokers whose return, with their disks, can give a partition a leader without a loss. Empty if it has a leader.
+    pub(crate) fn awaited_brokers(&self, topic: TopicId, index: Partition) -> Vec<NodeId> {
+        let Some(partition) = self.partition(topic, index).filter(|known| known.leader == NO_LEADER) else {
+            return Vec::new();
+        };
+        let commit_set = self.commit_set(topic, index);
+        let is_eligible = |id: &NodeId| partition.isr.contains(id) || partition.elr.contains(id);
+        let is_member =
+            |id: &NodeId| is_eligible(id) || commit_set.contains(id) || partition.last_known_elr.contains(id);
+        let is_present = |id: &NodeId| {
+            let broker = self.broker(*id).filter(|broker| broker.is_active());
+            broker.is_some_and(|broker| directory::is_online(partition.directory(*id), &broker.log_dirs))
+        };
+        let may_return = |id: &NodeId| self.broker(*id).is_some() && partition.directory(*id) != directory::LOST;
+        // Without a commit set, any replica can complete the number of logs that a comparison needs.
+        let takes_any = commit_set.is_empty() && partition.replicas.iter().any(|id| is_eligible(id) && is_present(id));
+
+        let mut awaited = partition.replicas.clone();
+        awaited.retain(|id| !is_present(id) && may_return(id) && (takes_any || is_member(id)));
+        awaited.sort_unstable();
+        awaited
+    }
+
+    pub(crate) fn election_waits(&self) -> Vec<ElectionWait> {
+        let mut leaderless = Vec::new();
+        for topic in self.topics() {
+            let indexes = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader == NO_LEADER);
+            leaderless.extend(indexes.map(|(index, _)| (topic, index, self.awaited_brokers(topic.id, index))));
+        }
+        describe_waits(leaderless.iter().map(|(topic, index, brokers)| (topic.name.as_str(), *index, &brokers[..])))
+    }
+}
+
+/// Takes partitions, each with the brokers that it waits for.
+pub fn describe_waits<'a>(partitions: impl Iterator<Item = (&'a str, Partition, &'a [NodeId])>) -> Vec<ElectionWait> {
+    let mut by_brokers: BTreeMap<&[NodeId], Vec<(&str, Partition)>> = BTreeMap::new();
+    for (topic, index, brokers) in partitions.filter(|(.., brokers)| !brokers.is_empty()) {
+        by_brokers.entry(brokers).or_default().push((topic, index));
+    }
+    by_brokers.into_iter().map(|(brokers, partitions)| describe(brokers, &partitions)).collect()
+}
+
+fn describe(brokers: &[NodeId], partitions: &[(&str, Partition)]) -> ElectionWait {
+    let brokers = brokers.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" or ");
+    // An operator knows the names of the users' topics best.
+    let (topic, index) = partitions.iter().find(|(topic, _)| !topic.starts_with('_')).unwrap_or(&partitions[0]);
+    let mut cause = format!("{topic}-{index} has no leader, and waits for a complete replica on broker {brokers}");
+    if partitions.len() > 1 {
+        cause += &format!("; so do {} more partition(s)", partitions.len() - 1);
+    }
+    let hint = format!("start broker {brokers} with its disks; an unclean election can lose acknowledged records");
+    ElectionWait { cause, hint }
+}
