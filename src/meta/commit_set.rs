@@ -19,7 +19,8 @@ row! {
     struct CommitDefaults, enum CommitDefaultsField {
         /// The cluster has never promised that every in-sync replica syncs, so that is not its default.
         is_all_but_one: bool => AllButOne("all.but.one"),
-        /// Every voter of the quorum supported commit sets when all were last in contact.
+        /// Every voter of the quorum supported commit sets when all were last in contact, and the controller's own file does not
+        /// rule them out.
         have_voters_support: bool => VotersSupport("voters.support"),
     }
 }

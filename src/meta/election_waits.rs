@@ -1,6 +1,7 @@
 //! Says which brokers the partitions without a leader wait for, so that an operator starts one of them instead of forcing
 //! an election. This module is internal to kq's own crates, and is no interface.
 
+use super::image::PartitionImage;
 use super::{Image, NO_LEADER, directory};
 use crate::types::{NodeId, Partition, TopicId};
 use std::collections::BTreeMap;
@@ -13,9 +14,14 @@ pub struct ElectionWait {
 }
 
 impl Image {
+    /// The only replica of a partition stays its leader after a clean stop.
+    fn lacks_leader(&self, partition: &PartitionImage) -> bool {
+        partition.leader == NO_LEADER || self.broker(partition.leader).is_some_and(|broker| broker.fenced)
+    }
+
     /// The brokers whose return, with their disks, can give a partition a leader without a loss. Empty if it has a leader.
     pub(crate) fn awaited_brokers(&self, topic: TopicId, index: Partition) -> Vec<NodeId> {
-        let Some(partition) = self.partition(topic, index).filter(|known| known.leader == NO_LEADER) else {
+        let Some(partition) = self.partition(topic, index).filter(|known| self.lacks_leader(known)) else {
             return Vec::new();
         };
         let commit_set = self.commit_set(topic, index);
@@ -39,30 +45,37 @@ impl Image {
     pub(crate) fn election_waits(&self) -> Vec<ElectionWait> {
         let mut leaderless = Vec::new();
         for topic in self.topics() {
-            let indexes = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader == NO_LEADER);
+            let indexes = (0..).zip(&topic.partitions).filter(|(_, partition)| self.lacks_leader(partition));
             leaderless.extend(indexes.map(|(index, _)| (topic, index, self.awaited_brokers(topic.id, index))));
         }
         describe_waits(leaderless.iter().map(|(topic, index, brokers)| (topic.name.as_str(), *index, &brokers[..])))
     }
 }
 
-/// Takes partitions, each with the brokers that it waits for.
+/// Takes partitions without a leader, each with the brokers that it waits for.
 pub fn describe_waits<'a>(partitions: impl Iterator<Item = (&'a str, Partition, &'a [NodeId])>) -> Vec<ElectionWait> {
     let mut by_brokers: BTreeMap<&[NodeId], Vec<(&str, Partition)>> = BTreeMap::new();
-    for (topic, index, brokers) in partitions.filter(|(.., brokers)| !brokers.is_empty()) {
+    for (topic, index, brokers) in partitions {
         by_brokers.entry(brokers).or_default().push((topic, index));
     }
     by_brokers.into_iter().map(|(brokers, partitions)| describe(brokers, &partitions)).collect()
 }
 
 fn describe(brokers: &[NodeId], partitions: &[(&str, Partition)]) -> ElectionWait {
-    let brokers = brokers.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" or ");
     // An operator knows the names of the users' topics best.
     let (topic, index) = partitions.iter().find(|(topic, _)| !topic.starts_with('_')).unwrap_or(&partitions[0]);
-    let mut cause = format!("{topic}-{index} has no leader, and waits for a complete replica on broker {brokers}");
-    if partitions.len() > 1 {
-        cause += &format!("; so do {} more partition(s)", partitions.len() - 1);
+    let mut cause = format!("{topic}-{index} has no leader, and ");
+    let hint;
+    if brokers.is_empty() {
+        cause += "none of its replicas is known to have all acknowledged records";
+        hint = format!("if that lasts, `kq topic elect-leaders {topic} --type unclean` accepts the loss of any others");
+    } else {
+        let brokers = brokers.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" or ");
+        cause += &format!("waits for a complete replica on broker {brokers}");
+        hint = format!("run broker {brokers} on its former disks; an unclean election can lose acknowledged records");
     }
-    let hint = format!("start broker {brokers} with its disks; an unclean election can lose acknowledged records");
+    if partitions.len() > 1 {
+        cause += &format!("; the same holds for {} more partition(s)", partitions.len() - 1);
+    }
     ElectionWait { cause, hint }
 }

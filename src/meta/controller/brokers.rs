@@ -350,6 +350,12 @@ impl Controller {
         records
     }
 
+    /// Whether broker `id` has sent a heartbeat since broker `other` began to serve.
+    pub(super) fn has_outlived_start_of(&self, id: NodeId, other: NodeId) -> bool {
+        let sessions = self.sessions.get(&id).zip(self.sessions.get(&other));
+        sessions.is_some_and(|(own, other)| own.confirmed && own.last_contact > other.serving_since)
+    }
+
     /// Logs which brokers the elections wait for, once a broker with a candidate's log has waited longer than is usual.
     fn log_election_waits(&mut self, now: Millis, id: NodeId) {
         let usual_ms = self.settings.cluster.broker_session_timeout_ms;

@@ -36,7 +36,9 @@ impl Controller {
         }
         self.elections.set_final_ends(id, ends);
         // Leaders propose sets only while this is recorded, and give theirs up otherwise.
-        let have_voters_support = self.voter_without_commit_sets().is_none() && self.settings.cluster.is_cluster();
+        let have_voters_support = self.voter_without_commit_sets().is_none()
+            && self.settings.cluster.is_cluster()
+            && !self.has_own_unclean_elections();
         if have_voters_support != self.state.commit_defaults().have_voters_support {
             self.apply(vec![voters_support_record(have_voters_support)]);
         }

@@ -107,6 +107,13 @@ impl Controller {
             // logs.
             return Err(ErrorCode::LeaderNotAvailable);
         }
+        let is_in_commit_set = self.state.commit_set(assignment.topic, assignment.partition).contains(&id);
+        let has_other_leader = known.leader != NO_LEADER && known.leader != id;
+        if is_recreated && is_in_commit_set && has_other_leader && !self.has_outlived_start_of(known.leader, id) {
+            // The leader may have failed together with this broker, whose disk is then needed for the comparison. It may
+            // only be unmounted.
+            return Err(ErrorCode::LeaderNotAvailable);
+        }
         let rules = self.replication_policy(&name);
         let mut change =
             PartitionChangeBuilder::new(&self.state, (assignment.topic, assignment.partition), known, &rules);

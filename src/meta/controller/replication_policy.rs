@@ -20,6 +20,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const MIN_ISR: &str = declared!(Topic, "min.insync.replicas");
+const UNCLEAN_ELECTIONS: &str = declared!(Broker, "unclean.leader.election.enable");
 const MIN_ISR_FEATURE: &str = "kq.min.insync.replicas";
 const FLUSH_BEFORE_ACK_FEATURE: &str = "kq.acknowledged.on.disk";
 /// The `flush.messages` value at which records are flushed before they are acknowledged.
@@ -34,6 +35,10 @@ pub fn static_config_features(file: &BrokerSettings) -> [(String, i16, i16); 2] 
     let min_isr = i16::try_from(file.topic.min_insync_replicas).unwrap_or(i16::MAX);
     let on_disk = i16::from(file.topic.flush_messages == FLUSH_EVERY_MESSAGE);
     [(MIN_ISR_FEATURE.to_owned(), min_isr, min_isr), (FLUSH_BEFORE_ACK_FEATURE.to_owned(), on_disk, on_disk)]
+}
+
+fn flushes_every_message(value: &str) -> bool {
+    value.trim().parse() == Ok(FLUSH_EVERY_MESSAGE)
 }
 
 fn feature_level(features: &Features, feature: &str) -> Option<usize> {
@@ -114,19 +119,23 @@ impl Controller {
         }
     }
 
-    /// The topics that these changes may put in disk mode.
-    fn topics_set_to_disk_mode(&self, changes: &[ConfigChange]) -> Vec<&TopicImage> {
-        let by_file = || {
-            let flushes_before_ack =
-                |broker: &BrokerImage| feature_level(&broker.features, FLUSH_BEFORE_ACK_FEATURE) == Some(1);
-            self.settings.topic.flush_messages == FLUSH_EVERY_MESSAGE || self.state.brokers().any(flushes_before_ack)
-        };
-        let to_disk = |(name, value): &(String, Option<String>)| {
-            let is_one = |value: &str| value.trim().parse() == Ok(FLUSH_EVERY_MESSAGE);
-            FLUSH.contains(&name.as_str()) && value.as_deref().map_or_else(by_file, is_one)
-        };
+    /// Whether only the file of this controller, which is no broker, may allow unclean elections. Leaders cannot know of that.
+    pub(super) fn has_own_unclean_elections(&self) -> bool {
+        let is_overridden = self.state.overrides(ResourceType::Broker, "").contains_key(UNCLEAN_ELECTIONS);
+        self.settings.topic.unclean_leader_election_enable && !self.settings.cluster.roles.broker && !is_overridden
+    }
+
+    /// The topics whose flush setting these changes may replace with a value for which `is_wanted` holds. `None` stands for
+    /// the removal of an override.
+    fn topics_with_new_flush_setting(
+        &self,
+        changes: &[ConfigChange],
+        is_wanted: impl Fn(Option<&str>) -> bool,
+    ) -> Vec<&TopicImage> {
+        let matches =
+            |(name, value): &(String, Option<String>)| FLUSH.contains(&name.as_str()) && is_wanted(value.as_deref());
         let mut topics = Vec::new();
-        for change in changes.iter().filter(|change| change.values.iter().any(to_disk)) {
+        for change in changes.iter().filter(|change| change.values.iter().any(matches)) {
             let has_no_override =
                 |topic: &&TopicImage| !self.state.overrides(ResourceType::Topic, &topic.name).contains_key(FLUSH[0]);
             match change.resource {
@@ -137,22 +146,43 @@ impl Controller {
         topics
     }
 
-    /// Starts a new leader epoch wherever these changes end page-cache mode. A follower that has not read the change still
-    /// reports unsynced records as synced, and the new epoch keeps its fetches from counting.
+    /// The topics that these changes may put in disk mode.
+    fn topics_set_to_disk_mode(&self, changes: &[ConfigChange]) -> Vec<&TopicImage> {
+        let by_file = || {
+            let flushes_before_ack =
+                |broker: &BrokerImage| feature_level(&broker.features, FLUSH_BEFORE_ACK_FEATURE) == Some(1);
+            self.settings.topic.flush_messages == FLUSH_EVERY_MESSAGE || self.state.brokers().any(flushes_before_ack)
+        };
+        self.topics_with_new_flush_setting(changes, |value| value.map_or_else(by_file, flushes_every_message))
+    }
+
+    /// Starts a new leader epoch wherever these changes let a leader and a follower disagree on what a sync is. A follower in
+    /// page-cache mode reports unsynced records as synced, and the new epoch keeps those fetches from counting while only one
+    /// of the two has read the change.
     pub(super) fn fence_page_cache_followers(&self, changes: &[ConfigChange]) -> Vec<MetadataRecord> {
-        let mut records = Vec::new();
+        let mut fenced = BTreeSet::new();
         for topic in self.topics_set_to_disk_mode(changes) {
             let rules = self.replication_policy(&topic.name);
             let was_in_page_cache_mode =
                 |id: &NodeId| self.state.broker(*id).is_some_and(|broker| !rules.flushed_before_ack(broker));
             for (index, partition) in (0..).zip(&topic.partitions) {
-                let is_replicated = partition.leader != NO_LEADER && partition.replicas.len() > 1;
-                if is_replicated && partition.replicas.iter().any(was_in_page_cache_mode) {
-                    records.push(MetadataRecord::new_leader(topic.id, index, partition.leader));
+                if partition.replicas.len() > 1 && partition.replicas.iter().any(was_in_page_cache_mode) {
+                    fenced.insert((topic.id, index, partition.leader));
                 }
             }
         }
-        records
+
+        // In the other direction, only a leader that spares its own sync relies on those of its followers.
+        for topic in self.topics_with_new_flush_setting(changes, |value| !value.is_some_and(flushes_every_message)) {
+            for (index, partition) in (0..).zip(&topic.partitions) {
+                if !self.state.commit_set(topic.id, index).is_empty() {
+                    fenced.insert((topic.id, index, partition.leader));
+                }
+            }
+        }
+
+        let with_leader = fenced.into_iter().filter(|(.., leader)| *leader != NO_LEADER);
+        with_leader.map(|(topic, index, leader)| MetadataRecord::new_leader(topic, index, leader)).collect()
     }
 
     /// Rejects enabling flush-before-acknowledge while an ISR or ELR member that acknowledged without flushing is down.

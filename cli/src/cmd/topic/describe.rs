@@ -298,7 +298,8 @@ fn warn_of_down_brokers(ui: &Ui, kafka: &Kafka, lines: &[PartitionRow]) {
 }
 
 fn warn_of_awaited_brokers(ui: &Ui, lines: &[PartitionRow]) {
-    let partitions = lines.iter().map(|line| (line.topic.as_str(), line.partition.index, &line.eligible.awaited[..]));
+    let waiting = lines.iter().filter(|line| !line.eligible.awaited.is_empty());
+    let partitions = waiting.map(|line| (line.topic.as_str(), line.partition.index, &line.eligible.awaited[..]));
     for wait in describe_waits(partitions) {
         ui.warn(format!("{} (hint: {})", wait.cause, wait.hint));
     }

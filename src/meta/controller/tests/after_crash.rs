@@ -78,6 +78,29 @@ fn a_switch_to_disk_mode_starts_a_new_leader_epoch() {
     assert_eq!([10, 1].map(epochs_after), ["1/1", "0/0"]);
 }
 
+/// A leader that has not read the change would take such reports for the syncs that spare its own.
+#[test]
+fn a_switch_from_disk_mode_starts_a_new_leader_epoch_under_a_commit_set() {
+    let transcript = ScriptRunner::default().run_script(
+        "brokers 1 2 3; create t 1,2,3 flush.messages=1; commit-set 1,2,3; config t flush.messages=10; show t-0",
+    );
+    assert!(transcript.contains("t-0 leader 1 in 1/1"), "{transcript}");
+}
+
+/// The broker may only lack a mount, and its log may be the longest that is left.
+#[test]
+fn a_recreated_member_stays_in_the_commit_set_until_its_leader_is_known_to_live() {
+    let is_refused = |heartbeat: &str| {
+        let script = format!(
+            "register 1 dir=1; register 2 dir=2; register 3 dir=3; beat 1; beat 2; beat 3; \
+             create t 1,2,3 min.insync.replicas=2; commit-set 1,2,3; refuses 2; wait 100; register 2 dir=4 sets; beat 2; \
+             wait 100; {heartbeat}; place t-0 on=2 dir=4"
+        );
+        ScriptRunner::default().run_script(&script).contains("LEADER_NOT_AVAILABLE")
+    };
+    assert_eq!(["beat 3", "beat 1"].map(is_refused), [true, false]);
+}
+
 #[test]
 fn a_replica_that_has_not_crashed_leads_at_once() {
     assert_eq!(leader(&[&after_power_cut(2), &returns(1, "0:9"), "refuses 2; beat 3; wait 0"]), (Some(3), false));

@@ -3,7 +3,7 @@
 use crate::config::{BrokerSettings, parse_properties};
 use crate::error::ErrorCode;
 use crate::event::DisconnectReason;
-use crate::meta::commit_set::{FinalEnd, FinalEnds};
+use crate::meta::commit_set::{COMMIT_SETS_FEATURE, FinalEnd, FinalEnds, commit_set_record};
 use crate::meta::directory::LOST;
 use crate::meta::record::PartitionChangeRecord;
 use crate::meta::*;
@@ -97,6 +97,11 @@ impl ScriptRunner {
                 self.controller.activate(self.now, self.image.clone(), self.end);
             }
             "show" => self.show(words[0]),
+            "commit-set" => {
+                let (topic, index) = self.first_partition();
+                self.controller.apply(vec![commit_set_record(topic, index, &ids(words[0]))]);
+                self.commit();
+            }
             "register" => {
                 self.processes += 1;
                 let known = self.image.broker(id()).map_or(-1, |broker| broker.epoch);
@@ -110,6 +115,7 @@ impl ScriptRunner {
                         .map(|level| ("group.version".to_owned(), 0, number(level)))
                         .into_iter()
                         .chain(has("transactions").then(|| ("transaction.version".to_owned(), 0, 2)))
+                        .chain(has("sets").then(|| (COMMIT_SETS_FEATURE.to_owned(), 1, 1)))
                         .chain(has("share").then(|| ("share.version".to_owned(), 0, 1)))
                         .chain(value("file").into_iter().flat_map(|text| static_config_features(&file(text))))
                         .collect(),
