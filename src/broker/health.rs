@@ -113,7 +113,7 @@ impl HealthView<'_> {
         if self.state.settings.cluster.is_cluster() && self.status.is_ready() {
             problems.extend(self.contact_problems());
         }
-        problems.extend(self.replicas.stalled_writes_problem(self.state));
+        problems.extend(self.replicas.waiting_writes_problem(self.state));
         problems.extend(self.replicas.handover_warning(self.state));
         problems.extend(self.replicas.loss_problem(self.state));
         problems.extend(self.repairs.problems(self.state, self.replicas));

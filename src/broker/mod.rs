@@ -62,9 +62,7 @@ pub(crate) use context::{Cx, NodeState, cx};
 pub(crate) use continuation::to_mirrors;
 pub(crate) use coordinator::{GroupCoordinator, PartitionEnds, Tenure, Witnesses};
 pub(crate) use epoch_query::{EpochEnd, EpochQuery};
-pub(crate) use fetch::{
-    FetchPart, FollowerFetchRequest, OldReads, PendingFetch, ResponseFreshness, SentFetch, SyncedPart,
-};
+pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch, SyncedPart};
 pub(crate) use metadata_log::MetadataLog;
 pub(crate) use metrics::request_failure_note;
 pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};
@@ -73,7 +71,7 @@ pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, then, wait_
 pub(crate) use remote::{ReadFailure, ReadResult, RemoteLogManager};
 pub(crate) use replica_manager::{
     AppendInfo, AppendWait, BatchRejection, Damage, DelayedProducers, HostedReplica, IN_FLIGHT_WINDOW_MS, OffsetQueue,
-    ReplicaManager, TxnProducer, VerificationGuard, WaitFor, record_rejected_batch, validation_rules,
+    PassedGates, ReplicaManager, TxnProducer, VerificationGuard, WaitFor, record_rejected_batch, validation_rules,
 };
 pub(crate) use security::{Access, Caller};
 pub(crate) use share::dead_letter::{DEAD_LETTER_TIMEOUT_MS, DeadLetterBatch};

@@ -30,7 +30,7 @@ impl<D: Disk> StorageManager<D> {
     #[deprecated(note = "use `set_tuning` and `scale_checkpoint_interval`")]
     pub fn scale_bulk_thresholds(&mut self) {
         const DIVISOR: u64 = 64;
-        self.set_tuning(Tuning { bypass: Tuning::scaled_down(DIVISOR).bypass, ..Tuning::DEFAULT });
+        self.set_tuning(Tuning { bypass: Tuning::scaled(DIVISOR, DIVISOR).bypass, ..Tuning::DEFAULT });
         self.scale_checkpoint_interval();
     }
 }

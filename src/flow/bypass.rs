@@ -62,7 +62,7 @@ pub(crate) struct Bypass {
     loss_us: u64,
     paused_until_us: u64,
     is_bulk: bool,
-    /// The latency of a sync, whatever its size.
+    /// The latency of a sync, whatever its size. A period without appends forgets it, because the disk may change.
     fastest_round_us: Option<u64>,
     period_start_us: u64,
     period: Period,
@@ -103,6 +103,9 @@ impl Bypass {
 
         let period = std::mem::take(&mut self.period);
         self.period_start_us = ended_us;
+        if period.rounds == 0 {
+            self.fastest_round_us = None;
+        }
         self.is_bulk = period.load.bytes * 1_000_000 / period.length_us > tuning.bulk_rate;
         let is_large = period.load.bytes >= period.load.appends * tuning.append_bytes_min;
         match self.baseline {

@@ -1,129 +1,177 @@
-//! [`Pace`]: limits the heavy producers of one broker's replicas, so that those gain on their leader.
+//! [`Pace`]: makes heavy producers give way to a broker that is behind with the records that have left the window.
 //!
-//! - While commits are overdue because of that broker, producers get half of what it stores.
-//! - While it is behind although no commit waits for it, and gains slowly or not at all, they get half of their own rate. A
-//!   broker that could not gain even then is not waited for.
+//! A broker that falls half a second behind gets a credit, which appends use up and its syncs return. Producers wait while it
+//! is used up. If that lasts, or the broker has to catch up, they get half of their rate. A broker that does not gain even
+//! then holds back only the partitions whose commits wait for it, and one that makes no progress holds back none.
 
+use super::rate::Rate;
 use super::{Tuning, Turns};
 use crate::types::{ConnId, Millis};
 
-/// Producers give way for this many periods, except the last, in which the requests that have waited fill the window. The
-/// next one shows what rate they would have now.
-const GIVE_WAY_PERIODS: u32 = 10;
-
-/// What one broker has done with this leader's records in a period. All are bytes.
+/// What a scan has found of one broker, in the partitions that this one leads.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Replicated {
-    pub offered: u64,
+    /// The bytes that have left the window since the last scan, and those that the broker has synced.
+    pub released: u64,
     pub stored: u64,
+    /// The bytes that it has yet to sync.
     pub lag: u64,
-    /// The part of the lag that is outside the ISRs.
-    pub lag_out_of_sync: u64,
-    /// The part of `stored` in partitions whose commits were overdue all through the period, if there are any.
-    pub stored_overdue: Option<u64>,
+    /// It lacks records that had left the window at the last scan.
+    pub is_late: bool,
+    /// It does so in a partition whose ISR it has to join, so it has no credit.
+    pub is_catching_up: bool,
+}
+
+/// The partitions whose producers give way.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Scope {
+    #[default]
+    None,
+    Overdue,
+    All,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
     pub turns: Turns,
-    /// What the broker stores in a period. Long syncs end in only some of them, so it is a moving average.
-    stored: u64,
-    /// What it has lately stored in a period of the overdue partitions. It is 0 for one that hangs, whatever it stored before.
-    drained: u64,
-    /// The periods since it has stored any of that. A large batch or a long sync can take several.
-    idle_periods: u64,
-    /// While producers give way: what they had appended in a period, and the number of periods that are left.
-    giving_way: Option<(u64, u32)>,
-    /// What producers may append in a period. 0 if there is no limit.
+    /// The producers' own rate. While they wait here, it can only rise.
+    offered: Rate,
+    delayed_at: Millis,
+    /// It is measured from one progress to the next, because a sync may span several scans.
+    stored: Rate,
+    progressed_at: Millis,
+    /// Without progress by this time, the broker is too slow to be waited for.
+    progress_due_at: Millis,
+    /// Since when the broker has had a credit, and since when that has been used up.
+    credit_since: Option<Millis>,
+    overdrawn_since: Option<Millis>,
+    scope: Scope,
+    updated_at: Millis,
+    /// What producers may append in a period, beyond the credit.
     limit: u64,
     /// What they may append now, times the length of a period.
-    credit: i64,
-    credited_at: Millis,
+    tokens: i64,
+    refilled_at: Millis,
 }
 
 impl Pace {
-    pub fn end_period(&mut self, period: Replicated, tuning: &Tuning) {
-        self.stored = if self.stored == 0 { period.stored } else { (self.stored + period.stored) / 2 };
-        match period.stored_overdue {
-            Some(bytes) => self.note_drained(bytes, tuning),
-            None => {
-                self.drained = 0;
-                self.idle_periods = 0;
-            }
-        }
+    /// Sets the limit until the next scan, and renews the allowances of light clients.
+    pub fn update(&mut self, now: Millis, found: Replicated, tuning: &Tuning) {
+        self.measure(now, found, tuning);
 
-        let is_behind = period.lag_out_of_sync > tuning.light_bytes || period.lag > self.stored;
-        let gains_slowly = period.offered > tuning.floor_bytes / 2 && period.offered > self.stored / 3 * 2;
-        let can_gain = self.stored > period.offered / 2;
-        let wanted = match self.giving_way {
-            // Large batches make single periods uneven, so only a clear drop ends it early.
-            Some((full, periods)) => (periods > 1 && self.stored > full / 4).then(|| (full, periods - 1)),
-            None => (gains_slowly && can_gain).then_some((period.offered, GIVE_WAY_PERIODS)),
-        };
-        self.giving_way = wanted.filter(|_| is_behind);
-    }
+        let credit = self.offered.bytes_in(tuning.credit_ms, tuning).max(tuning.floor_bytes);
+        self.update_credit(now, found, credit, tuning);
 
-    fn note_drained(&mut self, bytes: u64, tuning: &Tuning) {
-        if bytes > 0 {
-            self.drained = bytes.div_ceil(1 + std::mem::take(&mut self.idle_periods));
-        } else if (self.idle_periods + 1) as Millis * tuning.period_ms < tuning.lasting_ms {
-            self.idle_periods += 1;
+        // While its rounds grow, a disk writes much more than its syncs report. So its rate counts only after a while.
+        let age_ms = |since: Option<Millis>| since.map_or(0, |since| now - since);
+        let stores_half = self.stored.bytes > self.offered.bytes / 2;
+        let does_credit_suffice = age_ms(self.overdrawn_since) < tuning.period_ms
+            && (stores_half || age_ms(self.credit_since) < tuning.lasting_ms);
+        let may_gain = stores_half || age_ms(self.overdrawn_since) < tuning.lasting_ms;
+
+        let had_limit = self.limit > 0;
+        (self.scope, self.limit) = if self.credit_since.is_none() || now > self.progress_due_at {
+            (Scope::None, 0)
+        } else if does_credit_suffice && !found.is_catching_up {
+            (Scope::All, 0)
+        } else if may_gain {
+            (Scope::All, self.offered.bytes.max(self.stored.bytes).max(tuning.floor_bytes) / 2)
         } else {
-            self.drained = 0;
+            (Scope::Overdue, self.stored.bytes.max(tuning.floor_bytes) / 2)
+        };
+        if self.limit == 0 || !had_limit {
+            self.tokens = credit.saturating_sub(found.lag) as i64 * tuning.period_ms;
+            self.refilled_at = now;
         }
-    }
-
-    pub fn is_giving_way(&self) -> bool {
-        self.giving_way.is_some()
-    }
-
-    pub fn makes_progress(&self) -> bool {
-        self.drained > 0
-    }
-
-    pub fn is_limiting(&self) -> bool {
-        self.limit > 0
-    }
-
-    /// Sets the limit until the next call, and renews the allowances of light clients.
-    pub fn update(&mut self, now: Millis, delays_commits: bool, tuning: &Tuning) {
-        // A long latency alone makes commits overdue, and halving would then never end.
-        let draining = (delays_commits && self.makes_progress()).then(|| self.drained.max(tuning.floor_bytes / 2));
-        let giving_way = self.giving_way.and_then(|(full, periods)| (periods > 1).then_some(full));
-        let full = [draining, giving_way].into_iter().flatten().min();
-        if self.limit == 0 {
-            self.credit = 0;
-            self.credited_at = now;
-        }
-        self.limit = full.unwrap_or(0) / 2;
         self.turns.renew_allowances();
     }
 
-    /// Counts bytes that were appended under the limit. Light clients leave no debt for longer than a period.
-    pub fn charge(&mut self, bytes: u64, tuning: &Tuning) {
-        let debt_max = self.limit.max(bytes) as i64 * tuning.period_ms;
-        self.credit = (self.credit - bytes as i64 * tuning.period_ms).max(-debt_max);
+    /// A credit begins when the broker is behind, and ends when producers no longer reach it.
+    fn update_credit(&mut self, now: Millis, found: Replicated, credit: u64, tuning: &Tuning) {
+        let lag_max = self.stored.bytes_in(tuning.slow_ms, tuning).max(tuning.floor_bytes);
+        if found.is_catching_up || (found.is_late && found.lag > lag_max) {
+            self.credit_since.get_or_insert(now);
+        }
+        let Some(credit_since) = self.credit_since else { return };
+        if found.is_catching_up || found.lag > credit {
+            self.overdrawn_since.get_or_insert(now);
+            return;
+        }
+        self.overdrawn_since = None;
+        if now - self.delayed_at.max(credit_since) > tuning.period_ms {
+            self.credit_since = None;
+        }
     }
 
-    pub fn free_bytes(&mut self, now: Millis, tuning: &Tuning) -> u64 {
-        if self.limit == 0 {
+    fn measure(&mut self, now: Millis, found: Replicated, tuning: &Tuning) {
+        if !self.turns.is_empty() {
+            self.delayed_at = now;
+        }
+        if self.scope == Scope::All && self.delayed_at >= self.updated_at {
+            self.offered.bytes = self.offered.bytes.max(self.stored.bytes);
+        } else {
+            self.offered.add(found.released, now - self.updated_at, tuning.credit_ms, tuning);
+        }
+        self.updated_at = now;
+        if found.stored == 0 && found.lag > 0 {
+            return;
+        }
+
+        self.stored.add(found.stored, now - self.progressed_at, tuning.period_ms, tuning);
+        self.progressed_at = now;
+        // Its next sync covers its lag and a credit at most, which it must store at half of the producers' rate.
+        let lag_ms = found.lag.saturating_mul(tuning.period_ms as u64) / self.offered.bytes.max(1);
+        let needed_ms = 2 * (lag_ms.min(tuning.lasting_ms as u64) as Millis + tuning.credit_ms);
+        self.progress_due_at = now + needed_ms.min(tuning.lasting_ms);
+    }
+
+    pub fn scope(&self) -> Scope {
+        self.scope
+    }
+
+    /// Whether a connection's request has to wait for its turn. If not, it is charged.
+    pub fn must_wait(&mut self, now: Millis, conn: ConnId, bytes: u64, tuning: &Tuning) -> bool {
+        let is_congested = !self.turns.is_empty() || self.free_bytes(now, tuning) == 0;
+        let must_wait =
+            is_congested && !self.turns.may_pass(conn, bytes, tuning.light_bytes, tuning.floor_bytes.max(self.limit));
+        if must_wait {
+            self.delayed_at = now;
+        } else {
+            self.charge(bytes, tuning);
+        }
+        must_wait
+    }
+
+    /// The token of the next request whose turn has come.
+    pub fn take_next(&mut self, now: Millis, tuning: &Tuning) -> Option<u64> {
+        if self.turns.is_empty() || self.free_bytes(now, tuning) == 0 {
+            return None;
+        }
+        let (token, bytes) = self.turns.take_next()?;
+        self.charge(bytes, tuning);
+        Some(token)
+    }
+
+    /// When the next request may have its turn, unless that depends on the next scan.
+    pub fn free_at(&self) -> Option<Millis> {
+        let debt_ms = (-self.tokens).max(0).checked_div(self.limit as Millis)?;
+        Some(self.refilled_at + 1 + debt_ms)
+    }
+
+    /// Light clients leave no debt for longer than a period.
+    fn charge(&mut self, bytes: u64, tuning: &Tuning) {
+        let debt_max = self.limit.max(bytes) as i64 * tuning.period_ms;
+        self.tokens = (self.tokens - bytes as i64 * tuning.period_ms).max(-debt_max.max(-self.tokens));
+    }
+
+    fn free_bytes(&mut self, now: Millis, tuning: &Tuning) -> u64 {
+        if self.scope == Scope::None {
             return u64::MAX;
         }
         let limit = self.limit as i64;
-        self.credit = (self.credit + limit * (now - self.credited_at)).min(limit * tuning.queue_ms);
-        self.credited_at = now;
-        (self.credit.max(0) as u64).div_ceil(tuning.period_ms as u64)
-    }
-
-    /// When the next request may have its turn.
-    pub fn free_at(&self) -> Millis {
-        self.credited_at + 1 + (-self.credit).max(0) / self.limit.max(1) as Millis
-    }
-
-    /// Whether a connection's request has to wait for its turn.
-    pub fn must_wait(&mut self, now: Millis, conn: ConnId, bytes: u64, tuning: &Tuning) -> bool {
-        let is_congested = !self.turns.is_empty() || self.free_bytes(now, tuning) == 0;
-        is_congested && !self.turns.may_pass(conn, bytes, tuning.light_bytes, tuning.floor_bytes.max(self.limit))
+        self.tokens = (self.tokens + limit * (now - self.refilled_at)).min(self.tokens.max(limit * tuning.queue_ms));
+        self.refilled_at = now;
+        (self.tokens.max(0) as u64).div_ceil(tuning.period_ms as u64)
     }
 }
 
@@ -133,55 +181,67 @@ mod tests {
 
     const TUNING: &Tuning = &Tuning::DEFAULT;
     const MB: u64 = 1_000_000;
+    const SCANS: u64 = 400;
 
-    /// The megabytes that producers may append in the next period, after one with these rates and a long lag.
-    fn limit_after(pace: &mut Pace, offered: u64, stored: u64, delays_commits: bool) -> u64 {
-        let offered = offered * MB;
-        let stored = stored * MB;
-        let lag = 1_000 * MB;
-        let stored_overdue = delays_commits.then_some(stored);
-        pace.end_period(Replicated { offered, stored, lag, stored_overdue, lag_out_of_sync: 0 }, TUNING);
-        pace.update(0, delays_commits, TUNING);
-        pace.limit / MB
-    }
-
-    #[test]
-    fn producers_give_way_only_if_that_is_needed_and_helps() {
-        for (stored, limit) in [(0, 0), (14, 0), (20, 15), (30, 15), (40, 15), (50, 0)] {
-            assert_eq!(limit_after(&mut Pace::default(), 30, stored, false), limit, "at {stored} MB/s");
-        }
-    }
-
-    #[test]
-    fn producers_keep_half_of_their_rate_for_any_length_of_time() {
+    /// Runs producers that offer 30 MB a second against a broker with this rate and lag. Returns the producers' rate and the
+    /// largest lag after the first seconds, both in MB.
+    fn run(broker_rate: u64, mut lag: u64) -> (u64, u64) {
+        let in_scan = |rate: u64| rate * TUNING.queue_ms as u64 / 1_000;
         let mut pace = Pace::default();
-        let mut offered = 30;
-        for _ in 0..100 {
-            offered = Some(limit_after(&mut pace, offered, 30, false)).filter(|limit| *limit > 0).unwrap_or(30);
-            assert!(offered >= 15);
+        let mut total = 0;
+        let mut lag_max = 0;
+        for scan in 1..=SCANS {
+            let now = scan as Millis * TUNING.queue_ms;
+            let mut released = 0;
+            while released < in_scan(30 * MB)
+                && (pace.scope() != Scope::All || !pace.must_wait(now - 1, ConnId(1), MB / 10, TUNING))
+            {
+                released += MB / 10;
+            }
+            let stored = in_scan(broker_rate * MB).min(lag + released);
+            let is_late = stored < lag;
+            lag = lag + released - stored;
+            let found = Replicated { released, stored, lag, is_late, is_catching_up: false };
+            pace.update(now, found, TUNING);
+            total += released;
+            lag_max = if scan > SCANS / 2 { lag_max.max(lag) } else { 0 };
+        }
+        (total / in_scan(SCANS * MB), lag_max / MB)
+    }
+
+    #[test]
+    fn a_slower_broker_stays_within_about_half_a_second() {
+        let (rate, lag) = run(20, 0);
+        assert!((17..=20).contains(&rate) && lag <= 12, "{rate} MB/s, {lag} MB");
+    }
+
+    #[test]
+    fn a_broker_that_is_far_behind_catches_up() {
+        let (rate, lag) = run(30, 300 * MB);
+        assert!(rate >= 24 && lag <= 15, "{rate} MB/s, {lag} MB");
+    }
+
+    #[test]
+    fn nobody_gives_way_if_that_is_needless_or_in_vain() {
+        for broker_rate in [0, 3, 10, 70] {
+            assert!(run(broker_rate, 300 * MB).0 >= 27, "at {broker_rate} MB/s");
         }
     }
 
     #[test]
-    fn overdue_commits_are_followed_while_they_advance() {
-        let pace = &mut Pace::default();
-        assert_eq!([8, 0, 0, 12, 0, 0, 0].map(|stored| limit_after(pace, 100, stored, true)), [4, 4, 4, 2, 2, 2, 0]);
-    }
-
-    #[test]
-    fn a_follower_that_hangs_slows_nobody_down() {
-        let pace = &mut Pace::default();
-        limit_after(pace, 100, 1, false);
-        pace.update(0, true, TUNING);
-        assert!(!pace.is_limiting());
-        assert_eq!(limit_after(pace, 100, 0, true), 0);
+    fn a_broker_that_hangs_holds_nobody_back() {
+        let mut pace = Pace::default();
+        let found = Replicated { released: 4 * MB, stored: MB, lag: 1_000 * MB, is_late: true, is_catching_up: false };
+        pace.update(TUNING.queue_ms, found, TUNING);
+        assert_eq!(pace.scope(), Scope::All);
+        pace.update(2 * TUNING.queue_ms + TUNING.lasting_ms, Replicated { stored: 0, ..found }, TUNING);
+        assert_eq!(pace.scope(), Scope::None);
     }
 
     #[test]
     fn the_limit_holds_for_requests_of_any_size() {
         for request_bytes in [16_000, MB] {
-            let mut pace = Pace::default();
-            limit_after(&mut pace, 30, 30, false);
+            let mut pace = Pace { scope: Scope::All, limit: 15 * MB, ..Pace::default() };
             let mut total = 0;
             for now in 0..10_000 {
                 while pace.free_bytes(now, TUNING) > 0 {

@@ -17,8 +17,12 @@ pub struct Tuning {
     pub period_ms: Millis,
     /// For how long a sign of live traffic or of a full link counts. Periodic jobs run about this often.
     pub memory_ms: Millis,
-    /// A commit that waits longer is overdue. No window explains that, because it is over three times `queue_ms`.
+    /// A commit that waits longer is overdue, and a replica is behind. No window explains that, because it is over three
+    /// times `queue_ms`.
     pub slow_ms: Millis,
+    /// A broker that is behind may lack what producers append in this time. At half of their rate, it syncs that in about
+    /// `slow_ms`.
+    pub credit_ms: Millis,
     /// A fault that lasts this long is reported or acted on. It spans a heartbeat, so two reports must agree. A follower
     /// that stores nothing for so long is not waited for.
     pub lasting_ms: Millis,
@@ -27,8 +31,36 @@ pub struct Tuning {
     /// The unsynced bytes that a directory may hold while commits go on without it. Linux blocks writers at about a fifth of
     /// the memory, and a slow volume syncs this much in 10 s.
     pub backlog_bytes_max: u64,
+    /// A log in page-cache mode is synced once it has this much. That is just too much for the write-ahead log.
+    pub page_cache_sync_bytes: u64,
+    /// The number of commit waits whose median counts. It takes more than half of them to make one.
+    pub wait_samples: usize,
+    /// A slow broker takes this many times as long as a peer.
+    pub slow_factor: Millis,
+    /// The highest load on a disk that is like a peer's. Replicas store the same bytes, so this allows only for reports from
+    /// different times, and a broker that catches up counts as busy.
+    pub like_load_percent: u64,
+    /// A consumer that lags by this much reads old records. While it takes turns, its responses are no larger.
+    pub old_read_bytes: u64,
+    /// One in this many consumers of old records has a turn, which is their guaranteed share.
+    pub consumers_per_turn: usize,
+    /// A turn ends after this time, because its consumer may not be reading.
+    pub turn_ms: Millis,
     pub gather: GatherTuning,
     pub bypass: BypassTuning,
+    pub spacing: SpacingTuning,
+}
+
+/// When a round is sparse, and how long the next one waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SpacingTuning {
+    /// The time from the start of a sparse round to the start of the next.
+    pub interval_us: u64,
+    /// A sparse round syncs at most this many logs, while at least that many are being written.
+    pub synced_logs_max: usize,
+    pub written_logs_min: usize,
+    /// For this many rounds after a job had to wait, a pause is likely to let the next round serve more.
+    pub overlap_rounds: u32,
 }
 
 /// How long syncs wait for a larger round.
@@ -85,9 +117,17 @@ impl Tuning {
         period_ms: 1_000,
         memory_ms: 60_000,
         slow_ms: 500,
+        credit_ms: 300,
         lasting_ms: 3_000,
         idle_rate: 3_000_000,
         backlog_bytes_max: 256 << 20,
+        page_cache_sync_bytes: 160 << 10,
+        wait_samples: 5,
+        slow_factor: 5,
+        like_load_percent: 125,
+        old_read_bytes: 3_200 << 10,
+        consumers_per_turn: 8,
+        turn_ms: 300,
         gather: GatherTuning {
             wait_ms_max: 40,
             quiet_ms: 10,
@@ -109,39 +149,46 @@ impl Tuning {
             round_bytes_min: 64 << 10,
             bulk_rate: 20 << 20,
         },
+        spacing: SpacingTuning { interval_us: 800, synced_logs_max: 4, written_logs_min: 32, overlap_rounds: 32 },
     };
 
-    /// The same rules for a simulation, with all times and sizes divided by `divisor`. Loads are that much lighter, too.
-    pub fn scaled_down(divisor: u64) -> Tuning {
-        let Tuning { gather, bypass, .. } = Tuning::DEFAULT;
-        let time = |ms: Millis| (ms / divisor as Millis).max(1);
+    /// The same rules for a simulation, with all times and all sizes divided.
+    pub fn scaled(time_divisor: u64, size_divisor: u64) -> Tuning {
+        let full = Tuning::DEFAULT;
+        let time = |ms: Millis| (ms / time_divisor as Millis).max(1);
         Tuning {
-            queue_ms: time(Tuning::DEFAULT.queue_ms),
-            floor_bytes: Tuning::DEFAULT.floor_bytes / divisor,
-            window_bytes_max: Tuning::DEFAULT.window_bytes_max / divisor,
-            light_bytes: Tuning::DEFAULT.light_bytes / divisor,
-            period_ms: time(Tuning::DEFAULT.period_ms),
-            memory_ms: time(Tuning::DEFAULT.memory_ms),
-            slow_ms: time(Tuning::DEFAULT.slow_ms),
-            lasting_ms: time(Tuning::DEFAULT.lasting_ms),
-            idle_rate: Tuning::DEFAULT.idle_rate / divisor,
-            backlog_bytes_max: Tuning::DEFAULT.backlog_bytes_max / divisor,
+            queue_ms: time(full.queue_ms),
+            floor_bytes: full.floor_bytes / size_divisor,
+            window_bytes_max: full.window_bytes_max / size_divisor,
+            light_bytes: full.light_bytes / size_divisor,
+            period_ms: time(full.period_ms),
+            memory_ms: time(full.memory_ms),
+            slow_ms: time(full.slow_ms),
+            credit_ms: time(full.credit_ms),
+            lasting_ms: time(full.lasting_ms),
+            idle_rate: full.idle_rate * time_divisor / size_divisor,
+            backlog_bytes_max: full.backlog_bytes_max / size_divisor,
+            page_cache_sync_bytes: full.page_cache_sync_bytes / size_divisor,
+            old_read_bytes: full.old_read_bytes / size_divisor,
+            turn_ms: time(full.turn_ms),
             gather: GatherTuning {
-                wait_ms_max: time(gather.wait_ms_max),
-                quiet_ms: time(gather.quiet_ms),
-                round_bytes_max: gather.round_bytes_max / divisor,
-                log_bytes_max: gather.log_bytes_max / divisor,
-                ..gather
+                wait_ms_max: time(full.gather.wait_ms_max),
+                quiet_ms: time(full.gather.quiet_ms),
+                round_bytes_max: full.gather.round_bytes_max / size_divisor,
+                log_bytes_max: full.gather.log_bytes_max / size_divisor,
+                ..full.gather
             },
             bypass: BypassTuning {
-                period_us: bypass.period_us / divisor,
-                pause_us: bypass.pause_us / divisor,
-                append_bytes_min: bypass.append_bytes_min / divisor,
-                queued_bytes_min: bypass.queued_bytes_min / divisor,
-                round_bytes_min: bypass.round_bytes_min / divisor,
-                bulk_rate: bypass.bulk_rate / divisor,
-                ..bypass
+                period_us: full.bypass.period_us / time_divisor,
+                pause_us: full.bypass.pause_us / time_divisor,
+                append_bytes_min: full.bypass.append_bytes_min / size_divisor,
+                queued_bytes_min: full.bypass.queued_bytes_min / size_divisor,
+                round_bytes_min: full.bypass.round_bytes_min / size_divisor,
+                bulk_rate: full.bypass.bulk_rate * time_divisor / size_divisor,
+                ..full.bypass
             },
+            spacing: SpacingTuning { interval_us: full.spacing.interval_us / time_divisor, ..full.spacing },
+            ..full
         }
     }
 

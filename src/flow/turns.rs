@@ -2,18 +2,23 @@
 //!
 //! While others wait, each connection may still append a little. So only the clients that cause the queue wait in it.
 
-use crate::types::ConnId;
+use crate::types::{ConnId, LogId};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub(crate) struct Turns {
     /// What each connection has asked to append out of turn, since the allowances were renewed.
     excess_bytes: BTreeMap<ConnId, u64>,
-    /// The sizes of the requests by their tokens, in the order in which they would end if all connections got bytes at the
-    /// same rate.
-    waiting: BTreeMap<(u64, u64), u64>,
+    /// The requests by their tokens, in the order in which they would end if all connections got bytes at the same rate.
+    waiting: BTreeMap<(u64, u64), Request>,
     /// The bytes that a connection which always waits would have got that way.
     fair_bytes: u64,
+}
+
+#[derive(Debug)]
+struct Request {
+    bytes: u64,
+    logs: Vec<LogId>,
 }
 
 impl Turns {
@@ -33,15 +38,20 @@ impl Turns {
         self.excess_bytes.clear();
     }
 
-    pub fn enqueue(&mut self, token: u64, bytes: u64) {
-        self.waiting.insert((self.fair_bytes + bytes, token), bytes);
+    pub fn enqueue(&mut self, token: u64, bytes: u64, logs: Vec<LogId>) {
+        self.waiting.insert((self.fair_bytes + bytes, token), Request { bytes, logs });
     }
 
-    /// The token of the next request, if any bytes are free. It may be larger than those.
-    pub fn take_next(&mut self, free_bytes: &mut u64) -> Option<u64> {
-        let ((_, token), bytes) = self.waiting.first_entry().filter(|_| *free_bytes > 0)?.remove_entry();
-        *free_bytes = free_bytes.saturating_sub(bytes);
+    /// The token and the size of the next request.
+    pub fn take_next(&mut self) -> Option<(u64, u64)> {
+        let ((_, token), Request { bytes, .. }) = self.waiting.pop_first()?;
         self.fair_bytes += bytes / (self.waiting.len() as u64 + 1);
-        Some(token)
+        Some((token, bytes))
+    }
+
+    /// Takes the tokens of the requests that have a batch for one of the chosen logs.
+    pub fn take_for_logs(&mut self, is_chosen: impl Fn(LogId) -> bool) -> Vec<u64> {
+        let taken = self.waiting.extract_if(.., |_, request| request.logs.iter().any(|log| is_chosen(*log)));
+        taken.map(|((_, token), _)| token).collect()
     }
 }

@@ -11,6 +11,8 @@ pub(crate) struct CongestionWindow {
     measurement: Measurement,
     /// The shortest measurement, which is the part of the delay that no smaller window removes.
     shortest_ms: Option<Millis>,
+    /// When the window last began at the floor, to find the shortest measurement.
+    restarted_at: Millis,
 }
 
 /// Times the bytes that were queued at one moment.
@@ -33,10 +35,13 @@ impl CongestionWindow {
 
     #[inline]
     pub fn add(&mut self, now: Millis, bytes: u64, tuning: &Tuning) {
+        let was_idle = self.queued_bytes == 0 && now - self.measurement.since > tuning.period_ms;
+        if was_idle || now - self.restarted_at > tuning.memory_ms {
+            self.limit_bytes = 0;
+            self.shortest_ms = None;
+            self.restarted_at = now;
+        }
         if self.queued_bytes == 0 {
-            if now - self.measurement.since > tuning.period_ms {
-                self.limit_bytes = 0;
-            }
             self.measurement = Measurement { since: now, ..Measurement::default() };
         }
         self.queued_bytes += bytes;
@@ -100,6 +105,17 @@ mod tests {
         assert_eq!(fill(window, now, 0, 20_000) / 20_000, 150);
         assert_eq!(fill(window, now, 0, 100), TUNING.floor_bytes);
         assert_eq!(fill(window, now, 1, 1_000_000), TUNING.window_bytes_max);
+    }
+
+    #[test]
+    fn a_latency_that_has_grown_is_learned_anew() {
+        let window = &mut CongestionWindow::default();
+        let now = &mut 0;
+        fill(window, now, 1, 100_000);
+        while *now < TUNING.memory_ms {
+            fill(window, now, 160, 100_000);
+        }
+        assert!(fill(window, now, 160, 100_000) > 10_000_000);
     }
 
     #[test]

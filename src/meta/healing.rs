@@ -19,9 +19,6 @@ row! {
     }
 }
 
-/// A slow broker takes this many times as long as a peer.
-pub(crate) const SLOW_FACTOR: Millis = 5;
-
 /// The size of an ISR that does not need a slow replica.
 pub(crate) fn isr_size_without_slow(min_isr: usize) -> usize {
     min_isr.max(2)
@@ -61,6 +58,8 @@ pub(crate) struct HealthReport {
     pub round_trips_ms: BTreeMap<NodeId, Millis>,
     /// The same for this broker's own disk, in the partitions that it leads.
     pub own_wait_ms: Option<Millis>,
+    /// For how long its oldest unsynced records have waited for their disk, in all replicated partitions.
+    pub sync_wait_ms: Millis,
     /// The replicas with known damage.
     pub damaged: BTreeSet<(TopicId, Partition)>,
     /// The local bytes of the largest replicas.
@@ -82,6 +81,7 @@ pub(crate) struct HealthReport {
 pub(crate) struct MovedBytes {
     /// Received and appended.
     pub written: u64,
+    /// Only controllers of earlier releases use it.
     pub sent: u64,
     /// Appended, or loaded for fetches. While a log directory is slow, the much faster ones do not count.
     pub disk: u64,

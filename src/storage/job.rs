@@ -24,9 +24,6 @@ use crate::types::FileRange;
 use crate::types::LogId;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-const SPARSE_ROUND_LOGS: std::ops::RangeInclusive<usize> = 1..=4;
-const MANY_LOGS: usize = 32;
-
 /// The queue that a job belongs to. The numbers are log directory indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Worker {
@@ -304,11 +301,12 @@ impl<D: Disk> JobResult<D> {
         matches!(&self.0, Outcome::LookedUp(lookup) if matches!(**lookup, Lookup::Locate { .. }))
     }
 
-    /// Whether the job was a round of group commit for a few of the many logs that are being written.
+    /// It is empty unless the job was a round of group commit.
     #[doc(hidden)]
-    pub fn is_sparse_round(&self) -> bool {
-        let Outcome::Flushed(result) = &self.0 else { return false };
-        SPARSE_ROUND_LOGS.contains(&result.synced.len()) && result.wal.as_ref().is_some_and(|wal| wal.logs >= MANY_LOGS)
+    pub fn round_size(&self) -> crate::flow::RoundSize {
+        let Outcome::Flushed(result) = &self.0 else { return Default::default() };
+        let written_logs = result.wal.as_ref().map_or(0, |wal| wal.logs);
+        crate::flow::RoundSize { synced_logs: result.synced.len(), written_logs }
     }
 
     /// For a round of group commit: the directory index and the duration in microseconds.

@@ -17,26 +17,7 @@ pub struct Known {
     percent: f64,
 }
 
-pub const KNOWN: &[Known] = &[
-    Known {
-        name: "a follower that hangs costs heavy acks=1 producers a third of their rate or more",
-        run: "hung-follower:33",
-        sign: "a hung follower leaves acks=1 less than two thirds",
-        percent: 12.5,
-    },
-    Known {
-        name: "a replica gains too slowly on a leader whose link is full of large batches",
-        run: "busy-rejoin:63",
-        sign: "the broker does not rejoin in time behind a full link",
-        percent: 4.0,
-    },
-    Known {
-        name: "a leader with a full link is demoted, because its peers send more than half as much with ease",
-        run: "busy-rejoin:59",
-        sign: "its records took long to reach each of its followers",
-        percent: 6.0,
-    },
-];
+pub const KNOWN: &[Known] = &[];
 
 impl Known {
     pub fn preset(&self) -> &'static str {

@@ -103,7 +103,7 @@ impl Driver {
         let mut manager = load(&disks).expect("empty disks");
         manager.limit_write_ahead_log(limit_bytes);
         manager.scale_checkpoint_interval();
-        manager.set_tuning(Tuning::scaled_down(TUNING_DIVISOR));
+        manager.set_tuning(Tuning::scaled(TUNING_DIVISOR, TUNING_DIVISOR));
         let jobs = Vec::new();
         let logs = Vec::new();
         let errors = Vec::new();

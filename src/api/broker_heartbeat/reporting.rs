@@ -44,6 +44,7 @@ message! {
         final_ends: Vec<FinalLogEnd> [0.., tag 8],
         // -1 if it is unknown.
         own_wait_ms: i64 [0.., tag 9, default -1],
+        sync_wait_ms: i64 [0.., tag 10],
     }
     struct CommitSetProposal {
         topic_id: Uuid [0..],
@@ -155,6 +156,7 @@ impl<'a> Health<'a> {
         Health {
             commit_sets: commit_sets.collect(),
             final_ends: final_ends.collect(),
+            sync_wait_ms: report.sync_wait_ms,
             own_wait_ms: report.own_wait_ms.unwrap_or(-1),
             dirs: dirs.collect(),
             unreachable_leaders: report.unreachable.clone(),
@@ -224,6 +226,7 @@ impl<'a> Health<'a> {
         HealthReport {
             commit_sets: commit_sets.collect(),
             final_ends: final_ends.collect_map(),
+            sync_wait_ms: self.sync_wait_ms,
             own_wait_ms: (self.own_wait_ms >= 0).then_some(self.own_wait_ms),
             dirs: dirs.collect(),
             unreachable: self.unreachable_leaders,

@@ -42,7 +42,6 @@ pub(super) fn handle(
             epoch: part.current_leader_epoch,
             start: part.log_start_offset,
             known_offsets: (part.high_watermark, part.log_start_offset),
-            known_synced_by_all: None,
             max_bytes: part.partition_max_bytes.max(0) as u32,
         })
     });
@@ -68,6 +67,7 @@ pub(super) fn handle(
         min_bytes: request.min_bytes.max(0) as u64,
         max_bytes: request.max_bytes.max(0) as u32,
     };
+    broker.replicas.set_lagging_dirs(&broker.state.image, node, &request.kq_lagging_dirs);
     admit(broker, wanted, out);
 }
 
@@ -335,7 +335,7 @@ fn respond_or_delay(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut 
 fn wait(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
     let node = fetch.request.node;
     for part in fetch.parts.drain(..) {
-        if part.more || has_news(broker, part.log, &part.pending.position, &part.data) {
+        if part.more || has_news(broker, part.log, &part.pending, &part.data) {
             broker.fetch.followers.mark_due(node, part.log);
         }
     }
@@ -358,13 +358,14 @@ fn known_offsets(data: &PartitionData<'_>) -> (Offset, Offset) {
 }
 
 /// Whether a response without records has new offsets for the follower.
-fn has_news(broker: &Broker, log: LogId, position: &FetchPosition, data: &PartitionData<'_>) -> bool {
+fn has_news(broker: &Broker, log: LogId, pending: &PendingFetch, data: &PartitionData<'_>) -> bool {
+    let position = &pending.position;
     // A trim may cover records that only the follower still has.
     let may_delete =
         || start_to_send(broker, log, position, data).is_some_and(|start| start.agreed_offset > position.start);
     position.known_offsets != known_offsets(data)
         || (position.start < data.log_start_offset && may_delete())
-        || position.known_synced_by_all < synced_by_all(broker, log)
+        || pending.known_synced_by_all < synced_by_all(broker, log)
 }
 
 /// What every member has synced, if the follower needs that to compact the log.
@@ -419,8 +420,9 @@ fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec
         if more {
             broker.fetch.followers.mark_due(node, log);
         }
-        if has_news(broker, log, &open.position, &data) {
-            broker.fetch.followers.set_known_offsets(node, log, known_offsets(&data), synced_offset);
+        if has_news(broker, log, &open, &data) {
+            broker.fetch.followers.set_known_offsets(node, log, known_offsets(&data));
+            broker.fetch.followers.set_known_synced_by_all(node, log, synced_offset);
             add(&mut response, &open.position, data);
             response.kq_log_starts.extend(start);
             response.kq_synced_by_all.extend(synced);

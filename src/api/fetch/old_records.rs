@@ -1,7 +1,7 @@
 //! Recognizes a consumer that is far behind, and makes it give way to replication.
 
 use super::DelayedFetch;
-use crate::broker::{Broker, OldReads};
+use crate::broker::Broker;
 use crate::event::Read;
 use crate::step::Effect;
 use crate::types::ConnId;
@@ -14,7 +14,7 @@ pub(super) fn must_wait(broker: &Broker, fetch: &mut DelayedFetch, reads: &[Read
     if fetch.reads_old_records || !broker.replicas.is_replicating(state) {
         return false;
     }
-    let threshold = OldReads::threshold_bytes(state);
+    let threshold = state.tuning.old_read_bytes;
     let lags = reads.iter().map(|read| broker.replicas.estimate_bytes(state, read.log, read.upto - read.offset));
     if lags.fold(0, u64::saturating_add) <= threshold {
         return false;

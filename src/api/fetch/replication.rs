@@ -50,6 +50,8 @@ message! {
         // First the partitions of `topics` that are not synced up to their fetch offset, in that order. Then those that have
         // synced more since an earlier request, whose position stays.
         kq_synced: Vec<SyncedOffset> [12.., tag 27505],
+        // The follower's log directories whose backlog is at its limit. The controller keeps their replicas out of the ISRs.
+        kq_lagging_dirs: Vec<Uuid> [12.., tag 27506],
     }
     struct SyncedOffset {
         topic_id: Uuid [12..],

@@ -56,6 +56,7 @@ fn next(broker: &mut Broker, out: &mut Vec<Effect<'_>>) -> Option<(NodeId, Vec<u
     };
     let body = FetchRequest {
         kq_synced: unsynced.chain(syncs).map(synced_offset).collect(),
+        kq_lagging_dirs: broker.replicas.lagging_dirs(),
         replica_state,
         max_wait_ms: if begins { 0 } else { settings.fetch_wait_max_ms },
         min_bytes: settings.fetch_min_bytes,

@@ -12,20 +12,24 @@ pub(super) fn find_wait(
     broker: &mut Broker,
     sender: Sender,
     request: &ProduceRequest<'_>,
-    checks: &Checks,
+    checks: &mut Checks,
 ) -> Option<AppendWait> {
     let mut batches = Vec::new();
+    // The client of such a request must learn of the new leader at once.
+    let mut is_misdirected = false;
     for (t, topic) in request.topic_data.iter().enumerate() {
         let Ok(id) = checks.topic_of(broker, sender.to.version, t, topic) else { continue };
         for data in &topic.partition_data {
             let bytes = data.records.as_ref().map_or(0, |records| records.bytes().len() as u64);
             batches.extend(broker.replicas.find(id, data.index).map(|log| (log, bytes)));
+            let partition = broker.state.image.partition(id, data.index);
+            is_misdirected |= partition.is_some_and(|it| it.leader >= 0 && it.leader != broker.state.node);
         }
     }
 
     match broker.replicas.wait_for_handover(&broker.state, &batches) {
-        None if !checks.has_had_turn && !broker.connections.is_overloaded() => {
-            broker.replicas.wait_for_turn(&broker.state, sender.to.conn, &batches)
+        None if !is_misdirected && !broker.connections.is_overloaded() => {
+            broker.replicas.wait_for_turn(&broker.state, sender.to.conn, &batches, &mut checks.passed_gates)
         }
         wait => wait,
     }
@@ -37,10 +41,9 @@ pub(super) fn delay(
     wait: AppendWait,
     sender: Sender,
     request: ProduceRequest<'_>,
-    mut checks: Checks,
+    checks: Checks,
     out: &mut Vec<Effect<'_>>,
 ) {
-    checks.has_had_turn |= matches!(wait, AppendWait::Turn { .. });
     let deadline = broker.state.now.saturating_add(wait_ms(request.timeout_ms, true));
     broker.connections.acquire(OrderingClass::Produce, sender.to.conn, sender.to.slot, request_bytes(&request));
     let delayed = Box::new(DelayedAppend { sender, request: owned(request), checks });

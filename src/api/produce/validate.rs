@@ -4,7 +4,7 @@
 
 use super::verify::verify;
 use super::{PartitionProduceData, ProduceRequest, Sender, TopicProduceData, admit, append_and_respond};
-use crate::broker::{Broker, Delayed, OrderingClass, VerificationGuard, validation_rules};
+use crate::broker::{Broker, Delayed, OrderingClass, PassedGates, VerificationGuard, validation_rules};
 use crate::error::ErrorCode;
 use crate::event::{QueryResult, StorageQuery};
 use crate::record::inspect::{LogValidator, ValidationError, ValidationResult, ValidationRules};
@@ -26,8 +26,7 @@ pub(super) struct Checks {
     pub summary: Option<ValidationSummary>,
     /// A lower bound of the decompression budget that the request's batches need.
     pub decompressed_bytes: usize,
-    /// The request has waited for the syncs of a log directory.
-    pub has_had_turn: bool,
+    pub passed_gates: PassedGates,
 }
 
 impl Checks {
@@ -114,9 +113,9 @@ pub(super) fn validate_and_append<'a>(
         // A summary is of no use to a client whose batches are rewritten or rejected.
         let is_unchanged = checks.validated.values().all(|result| matches!(result, Ok(None)));
         broker.connections.set_decompressed_bytes(to.conn, if is_unchanged { checks.decompressed_bytes } else { 0 });
-        let Some((request, checks)) = verify(broker, sender, request, checks, out) else { return };
+        let Some((request, mut checks)) = verify(broker, sender, request, checks, out) else { return };
         if broker.replicas.may_delay_appends()
-            && let Some(wait) = admit::find_wait(broker, sender, &request, &checks)
+            && let Some(wait) = admit::find_wait(broker, sender, &request, &mut checks)
         {
             return admit::delay(broker, wait, sender, request, checks, out);
         }

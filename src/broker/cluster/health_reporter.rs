@@ -5,7 +5,7 @@ use crate::broker::repair::Repairs;
 use crate::broker::{Cx, NodeState, ReplicaManager};
 use crate::collections::CollectMap;
 use crate::flow::Backlog;
-use crate::meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX, SLOW_FACTOR};
+use crate::meta::healing::{DirReport, HealthReport, MovedBytes, REPORTED_REPLICAS_MAX};
 use crate::types::{LogId, Millis, NodeId, Partition, TopicId};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -69,6 +69,8 @@ impl HealthReporter {
             HealthReport { dirs: dir_reports(state, replicas), unreachable, reachable, damaged, ..Default::default() };
         report.round_trips_ms = replicas.commit_waits(state);
         report.own_wait_ms = report.round_trips_ms.remove(&state.node);
+        let backlogs = state.dir_health.keys().filter_map(|dir| replicas.backlog(*dir));
+        report.sync_wait_ms = backlogs.map(|backlog| backlog.age_ms(state.now)).max().unwrap_or(0);
         let (written, sent) = replicas.network_bytes();
         report.moved = MovedBytes { written, sent, disk: self.count_disk_bytes(state, replicas) };
         let recipient = (cx.status.controller, cx.status.broker_epoch);
@@ -89,7 +91,7 @@ impl HealthReporter {
         for (index, health) in state.dir_health.iter() {
             let total = replicas.appended_bytes(*index) + health.loaded_bytes;
             let before = self.dir_bytes.insert(*index, total).unwrap_or(0);
-            if !has_slow_dir || health.probe_ms.saturating_mul(SLOW_FACTOR) > slowest_ms {
+            if !has_slow_dir || health.probe_ms.saturating_mul(state.tuning.slow_factor) > slowest_ms {
                 self.disk_bytes += total.saturating_sub(before);
             }
         }

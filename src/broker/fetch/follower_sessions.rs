@@ -36,8 +36,6 @@ pub struct FetchPosition {
     /// The high watermark and log start offset that the follower knows: initially from its request, then as last sent
     /// to it.
     pub known_offsets: (Offset, Offset),
-    /// The offset that every member has synced, as last sent to the follower.
-    pub known_synced_by_all: Option<Offset>,
     pub max_bytes: u32,
 }
 
@@ -64,6 +62,8 @@ pub struct FollowerFetchRequest {
 #[derive(Clone, Copy, Debug)]
 pub struct PendingFetch {
     pub position: FetchPosition,
+    /// The offset that every member has synced, as last sent to the follower.
+    pub(crate) known_synced_by_all: Option<Offset>,
     synced: Offset,
     order: u64,
     /// It is in its session's `due`.
@@ -183,7 +183,9 @@ impl FollowerFetchSessions {
         follower.logs.insert((position.topic, position.partition), log);
         follower.last_order += 1;
         let order = follower.last_order;
-        follower.pending.insert(log, PendingFetch { position, synced, order, is_due: false });
+        follower
+            .pending
+            .insert(log, PendingFetch { position, known_synced_by_all: None, synced, order, is_due: false });
         follower.mark_due(log);
     }
 
@@ -216,17 +218,17 @@ impl FollowerFetchSessions {
         }
     }
 
-    /// Records the offsets that were sent to the follower. The pair has the high watermark and the log start offset.
-    pub fn set_known_offsets(
-        &mut self,
-        node: NodeId,
-        log: LogId,
-        offsets: (Offset, Offset),
-        synced_by_all: Option<Offset>,
-    ) {
+    /// Records the high watermark and log start offset sent to the follower.
+    pub fn set_known_offsets(&mut self, node: NodeId, log: LogId, offsets: (Offset, Offset)) {
         if let Some(pending) = self.by_node.get_mut(&node).and_then(|follower| follower.pending.get_mut(&log)) {
             pending.position.known_offsets = offsets;
-            pending.position.known_synced_by_all = synced_by_all;
+        }
+    }
+
+    /// Records the offset that every member has synced, as sent to the follower.
+    pub(crate) fn set_known_synced_by_all(&mut self, node: NodeId, log: LogId, offset: Option<Offset>) {
+        if let Some(pending) = self.by_node.get_mut(&node).and_then(|follower| follower.pending.get_mut(&log)) {
+            pending.known_synced_by_all = offset;
         }
     }
 
@@ -409,7 +411,6 @@ mod tests {
             epoch: 0,
             start: 0,
             known_offsets: (0, 0),
-            known_synced_by_all: None,
             max_bytes: 1,
         };
         sessions.set_position(2, LogId(1), position, 0);

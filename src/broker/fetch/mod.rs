@@ -12,7 +12,6 @@ pub use contact::{CONTACT_CHECKS, contact_timeout_ms};
 pub use follower_sessions::{
     FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, diverging_epoch, is_prefix_of_leader,
 };
-pub(crate) use old_reads::OldReads;
 pub use replica_fetcher::{FetchPart, ReplicaFetcher, ResponseFreshness, SentFetch, SyncedPart};
 pub use session_cache::{Session, SessionKey, SessionPart, Sessions, next_epoch};
 

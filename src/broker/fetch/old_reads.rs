@@ -4,17 +4,10 @@
 //! replication is late, they take turns, and only a few have a response on its way. A turn ends once that has been
 //! sent, so they still use whatever replication leaves, on a link of any speed.
 
-use crate::broker::context::{Cx, NodeState};
+use crate::broker::context::Cx;
 use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
 use crate::types::{ConnId, Millis};
 use std::collections::VecDeque;
-
-/// One in this many consumers has a turn, which is their guaranteed share.
-const CONSUMERS_PER_TURN: usize = 8;
-/// A turn ends after this many queue times, because its consumer may not be reading.
-const TURN_QUEUES: Millis = 2;
-/// A consumer reads old records if it lags by this many of the smallest windows. Its responses are no larger.
-const OLD_FLOORS: u64 = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct OldReads {
@@ -24,13 +17,8 @@ pub(crate) struct OldReads {
 }
 
 impl OldReads {
-    /// The lag in bytes from which a consumer reads old records.
-    pub fn threshold_bytes(state: &NodeState) -> u64 {
-        OLD_FLOORS * state.tuning.floor_bytes
-    }
-
     pub fn delay_until_turn(&mut self, cx: &mut Cx<'_, '_>, conn: ConnId, operation: Callback<WakeReason>) {
-        let deadline = cx.now + 2 * CONSUMERS_PER_TURN as Millis * turn_ms(cx.state);
+        let deadline = cx.now + 2 * cx.state.tuning.consumers_per_turn as Millis * cx.state.tuning.turn_ms;
         let token = cx.purgatory.put(Waiting::Fetch { logs: Vec::new(), operation }, Some(deadline));
         self.waiting.push_back((conn, token));
     }
@@ -54,14 +42,10 @@ impl OldReads {
     pub fn tick(&mut self, cx: &mut Cx<'_, '_>) {
         while self.turns.pop_front_if(|(_, end)| *end <= cx.now).is_some() {}
 
-        let turns_max = (self.turns.len() + self.waiting.len()).div_ceil(CONSUMERS_PER_TURN);
+        let turns_max = (self.turns.len() + self.waiting.len()).div_ceil(cx.state.tuning.consumers_per_turn);
         while let Some((conn, token)) = self.waiting.pop_front_if(|_| self.turns.len() < turns_max) {
-            self.turns.push_back((conn, cx.now + turn_ms(cx.state)));
+            self.turns.push_back((conn, cx.now + cx.state.tuning.turn_ms));
             cx.complete_fetch(token, WakeReason::Grown);
         }
     }
-}
-
-fn turn_ms(state: &NodeState) -> Millis {
-    TURN_QUEUES * state.tuning.queue_ms
 }

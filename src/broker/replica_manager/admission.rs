@@ -10,11 +10,15 @@ use crate::collections::SmallMap;
 use crate::types::{ConnId, LogId, Millis};
 
 /// What a request waits for before it is appended.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) enum AppendWait {
     Handover(LogId),
-    Turn { gate: Gate, bytes: u64 },
+    Turn { gate: Gate, bytes: u64, logs: Vec<LogId> },
 }
+
+/// The gates that a request has passed or waited at. It waits at none of them again.
+#[derive(Debug, Default)]
+pub(crate) struct PassedGates(Vec<Gate>);
 
 impl ReplicaManager {
     /// Whether any request may have to wait.
@@ -33,6 +37,7 @@ impl ReplicaManager {
         state: &NodeState,
         conn: ConnId,
         batches: &[(LogId, u64)],
+        passed: &mut PassedGates,
     ) -> Option<AppendWait> {
         let mut by_gate: SmallMap<Gate, u64> = SmallMap::new();
         for &(log, bytes) in batches {
@@ -42,9 +47,16 @@ impl ReplicaManager {
                 hosted.gates().for_each(|gate| *by_gate.get_or_insert_default(gate) += bytes);
             }
         }
-        let (gate, bytes) =
-            by_gate.into_iter().find(|(gate, bytes)| self.flow.must_wait(state, *gate, conn, *bytes))?;
-        Some(AppendWait::Turn { gate, bytes })
+        for (gate, bytes) in by_gate {
+            if passed.0.contains(&gate) {
+                continue;
+            }
+            passed.0.push(gate);
+            if self.flow.must_wait(state, gate, conn, bytes) {
+                return Some(AppendWait::Turn { gate, bytes, logs: batches.iter().map(|(log, _)| *log).collect() });
+            }
+        }
+        None
     }
 
     pub(crate) fn delay_append(
@@ -58,7 +70,7 @@ impl ReplicaManager {
         let token = cx.purgatory.put(Waiting::Partitions { parts, open: 1, operation }, Some(deadline));
         match wait {
             AppendWait::Handover(log) => self.handovers.enqueue(log, token),
-            AppendWait::Turn { gate, bytes } => self.flow.enqueue(gate, token, bytes),
+            AppendWait::Turn { gate, bytes, logs } => self.flow.enqueue(gate, token, bytes, logs),
         }
     }
 }

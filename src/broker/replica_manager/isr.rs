@@ -6,12 +6,13 @@ use super::{HostedReplica, ReplicaManager};
 use crate::broker::context::{Cx, Event};
 use crate::broker::continuation::ControllerCall;
 use crate::broker::fetch::{FollowerFetchSessions, contact_timeout_ms};
+use crate::collections::SmallMap;
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::meta::healing::isr_size_without_slow;
 use crate::meta::{self, BrokerImage, Command, Reply, directory::is_online};
 use crate::replica::{IsrChange, Refused};
-use crate::types::{Epoch, LogId, Millis, NodeId};
+use crate::types::{Epoch, LogId, Millis, NodeId, Uuid};
 use std::collections::BTreeSet;
 
 /// Delay before retrying a proposal that timed out or failed with a retriable error, in milliseconds.
@@ -30,6 +31,8 @@ pub(super) struct IsrProposals {
     retries: BTreeSet<(Millis, LogId)>,
     /// Time of the next check for lagging followers.
     scan_at: Option<Millis>,
+    /// The log directories that each follower has reported as lagging in its last fetch.
+    lagging_dirs: SmallMap<NodeId, Vec<Uuid>>,
 }
 
 impl IsrProposals {
@@ -55,6 +58,17 @@ impl ReplicaManager {
         };
         let logs: Vec<LogId> = self.all_hosted().filter(|(_, hosted)| lacks_one(hosted)).map(|(log, _)| log).collect();
         self.proposals.due.extend(logs);
+    }
+
+    /// Takes the directories that a follower reports as lagging. Those that no longer are may rejoin.
+    #[inline]
+    pub(crate) fn set_lagging_dirs(&mut self, image: &meta::Image, node: NodeId, dirs: &[Uuid]) {
+        let known = &mut self.proposals.lagging_dirs;
+        if known.get(&node).map_or(&[][..], Vec::as_slice) == dirs || image.broker(node).is_none() {
+            return;
+        }
+        known.insert(node, dirs.to_vec());
+        self.schedule_rejoins(image, &[node]);
     }
 
     /// Checks for lagging followers and for proposals that are due for a retry.
@@ -91,6 +105,7 @@ impl ReplicaManager {
         let lag_max_ms = cx.settings.cluster.replica.lag_time_max_ms;
         let image = cx.image;
         let hosted = &mut self.hosted;
+        let lagging_dirs = &self.proposals.lagging_dirs;
         let change = |log: LogId| {
             let hosted = hosted.get_mut(log.0 as usize)?.as_mut()?;
             let known = image.partition(hosted.name.topic_id, hosted.name.partition)?;
@@ -100,9 +115,11 @@ impl ReplicaManager {
                 known.isr.len() >= isr_size_without_slow(effective_min_isr(&hosted.settings, Some(known)));
             let may_join = |node: NodeId, epoch: i64| {
                 let in_service = |b: &BrokerImage| is_online(known.directory(node), &b.log_dirs);
+                let is_slow = (image.is_slow_broker(node) && !known.adding.contains(&node))
+                    || lagging_dirs.get(&node).is_some_and(|dirs| dirs.contains(&known.directory(node)));
                 image.broker(node).is_some_and(|b| b.is_active() && b.epoch == epoch && in_service(b))
                     && followers.is_live(node)
-                    && !(is_large_enough && image.is_slow_broker(node) && !known.adding.contains(&node))
+                    && !(is_large_enough && is_slow)
             };
             let is_stalled = hosted.suspension.is_stalled;
             let agreed_start = hosted.log_start()?.agreed();

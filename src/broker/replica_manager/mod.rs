@@ -37,7 +37,7 @@ mod traffic;
 mod transactions;
 mod truncation;
 
-pub(crate) use admission::AppendWait;
+pub(crate) use admission::{AppendWait, PassedGates};
 pub use append::{AppendInfo, BatchRejection, validation_rules};
 pub use delayed::{Reader, WaitFor};
 pub(crate) use first_batches::{DelayedProducers, IN_FLIGHT_WINDOW_MS, record_rejected_batch};
@@ -77,7 +77,7 @@ pub struct ReplicaManager {
     isolation: isolation::Isolation,
     has_stalled_dir: bool,
     /// The directories whose syncs hang while no client waits for them.
-    tolerated_stalls: BTreeSet<usize>,
+    tolerated_stalls: BTreeMap<usize, stall::ToleratedStall>,
     proposals: isr::IsrProposals,
     resignations: isr_self_removal::Resignations,
     pre_leadership_batches: pre_leadership::PreLeadershipBatches,

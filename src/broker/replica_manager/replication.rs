@@ -168,6 +168,7 @@ impl ReplicaManager {
             self.close_flow(cx.state, log);
         }
         self.count_committed(cx.state, log);
+        self.flow.has_role_changes = true;
         self.commit_sets.due.insert(log);
         let issued = cx.image.next_producer_id();
         let partition = self.hosted(log).and_then(|h| cx.image.partition(h.name.topic_id, h.name.partition));

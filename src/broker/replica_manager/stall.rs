@@ -10,8 +10,8 @@ use crate::broker::context::{Cx, Event, NodeState};
 use crate::error::ErrorCode;
 use crate::event::Level;
 use crate::flow::Backlog;
-use crate::health::{DirHealth, Problem};
-use crate::types::{LogId, NodeId};
+use crate::health::DirHealth;
+use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::BTreeSet;
 
 /// The reasons for which a replica refuses clients.
@@ -21,6 +21,17 @@ pub(crate) struct Suspension {
     pub is_stalled: bool,
     /// Its role may have changed without this node's knowledge.
     pub is_cut_off: bool,
+}
+
+/// A sync that hangs in a directory which commits need not wait for.
+#[derive(Debug)]
+pub(super) enum ToleratedStall {
+    /// With the ends of its unsynced logs at that time. Commits go on if they pass these.
+    Watched {
+        since: Millis,
+        ends: Vec<(LogId, Offset)>,
+    },
+    Reported,
 }
 
 impl HostedReplica {
@@ -70,13 +81,7 @@ impl ReplicaManager {
         let timeout_ms = cx.state.internal.healing.stall_timeout_ms;
         if is_tolerated {
             health.stalled_since = None;
-            if self.tolerated_stalls.insert(dir) {
-                let message = format!(
-                    "a sync in log directory {path} has not ended for {timeout_ms} ms; commits go on without it"
-                );
-                cx.log(Level::Warn, message);
-            }
-            return;
+            return self.report_tolerated_stall(cx, dir, path);
         }
 
         self.tolerated_stalls.remove(&dir);
@@ -113,17 +118,35 @@ impl ReplicaManager {
         is_any_spared
     }
 
-    /// The early warning of a backlog that approaches a limit.
-    pub(crate) fn backlog_warning(&self, state: &NodeState, dir: usize, path: &str) -> Option<Problem> {
-        let backlog = self.backlog(dir)?;
-        let tuning = &state.tuning;
-        let node = state.node;
-        if backlog.age_ms(state.now) < tuning.lasting_ms && backlog.bytes() < tuning.backlog_bytes_max / 2 {
-            return None;
-        }
-        let cause = format!("log directory {path} is behind with its syncs");
-        let hint = format!("see what else uses the disk; `kq broker demote {node}` keeps leaders away meanwhile");
-        Some(Problem { node, kind: "disk_lagging", is_warning: true, cause, hint })
+    /// Logs what a tolerated stall means for commits, once that has shown.
+    fn report_tolerated_stall(&mut self, cx: &mut Cx<'_, '_>, dir: usize, path: &str) {
+        let stall = self.tolerated_stalls.remove(&dir).unwrap_or_else(|| {
+            let in_dir = self.all_hosted().filter(|(_, hosted)| hosted.dir == Some(dir));
+            let replicas = in_dir.filter_map(|(log, hosted)| Some((log, hosted.open_replica()?.0)));
+            let unsynced = replicas.filter(|(_, replica)| replica.synced() < replica.appended());
+            let ends = unsynced.map(|(log, replica)| (log, replica.appended())).collect();
+            ToleratedStall::Watched { since: cx.now, ends }
+        });
+        let ToleratedStall::Watched { since, ends } = &stall else {
+            self.tolerated_stalls.insert(dir, stall);
+            return;
+        };
+
+        let is_committed = |(log, end): &(LogId, Offset)| {
+            let replica = self.hosted(*log).and_then(HostedReplica::open_replica);
+            replica.is_none_or(|(replica, _)| replica.high_watermark() >= *end)
+        };
+        let consequence = if ends.iter().all(is_committed) {
+            "commits go on without it"
+        } else if cx.now - since >= cx.state.tuning.lasting_ms {
+            "commits wait, because another replica is behind as well (hint: run kq cluster health)"
+        } else {
+            self.tolerated_stalls.insert(dir, stall);
+            return;
+        };
+        let timeout_ms = cx.state.internal.healing.stall_timeout_ms;
+        cx.log(Level::Warn, format!("a sync in log directory {path} has not ended for {timeout_ms} ms; {consequence}"));
+        self.tolerated_stalls.insert(dir, ToleratedStall::Reported);
     }
 
     /// Suspends the replicas in stalled directories, and resumes the others. Returns the leaders of the followers that

@@ -98,7 +98,12 @@ impl Controller {
             return Err(ErrorCode::OperationNotAttempted);
         }
         let are_eligible = part.isr.iter().all(|(id, epoch)| self.may_be_in_sync(*id, *epoch, partition));
-        if !are_eligible || self.elections.adds_stalled_replica(self, &part, partition) {
+        let rules = self.replication_policy(&topic.name);
+        let min_isr = partition.effective_min_isr(rules.min_isr_for(crate::meta::NO_LEADER));
+        if !are_eligible
+            || self.elections.adds_stalled_replica(self, &part, partition)
+            || self.elections.adds_lagging_replica(&part, partition, min_isr)
+        {
             // A duplicate of this proposal may still be in flight. Bump the partition epoch so that it is rejected too.
             let newer = PartitionChangeRecord {
                 partition_id: part.partition,
@@ -109,7 +114,6 @@ impl Controller {
             return Err(ErrorCode::IneligibleReplica);
         }
         let name = topic.name.clone();
-        let rules = self.replication_policy(&name);
         let mut change = PartitionChangeBuilder::new(&self.state, (part.topic, part.partition), partition, &rules);
         change.isr = part.isr.iter().map(|(id, _)| *id).collect();
         change.recovering = part.recovering;

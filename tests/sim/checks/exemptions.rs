@@ -29,7 +29,6 @@ exemptions! {
     AcceptedLostLogs,
     TieredRead,
     AfflictedNode,
-    BusyBroker,
 }
 
 impl Exemption {

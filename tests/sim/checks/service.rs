@@ -8,7 +8,7 @@ use crate::scenario::Part;
 use crate::workloads::client::Topic;
 use crate::workloads::producer::Producer;
 use crate::world::client_conn::{AnyClient, ClientConn};
-use crate::world::host::{Host, Role};
+use crate::world::host::Role;
 use crate::world::{Cluster, FOREVER_MS, SETTLE_MS_MAX};
 use kq::health::Problem;
 use kq::types::{Millis, NodeId};
@@ -78,19 +78,19 @@ impl Cluster {
         let when = format!("into a lasting {fault:?} of n{}", h + 1);
         let started_at = self.now;
         let mut acks = Vec::new();
-        let moved_before = self.moved_bytes();
         while self.oracle.violation.is_none() {
             let (latency_ms, entries) = self.watch_writes(&mut acks);
             self.trace(|| format!("writes take {latency_ms:?} ms, and the metadata log has gained {entries} records"));
             let is_overdue = self.now > started_at + SETTLE_MS_MAX;
             let failure = match (latency_ms, usual_ms) {
                 _ if self.now < started_at + REACTION_MS => continue,
+                // The controller only warns of a narrow link, and the operator then repairs it.
+                _ if fault == Part::NarrowLinks && self.advises_demotion(h) => {
+                    self.heal_where(|condition| matches!(condition, Condition::Narrow(..)));
+                    break;
+                }
                 (None, _) => "writes fail".to_owned(),
                 (Some(ms), Some(usual)) if ms > factor * usual + 10 => {
-                    if Exemption::BusyBroker.when(is_overdue && self.is_busier(h, &moved_before, self.now - started_at))
-                    {
-                        break;
-                    }
                     format!("writes take {ms} ms instead of {usual}")
                 }
                 _ if entries > QUIET_ENTRIES_MAX => {
@@ -118,20 +118,10 @@ impl Cluster {
         }
     }
 
-    /// The bytes of records that each broker's disks have moved, and those that it has sent.
-    fn moved_bytes(&self) -> Vec<[u64; 2]> {
-        let moved = |host: &Host| [host.appended_bytes + host.loaded_bytes.values().sum::<u64>(), host.sent_bytes];
-        self.hosts[..self.brokers].iter().map(moved).collect()
-    }
-
-    /// Whether no other broker has had a like load, so that the controller cannot tell this one from a busy one.
-    fn is_busier(&self, h: usize, before: &[[u64; 2]], ms: Millis) -> bool {
-        let after = self.moved_bytes();
-        let rate = |host: usize, kind: usize| after[host][kind].saturating_sub(before[host][kind]) * 1_000 / ms as u64;
-        let idle_rate = self.scenario.tuning().idle_rate;
-        let limit = |peer: usize, kind: usize| idle_rate.max(rate(peer, kind) * [125, 200][kind] / 100);
-        let exceeds = |peer: usize| (0..2).any(|kind| rate(h, kind) > limit(peer, kind));
-        h < self.brokers && (0..self.brokers).filter(|peer| *peer != h).all(exceeds)
+    fn advises_demotion(&self, h: usize) -> bool {
+        let advice = format!("kq broker demote {}", h + 1);
+        let mut problems = self.processes().flat_map(|(_, process)| process.node.status().problems());
+        problems.any(|problem| problem.kind == "broker_slow" && problem.hint.contains(&advice))
     }
 
     fn is_disk_out(&self, h: usize) -> bool {

@@ -37,6 +37,8 @@ pub struct Scenario {
     pub settings: BTreeMap<&'static str, i64>,
     /// The factor by which all timers are slower.
     pub pace: Millis,
+    /// The factor by which the sizes of flow control are smaller than in kqd.
+    pub size_divisor: u64,
     /// The factor by which producers are slower.
     pub load_pace: Millis,
     pub fault_ms: Millis,
@@ -121,6 +123,7 @@ impl Scenario {
             racks: 2 + stream(seed, Part::Racks).below(2_usize),
             settings: settings::draw(seed, has(Part::RandomSettings), pace),
             pace,
+            size_divisor: settings::time_divisor(pace),
             load_pace: (1 + count(Class::Workload) / 2) * pace,
             fault_ms,
             pause_ms: pause_ms * count(Class::Fault).max(1),

@@ -3,6 +3,7 @@
 use super::Part::{self, *};
 use super::Scenario;
 use super::parts::DESTRUCTIVE;
+use super::scripts::load::ordinary;
 use super::scripts::{
     bucket, commit_sets, coordinators, load, mistakes, racks, repair, replication, storage, zookeeper,
 };
@@ -26,6 +27,8 @@ pub const NODE: &[Part] = &[SeveralDirs, SpareCores, NetworkThreads, RandomSetti
 const CRASHES: &[Part] = &[Kill, PowerCut, PowerCutOfAll, Restart];
 const CLUSTER: &[Part] =
     &[ZooKeeper, SpareBrokers, AllSync, Reassign, CriticalCrash, RollingCrash, Pause, Isolation, Split, Latency];
+
+const ORDINARY: &[&[Part]] = &[&[SpareCores, DedicatedControllers]];
 
 pub const RANDOM: Preset = Preset { name: "", always: &[], sometimes: None, pace: 1, run: crate::run::play, one_in: 1 };
 
@@ -199,6 +202,8 @@ pub const PRESETS: &[Preset] = &[
     load_script(preset("full-stop", &[], &[&[SpareCores, AllSync, DedicatedControllers]], 40), load::full_stop),
     load_script(preset("hung-follower", &[DedicatedControllers], &[&[SpareCores, AllSync]], 30), load::hung_follower),
     load_script(preset("busy-rejoin", &[], &[&[SpareCores, AllSync, DedicatedControllers]], 60), load::busy_rejoin),
+    Preset { pace: ordinary::PACE, ..script(preset("ordinary", &[], ORDINARY, 10), ordinary::without_faults) },
+    Preset { pace: ordinary::PACE, ..script(preset("slowed-disk", &[], ORDINARY, 40), ordinary::slowed_disk) },
     script(
         preset("full-metadata-disk", &[], &[&[SpareCores, DedicatedControllers]], 25),
         replication::full_metadata_disk,

@@ -66,6 +66,11 @@ const SCALED: &[(&str, i64, i64)] = &[
     ("remote.fetch.max.wait.ms", 100, 100),
 ];
 
+/// The factor by which times are shorter than in kqd.
+pub const fn time_divisor(pace: Millis) -> u64 {
+    if pace < SCALE { (SCALE / pace) as u64 } else { 1 }
+}
+
 pub fn draw(seed: u64, is_random: bool, pace: Millis) -> BTreeMap<&'static str, i64> {
     let value = |&(name, min, max): &(&'static str, i64, i64)| {
         let default = kq::config::table::find(name).expect("a known setting").default;
@@ -89,7 +94,7 @@ pub fn draw(seed: u64, is_random: bool, pace: Millis) -> BTreeMap<&'static str, 
 impl Scenario {
     /// The rules of flow control, scaled down like the settings.
     pub fn tuning(&self) -> Tuning {
-        let mut tuning = Tuning::scaled_down((SCALE / self.pace).max(1) as u64);
+        let mut tuning = Tuning::scaled(time_divisor(self.pace), self.size_divisor);
         if self.has(Part::SmallBacklog) {
             tuning.backlog_bytes_max = 2_000 + self.stream(Part::SmallBacklog).below(30_000_u64);
         }

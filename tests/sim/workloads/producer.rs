@@ -24,6 +24,30 @@ struct Batch {
     is_retry: bool,
 }
 
+/// Makes a producer send one record at fixed times, with several requests in flight.
+#[derive(Debug, Default)]
+pub struct Schedule {
+    /// With 0, it sends as fast as it can.
+    pub interval_ms: Millis,
+    /// After a wait, it sends all records that have become due meanwhile.
+    pub catches_up: bool,
+    pub due_at: Millis,
+    /// When each acknowledged record was due, and how long it has waited since.
+    pub waits: Vec<(Millis, Millis)>,
+}
+
+impl Schedule {
+    /// Returns the time at which the next record was due, if it is.
+    fn take_due(&mut self, now: Millis) -> Option<Millis> {
+        let due_at = self.due_at;
+        if due_at > now {
+            return None;
+        }
+        self.due_at = (due_at + self.interval_ms).max(if self.catches_up { 0 } else { now });
+        Some(due_at)
+    }
+}
+
 pub struct Producer {
     id: usize,
     topic: usize,
@@ -57,6 +81,7 @@ pub struct Producer {
     pub acked_bytes: usize,
     /// The producer stops once this many bytes are acknowledged.
     pub total_bytes: Option<usize>,
+    pub schedule: Option<Schedule>,
 }
 
 impl Producer {
@@ -89,6 +114,7 @@ impl Producer {
             padding_bytes: 0,
             acked_bytes: 0,
             total_bytes: None,
+            schedule: None,
         }
     }
 
@@ -106,7 +132,7 @@ impl Producer {
         let codec = if cx.rng.one_in(4) && self.padding_bytes == 0 { Codec::Lz4 } else { Codec::None };
         let mut builder = Builder::new(codec, None);
         let mut values = Vec::new();
-        for _ in 0..=cx.rng.below(3) {
+        for _ in 0..=if self.schedule.is_some() { 0 } else { cx.rng.below(3) } {
             let key = vec![b'.'; self.padding_bytes + cx.rng.below(self.keys.unwrap_or(120))];
             let value = format!("{}:{}:{}", self.id, self.next_value, key.len());
             self.next_value += 1;
@@ -135,6 +161,32 @@ impl Producer {
         cx.send(PRODUCE_VERSION, &request);
         if self.acks != 0 {
             self.in_flight.push_back(batch);
+        }
+    }
+
+    fn send_due(&mut self, cx: &mut Cx<'_>, partition_id: PartitionId) {
+        let in_flight_max = if self.idempotent || self.schedule.is_some() { IN_FLIGHT_MAX } else { 1 };
+        let mut burst = if self.schedule.is_some() { IN_FLIGHT_MAX } else { 1 + cx.rng.below(3) };
+        while self.failed.is_empty() && self.in_flight.len() < in_flight_max && burst > 0 {
+            burst -= 1;
+            // Like Kafka's clients, send retries one at a time. The broker remembers only the last five batches.
+            if self.in_flight.front().or(self.queue.front()).is_some_and(|batch| batch.is_retry) {
+                if !self.in_flight.is_empty() {
+                    break;
+                }
+                burst = 0;
+            }
+            let batch = match self.queue.pop_front() {
+                Some(batch) => batch,
+                None if self.total_bytes.is_some_and(|total| self.acked_bytes >= total) => break,
+                None if cx.busy && Some(partition_id) == cx.partition_id(self.topic, self.partition) => {
+                    let due_at = self.schedule.as_mut().map_or(Some(cx.now), |schedule| schedule.take_due(cx.now));
+                    let Some(created_at) = due_at else { break };
+                    Batch { created_at, ..self.fresh(cx, partition_id) }
+                }
+                None => break,
+            };
+            self.send(cx, batch);
         }
     }
 
@@ -167,6 +219,9 @@ impl Producer {
         self.acked += u64::from(code.is_none());
         self.acked_bytes += if code.is_none() { batch.bytes.len() } else { 0 };
         self.latency_sum_ms += if code.is_none() { cx.now - batch.created_at } else { 0 };
+        if let Some(schedule) = self.schedule.as_mut().filter(|_| code.is_none()) {
+            schedule.waits.push((batch.created_at, cx.now - batch.created_at));
+        }
         match code {
             ErrorCode::None => cx.oracle.acked(batch.partition_id, part.base_offset, &batch.values, self.acks),
             ErrorCode::DuplicateSequenceNumber => cx.oracle.acked_before(batch.partition_id, &batch.values),
@@ -222,28 +277,11 @@ impl Client for Producer {
             }
             return;
         }
-        let in_flight_max = if self.idempotent { IN_FLIGHT_MAX } else { 1 };
-        let mut burst = 1 + cx.rng.below(3);
-        while self.failed.is_empty() && self.in_flight.len() < in_flight_max && burst > 0 {
-            burst -= 1;
-            // Like Kafka's clients, send retries one at a time. The broker remembers only the last five batches.
-            if self.in_flight.front().or(self.queue.front()).is_some_and(|batch| batch.is_retry) {
-                if !self.in_flight.is_empty() {
-                    break;
-                }
-                burst = 0;
-            }
-            let batch = match self.queue.pop_front() {
-                Some(batch) => batch,
-                None if self.total_bytes.is_some_and(|total| self.acked_bytes >= total) => break,
-                None if cx.busy && Some(partition_id) == cx.partition_id(self.topic, self.partition) => {
-                    self.fresh(cx, partition_id)
-                }
-                None => break,
-            };
-            self.send(cx, batch);
-        }
-        cx.wake_in = Some(1 + cx.rng.below(8 * cx.load_pace));
+        self.send_due(cx, partition_id);
+        cx.wake_in = Some(match &self.schedule {
+            Some(schedule) if schedule.due_at > cx.now => schedule.due_at - cx.now,
+            _ => 1 + cx.rng.below(8 * cx.load_pace),
+        });
     }
 
     fn reply(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
@@ -258,6 +296,9 @@ impl Client for Producer {
         }
         self.produced(cx, bytes);
         self.requeue_failed();
+        if let Some(partition_id) = self.partition_id.filter(|_| self.schedule.is_some() && !cx.wrong_node) {
+            self.send_due(cx, partition_id);
+        }
     }
 
     fn disconnected(&mut self) {

@@ -87,11 +87,6 @@ pub struct Host {
     pub extra_settings: &'static str,
     /// A disk was full, missing or failed in this incarnation, so a fatal error is allowed.
     pub has_bad_disk: bool,
-    /// The bytes of records in all its responses.
-    pub sent_bytes: u64,
-    pub appended_bytes: u64,
-    /// The bytes that fetches have loaded from each disk since the last start.
-    pub loaded_bytes: BTreeMap<usize, u64>,
     /// A fault has destroyed synced data of this host, so its logs may be found damaged.
     pub has_lost_data: bool,
     /// All damage is from before the start, so the broker must find it before it serves the batch.
@@ -151,9 +146,6 @@ impl Host {
             accepts_lost_logs: false,
             extra_settings: "",
             has_bad_disk: false,
-            sent_bytes: 0,
-            appended_bytes: 0,
-            loaded_bytes: BTreeMap::new(),
             has_lost_data: false,
             must_notice_damage: false,
             damaged_batches: Vec::new(),
@@ -224,7 +216,7 @@ impl Cluster {
         };
         self.hosts[h].process = Some(Process {
             node,
-            store: Storage::new(manager),
+            store: Storage::new(manager, self.scenario.tuning()),
             remote: RemoteJobs::default(),
             source_requests: Vec::new(),
             stopping: false,

@@ -16,8 +16,8 @@ pub enum Side {
 }
 
 pub struct Links {
-    /// The bandwidth of each side.
-    pub bytes_per_ms: usize,
+    /// The bandwidth of each side of each host's link.
+    pub bytes_per_ms: Vec<usize>,
     /// The connections that have packets to send. An [`Event::Transmit`] is scheduled while there are any.
     flows: BTreeMap<(u64, Direction), Flow>,
     saturated_ms: BTreeMap<Side, Millis>,
@@ -49,7 +49,7 @@ impl Flow {
 }
 
 impl Links {
-    pub fn new(bytes_per_ms: usize) -> Links {
+    pub fn new(bytes_per_ms: Vec<usize>) -> Links {
         Links { bytes_per_ms, flows: BTreeMap::new(), saturated_ms: BTreeMap::new() }
     }
 
@@ -62,7 +62,8 @@ impl Links {
     fn share_bandwidth(&mut self) {
         let mut budgets = BTreeMap::new();
         for side in self.flows.values().flat_map(|flow| &flow.sides) {
-            budgets.entry(*side).or_insert(Budget { bytes: self.bytes_per_ms, flows: 0 }).flows += 1;
+            let (Side::Egress(host) | Side::Ingress(host)) = *side;
+            budgets.entry(*side).or_insert(Budget { bytes: self.bytes_per_ms[host], flows: 0 }).flows += 1;
         }
 
         // Short flows go first, so that the others get the unused part of their shares.

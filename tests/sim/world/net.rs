@@ -440,7 +440,6 @@ impl Cluster {
         let host = &mut self.hosts[h];
         let is_for_client = self.conns.get(&id).and_then(Conn::client).is_some();
         let read = host.process.as_mut()?.store.read(range);
-        host.sent_bytes += read.as_ref().map_or(0, Vec::len) as u64;
         let is_damaged = |bytes: &[u8]| {
             batches(bytes).any(|batch| batch.and_then(|(_, batch)| check(batch)).is_err())
                 || host.damaged_batches.iter().any(|batch| bytes.windows(batch.len()).any(|window| window == batch))

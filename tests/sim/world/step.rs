@@ -146,7 +146,6 @@ impl Cluster {
                 self.at(at, Event::Storage { host: h, incarnation, event });
             }
             for batch in written {
-                self.hosts[h].appended_bytes += batch.bytes.len() as u64;
                 match self.invariants.check_append(h, &batch) {
                     Ok(First::InEpoch) => self.enter_state(h, DelicateState::Election),
                     Ok(First::No) => {}
@@ -169,9 +168,6 @@ impl Cluster {
                 let host = &mut self.hosts[h];
                 let process = host.process.as_mut().expect("only an effect stops a node");
                 host.log_history.record_input(&process.store, input);
-                if let Input::DirHealth { dir, health } = input {
-                    host.loaded_bytes.insert(*dir, health.loaded_bytes);
-                }
                 if let Input::DirFailed { dir } = input {
                     failed.extend(process.store.partitions_in(*dir));
                 }

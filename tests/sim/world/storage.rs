@@ -10,6 +10,7 @@ use kq::api::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopi
 use kq::engine::Engine;
 use kq::engine::{Effect, Input};
 use kq::event::LogName;
+use kq::flow::{Spacing, Tuning};
 use kq::log::DiskFile;
 use kq::record::{batches, check};
 use kq::storage::{Job, JobResult, Pass, StorageManager, Worker};
@@ -73,6 +74,9 @@ pub struct Storage {
     volumes: Vec<(Volume, u64)>,
     /// The workers that wait for a transfer.
     blocked: BTreeSet<Worker>,
+    tuning: Tuning,
+    /// Each flusher's spacing, and when its next round may begin.
+    spacings: BTreeMap<Worker, (Spacing, Millis)>,
     /// Events that wait for a transfer, with their times on the node's clock.
     delayed: Vec<(Millis, StorageEvent)>,
     completed_at: Millis,
@@ -88,7 +92,7 @@ fn path_of(dir: usize) -> PathBuf {
 }
 
 impl Storage {
-    pub fn new(manager: StorageManager<Volume>) -> Storage {
+    pub fn new(manager: StorageManager<Volume>, tuning: Tuning) -> Storage {
         Storage {
             volumes: manager.disks().into_iter().map(|volume| (volume, 0)).collect(),
             manager,
@@ -97,6 +101,8 @@ impl Storage {
             finished: Vec::new(),
             finished_writes: Vec::new(),
             blocked: BTreeSet::new(),
+            tuning,
+            spacings: BTreeMap::new(),
             delayed: Vec::new(),
             completed_at: 0,
             tick_at: None,
@@ -185,16 +191,17 @@ impl Storage {
 
     pub fn handle(&mut self, now: Millis, event: StorageEvent, rng: &mut Rng) {
         match event {
-            StorageEvent::Run(worker) if self.blocked.contains(&worker) => self.delayed.push((now + 1, event)),
+            StorageEvent::Run(worker) if self.is_busy(now, worker) => self.delayed.push((now + 1, event)),
             StorageEvent::Run(worker) => {
                 let queue = self.queues.get_mut(&worker).expect("a queue");
+                let has_overlap = queue.len() > 1;
                 let job = match worker {
                     Worker::Flusher(_) => queue.drain(..).reduce(Job::merge),
                     Worker::Mover(_) | Worker::Cleaner => queue.pop_front(),
                     // These have several threads, so any queued job may be the next to finish.
                     _ => queue.remove(rng.below(queue.len() as i64) as usize),
                 };
-                self.run_job(now, worker, job.expect("a job"));
+                self.run_job(now, worker, job.expect("a job"), has_overlap);
             }
             StorageEvent::Transferred(worker, result) => {
                 self.blocked.remove(&worker);
@@ -209,10 +216,17 @@ impl Storage {
         }
     }
 
+    fn is_busy(&self, now: Millis, worker: Worker) -> bool {
+        self.blocked.contains(&worker) || self.spacings.get(&worker).is_some_and(|(_, next_at)| now < *next_at)
+    }
+
     /// Runs a job. Its result waits until the bytes that it has synced are transferred, after those of earlier jobs.
-    fn run_job(&mut self, now: Millis, worker: Worker, job: Job<Volume>) {
+    fn run_job(&mut self, now: Millis, worker: Worker, job: Job<Volume>, has_overlap: bool) {
         let before_us: Vec<u64> = self.volumes.iter().map(|(volume, _)| volume.transfer_us()).collect();
         let result = job.run();
+        let (spacing, next_at) = self.spacings.entry(worker).or_default();
+        let interval_us = spacing.interval_us(result.round_size(), has_overlap, &self.tuning);
+        *next_at = if interval_us > 0 { now + interval_us.div_ceil(1_000) as Millis } else { Millis::MIN };
 
         let mut done_at = now;
         for ((volume, idle_at_us), before_us) in self.volumes.iter_mut().zip(before_us) {

@@ -22,27 +22,31 @@ pub struct VolumeFile {
 }
 
 #[derive(Clone)]
-struct Meter {
-    bytes_per_ms: u64,
-    counts: Arc<Mutex<Counts>>,
-}
+struct Meter(Arc<Mutex<Counts>>);
 
 #[derive(Default)]
 struct Counts {
+    bytes_per_ms: u64,
     /// By path.
     unsynced_bytes: BTreeMap<String, u64>,
-    synced_bytes: u64,
+    transfer_us: u64,
 }
 
 impl Meter {
     fn counts(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().expect("the mutex is not poisoned")
+        self.0.lock().expect("the mutex is not poisoned")
     }
 }
 
 impl Volume {
     pub fn new(disk: MemoryDisk, bytes_per_ms: Option<u64>) -> Volume {
-        Volume { disk, meter: bytes_per_ms.map(|bytes_per_ms| Meter { bytes_per_ms, counts: Arc::default() }) }
+        let meter = |bytes_per_ms| Meter(Arc::new(Mutex::new(Counts { bytes_per_ms, ..Counts::default() })));
+        Volume { disk, meter: bytes_per_ms.map(meter) }
+    }
+
+    /// Changes the bandwidth for the syncs that begin from now on.
+    pub fn set_bandwidth(&self, bytes_per_ms: u64) {
+        self.meter.as_ref().expect("the volume is limited").counts().bytes_per_ms = bytes_per_ms;
     }
 
     pub fn guard_syncs(&self) {
@@ -51,7 +55,7 @@ impl Volume {
 
     /// The time that all syncs so far need to transfer their bytes.
     pub fn transfer_us(&self) -> u64 {
-        self.meter.as_ref().map_or(0, |meter| meter.counts().synced_bytes * 1_000 / meter.bytes_per_ms)
+        self.meter.as_ref().map_or(0, |meter| meter.counts().transfer_us)
     }
 
     fn wrap(&self, file: MemoryFile, path: &str) -> VolumeFile {
@@ -111,20 +115,31 @@ impl Disk for Volume {
     }
 }
 
+impl VolumeFile {
+    fn count_unsynced(&self, bytes: usize) {
+        if let Some((meter, path)) = &self.metered {
+            *meter.counts().unsynced_bytes.entry(path.clone()).or_default() += bytes as u64;
+        }
+    }
+}
+
 impl DiskFile for VolumeFile {
     fn write_at(&self, parts: &[&[u8]], position: u64) -> DiskResult<()> {
-        if let Some((meter, path)) = &self.metered {
-            let bytes: u64 = parts.iter().map(|part| part.len() as u64).sum();
-            *meter.counts().unsynced_bytes.entry(path.clone()).or_default() += bytes;
-        }
+        self.count_unsynced(parts.iter().map(|part| part.len()).sum());
         self.file.write_at(parts, position)
+    }
+
+    /// Blocks are not scaled down like the records, so their padding does not count.
+    fn write_uncached(&self, blocks: &[u8], position: u64) -> DiskResult<()> {
+        self.count_unsynced(blocks.iter().filter(|byte| **byte != 0).count());
+        self.file.write_uncached(blocks, position)
     }
 
     fn sync(&self) -> DiskResult<()> {
         if let Some((meter, path)) = &self.metered {
             let mut counts = meter.counts();
             let bytes = counts.unsynced_bytes.remove(path).unwrap_or(0);
-            counts.synced_bytes += bytes;
+            counts.transfer_us += bytes * 1_000 / counts.bytes_per_ms;
         }
         self.file.sync()
     }

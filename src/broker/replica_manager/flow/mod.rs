@@ -3,6 +3,7 @@
 //!
 //! A topic that acknowledges from the page cache is synced only while clients depend on the directory's syncs.
 
+mod problems;
 mod waits;
 mod watch;
 
@@ -10,13 +11,9 @@ use super::{HostedReplica, ReplicaManager, State};
 use crate::broker::context::{Cx, NodeState};
 use crate::broker::purgatory::{PartitionStatus, Token};
 use crate::collections::SmallMap;
-use crate::flow::{Backlog, DirFlow, Ledger, Pace, Turns};
-use crate::replica::{Durability, ReplicaView};
-use crate::types::{ConnId, LogId, Millis, NodeId, Offset};
-
-/// A log in page-cache mode is synced once it has the floor of a window divided by this. By default, that is just too
-/// much for the write-ahead log.
-const PAGE_CACHE_DIVISOR: u64 = 5;
+use crate::flow::{Backlog, DirFlow, Ledger, Pace, Scope};
+use crate::replica::{Durability, Leader, ReplicaView};
+use crate::types::{ConnId, LogId, Millis, NodeId, Offset, Uuid};
 
 #[derive(Debug, Default)]
 pub(super) struct Flow {
@@ -29,6 +26,8 @@ pub(super) struct Flow {
     pub is_congested: bool,
     /// When to admit more requests, even if nothing is committed.
     admit_at: Option<Millis>,
+    /// A waiting request may be for a partition that has another leader now.
+    pub has_role_changes: bool,
 }
 
 /// What a producer's request may have to wait for.
@@ -97,11 +96,11 @@ impl Flow {
         }
     }
 
-    pub fn enqueue(&mut self, gate: Gate, token: Token, bytes: u64) {
+    pub fn enqueue(&mut self, gate: Gate, token: Token, bytes: u64, logs: Vec<LogId>) {
         self.is_congested = true;
         match gate {
-            Gate::Pace(node) => self.paces.get_or_insert_default(node).turns.enqueue(token, bytes),
-            Gate::Window(dir) => self.dir(dir).turns.enqueue(token, bytes),
+            Gate::Pace(node) => self.paces.get_or_insert_default(node).turns.enqueue(token, bytes, logs),
+            Gate::Window(dir) => self.dir(dir).turns.enqueue(token, bytes, logs),
         }
     }
 
@@ -110,35 +109,50 @@ impl Flow {
         let state = cx.state;
         let tuning = &state.tuning;
         let mut has_admitted = false;
-        let mut admit = |turns: &mut Turns, mut free_bytes: u64| {
-            while let Some(token) = turns.take_next(&mut free_bytes) {
-                cx.complete_part(token, 0, PartitionStatus::Done);
-                has_admitted = true;
-            }
+        let mut admit = |token: Token| {
+            cx.complete_part(token, 0, PartitionStatus::Done);
+            has_admitted = true;
         };
         for (index, dir) in self.dirs.iter_mut().enumerate() {
             // The replicas of a stalled directory refuse the requests.
             let is_stalled = state.dir_health.get(&index).is_some_and(|health| health.stalled_since.is_some());
-            let free_bytes = if is_stalled { u64::MAX } else { dir.free_bytes(tuning) };
-            admit(&mut dir.turns, free_bytes);
+            let mut free_bytes = if is_stalled { u64::MAX } else { dir.free_bytes(tuning) };
+            while free_bytes > 0
+                && let Some((token, bytes)) = dir.turns.take_next()
+            {
+                free_bytes = free_bytes.saturating_sub(bytes);
+                admit(token);
+            }
         }
-        for pace in self.paces.values_mut().filter(|pace| !pace.turns.is_empty()) {
-            let free_bytes = pace.free_bytes(state.now, tuning);
-            admit(&mut pace.turns, free_bytes);
+        for pace in self.paces.values_mut() {
+            while let Some(token) = pace.take_next(state.now, tuning) {
+                admit(token);
+            }
         }
 
         // A request may append nothing, and then no commit follows.
-        let paced_at = self.paces.values().filter(|pace| !pace.turns.is_empty()).map(Pace::free_at).min();
+        let paced_at = self.paces.values().filter(|pace| !pace.turns.is_empty()).filter_map(Pace::free_at).min();
         self.admit_at = has_admitted.then_some(state.now + 1).or(paced_at);
-        self.is_congested =
-            self.dirs.iter().any(|dir| dir.is_congested(tuning)) || self.paces.values().any(Pace::is_limiting);
+        self.is_congested = self.dirs.iter().any(|dir| dir.is_congested(tuning))
+            || self.paces.values().any(|pace| pace.scope() != Scope::None);
+    }
+}
+
+/// The offset below which a leader's records have left the window. While commits are overdue or impossible, they wait only
+/// for the local disk, so that a follower in trouble holds up neither `acks=1` nor the other partitions.
+#[inline]
+fn released_end(leader: &Leader, is_overdue: bool) -> Offset {
+    if is_overdue || leader.is_under_min_isr() {
+        leader.high_watermark().max(ReplicaView::Leader(leader).synced())
+    } else {
+        leader.high_watermark()
     }
 }
 
 impl HostedReplica {
     pub(super) fn gates(&self) -> impl Iterator<Item = Gate> {
-        let pace = self.flow.watched.as_ref().and_then(|watched| watched.paced_by);
-        [pace.map(Gate::Pace), self.dir.map(Gate::Window)].into_iter().flatten()
+        let paces = self.flow.watched.iter().flat_map(|watched| &watched.paced_by);
+        paces.copied().map(Gate::Pace).chain(self.dir.map(Gate::Window))
     }
 
     /// Whether this leader's commits take longer than any window explains.
@@ -154,7 +168,21 @@ impl ReplicaManager {
             self.scan_replication(cx);
         }
         if self.flow.is_congested || self.flow.admit_at.is_some() {
+            if std::mem::take(&mut self.flow.has_role_changes) {
+                self.admit_misdirected_requests(cx);
+            }
             self.flow.admit(cx);
+        }
+    }
+
+    /// Continues the waiting requests for partitions that this broker no longer leads, so that their clients learn of it.
+    #[cold]
+    fn admit_misdirected_requests(&mut self, cx: &mut Cx<'_, '_>) {
+        let has_moved = |log: LogId| self.hosted[log.0 as usize].as_ref().is_none_or(|it| it.leader().is_err());
+        let at_windows = self.flow.dirs.iter_mut().map(|dir| &mut dir.turns);
+        let at_paces = self.flow.paces.values_mut().map(|pace| &mut pace.turns);
+        for token in at_windows.chain(at_paces).flat_map(|turns| turns.take_for_logs(has_moved)) {
+            cx.complete_part(token, 0, PartitionStatus::Done);
         }
     }
 
@@ -206,7 +234,7 @@ impl ReplicaManager {
         } else {
             // Small amounts are left to the kernel, so that page-cache mode does not sync for each request.
             own.uncounted_bytes += bytes;
-            if own.uncounted_bytes < tuning.floor_bytes / PAGE_CACHE_DIVISOR {
+            if own.uncounted_bytes < tuning.page_cache_sync_bytes {
                 return;
             }
             bytes = std::mem::take(&mut own.uncounted_bytes);
@@ -246,21 +274,14 @@ impl ReplicaManager {
         }
     }
 
-    /// Takes a log's committed bytes out of the window. While commits are overdue or impossible, it waits only for the local
-    /// disk, so that a follower in trouble holds up neither `acks=1` nor the other partitions.
+    /// Takes a log's committed bytes out of the window.
     #[inline]
     pub(super) fn count_committed(&mut self, state: &NodeState, log: LogId) {
         let Some(hosted) = self.hosted.get_mut(log.0 as usize).and_then(Option::as_mut) else { return };
         if hosted.flow.uncommitted.is_empty() {
             return;
         }
-        let end = match hosted.leader() {
-            Ok(leader) if hosted.has_overdue_commits() || leader.is_under_min_isr() => {
-                leader.high_watermark().max(ReplicaView::Leader(leader).synced())
-            }
-            Ok(leader) => leader.high_watermark(),
-            Err(_) => Offset::MAX,
-        };
+        let end = hosted.leader().map_or(Offset::MAX, |leader| released_end(leader, hosted.has_overdue_commits()));
         if let bytes @ 1.. = hosted.flow.uncommitted.release(end) {
             self.flow.dir(hosted.flow.dir).complete(state.now, bytes, &state.tuning);
         }
@@ -277,6 +298,12 @@ impl ReplicaManager {
 
     pub(crate) fn backlog(&self, dir: usize) -> Option<&Backlog> {
         self.flow.dirs.get(dir).map(|dir| &dir.backlog)
+    }
+
+    /// The ids of the directories whose backlog is at its limit.
+    pub(crate) fn lagging_dirs(&self) -> Vec<Uuid> {
+        let lagging = self.flow.dirs.iter().enumerate().filter(|(_, dir)| dir.backlog.is_at_limit());
+        lagging.filter_map(|(index, _)| self.dirs().id_if_online(index)).collect()
     }
 
     /// Whether a follower's directory has room for more records that are not synced.

@@ -1,10 +1,8 @@
 //! [`CommitWaits`]: times how long commits wait for one broker, in one partition at a time.
 
+use crate::flow::Tuning;
 use crate::types::{LogId, Millis, Offset};
 use std::collections::VecDeque;
-
-/// The number of measurements whose median counts. It takes more than half of them to make one.
-const SAMPLES: usize = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct CommitWaits {
@@ -25,8 +23,8 @@ pub(super) struct Timed {
 }
 
 impl CommitWaits {
-    pub fn add(&mut self, now: Millis, waited_ms: Millis) {
-        self.recent_ms.truncate(SAMPLES - 1);
+    pub fn add(&mut self, now: Millis, waited_ms: Millis, tuning: &Tuning) {
+        self.recent_ms.truncate(tuning.wait_samples - 1);
         self.recent_ms.push_front(waited_ms);
         self.measured_at = now;
     }
@@ -36,9 +34,9 @@ impl CommitWaits {
     }
 
     /// `None` unless it is being timed, or has been at or after `since`.
-    pub fn median_ms(&self, since: Millis) -> Option<Millis> {
+    pub fn median_ms(&self, since: Millis, tuning: &Tuning) -> Option<Millis> {
         let mut sorted = Vec::from(self.recent_ms.clone());
         sorted.sort_unstable_by(|a, b| b.cmp(a));
-        sorted.get(SAMPLES / 2).copied().filter(|_| self.timed.is_some() || self.measured_at >= since)
+        sorted.get(tuning.wait_samples / 2).copied().filter(|_| self.timed.is_some() || self.measured_at >= since)
     }
 }

@@ -1,24 +1,24 @@
 //! Looks at the replication of the partitions that this broker leads and that have new records, once in each queue time.
 //!
-//! That one look finds the commits that are overdue, the [`Pace`] of each broker that is behind, and how long commits wait for
+//! That one look finds the commits that are overdue, the [pace](crate::flow::Pace) of each broker that is behind, and how long commits wait for
 //! each member. An append only has to put its log on the list.
 
 use super::waits::{CommitWaits, Timed};
-use super::{Flow, LogFlow, bytes_of};
+use super::{Flow, LogFlow, bytes_of, released_end};
 use crate::broker::context::{Cx, Event, NodeState};
-use crate::broker::replica_manager::{HostedReplica, ReplicaManager, State};
+use crate::broker::replica_manager::{HostedReplica, ReplicaManager};
 use crate::collections::{CollectMap, SmallMap};
-use crate::flow::{Pace, Replicated, Tuning};
-use crate::health::Problem;
+use crate::flow::{Replicated, Scope, Tuning};
 use crate::replica::{Leader, Reached};
 use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::BTreeMap;
 
+const SAMPLE_RECORDS_MIN: u64 = 8;
+
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     pub scan_at: Option<Millis>,
-    period_end: Millis,
-    logs: Vec<LogId>,
+    pub logs: Vec<LogId>,
     waits: SmallMap<NodeId, CommitWaits>,
     /// When commits last depended on a follower, and when they last waited for one from one scan to the next.
     replicated_at: Option<Millis>,
@@ -30,26 +30,22 @@ pub(super) struct Watch {
 #[derive(Debug, Default)]
 pub(super) struct WatchedLog {
     pub is_overdue: bool,
-    /// It was so when this period began.
-    was_overdue: bool,
-    pub paced_by: Option<NodeId>,
+    pub paced_by: Vec<NodeId>,
     has_new_records: bool,
+    appended_at: Millis,
     /// The log end at an earlier scan, which is not committed yet, and the time of that scan.
-    mark: Option<(Offset, Millis)>,
-    /// The bytes and the records that were appended in this period.
-    period: (u64, u64),
-    /// What each replica had synced when this period began. `start` stands for them in the first one.
+    pub mark: Option<(Offset, Millis)>,
+    /// The bytes and the records of recent appends.
+    sample: (u64, u64),
+    /// What had left the window at the last scan, and what each replica had synced.
+    released: Offset,
     synced: SmallMap<NodeId, Offset>,
-    start: Offset,
 }
 
 impl Watch {
     #[inline]
     pub fn start(&mut self, now: Millis, tuning: &Tuning) {
-        if self.scan_at.is_none() {
-            self.scan_at = Some(now + tuning.queue_ms);
-            self.period_end = now + tuning.period_ms;
-        }
+        self.scan_at.get_or_insert(now + tuning.queue_ms);
     }
 }
 
@@ -59,14 +55,12 @@ impl Flow {
         let watched = own.watched.get_or_insert_with(|| {
             self.watch.logs.push(log);
             self.watch.start(state.now, &state.tuning);
-            Box::new(WatchedLog { start, ..WatchedLog::default() })
+            Box::new(WatchedLog { released: start, ..WatchedLog::default() })
         });
         let (bytes, records) = own.last_append;
-        watched.period = (watched.period.0 + bytes, watched.period.1 + records);
+        watched.sample = (watched.sample.0 + bytes, watched.sample.1 + records);
         watched.has_new_records = true;
-        if let Some(pace) = watched.paced_by.and_then(|node| self.paces.get_mut(&node)) {
-            pace.charge(bytes, &state.tuning);
-        }
+        watched.appended_at = state.now;
     }
 }
 
@@ -83,12 +77,38 @@ impl WatchedLog {
     }
 
     /// Of the members that keep the mark from being committed, the one that is farthest from it.
-    fn slowest_member(&self, node: NodeId, leader: &Leader) -> Option<NodeId> {
+    pub fn slowest_member(&self, node: NodeId, leader: &Leader) -> Option<NodeId> {
         let (offset, _) = self.mark?;
         let spared = leader.spared_member(node);
         let needed = |it: &Reached| if Some(it.node) == spared { it.appended } else { it.synced };
         let behind = leader.positions(node).filter(|it| it.is_awaited && needed(it) < offset);
         behind.min_by_key(|it| (it.appended.min(offset), it.synced)).map(|it| it.node)
+    }
+
+    /// Adds each replica's progress since the last scan to the totals of its broker.
+    fn count_progress(
+        &mut self,
+        leader: &Leader,
+        replicas: impl Iterator<Item = Reached>,
+        totals: &mut SmallMap<NodeId, Replicated>,
+    ) {
+        let released_before = self.released;
+        self.released = released_end(leader, self.is_overdue).max(released_before);
+        for replica in replicas {
+            let synced_before = self.synced.insert(replica.node, replica.synced).unwrap_or(released_before);
+            let is_late = replica.synced < released_before;
+            let total = totals.get_or_insert_default(replica.node);
+            total.released += bytes_of(self.released - released_before, self.sample);
+            total.stored += bytes_of(replica.synced - synced_before, self.sample);
+            total.lag += bytes_of(leader.appended() - replica.synced, self.sample);
+            total.is_late |= is_late;
+            total.is_catching_up |= is_late && !replica.is_awaited;
+        }
+
+        // Older appends count less, but a few records always stay.
+        let (bytes, records) = self.sample;
+        let kept = (records / 2).max(records.min(SAMPLE_RECORDS_MIN));
+        self.sample = (bytes_of(kept as Offset, (bytes, records)), kept);
     }
 }
 
@@ -97,28 +117,22 @@ impl ReplicaManager {
         let now = cx.now;
         let tuning = &cx.state.tuning;
         self.check_backlogs(cx);
-        if now >= self.flow.watch.period_end {
-            self.flow.watch.period_end = now + tuning.period_ms;
-            self.end_period(cx.state);
-        }
-
+        self.drop_idle_logs(cx.state);
         self.update_timed_waits(cx.state);
-        let mut delaying = Vec::new();
+
+        let mut totals = SmallMap::new();
         for index in 0..self.flow.watch.logs.len() {
             let log = self.flow.watch.logs[index];
-            delaying.extend(self.scan_log(cx.state, log).filter(|node| !delaying.contains(node)));
+            self.scan_log(cx.state, log, &mut totals);
             self.count_committed(cx.state, log);
         }
+        self.update_paces(cx.state, &totals);
 
-        let Flow { dirs, paces, watch, is_congested, .. } = &mut self.flow;
+        let Flow { dirs, watch, .. } = &mut self.flow;
         for waits in watch.waits.values_mut() {
             if std::mem::take(&mut waits.has_traffic) && waits.timed.is_none() {
-                waits.add(now, 0);
+                waits.add(now, 0, tuning);
             }
-        }
-        for (node, pace) in paces.iter_mut() {
-            pace.update(now, delaying.contains(node), tuning);
-            *is_congested |= pace.is_limiting();
         }
         let has_backlog = dirs.iter().any(|dir| dir.backlog.bytes() > 0);
         watch.scan_at = (has_backlog || !watch.logs.is_empty()).then_some(now + tuning.queue_ms);
@@ -137,42 +151,44 @@ impl ReplicaManager {
         }
     }
 
-    /// Passes each broker's progress to its pace, and drops the logs that were idle.
-    fn end_period(&mut self, state: &NodeState) {
-        let mut totals: SmallMap<NodeId, Replicated> = SmallMap::new();
+    fn drop_idle_logs(&mut self, state: &NodeState) {
+        let is_busy = |log: &WatchedLog| log.mark.is_some() || state.now - log.appended_at <= state.tuning.period_ms;
         self.flow.watch.logs.retain(|log| {
             let Some(hosted) = self.hosted[log.0 as usize].as_mut() else { return false };
-            let (Some(mut watched), State::Online(leader)) = (hosted.flow.watched.take(), &hosted.state) else {
-                return false;
-            };
-            let (offered, records) = std::mem::take(&mut watched.period);
-            let sample = if records > 0 { (offered, records) } else { hosted.flow.last_append };
-            let stays_overdue = std::mem::replace(&mut watched.was_overdue, watched.is_overdue) && watched.is_overdue;
-            for replica in leader.positions(state.node) {
-                let before = watched.synced.insert(replica.node, replica.synced).unwrap_or(watched.start);
-                if replica.synced < 0 || is_held_back(state, hosted, replica) {
-                    continue;
-                }
-                let stored = if before < 0 { 0 } else { bytes_of(replica.synced - before, sample) };
-                let lag = bytes_of(leader.appended() - replica.synced, sample);
-                let total = totals.get_or_insert_default(replica.node);
-                total.offered += offered;
-                total.stored += stored;
-                total.lag += lag;
-                total.lag_out_of_sync += if replica.is_awaited { 0 } else { lag };
-                if stays_overdue && replica.is_awaited {
-                    *total.stored_overdue.get_or_insert(0) += stored;
-                }
-            }
-            hosted.flow.watched = Some(watched).filter(|watched| offered > 0 || watched.mark.is_some());
+            let leads = hosted.leader().is_ok();
+            hosted.flow.watched.take_if(|watched| !leads || !is_busy(watched));
             hosted.flow.watched.is_some()
         });
+    }
 
+    /// Passes each broker's progress to its pace, and tells each log which paces apply to it.
+    fn update_paces(&mut self, state: &NodeState, totals: &SmallMap<NodeId, Replicated>) {
+        let Flow { paces, watch, is_congested, .. } = &mut self.flow;
         for node in totals.keys() {
-            self.flow.paces.get_or_insert_default(*node);
+            paces.get_or_insert_default(*node);
         }
-        for (node, pace) in self.flow.paces.iter_mut() {
-            pace.end_period(totals.get(node).copied().unwrap_or_default(), &state.tuning);
+        for (node, pace) in paces.iter_mut() {
+            pace.update(state.now, totals.get(node).copied().unwrap_or_default(), &state.tuning);
+        }
+        if paces.values().all(|pace| pace.scope() == Scope::None) {
+            return;
+        }
+
+        *is_congested = true;
+        for log in &watch.logs {
+            let hosted = self.hosted[log.0 as usize].as_mut().expect("a watched log is hosted");
+            let mut watched = hosted.flow.watched.take().expect("the log is on the list");
+            let leader = hosted.leader().expect("a watched log leads");
+            let slowest = watched.slowest_member(state.node, leader);
+            let applies = |node: &NodeId| match paces.get(node).map_or(Scope::None, |pace| pace.scope()) {
+                Scope::None => false,
+                // The window already follows the local disk.
+                Scope::Overdue => watched.is_overdue && slowest == Some(*node) && *node != state.node,
+                Scope::All => true,
+            };
+            let paced_by = paced_replicas(state, hosted, leader).map(|it| it.node).filter(applies).collect();
+            watched.paced_by = paced_by;
+            hosted.flow.watched = Some(watched);
         }
     }
 
@@ -192,20 +208,21 @@ impl ReplicaManager {
                 _ => {
                     let waited_ms = timed.waited_ms;
                     waits.timed = None;
-                    waits.add(state.now, waited_ms);
+                    waits.add(state.now, waited_ms, &state.tuning);
                 }
             }
         }
     }
 
-    /// Returns the follower that keeps the log's commits overdue.
-    fn scan_log(&mut self, state: &NodeState, log: LogId) -> Option<NodeId> {
-        let hosted = self.hosted[log.0 as usize].as_mut()?;
-        let State::Online(leader) = &hosted.state else { return None };
-        let mut watched = hosted.flow.watched.take()?;
-        let Flow { paces, watch, .. } = &mut self.flow;
+    fn scan_log(&mut self, state: &NodeState, log: LogId, totals: &mut SmallMap<NodeId, Replicated>) {
+        let hosted = self.hosted[log.0 as usize].as_mut().expect("a watched log is hosted");
+        let mut watched = hosted.flow.watched.take().expect("the log is on the list");
+        let leader = hosted.leader().expect("a watched log leads");
         watched.update_mark(state.now, leader, &state.tuning);
+        watched.count_progress(leader, paced_replicas(state, hosted, leader), totals);
+        watched.paced_by.clear();
 
+        let watch = &mut self.flow.watch;
         let has_traffic = std::mem::take(&mut watched.has_new_records);
         for replica in leader.positions(state.node).filter(|replica| is_timed(state, *replica)) {
             let waits = watch.waits.get_or_insert_default(replica.node);
@@ -217,17 +234,7 @@ impl ReplicaManager {
                 watch.replicated_at = Some(state.now);
             }
         }
-
-        // The window already follows the local disk.
-        let slowest =
-            watched.slowest_member(state.node, leader).filter(|node| watched.is_overdue && *node != state.node);
-        let delaying = slowest.filter(|node| paces.get(node).is_some_and(Pace::makes_progress));
-        let is_given_way = |replica: &Reached| {
-            paces.get(&replica.node).is_some_and(Pace::is_giving_way) && !is_held_back(state, hosted, *replica)
-        };
-        watched.paced_by = delaying.or_else(|| leader.positions(state.node).find(is_given_way).map(|it| it.node));
         hosted.flow.watched = Some(watched);
-        delaying
     }
 
     /// The time for which commits have recently waited for each broker, this one included.
@@ -236,7 +243,9 @@ impl ReplicaManager {
     /// wait, and the others have their longest, up to that.
     pub(crate) fn commit_waits(&self, state: &NodeState) -> BTreeMap<NodeId, Millis> {
         let since = state.now - state.tuning.wait_span_ms();
-        let known = || self.flow.watch.waits.iter().filter_map(|(node, it)| Some((*node, it, it.median_ms(since)?)));
+        let known = || {
+            self.flow.watch.waits.iter().filter_map(|(node, it)| Some((*node, it, it.median_ms(since, &state.tuning)?)))
+        };
         let slowest_ms = known().map(|(.., median_ms)| median_ms).max().unwrap_or(0);
         known().map(|(node, waits, _)| (node, waits.longest_ms().min(slowest_ms))).collect_map()
     }
@@ -251,19 +260,6 @@ impl ReplicaManager {
     pub(crate) fn is_replication_late(&self, state: &NodeState) -> bool {
         self.flow.watch.late_at.is_some_and(|at| state.now - at < state.tuning.memory_ms)
     }
-
-    /// Names the first partition whose commits have stalled.
-    pub(crate) fn stalled_writes_problem(&self, state: &NodeState) -> Option<Problem> {
-        let (hosted, slowest) = self.flow.watch.logs.iter().find_map(|log| {
-            let hosted = self.hosted(*log)?;
-            let watched = hosted.flow.watched.as_ref()?;
-            watched.mark.filter(|(_, since)| state.now - since >= state.tuning.wait_span_ms())?;
-            Some((hosted, watched.slowest_member(state.node, hosted.leader().ok()?)?))
-        })?;
-        let cause = format!("writes to {} keep waiting for broker {slowest}", hosted.name.dir_name());
-        let hint = format!("check that broker's disk and network; `kq broker demote {slowest}` moves its leaders away");
-        Some(Problem { node: state.node, kind: "writes_stalled", is_warning: false, cause, hint })
-    }
 }
 
 /// A slow broker is timed until it keeps up. Other replicas outside the ISR may be throttled.
@@ -274,6 +270,11 @@ fn is_timed(state: &NodeState, replica: Reached) -> bool {
 fn is_waited_for(state: &NodeState, leader: &Leader, replica: Reached, offset: Offset) -> bool {
     let is_needed = if replica.is_awaited { leader.high_watermark() < offset } else { is_timed(state, replica) };
     is_needed && replica.synced < offset && offset <= leader.appended()
+}
+
+/// The replicas that producers may have to give way to.
+fn paced_replicas(state: &NodeState, hosted: &HostedReplica, leader: &Leader) -> impl Iterator<Item = Reached> {
+    leader.positions(state.node).filter(|replica| replica.synced >= 0 && !is_held_back(state, hosted, *replica))
 }
 
 /// Whether a replica is kept behind on purpose, so that producers would give way in vain.

@@ -4,6 +4,7 @@
 //! has the log. If the controller's answer takes long, appends resume, and are acknowledged only once they are committed.
 
 mod stop;
+mod wait;
 
 use super::space::full_dir;
 use super::{HostedReplica, ReplicaManager, State};
@@ -17,6 +18,7 @@ use crate::pacing::Backoff;
 use crate::replica::Leader;
 use crate::types::{LogId, Millis, NodeId};
 use std::collections::BTreeMap;
+use wait::Wait;
 
 const DEADLINE_MS_MAX: Millis = 3_000;
 const POLL_MS: Millis = 2;
@@ -28,7 +30,7 @@ const BACKOFF_FACTOR_MAX: Millis = 16;
 /// The times of a handover. The values in the comments are those of the default session timeout.
 #[derive(Clone, Copy)]
 struct Timing {
-    /// After 3 s, a stop or a demotion for a fault proceeds.
+    /// After 3 s in which no successor has gained, a stop or a demotion for a fault proceeds. Damage waits no longer at all.
     deadline_ms: Millis,
     /// Any other attempt ends after 1 s. Appends wait no longer than that for the controller.
     attempt_ms: Millis,
@@ -54,6 +56,8 @@ pub(super) struct Handovers {
     /// All pending handovers share one attempt, and the back-off after it.
     attempt_end: Millis,
     failed_attempts: u32,
+    /// The handovers of a slow leader share one wait, because they share its disk and its link.
+    slow_wait: Option<Wait>,
     stop: Option<stop::Stop>,
     /// The requests that wait for the end of a log's pause.
     waiting: Vec<(LogId, Token)>,
@@ -131,6 +135,7 @@ impl ReplicaManager {
 
     pub(super) fn poll_handovers(&mut self, cx: &mut Cx<'_, '_>) {
         self.add_requested_handovers(cx);
+        self.update_slow_wait(cx.state);
         let mut pending = std::mem::take(&mut self.handovers.pending);
         pending.retain(|log, handover| self.advance_handover(cx, *log, handover).is_some());
         self.handovers.pending = pending;
@@ -174,6 +179,22 @@ impl ReplicaManager {
             handovers.attempt_end = cx.now + Timing::of(cx.state).attempt_ms;
             handovers.failed_attempts = 0;
         }
+    }
+
+    fn update_slow_wait(&mut self, state: &NodeState) {
+        let waiting = self.handovers.pending.iter().filter(|(_, (stage, _))| !matches!(stage, Stage::Offered(_)));
+        let slow = waiting.filter_map(|(log, _)| self.hosted(*log)).filter(|hosted| self.is_slow_leader(state, hosted));
+        let lag = slow.filter_map(|hosted| hosted.leader().ok()).map(Leader::successor_lag).reduce(|a, b| a + b);
+        match lag {
+            Some(lag) => self.handovers.slow_wait.get_or_insert_with(|| Wait::begin(state)).note_lag(state, lag),
+            None => self.handovers.slow_wait = None,
+        }
+    }
+
+    /// Whether the controller has demoted this broker, or the replica's disk lags.
+    fn is_slow_leader(&self, state: &NodeState, hosted: &HostedReplica) -> bool {
+        state.image.tables().demotions.get_or_default(&state.node).cause.is_some()
+            || hosted.dir.and_then(|dir| self.backlog(dir)).is_some_and(Backlog::is_at_limit)
     }
 
     fn retry_handovers(&mut self, cx: &mut Cx<'_, '_>) {
@@ -225,9 +246,8 @@ impl ReplicaManager {
         handover: &mut (Stage, Millis),
     ) -> Option<OfferKind> {
         let timing = Timing::of(cx.state);
-        let is_marked = cx.image.tables().demotions.get_or_default(&cx.node).cause.is_some();
-        let is_lagging = hosted.dir.and_then(|dir| self.backlog(dir)).is_some_and(Backlog::is_at_limit);
-        let has_fault = is_marked || is_lagging || !hosted.integrity.damaged_ranges().is_empty();
+        let is_damaged = !hosted.integrity.damaged_ranges().is_empty();
+        let has_fault = is_damaged || self.is_slow_leader(cx.state, hosted);
         let was_paused = matches!(handover.0, Stage::Paused);
         let is_near = was_paused || leader.is_nearly_caught_up(successor, cx.now, timing.lag_ms);
         let is_safe = leader.has_acknowledged(successor);
@@ -241,7 +261,9 @@ impl ReplicaManager {
         if leader.has_produced(successor) || (is_safe && paused_ms >= timing.grace_ms) {
             return Some(OfferKind::Ready);
         }
-        (has_fault && paused_ms >= timing.deadline_ms).then_some(OfferKind::Overdue)
+        let is_gaining = leader.successor_lag() > 0 && self.handovers.slow_wait.is_some_and(|it| cx.now < it.deadline);
+        let is_overdue = has_fault && paused_ms >= timing.deadline_ms && (is_damaged || !is_gaining);
+        is_overdue.then_some(OfferKind::Overdue)
     }
 
     /// The local leader of a log for which the controller could elect another replica now.

@@ -1,41 +1,20 @@
 //! The handover of all partitions before a controlled shutdown. It always proceeds, so the partitions that lag pause at
 //! once. The others pause only for the last moment. It waits for as long as their successors gain, up to a limit.
 
+use super::wait::Wait;
 use super::{Timing, can_wait, followers, offer};
 use crate::broker::context::{Cx, Event, NodeState};
 use crate::broker::replica_manager::{HostedReplica, ReplicaManager};
 use crate::event::Level;
 use crate::meta::handover::{Offer, OfferKind};
 use crate::replica::Leader;
-use crate::types::{Millis, Offset};
-
-/// A stop waits for at most this many deadlines, which is a minute by default. That leaves half of the time that
-/// `kq cluster stop` and the Helm chart allow for closing the logs.
-const DEADLINES_MAX: Millis = 20;
+use crate::types::Millis;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stop {
     CatchingUp { wait: Wait },
     Paused { wait: Wait, since: Millis },
     Offered { since: Millis },
-}
-
-/// A deadline that moves whenever the successors gain.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Wait {
-    deadline: Millis,
-    limit: Millis,
-    /// The acknowledged records that they lacked at the last look, in the partitions that are paused.
-    lag: Offset,
-}
-
-impl Wait {
-    fn note_lag(&mut self, state: &NodeState, lag: Offset) {
-        if lag < self.lag {
-            self.deadline = (state.now + Timing::of(state).deadline_ms).min(self.limit);
-        }
-        self.lag = lag;
-    }
 }
 
 impl Stop {
@@ -75,9 +54,7 @@ impl ReplicaManager {
         if !cluster.is_cluster() || !cluster.controlled_shutdown_enable || !cx.status.is_ready() {
             return cx.emit(Event::ReadyToStop);
         }
-        let deadline_ms = Timing::of(cx.state).deadline_ms;
-        let wait = Wait { deadline: cx.now + deadline_ms, limit: cx.now + DEADLINES_MAX * deadline_ms, lag: 0 };
-        self.handovers.stop = Some(Stop::CatchingUp { wait });
+        self.handovers.stop = Some(Stop::CatchingUp { wait: Wait::begin(cx.state) });
         self.poll_handovers(cx);
     }
 

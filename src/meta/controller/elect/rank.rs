@@ -109,6 +109,20 @@ impl Elections {
             .any(|(id, _)| !partition.isr.contains(id) && self.is_kept_out(cx, *id, partition.directory(*id)))
     }
 
+    /// Whether a proposal adds a replica whose disk lags to an ISR that does not need it. Its leader may not know that yet.
+    pub fn adds_lagging_replica(&self, part: &IsrChange, partition: &PartitionImage, min_isr: usize) -> bool {
+        let lags =
+            |id: NodeId| self.ranks.0.get(&id).is_some_and(|it| it.lagging_dirs.contains(&partition.directory(id)));
+        let is_sound = |id: NodeId| {
+            let directory = partition.directory(id);
+            !self.ranks.is_slow(id, directory)
+                && self.ranks.of(id, directory, (part.topic, part.partition)) < Rank::Damaged
+        };
+        let members = || part.isr.iter().map(|(id, _)| *id);
+        members().any(|id| !partition.isr.contains(&id) && lags(id))
+            && members().filter(|id| is_sound(*id)).count() >= isr_size_without_slow(min_isr)
+    }
+
     /// Whether a leader would shrink the ISR to itself because of its own fault, and so leave no successor.
     pub fn expels_successors(
         &self,

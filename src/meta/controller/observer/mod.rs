@@ -66,7 +66,7 @@ pub(super) struct Review {
     id: NodeId,
     history: FaultHistory,
     pub mark: Option<MarkChange>,
-    /// It delays writes as a follower.
+    /// Its disk delays writes.
     pub is_slow: bool,
 }
 
@@ -82,7 +82,7 @@ impl Observer {
         if previous.is_none() {
             self.throughput.retain(|other| other != id);
         }
-        self.throughput.record(now, id, report.moved, tuning.load_span_ms());
+        self.throughput.record(now, id, report.moved.disk, tuning.load_span_ms());
 
         let previous = previous.map(|previous| previous.report).unwrap_or_default();
         let is_urgent = previous.damaged != report.damaged
@@ -117,10 +117,12 @@ impl Observer {
         let unreachable = self.judge_reachability(cx, &overview.links, id, &mut history);
         let broken_link = judge_links(cx, &overview.links, id, &mut history);
         let slow = self.judge_speed(cx, &overview.waits, id, &mut history);
+        if self.is_still_waited_for(cx, &overview.waits, id) {
+            history.slow_since.get_or_insert(cx.now());
+        }
         let stalled = self.report(cx, id).and_then(|report| report.stalled_dirs().next());
         let stalled = stalled.map(|dir| format!("writes to log directory {} stalled", excerpt(&dir.path)));
-        let is_slow = slow.as_ref().is_some_and(|slow| slow.delays_writes);
-        let slow = slow.map(|slow| slow.cause);
+        let is_slow = slow.is_some();
         let fault = stalled.or(unreachable).or(broken_link).or(slow);
         let mark = self.judge_mark(cx, id, &mut history, fault);
         Review { id, history, mark, is_slow }

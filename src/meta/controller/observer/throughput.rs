@@ -1,19 +1,18 @@
-//! How many bytes each broker has recently moved.
+//! How many bytes each broker's disks have recently moved.
 
 use crate::collections::SmallMap;
-use crate::meta::healing::MovedBytes;
 use crate::types::{Millis, NodeId};
 use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
 pub(super) struct Throughput {
     /// Each broker's recent totals, oldest first.
-    samples: SmallMap<NodeId, VecDeque<(Millis, MovedBytes)>>,
+    samples: SmallMap<NodeId, VecDeque<(Millis, u64)>>,
 }
 
 impl Throughput {
     /// Keeps the samples that span the last `span_ms`.
-    pub fn record(&mut self, now: Millis, id: NodeId, moved: MovedBytes, span_ms: Millis) {
+    pub fn record(&mut self, now: Millis, id: NodeId, moved: u64, span_ms: Millis) {
         let samples = self.samples.get_or_insert_default(id);
         samples.push_back((now, moved));
         while samples.get(1).is_some_and(|(at, _)| *at <= now.saturating_sub(span_ms)) {
@@ -26,11 +25,10 @@ impl Throughput {
         self.samples.retain(|id, _| keeps(*id));
     }
 
-    /// The bytes per second that a broker's disks have moved, and those that it has sent.
-    pub fn rates(&self, id: NodeId) -> [u64; 2] {
+    /// In bytes per second.
+    pub fn rate(&self, id: NodeId) -> u64 {
         let ends = self.samples.get(&id).and_then(|samples| samples.front().zip(samples.back()));
-        let Some(((start, before), (end, after))) = ends else { return [0; 2] };
-        [(before.disk, after.disk), (before.sent, after.sent)]
-            .map(|(before, after)| after.saturating_sub(before).saturating_mul(1_000) / end.abs_diff(*start).max(1))
+        let Some(((start, before), (end, after))) = ends else { return 0 };
+        after.saturating_sub(*before).saturating_mul(1_000) / end.abs_diff(*start).max(1)
     }
 }

@@ -1,4 +1,4 @@
-//! Long waits mark a broker as slow only if a peer carries a like load with ease.
+//! Long waits mark a broker as slow only if they are for its own disk, and a peer stores as much with ease.
 
 use super::handovers::{BROKER_EPOCH, BROKERS, cluster};
 use crate::meta::Controller;
@@ -16,9 +16,13 @@ const LONG_WAIT_MS: Millis = 2_000;
 enum Device {
     Disk,
     Link,
+    /// Broker 1 only follows broker 2, which waits for it.
+    Follower {
+        sync_wait_ms: Millis,
+    },
 }
 
-/// A load on one device of broker 1, which leads.
+/// A load on one device of broker 1, which usually leads.
 struct Load {
     controller: Controller,
     device: Device,
@@ -52,11 +56,20 @@ impl Load {
         let (own_ms, followers_ms) = match self.device {
             Device::Disk => {
                 report.moved.disk = moved;
+                report.sync_wait_ms = if id == 1 { wait_ms } else { self.others_wait_ms };
                 (wait_ms, self.others_wait_ms)
             }
             Device::Link => {
                 report.moved.sent = moved;
                 (0, wait_ms)
+            }
+            Device::Follower { sync_wait_ms } => {
+                match id {
+                    1 => report.sync_wait_ms = sync_wait_ms,
+                    2 => report.round_trips_ms.extend([(1, wait_ms), (3, SHORT_WAIT_MS)]),
+                    _ => {}
+                }
+                return report;
             }
         };
         if id == 1 {
@@ -82,14 +95,30 @@ fn long_waits_under_a_load_that_no_peer_has_give_no_mark() {
 }
 
 #[test]
-fn long_waits_without_a_load_give_a_mark_whatever_came_before() {
-    for device in [Device::Disk, Device::Link] {
-        for earlier_rate in [0, HIGH_RATE] {
-            let mut load = Load::on(device);
-            assert!(load.run(60, earlier_rate, SHORT_WAIT_MS).is_empty(), "{device:?}");
-            assert_eq!(load.run(20, IDLE_RATE, LONG_WAIT_MS), [1], "{device:?}");
-        }
+fn long_waits_for_an_idle_disk_give_a_mark_whatever_came_before() {
+    for earlier_rate in [0, HIGH_RATE] {
+        let mut load = Load::on(Device::Disk);
+        assert!(load.run(60, earlier_rate, SHORT_WAIT_MS).is_empty());
+        assert_eq!(load.run(20, IDLE_RATE, LONG_WAIT_MS), [1]);
     }
+}
+
+#[test]
+fn long_waits_across_the_network_only_warn() {
+    for device in [Device::Link, Device::Follower { sync_wait_ms: SHORT_WAIT_MS }] {
+        let mut load = Load::on(device);
+        assert!(load.run(60, IDLE_RATE, LONG_WAIT_MS).is_empty(), "{device:?}");
+        let problems = load.controller.problems();
+        assert_eq!(problems.iter().map(|it| (it.node, it.kind)).collect::<Vec<_>>(), [(1, "broker_slow")]);
+        assert!(problems[0].hint.contains("kq broker demote 1"), "{problems:?}");
+    }
+}
+
+#[test]
+fn a_follower_whose_own_syncs_are_far_behind_gets_a_mark_if_commits_wait() {
+    let mut load = Load::on(Device::Follower { sync_wait_ms: LONG_WAIT_MS });
+    assert!(load.run(60, IDLE_RATE, SHORT_WAIT_MS).is_empty());
+    assert_eq!(load.run(20, IDLE_RATE, LONG_WAIT_MS), [1]);
 }
 
 #[test]

@@ -185,9 +185,14 @@ fn the_operator_decides_between_two_racks() {
 }
 
 #[test]
-fn a_slow_follower_leaves_the_isr() {
-    assert_eq!(run(&mut trio(), 3, &[1], waits_for_third).2, 3);
-    assert_eq!(run(&mut trio(), 5, &[1], waits_for_third).2, 2);
+fn a_slow_follower_leaves_the_isr_only_with_a_slow_disk() {
+    fn waits_for_slow_third(report: &mut HealthReport) {
+        waits_for_third(report);
+        slow_probes(report);
+    }
+    assert_eq!(run(&mut trio(), 60, &[1], waits_for_third).2, 3);
+    assert_eq!(run(&mut trio(), 3, &[1, 3], waits_for_slow_third).2, 3);
+    assert_eq!(run(&mut trio(), 5, &[1, 3], waits_for_slow_third).2, 2);
 }
 
 #[test]
@@ -226,6 +231,8 @@ fn brokers_that_share_no_partition_are_judged_apart() {
             let mut report = HealthReport::default();
             if id % 3 == 1 {
                 report.round_trips_ms.extend([(id + 1, 0), (id + 2, if id < 10 { 1_200 } else { 0 })]);
+            } else if id % 3 == 0 {
+                report.sync_wait_ms = 1_200;
             }
             controller.on_health_report(second * 1_000, id, 1, report);
         }

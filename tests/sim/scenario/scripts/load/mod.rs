@@ -5,6 +5,7 @@ mod backfill;
 mod bulk_load;
 mod catch_up;
 mod handover;
+pub mod ordinary;
 mod saturation;
 
 pub use backfill::backfill;
@@ -72,6 +73,10 @@ fn play(mut scenario: Scenario, setup: Setup, script: impl FnOnce(&mut Cluster))
         cluster.busy = true;
         script(cluster);
         cluster.end_load();
+        // The final checks write with `acks=all` behind all other records, which are then committed.
+        if cluster.topics.len() > BULK_TOPIC {
+            cluster.add_light_clients(BULK_TOPIC);
+        }
     })
 }
 
@@ -85,7 +90,7 @@ impl Cluster {
     /// Returns the bandwidth of each side in bytes per millisecond.
     fn limit_links(&mut self, range: Range<usize>) -> usize {
         let bytes_per_ms = draw(&self.scenario, "link", range);
-        self.links = Some(Links::new(bytes_per_ms));
+        self.links = Some(Links::new(vec![bytes_per_ms; self.hosts.len()]));
         bytes_per_ms
     }
 
@@ -127,20 +132,16 @@ impl Cluster {
         self.require_load("ms with a full link", ms as usize, ms_min as usize);
     }
 
-    /// Prepares the final checks. They write with `acks=all` behind all other records, which are then committed.
     fn end_load(&mut self) {
         self.busy = false;
         self.await_idle();
         // On a limited link, the large fetches of the final read would time out.
         if let Some(links) = &mut self.links {
-            links.bytes_per_ms = usize::MAX;
+            links.bytes_per_ms.fill(usize::MAX);
         }
 
         // A late health report may still cause a mark.
         self.advance(self.now + self.scenario.settings["log.dir.stall.timeout.ms"]);
         self.await_whole();
-        if self.topics.len() > BULK_TOPIC {
-            self.add_light_clients(BULK_TOPIC);
-        }
     }
 }

@@ -3,8 +3,9 @@
 use super::handover::restart_leader;
 use super::{BULK_TOPIC, LIVE_TOPIC, Setup, draw, play};
 use crate::scenario::Scenario;
+use crate::workloads::producer::{Producer, Schedule};
 use crate::world::Cluster;
-use crate::world::links::Side;
+use crate::world::client_conn::AnyClient;
 use kq::types::Millis;
 use std::ops::Range;
 
@@ -22,6 +23,8 @@ const DOWN_MS: Range<usize> = 200..600;
 const REJOIN_FACTOR: Millis = 10;
 /// Shorter than a session.
 const HUNG_MS: Millis = 500;
+/// The producer sends at fixed times, so that its rate in so short a span is no matter of chance.
+const HUNG_INTERVAL_MS: Millis = 10;
 
 fn add_load(cluster: &mut Cluster, topic: usize) {
     cluster.limit_links(LINK_BYTES_PER_MS);
@@ -66,10 +69,7 @@ pub fn busy_rejoin(scenario: Scenario) -> Result<(), String> {
             return;
         }
         let broken = cluster.invariants.broken().to_owned();
-        let links = cluster.links.as_ref().expect("the links are limited");
-        let has_full_link = (0..cluster.brokers).any(|host| links.saturated_ms(Side::Egress(host)) > limit_ms);
-        let cause = if has_full_link { " behind a full link" } else { "" };
-        cluster.oracle.violated(format!("the broker does not rejoin in time{cause}: after {limit_ms} ms, {broken}"));
+        cluster.oracle.violated(format!("the broker does not rejoin in time: after {limit_ms} ms, {broken}"));
     })
 }
 
@@ -78,7 +78,10 @@ pub fn hung_follower(scenario: Scenario) -> Result<(), String> {
     let setup = Setup { partitions: &[1], disk_bytes_per_ms: 8_000..16_000, fetch_bytes: FETCH_BYTES };
     play(scenario, setup, |cluster| {
         cluster.oracle.is_fault_free = false;
-        cluster.add_heavy_producer(LIVE_TOPIC, 0, draw(&cluster.scenario, "padding", PADDING_BYTES), None);
+        let mut producer = Producer::plain(cluster.producer_number(), LIVE_TOPIC, 0, 1);
+        producer.padding_bytes = draw(&cluster.scenario, "padding", PADDING_BYTES);
+        producer.schedule = Some(Schedule { interval_ms: HUNG_INTERVAL_MS, ..Schedule::default() });
+        cluster.add_client(AnyClient::Producer(producer));
         cluster.advance(cluster.now + draw(&cluster.scenario, "load", LOAD_MS) as Millis);
         let bytes_in_span = |cluster: &mut Cluster| {
             let before = cluster.acked_bytes(1);

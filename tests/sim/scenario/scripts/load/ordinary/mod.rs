@@ -1,0 +1,175 @@
+//! An ordinary cluster under an ordinary mix of loads, with one planned event. No check has an exemption:
+//!
+//! 1. Nothing that was acknowledged is lost or set aside, also with `acks=1`.
+//! 2. No broker is demoted, and no ISR shrinks, except as the event asks.
+//! 3. A light client waits for less than [`LIGHT_WAIT_MS`], while enough of its replicas run.
+//! 4. A bulk job gets at least a third of its slowest resource.
+//!
+//! The constants are those of a real cluster. [`ms`] and [`bytes`] scale them down like the rules of flow control.
+
+mod hardware;
+mod loads;
+mod watch;
+
+use super::handover::set_demoted;
+use crate::operators::reassigner::Reassigner;
+use crate::rng::Rng;
+use crate::scenario::Scenario;
+use crate::scenario::settings::time_divisor;
+use crate::world::client_conn::AnyClient;
+use crate::world::{Cluster, FOREVER_MS};
+use hardware::Hardware;
+use kq::types::{Millis, NodeId};
+use loads::{Kind, Load};
+use watch::Watch;
+
+pub const PACE: Millis = 10;
+const SIZE_DIVISOR: usize = 64;
+
+const LIGHT_WAIT_MS: Millis = ms(3_000);
+/// The longest wait of a steady job, if a leader's disk has become too slow for it.
+const STEADY_WAIT_MS: Millis = ms(5_000);
+const LOAD_MS: Millis = ms(20_000);
+const DOWN_MS: Millis = ms(3_000);
+/// The time in which an event must be over. For a restart, it counts from the start of the broker.
+const EVENT_MS: Millis = ms(30_000);
+const AFTER_EVENT_MS: Millis = ms(3_000);
+const SLOWED_MS: Millis = ms(60_000);
+
+const fn ms(real_ms: Millis) -> Millis {
+    real_ms / time_divisor(PACE) as Millis
+}
+
+const fn bytes(real_bytes: usize) -> usize {
+    real_bytes / SIZE_DIVISOR
+}
+
+/// Converts megabytes a second to bytes in a simulated millisecond.
+const fn rate(megabytes: usize) -> usize {
+    bytes(megabytes * 1_000_000) / ms(1_000) as usize
+}
+
+pub fn without_faults(scenario: Scenario) -> Result<(), String> {
+    let mut rng = scenario.stream("ordinary");
+    let hardware = Hardware::draw(3 + rng.below(7_usize), &mut rng);
+    let loads = loads::draw_mix(&hardware, &mut rng);
+    play(scenario, hardware, &loads, |cluster, watch| {
+        cluster.oracle.is_fault_free = true;
+        watch.run_for(cluster, LOAD_MS);
+        watch.check_bulk_rate(cluster);
+
+        let events: [fn(&mut Cluster, &mut Watch<'_>, &mut Rng); 3] = [restart, demote, reassign];
+        let event = *rng.pick(&events);
+        event(cluster, watch, &mut rng);
+        watch.run_for(cluster, AFTER_EVENT_MS);
+        watch.check_waits(cluster, Kind::Light, LIGHT_WAIT_MS);
+    })
+}
+
+/// One disk falls to a tenth of its bandwidth under a steady load. Its broker may leave each ISR, but only once.
+pub fn slowed_disk(scenario: Scenario) -> Result<(), String> {
+    let mut rng = scenario.stream("slowed disk");
+    let hardware = Hardware::draw(3, &mut rng);
+    let loads = loads::steady_and_idle(&hardware);
+    let host = rng.below(hardware.brokers());
+    let bytes_per_ms = hardware.disks[host] as u64;
+    play(scenario, hardware, &loads, |cluster, watch| {
+        watch.run_for(cluster, DOWN_MS);
+        watch.leaving = Some(host);
+        set_disk_bandwidth(cluster, host, bytes_per_ms / 10);
+        watch.run_for(cluster, SLOWED_MS);
+        set_disk_bandwidth(cluster, host, bytes_per_ms);
+        watch.check_waits(cluster, Kind::Steady, STEADY_WAIT_MS);
+
+        // A sync that has begun at the low bandwidth ends at it.
+        cluster.busy = false;
+        cluster.advance(cluster.now + 2 * SLOWED_MS);
+    })
+}
+
+fn set_disk_bandwidth(cluster: &Cluster, host: usize, bytes_per_ms: u64) {
+    let volumes = cluster.hosts[host].process.iter().flat_map(|process| process.store.manager.disks());
+    volumes.for_each(|volume| volume.set_bandwidth(bytes_per_ms));
+}
+
+fn play(
+    mut scenario: Scenario,
+    hardware: Hardware,
+    loads: &[Load],
+    script: impl FnOnce(&mut Cluster, &mut Watch<'_>),
+) -> Result<(), String> {
+    scenario.load_pace = 5 * PACE;
+    scenario.size_divisor = SIZE_DIVISOR as u64;
+    scenario.settings.extend([
+        ("replica.fetch.max.bytes", bytes(1 << 20) as i64),
+        ("replica.fetch.response.max.bytes", bytes(10 << 20) as i64),
+        ("replica.fetch.wait.max.ms", ms(500)),
+        // The largest append that it takes is then in proportion.
+        ("log.write.ahead.max.bytes", 128 << 10),
+        ("log.index.interval.bytes", 4_096),
+        ("log.roll.ms", FOREVER_MS),
+        ("log.scrub.interval.ms", FOREVER_MS),
+    ]);
+    let mut cluster = hardware.build(scenario);
+    cluster.trace(|| format!("{hardware:?}\n{loads:?}"));
+    loads::add_topics(&mut cluster, loads);
+
+    crate::scenario::scripts::run(cluster, super::SETTINGS, |cluster| {
+        cluster.expect("a topic is not created", |cluster| cluster.topics.iter().all(|topic| topic.id.is_some()));
+        cluster.await_whole();
+        if cluster.result().is_err() {
+            return;
+        }
+        hardware.connect(cluster);
+        cluster.busy = true;
+        loads::start(cluster, loads);
+        let mut watch = Watch::new(cluster, &hardware, loads);
+        script(cluster, &mut watch);
+        cluster.end_load();
+        loads::prepare_final_checks(cluster, loads);
+    })
+}
+
+fn restart(cluster: &mut Cluster, watch: &mut Watch<'_>, rng: &mut Rng) {
+    let host = rng.below(cluster.brokers);
+    let stopped_at = cluster.now;
+    watch.leaving = Some(host);
+    cluster.hosts[host].stays_down = true;
+    watch.run_until(cluster, "the broker does not stop", |cluster| {
+        // A paused process misses the signal.
+        cluster.request_shutdown(host);
+        cluster.hosts[host].process.is_none()
+    });
+    watch.run_for(cluster, DOWN_MS);
+
+    cluster.hosts[host].stays_down = false;
+    cluster.start(host);
+    let started_at = cluster.now;
+    watch.run_until(cluster, "the broker does not rejoin all ISRs", |cluster| {
+        cluster.invariants.last().is_some_and(|seen| seen.in_sync && seen.asked_at > started_at)
+            && cluster.hosts[host].is_settled()
+    });
+    watch.outage = Some((host, stopped_at..cluster.now));
+}
+
+fn demote(cluster: &mut Cluster, watch: &mut Watch<'_>, rng: &mut Rng) {
+    let host = rng.below(cluster.brokers);
+    set_demoted(cluster, host, true);
+    watch.run_for(cluster, DOWN_MS);
+    set_demoted(cluster, host, false);
+}
+
+/// Gives a light client's partition other replicas, and another leader.
+fn reassign(cluster: &mut Cluster, watch: &mut Watch<'_>, rng: &mut Rng) {
+    let mut brokers: Vec<NodeId> = (1..=cluster.brokers as NodeId).collect();
+    let replicas = (0..cluster.topics[0].replicas).map(|_| brokers.remove(rng.below(brokers.len())));
+    let mut reassigner = Reassigner::scripted();
+    reassigner.command(replicas.collect());
+    watch.reassigned = Some(cluster.partition());
+    cluster.add_client(AnyClient::Reassigner(reassigner));
+
+    let index = cluster.clients.len() - 1;
+    watch.run_until(cluster, "the reassignment does not end", |cluster| {
+        matches!(&cluster.clients[index].client, AnyClient::Reassigner(reassigner) if reassigner.is_command_done())
+    });
+}
