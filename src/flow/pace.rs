@@ -34,7 +34,7 @@ pub(crate) enum Scope {
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
     pub turns: Turns,
-    /// The producers' own rate. While they wait here, it can only rise.
+    /// The producers' own rate. Until none of them has waited here for a period, it can only rise.
     offered: Rate,
     delayed_at: Millis,
     /// It is measured from one progress to the next, because a sync may span several scans.
@@ -69,8 +69,11 @@ impl Pace {
             && (stores_half || age_ms(self.credit_since) < tuning.lasting_ms);
         let may_gain = stores_half || age_ms(self.overdrawn_since) < tuning.lasting_ms;
 
-        let had_limit = self.limit > 0;
-        (self.scope, self.limit) = if self.credit_since.is_none() || now > self.progress_due_at {
+        // A heavy producer that begins during a long catch-up must show its rate first.
+        let is_gaining_anyway = found.is_catching_up && self.offered.bytes <= self.stored.bytes / 2;
+
+        let (former_scope, former_limit) = (self.scope, self.limit);
+        (self.scope, self.limit) = if self.credit_since.is_none() || now > self.progress_due_at || is_gaining_anyway {
             (Scope::None, 0)
         } else if does_credit_suffice && !found.is_catching_up {
             (Scope::All, 0)
@@ -79,7 +82,10 @@ impl Pace {
         } else {
             (Scope::Overdue, self.stored.bytes.max(tuning.floor_bytes) / 2)
         };
-        if self.limit == 0 || !had_limit {
+        if self.scope == Scope::All && former_scope != Scope::All {
+            self.delayed_at = now;
+        }
+        if self.limit == 0 || former_limit == 0 {
             self.tokens = credit.saturating_sub(found.lag) as i64 * tuning.period_ms;
             self.refilled_at = now;
         }
@@ -107,7 +113,7 @@ impl Pace {
         if !self.turns.is_empty() {
             self.delayed_at = now;
         }
-        if self.scope == Scope::All && self.delayed_at >= self.updated_at {
+        if self.scope == Scope::All && now - self.delayed_at <= tuning.period_ms {
             self.offered.bytes = self.offered.bytes.max(self.stored.bytes);
         } else {
             self.offered.add(found.released, now - self.updated_at, tuning.credit_ms, tuning);
