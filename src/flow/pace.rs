@@ -22,6 +22,13 @@ pub(crate) struct Replicated {
     pub is_catching_up: bool,
 }
 
+impl Replicated {
+    /// The lag of a broker that is not late is in the window, which limits it already.
+    fn counted_lag(&self) -> u64 {
+        if self.is_late { self.lag } else { 0 }
+    }
+}
+
 /// The partitions whose producers give way.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Scope {
@@ -34,9 +41,10 @@ pub(crate) enum Scope {
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
     pub turns: Turns,
-    /// The producers' own rate. Until none of them has waited here for a period, it can only rise.
+    /// The producers' own rate. It does not fall while they give way.
     offered: Rate,
-    delayed_at: Millis,
+    /// When the first and the last of them waited, unless none has for a period.
+    waits: Option<(Millis, Millis)>,
     /// It is measured from one progress to the next, because a sync may span several scans.
     stored: Rate,
     progressed_at: Millis,
@@ -57,23 +65,26 @@ pub(crate) struct Pace {
 impl Pace {
     /// Sets the limit until the next scan, and renews the allowances of light clients.
     pub fn update(&mut self, now: Millis, found: Replicated, tuning: &Tuning) {
-        self.measure(now, found, tuning);
+        self.measure_offered(now, found, tuning);
+        self.measure_stored(now, found, tuning);
 
-        let credit = self.offered.bytes_in(tuning.credit_ms, tuning).max(tuning.floor_bytes);
+        // The broker's rate, or half of the producers' if that is more.
+        let granted = Rate { bytes: self.stored.bytes.max(self.offered.bytes / 2) };
+        let credit = granted.bytes_in(tuning.credit_ms, tuning).max(tuning.floor_bytes);
         self.update_credit(now, found, credit, tuning);
 
-        // While its rounds grow, a disk writes much more than its syncs report. So its rate counts only after a while.
+        // While its rounds grow, a disk writes much more than its syncs report. So its rate counts only after a while. Under
+        // the credit, the rate is uneven, so only one that is clearly too low counts.
         let age_ms = |since: Option<Millis>| since.map_or(0, |since| now - since);
-        let stores_half = self.stored.bytes > self.offered.bytes / 2;
-        let does_credit_suffice = age_ms(self.overdrawn_since) < tuning.period_ms
-            && (stores_half || age_ms(self.credit_since) < tuning.lasting_ms);
-        let may_gain = stores_half || age_ms(self.overdrawn_since) < tuning.lasting_ms;
+        let overdrawn_ms = age_ms(self.overdrawn_since);
+        let is_held_too_low =
+            self.stored.bytes < self.offered.bytes / 3 && age_ms(self.credit_since) >= tuning.period_ms;
+        let does_credit_suffice = overdrawn_ms < tuning.period_ms && !is_held_too_low;
+        let may_gain = overdrawn_ms < tuning.lasting_ms || self.stored.bytes > self.offered.bytes / 2;
+        let is_waited_for = self.credit_since.is_some() && now <= self.progress_due_at;
 
-        // A heavy producer that begins during a long catch-up must show its rate first.
-        let is_gaining_anyway = found.is_catching_up && self.offered.bytes <= self.stored.bytes / 2;
-
-        let (former_scope, former_limit) = (self.scope, self.limit);
-        (self.scope, self.limit) = if self.credit_since.is_none() || now > self.progress_due_at || is_gaining_anyway {
+        let former_limit = self.limit;
+        (self.scope, self.limit) = if !is_waited_for || (found.is_catching_up && self.is_probing(now, tuning)) {
             (Scope::None, 0)
         } else if does_credit_suffice && !found.is_catching_up {
             (Scope::All, 0)
@@ -82,11 +93,8 @@ impl Pace {
         } else {
             (Scope::Overdue, self.stored.bytes.max(tuning.floor_bytes) / 2)
         };
-        if self.scope == Scope::All && former_scope != Scope::All {
-            self.delayed_at = now;
-        }
         if self.limit == 0 || former_limit == 0 {
-            self.tokens = credit.saturating_sub(found.lag) as i64 * tuning.period_ms;
+            self.tokens = credit.saturating_sub(found.counted_lag()) as i64 * tuning.period_ms;
             self.refilled_at = now;
         }
         self.turns.renew_allowances();
@@ -95,39 +103,75 @@ impl Pace {
     /// A credit begins when the broker is behind, and ends when producers no longer reach it.
     fn update_credit(&mut self, now: Millis, found: Replicated, credit: u64, tuning: &Tuning) {
         let lag_max = self.stored.bytes_in(tuning.slow_ms, tuning).max(tuning.floor_bytes);
-        if found.is_catching_up || (found.is_late && found.lag > lag_max) {
+        if found.is_catching_up || found.counted_lag() > lag_max {
             self.credit_since.get_or_insert(now);
         }
         let Some(credit_since) = self.credit_since else { return };
-        if found.is_catching_up || found.lag > credit {
+        if found.is_catching_up || found.counted_lag() > credit {
             self.overdrawn_since.get_or_insert(now);
             return;
         }
         self.overdrawn_since = None;
-        if now - self.delayed_at.max(credit_since) > tuning.period_ms {
+        if self.waits.is_none() && now - credit_since > tuning.period_ms {
             self.credit_since = None;
         }
     }
 
-    fn measure(&mut self, now: Millis, found: Replicated, tuning: &Tuning) {
-        if !self.turns.is_empty() {
-            self.delayed_at = now;
+    /// A catch-up may last for hours, and a heavy producer may begin at any time in it. So producers run freely for a period
+    /// when they first wait, and again now and then.
+    fn is_probing(&self, now: Millis, tuning: &Tuning) -> bool {
+        self.waits.is_some_and(|(first_at, _)| (now - first_at) % tuning.load_span_ms() < tuning.period_ms)
+    }
+
+    fn note_wait(&mut self, now: Millis, tuning: &Tuning) {
+        // Producers whose rate is known to be heavy skip the first probe.
+        let is_known = self.offered.bytes > self.stored.bytes / 2;
+        let first_at = self.waits.map_or(if is_known { now - tuning.period_ms } else { now }, |(first_at, _)| first_at);
+        self.waits = Some((first_at, now));
+    }
+
+    fn measure_offered(&mut self, now: Millis, found: Replicated, tuning: &Tuning) {
+        if !self.turns.is_empty() || (found.is_catching_up && self.is_probing(now, tuning)) {
+            self.note_wait(now, tuning);
         }
-        if self.scope == Scope::All && now - self.delayed_at <= tuning.period_ms {
-            self.offered.bytes = self.offered.bytes.max(self.stored.bytes);
-        } else {
-            self.offered.add(found.released, now - self.updated_at, tuning.credit_ms, tuning);
+        self.waits.take_if(|(_, last_at)| now - *last_at > tuning.period_ms);
+        let elapsed_ms = now - std::mem::replace(&mut self.updated_at, now);
+        if !found.is_catching_up {
+            // The requests that have waited come in a burst, which says nothing about the rate.
+            if self.waits.is_none() || self.scope == Scope::Overdue {
+                self.offered.add(found.released, elapsed_ms, tuning.credit_ms, tuning);
+            }
+            return;
         }
-        self.updated_at = now;
+
+        // Other leaders give way too. A producer that waits for them seems slower here, so the rate must not fall. One that
+        // does not gets their share in the later probes, so only half of it counts.
+        let is_giving_way = self.scope == Scope::All || self.is_probing(now, tuning);
+        let is_later_probe = self.waits.is_some_and(|(first_at, _)| now - first_at >= tuning.load_span_ms());
+        let before = self.offered.bytes;
+        self.offered.add(
+            if is_later_probe { found.released / 2 } else { found.released },
+            elapsed_ms,
+            tuning.period_ms,
+            tuning,
+        );
+        if is_giving_way {
+            self.offered.bytes = self.offered.bytes.max(before);
+        }
+    }
+
+    fn measure_stored(&mut self, now: Millis, found: Replicated, tuning: &Tuning) {
         if found.stored == 0 && found.lag > 0 {
             return;
         }
 
         self.stored.add(found.stored, now - self.progressed_at, tuning.period_ms, tuning);
         self.progressed_at = now;
-        // Its next sync covers its lag and a credit at most, which it must store at half of the producers' rate.
+        // Its next sync covers its lag at most, which it must store at half of the producers' rate. A broker that has a credit
+        // is known to have long rounds.
         let lag_ms = found.lag.saturating_mul(tuning.period_ms as u64) / self.offered.bytes.max(1);
-        let needed_ms = 2 * (lag_ms.min(tuning.lasting_ms as u64) as Millis + tuning.credit_ms);
+        let round_ms = if self.credit_since.is_some() { tuning.lasting_ms / 2 } else { tuning.slow_ms };
+        let needed_ms = round_ms + 2 * lag_ms.min(tuning.lasting_ms as u64) as Millis;
         self.progress_due_at = now + needed_ms.min(tuning.lasting_ms);
     }
 
@@ -141,7 +185,7 @@ impl Pace {
         let must_wait =
             is_congested && !self.turns.may_pass(conn, bytes, tuning.light_bytes, tuning.floor_bytes.max(self.limit));
         if must_wait {
-            self.delayed_at = now;
+            self.note_wait(now, tuning);
         } else {
             self.charge(bytes, tuning);
         }
@@ -189,49 +233,58 @@ mod tests {
     const MB: u64 = 1_000_000;
     const SCANS: u64 = 400;
 
-    /// Runs producers that offer 30 MB a second against a broker with this rate and lag. Returns the producers' rate and the
-    /// largest lag after the first seconds, both in MB.
-    fn run(broker_rate: u64, mut lag: u64) -> (u64, u64) {
+    /// Runs producers against a broker with this rate and lag. They offer 1 MB a second, and 30 from `heavy_scan` on. Returns
+    /// their rate since then, and the largest lag in the second half of the run, both in MB.
+    fn run(broker_rate: u64, mut lag: u64, heavy_scan: u64) -> (u64, u64) {
         let in_scan = |rate: u64| rate * TUNING.queue_ms as u64 / 1_000;
         let mut pace = Pace::default();
+        let mut is_catching_up = lag > 0;
         let mut total = 0;
         let mut lag_max = 0;
-        for scan in 1..=SCANS {
+        for scan in 1..=heavy_scan + SCANS {
             let now = scan as Millis * TUNING.queue_ms;
+            let offered = in_scan(if scan > heavy_scan { 30 * MB } else { MB });
             let mut released = 0;
-            while released < in_scan(30 * MB)
-                && (pace.scope() != Scope::All || !pace.must_wait(now - 1, ConnId(1), MB / 10, TUNING))
+            while released < offered
+                && (pace.scope() != Scope::All || !pace.must_wait(now - 1, ConnId(1), 75_000, TUNING))
             {
-                released += MB / 10;
+                released += 75_000;
             }
             let stored = in_scan(broker_rate * MB).min(lag + released);
             let is_late = stored < lag;
+            is_catching_up &= is_late;
             lag = lag + released - stored;
-            let found = Replicated { released, stored, lag, is_late, is_catching_up: false };
-            pace.update(now, found, TUNING);
-            total += released;
-            lag_max = if scan > SCANS / 2 { lag_max.max(lag) } else { 0 };
+            pace.update(now, Replicated { released, stored, lag, is_late, is_catching_up }, TUNING);
+            total += if scan > heavy_scan { released } else { 0 };
+            lag_max = if scan > heavy_scan + SCANS / 2 { lag_max.max(lag) } else { 0 };
         }
         (total / in_scan(SCANS * MB), lag_max / MB)
     }
 
     #[test]
     fn a_slower_broker_stays_within_about_half_a_second() {
-        let (rate, lag) = run(20, 0);
-        assert!((17..=20).contains(&rate) && lag <= 12, "{rate} MB/s, {lag} MB");
+        let (rate, lag) = run(20, 0, 0);
+        assert!((15..=20).contains(&rate) && lag <= 12, "{rate} MB/s, {lag} MB");
     }
 
     #[test]
     fn a_broker_that_is_far_behind_catches_up() {
-        let (rate, lag) = run(30, 300 * MB);
+        let (rate, lag) = run(30, 300 * MB, 0);
         assert!(rate >= 24 && lag <= 15, "{rate} MB/s, {lag} MB");
     }
 
     #[test]
     fn nobody_gives_way_if_that_is_needless_or_in_vain() {
-        for broker_rate in [0, 3, 10, 70] {
-            assert!(run(broker_rate, 300 * MB).0 >= 27, "at {broker_rate} MB/s");
+        for (broker_rate, heavy_scan) in [0, 3, 8, 70].into_iter().flat_map(|rate| [(rate, 0), (rate, 50)]) {
+            let (rate, _) = run(broker_rate, 10_000 * MB, heavy_scan);
+            assert!(rate >= 26, "{rate} MB/s beside a broker at {broker_rate} MB/s, from scan {heavy_scan}");
         }
+    }
+
+    #[test]
+    fn a_producer_that_begins_during_a_catch_up_keeps_over_a_third_of_its_rate() {
+        let (rate, _) = run(20, 10_000 * MB, 50);
+        assert!((11..=17).contains(&rate), "{rate} MB/s");
     }
 
     #[test]

@@ -20,8 +20,7 @@ pub struct Tuning {
     /// A commit that waits longer is overdue, and a replica is behind. No window explains that, because it is over three
     /// times `queue_ms`.
     pub slow_ms: Millis,
-    /// A broker that is behind may lack what producers append in this time. At half of their rate, it syncs that in about
-    /// `slow_ms`.
+    /// A broker that is behind may lack what it syncs in this time. With a large batch more, that takes it about `slow_ms`.
     pub credit_ms: Millis,
     /// A fault that lasts this long is reported or acted on. It spans a heartbeat, so two reports must agree. A follower
     /// that stores nothing for so long is not waited for.

@@ -132,8 +132,11 @@ impl ReplicaManager {
             return;
         };
 
+        // A replica that has left the ISR may no longer learn of commits.
         let is_committed = |(log, end): &(LogId, Offset)| {
-            let replica = self.hosted(*log).and_then(HostedReplica::open_replica);
+            let is_member =
+                |hosted: &&HostedReplica| partition_of(cx.state, hosted).is_some_and(|it| it.isr.contains(&cx.node));
+            let replica = self.hosted(*log).filter(is_member).and_then(HostedReplica::open_replica);
             replica.is_none_or(|(replica, _)| replica.high_watermark() >= *end)
         };
         let consequence = if ends.iter().all(is_committed) {

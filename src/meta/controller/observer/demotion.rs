@@ -58,8 +58,9 @@ impl Observer {
             let hint = format!("{when}, run `kq broker promote {node}`");
             Problem { node, kind: "broker_demoted", is_warning: mark.cause.is_none() || !is_faulty, cause, hint }
         });
-        let others =
-            cx.image().brokers().filter(|it| it.is_active() && !cx.image().tables().demotions.contains(&it.id));
+        // An operator's demotion leaves a broker in its ISRs, so writes may still wait for it.
+        let has_fault = |id: NodeId| cx.image().tables().demotions.get_or_default(&id).cause.is_some();
+        let others = cx.image().brokers().filter(|it| it.is_active() && !has_fault(it.id));
         let slow = others.filter_map(|broker| self.slowness_warning(cx, &waits, broker.id));
         let is_undecided = is_lasting(cx, self.unexplained_since) && links.culprit().is_none();
         let broken = links.problem(cx).filter(|_| is_undecided).into_iter().chain(links.problem_after_demotion(cx));

@@ -100,8 +100,12 @@ impl Observer {
         let own = self.report(cx, node)?;
         let as_member = self.slow_member(cx, waits, node, own);
         let cause = as_member.or_else(|| self.slow_leader(cx, node, own)).or_else(|| self.slow_probes(cx, node))?;
-        let hint =
-            format!("unless its load explains that, run `kq broker demote {node}` and check its disk and network");
+        let hint = if cx.image().tables().demotions.contains(&node) {
+            "it is demoted, but writes wait for it as a follower; check its disk and network, or stop it meanwhile"
+                .to_owned()
+        } else {
+            format!("unless its load explains that, run `kq broker demote {node}` and check its disk and network")
+        };
         Some(Problem { node, kind: "broker_slow", is_warning: true, cause, hint })
     }
 

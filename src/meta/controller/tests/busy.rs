@@ -111,6 +111,10 @@ fn long_waits_across_the_network_only_warn() {
         let problems = load.controller.problems();
         assert_eq!(problems.iter().map(|it| (it.node, it.kind)).collect::<Vec<_>>(), [(1, "broker_slow")]);
         assert!(problems[0].hint.contains("kq broker demote 1"), "{problems:?}");
+
+        load.controller.set_demoted(1, true).unwrap();
+        let problems = load.controller.problems();
+        assert!(problems.iter().any(|it| it.kind == "broker_slow" && it.hint.contains("stop it")), "{problems:?}");
     }
 }
 

@@ -38,8 +38,17 @@ impl Hardware {
         Hardware { disks, links, busy, latency_ms: rng.below(ROUND_TRIP_MS_MAX / 2 + 1) }
     }
 
+    /// Removes the other limits, so that two brokers can carry a load that takes over half of their disks.
+    pub fn limited_by_disks(self) -> Hardware {
+        Hardware { links: vec![rate(200); self.brokers()], busy: Vec::new(), latency_ms: 0, ..self }
+    }
+
     pub fn brokers(&self) -> usize {
         self.disks.len()
+    }
+
+    pub fn slowest_disk(&self) -> usize {
+        *self.disks.iter().min().expect("there are brokers")
     }
 
     pub fn build(&self, mut scenario: Scenario) -> Cluster {

@@ -50,7 +50,7 @@ impl Load {
 
     /// Sets the batches of a steady load, so that it takes about this part of the slowest disk.
     fn taking_percent(self, percent: usize, hardware: &Hardware) -> Load {
-        let slowest = hardware.disks.iter().min().expect("there are brokers");
+        let slowest = hardware.slowest_disk();
         let replicas_per_broker = (self.partitions as usize * self.replicas).div_ceil(hardware.brokers());
         Load { batch_bytes: slowest * percent / 100 * STEADY_INTERVAL_MS as usize / replicas_per_broker, ..self }
     }
@@ -81,7 +81,7 @@ pub fn draw_mix(hardware: &Hardware, rng: &mut Rng) -> Vec<Load> {
 pub fn steady_and_idle(hardware: &Hardware) -> Vec<Load> {
     let idle =
         Load { kind: Kind::Idle, partitions: IDLE_PARTITIONS, replicas: 3, min_isr: 2, acks: -1, batch_bytes: 0 };
-    vec![Load { kind: Kind::Steady, ..idle }.taking_percent(35, hardware), idle]
+    vec![Load { kind: Kind::Steady, ..idle }.taking_percent(55, hardware), idle]
 }
 
 pub fn add_topics(cluster: &mut Cluster, loads: &[Load]) {

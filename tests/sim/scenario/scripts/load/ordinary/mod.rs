@@ -66,17 +66,18 @@ pub fn without_faults(scenario: Scenario) -> Result<(), String> {
     })
 }
 
-/// One disk falls to a tenth of its bandwidth under a steady load. Its broker may leave each ISR, but only once.
+/// One disk falls to a tenth of the slowest bandwidth, far below half of a steady load. Its broker may leave each ISR, but only once.
 pub fn slowed_disk(scenario: Scenario) -> Result<(), String> {
     let mut rng = scenario.stream("slowed disk");
-    let hardware = Hardware::draw(3, &mut rng);
+    let hardware = Hardware::draw(3, &mut rng).limited_by_disks();
     let loads = loads::steady_and_idle(&hardware);
     let host = rng.below(hardware.brokers());
     let bytes_per_ms = hardware.disks[host] as u64;
+    let slowest = hardware.slowest_disk() as u64;
     play(scenario, hardware, &loads, |cluster, watch| {
         watch.run_for(cluster, DOWN_MS);
         watch.leaving = Some(host);
-        set_disk_bandwidth(cluster, host, bytes_per_ms / 10);
+        set_disk_bandwidth(cluster, host, slowest / 10);
         watch.run_for(cluster, SLOWED_MS);
         set_disk_bandwidth(cluster, host, bytes_per_ms);
         watch.check_waits(cluster, Kind::Steady, STEADY_WAIT_MS);
