@@ -174,6 +174,8 @@ pub use crate::compat::api::dispatch;
 pub use crate::step::VerifiedFetch;
 pub use dispatch::{Context, Frame};
 pub(crate) use dispatch::{dispatch_frame, finish_replies};
+#[doc(hidden)]
+pub use peer::fetch::expects_response;
 pub use peer::fetch::verify_fetch_response;
 pub(crate) use required::required_fields;
 pub(crate) use throttle::read_throttle_time_ms;

@@ -28,6 +28,16 @@ pub struct AppendBatch<'a> {
     pub bytes: &'a [u8],
 }
 
+impl AppendBatch<'_> {
+    /// Copies the batch as it is written.
+    pub(super) fn copy_to(self, copy: &mut [u8]) {
+        let mut head = [[0; PATCHED_BYTES]];
+        patch_heads(&[self], &mut head);
+        copy[..PATCHED_BYTES].copy_from_slice(&head[0]);
+        copy[PATCHED_BYTES..].copy_from_slice(&self.bytes[PATCHED_BYTES..]);
+    }
+}
+
 /// A write at the end of the active segment.
 pub(crate) struct SegmentWrite<F> {
     file: F,
@@ -160,8 +170,11 @@ impl<D: Disk> Log<D> {
     /// The write for the batches that [`Log::run_length`] has counted.
     pub(crate) fn plan_write(&mut self, now: Millis) -> SegmentWrite<D::File> {
         self.active_mut().last_write = Some(now);
+        let base = self.active_segment().base;
+        let position = self.write_position();
+        self.read_positions.copies.begin_write(base, position);
         self.active_dirty |= Flaw::SyncOvertakesWrite.is_planted();
-        SegmentWrite { file: self.active.clone(), position: u64::from(self.active_segment().size) }
+        SegmentWrite { file: self.active.clone(), position: u64::from(position) }
     }
 
     /// Adds the batches of a successful write to the log. This may queue [side writes](super::side_writes).

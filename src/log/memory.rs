@@ -37,6 +37,7 @@ struct State {
     frozen: bool,
     syncs: u64,
     changes: u64,
+    reads: u64,
     freeze_at_sync: Option<u64>,
     freeze_at_change: Option<u64>,
     fail_sync: Option<u64>,
@@ -188,6 +189,12 @@ impl MemoryDisk {
     /// Number of changes so far, including syncs.
     pub fn changes(&self) -> u64 {
         self.lock().changes
+    }
+
+    /// The number of reads of files so far.
+    #[doc(hidden)]
+    pub fn reads(&self) -> u64 {
+        self.lock().reads
     }
 
     /// The paths and contents of all files, including unsynced changes.
@@ -495,6 +502,7 @@ impl DiskFile for MemoryFile {
 
     fn read_at(&self, buffer: &mut [u8], position: u64) -> DiskResult<usize> {
         let mut state = self.disk.alive()?;
+        state.reads += 1;
         let File { content, bad_sector, .. } = state.file(self.node)?;
         let rest = content.get(position as usize..).unwrap_or(&[]);
         let n = rest.len().min(buffer.len());

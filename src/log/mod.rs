@@ -99,6 +99,7 @@ mod cached_ranges;
 pub mod checkpoint;
 pub mod compact;
 mod config;
+mod copies;
 mod damage;
 mod deferred;
 mod dir_epoch;
@@ -143,6 +144,7 @@ pub(crate) use aside::has_records;
 pub use aside::{move_away, quarantine, restore_aside, set_aside};
 pub use compact::{Compacted, CompactionPlan};
 pub use config::LogConfig;
+pub(crate) use copies::CopyRing;
 pub(crate) use damage::{CheckStep, Checked, Mend, PendingMend, SegmentCursor};
 pub(crate) use deferred::DeferredIo;
 #[doc(hidden)]

@@ -1,6 +1,7 @@
 //! Caches the positions at which recent reads ended, so that sequential readers skip the index lookup.
 
 use super::cached_ranges::CachedRanges;
+use super::copies::CopiedWrites;
 use super::recent_batches::RecentBatches;
 use crate::types::Offset;
 use std::sync::Arc;
@@ -37,6 +38,7 @@ pub(super) struct ReadPositionCache {
     latest_version: Arc<AtomicU32>,
     pub(super) cached: CachedRanges,
     pub(super) recent: RecentBatches,
+    pub(super) copies: CopiedWrites,
     pub(super) verified: super::damage::VerifiedRanges,
 }
 

@@ -72,6 +72,8 @@ pub(crate) struct TailAppend<F> {
     /// The segment's base offset.
     pub base: Offset,
     pub positions: Range<u32>,
+    /// Their bytes, if they need not be read from the file.
+    pub copy: Option<Vec<u8>>,
     /// The offset to pass to [`Log::synced`] afterwards.
     pub end: Offset,
 }
@@ -95,7 +97,7 @@ impl<D: Disk> Log<D> {
         *lock(&tail.unsynced) = Some((self.active.clone(), bytes));
         self.tail_position = Some(size);
         self.active_dirty = false;
-        Some(TailAppend { tail, file: self.active.clone(), base, positions, end: self.end })
+        Some(TailAppend { tail, file: self.active.clone(), base, positions, copy: None, end: self.end })
     }
 
     /// The bytes that the active segment has gained since its last sync was queued. 0 if that is unknown.

@@ -5,7 +5,7 @@ use super::flush::Task;
 use super::hold::Held;
 use super::{StorageManager, storage_error};
 use crate::event::{Appended, StorageError};
-use crate::log::{AppendBatch, Disk, DiskError, DiskErrorKind, Log};
+use crate::log::{AppendBatch, CopyRing, Disk, DiskError, DiskErrorKind, Log};
 use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis, Offset};
 
@@ -106,8 +106,24 @@ impl<D: Disk> StorageManager<D> {
     fn append(&mut self, now: Millis, batches: &[PendingAppend<'_>]) -> Result<(usize, Offset), StorageError> {
         let (dir, open) = self.check_append(&batches[0])?;
         let list: Vec<AppendBatch<'_>> = batches.iter().map(PendingAppend::as_batch).collect();
+        let position = open.write_position();
         let result = open.append_until_roll(now, &list).map(|written| (written, open.end()));
-        result.map_err(|error| self.append_failed(dir, &error))
+        let (written, end) = result.map_err(|error| self.append_failed(dir, &error))?;
+        self.copy_write(position, &batches[..written]);
+        Ok((written, end))
+    }
+
+    /// Keeps a copy of a small write. `batches` belong to one log. The metadata log has no use for copies.
+    pub(super) fn copy_write(&mut self, position: u32, batches: &[PendingAppend<'_>]) {
+        let Some(first) = batches.first().filter(|first| first.log != META_LOG) else { return };
+        if let Some((open, copies)) = self.log_with_copies(first.log) {
+            open.copy_write(copies, position, batches.iter().map(PendingAppend::as_batch));
+        }
+    }
+
+    pub(super) fn log_with_copies(&mut self, log: LogId) -> Option<(&mut Log<D>, &mut CopyRing)> {
+        let open = self.entries.get_mut(log.0 as usize)?.as_mut()?.log.as_mut()?;
+        Some((open, &mut self.copies))
     }
 
     /// The log of a batch and its directory, if the batch can be appended next.
@@ -161,11 +177,13 @@ impl<D: Disk> StorageManager<D> {
         let result = match self.open_log(log, generation) {
             Ok((_, open)) if open.recovery_point() == open.end() => Ok(open.end()),
             Ok((dir, open)) => {
-                let Some(append) = open.take_tail(bytes_max) else {
+                let Some(mut append) = open.take_tail(bytes_max) else {
                     let record = (log == META_LOG).then(|| Task::RecordSynced(open.name().dir_name(), open.end()));
                     self.dirs[dir].tasks.extend(record);
                     return self.sync_files(log, generation);
                 };
+                let (open, copies) = self.log_with_copies(log).expect("the log is open");
+                append.copy = open.read_copy(copies, append.base, append.positions.clone());
                 self.dirs[dir].wal.note_append(&append);
                 return self.dirs[dir].tasks.push(Task::Append { log, generation, append });
             }

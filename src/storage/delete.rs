@@ -92,6 +92,7 @@ impl<D: Disk> StorageManager<D> {
     }
 
     pub(super) fn delete(&mut self, log: LogId) {
+        self.copies.clear();
         self.moves.abandon_future_log(cx!(self), log);
         let Some(entry) = self.entries.get_mut(log.0 as usize).and_then(Option::take) else {
             // The log may still be waiting for its name.

@@ -123,6 +123,7 @@ pub struct StorageManager<D: Disk> {
     uses_writers: bool,
     wal_limits: wal::Limits,
     tuning: Tuning,
+    copies: crate::log::CopyRing,
     /// `None` if the node takes no log checkpoints.
     checkpoint_interval_bytes: Option<u64>,
     timers: Timers,
@@ -218,6 +219,7 @@ impl<D: Disk> StorageManager<D> {
             checkpoint_interval_bytes: None,
             wal_limits: wal::Limits { total_bytes: internal.write_ahead_max_bytes },
             tuning: Tuning::DEFAULT,
+            copies: Default::default(),
             timers: Timers {
                 checkpoint_delay_ms: internal.checkpoint_delay_ms,
                 checkpoint_at: None,

@@ -5,7 +5,7 @@ use super::job::{Outcome, Work, Worker};
 use super::lookup::{Lookup, TimeQuery};
 use super::{StorageManager, storage_error};
 use crate::event::{DirUse, Level, QueryResult, Read, StorageError, StorageQuery, locate_each};
-use crate::log::{Disk, DiskErrorKind, DiskFile, DiskResult, Log};
+use crate::log::{CopyRing, Disk, DiskErrorKind, DiskFile, DiskResult, Log};
 use crate::record::RecordError;
 use crate::record::inspect::LogValidator;
 use crate::step::Input;
@@ -15,6 +15,8 @@ use std::path::Path;
 
 /// The number of ranges per pass whose bytes are kept from the lookup for the response.
 const LOADED_MAX: usize = 16;
+/// The same if they come from the copies of recent writes, which takes no system call.
+const COPIED_MAX: usize = 256;
 /// Up to this size, reading the batches costs no more than reading their headers.
 const SHORT_READ_BYTES: u32 = 8 << 10;
 /// The bytes that are prefetched beyond the reads of one fetch, shared equally within the following limits.
@@ -165,8 +167,11 @@ impl<D: Disk> StorageManager<D> {
         let mut bytes = 0;
         for read in &query.reads {
             let is_swapping = self.cleaner.is_swapping(read.log, read.offset);
-            let Some(open) = self.log_mut(read.log) else { continue };
-            let cached = if is_swapping { None } else { open.probe(now, read, ahead_bytes) };
+            let Some((open, copies)) = self.log_with_copies(read.log) else { continue };
+            let cached = match is_swapping {
+                true => None,
+                false => open.copied_bytes_from(copies, read.offset).or_else(|| open.probe(now, read, ahead_bytes)),
+            };
             match cached {
                 Some(cached) => bytes += cached,
                 None if !is_swapping && bytes >= u64::from(query.max_bytes) && !read.at_least_one => {
@@ -250,6 +255,17 @@ impl<D: Disk> StorageManager<D> {
     }
 
     fn locate(&mut self, read: &Read) -> Result<Option<FileRange>, StorageError> {
+        let is_copied =
+            |(open, copies): (&mut Log<D>, &mut CopyRing)| open.copied_bytes_from(copies, read.offset).is_some();
+        if self.loaded.len() < COPIED_MAX && self.log_with_copies(read.log).is_some_and(is_copied) {
+            let Some(range) = self.with_log(read, |open| open.locate(read))? else { return Ok(None) };
+            let (open, copies) = self.log_with_copies(read.log).expect("the log is open");
+            let position = range.position as u32;
+            let copy = open.read_copy(copies, range.segment, position..position + range.len);
+            self.loaded.extend(copy.map(|bytes| (range, bytes)));
+            return Ok(Some(range));
+        }
+
         let mut bytes = Vec::new();
         // A driver with writers has threads that copy the records, too.
         let has_threads = self.uses_writers;

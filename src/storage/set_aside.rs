@@ -185,6 +185,7 @@ impl<D: Disk> StorageManager<D> {
             let sweep = is_checkpointed.then(|| open.defer_sweep(Millis::MAX, Some(open.start()))).flatten();
             self.dirs[entry.dir].tasks.extend(sweep.into_iter().chain([open.defer_erase_lost()]).map(Task::Deferred));
         }
+        self.copies.clear();
         self.dirs.iter_mut().for_each(|dir| dir.tasks.push(Task::Erase(token)));
     }
 }

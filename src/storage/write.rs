@@ -89,8 +89,10 @@ impl<D: Disk> StorageManager<D> {
             };
             let count = open.run_length(now, mergeable(held, generation).map(PendingAppend::as_batch));
             if count > 0 {
+                let position = open.write_position();
                 let write = open.plan_write(now);
                 let batches = take_appends(held, count);
+                self.copy_write(position, &batches);
                 self.holds.forget(&batches);
                 return self.spawn_write(log, Some((write, batches)));
             } else if !open.has_side_writes() {

@@ -10,6 +10,8 @@ use kq::wire::Records;
 use std::path::Path;
 
 const BROKER_RESOURCE: i8 = 4;
+/// With cores to spare, a message of this size moves its connection to a thread.
+const BULK_BYTES: usize = 100_000;
 const SMALL_BUDGET: &str = "queued.max.request.bytes=100000";
 
 fn network_threads(broker: &Broker) -> usize {
@@ -39,15 +41,18 @@ fn read_fetched(client: &mut Client, correlation: i32) -> Vec<u8> {
 }
 
 #[test]
-fn small_requests_and_appends_leave_the_event_loop_from_three_cores() {
+fn appends_and_bulk_data_leave_the_event_loop_from_three_cores() {
     for cores in [1, 2, 3] {
         let dir = tempfile::tempdir().unwrap();
         let broker = Broker::start_with_cores(dir.path(), &[], cores);
         let mut client = broker.client();
         assert_eq!(client.create("t", 1, &[]), 0);
         assert_eq!(client.produce_values("t", &["v"]), (0, 0));
-        let has_threads = ["kqd-net-0", "kqd-write-0"].map(|name| !broker.threads(name).is_empty());
-        assert_eq!(has_threads, [cores == 3; 2], "{cores} cores");
+        assert_eq!(broker.threads("kqd-write-0").is_empty(), cores < 3, "{cores} cores");
+        assert_eq!(network_threads(&broker), 0, "small requests stay on the event loop");
+
+        assert_eq!(client.produce_values("t", &[&"v".repeat(BULK_BYTES)]), (0, 1));
+        assert_eq!(network_threads(&broker), usize::from(cores == 3), "{cores} cores");
     }
 }
 
@@ -169,6 +174,7 @@ fn num_network_threads_changes_at_run_time_and_closes_no_connection() {
     let broker = Broker::start_with_cores(dir.path(), &["num.network.threads=2"], THREADED);
     let mut admin = broker.client();
     assert_eq!(admin.create("t", 1, &[]), 0);
+    assert_eq!(admin.create("bulk", 1, &[]), 0);
     let mut resize = |threads: &str| {
         let change = [("num.network.threads", Some(threads))];
         assert_eq!(admin.alter_configs(BROKER_RESOURCE, "", &change).0, ErrorCode::None);
@@ -176,6 +182,7 @@ fn num_network_threads_changes_at_run_time_and_closes_no_connection() {
     // Opens 16 connections, and sends requests on each.
     let connect = || {
         let mut clients: Vec<Client> = (0..16).map(|_| broker.client()).collect();
+        assert!(clients.iter_mut().all(|client| client.produce_values("bulk", &[&"v".repeat(BULK_BYTES)]).0 == 0));
         for _ in 0..20 {
             assert!(clients.iter_mut().all(|client| client.offset("t", 0, -1) == 0));
         }

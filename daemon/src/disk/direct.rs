@@ -29,13 +29,14 @@ pub(super) fn read(fd: BorrowedFd<'_>, buffer: &mut [u8], position: u64) -> Resu
     }
 }
 
-/// Returns false if an ordinary write has to do it. No other thread may use the descriptor meanwhile.
+/// Switches direct I/O on or off for every user of a descriptor.
+pub(super) fn set(fd: BorrowedFd<'_>, is_direct: bool) -> Result<(), Errno> {
+    fcntl_setfl(fd, if is_direct { OFlags::DIRECT } else { OFlags::empty() })
+}
+
+/// Writes to a descriptor with direct I/O. Returns false if an ordinary write has to do it.
 pub(super) fn write(fd: BorrowedFd<'_>, bytes: &[u8], position: u64) -> Result<bool, Errno> {
-    if fcntl_setfl(fd, OFlags::DIRECT).is_err() {
-        return Ok(false);
-    }
     let written = retry_on_intr(|| rustix::io::pwritev(fd, &[IoSlice::new(bytes)], position));
-    fcntl_setfl(fd, OFlags::empty())?;
     match written {
         Err(errno) if !is_refusal(errno) => Err(errno),
         written => Ok(written == Ok(bytes.len())),

@@ -6,13 +6,14 @@
 //! A handle's `location` is locked first. The other locks are never held during a system call, so a slow rename does
 //! not delay the users of open files.
 
+use super::direct;
 use super::file_cache::FileCache;
 use super::progress::Progress;
 use super::real::disk_error;
 use super::writeback::{Watch, Writeback};
 use crate::runtime::thread_pool::ThreadPool;
 use kq::log::{DiskError, DiskErrorKind, DiskResult, SyncGuard};
-use rustix::fd::{AsRawFd, OwnedFd};
+use rustix::fd::{AsFd, AsRawFd, OwnedFd};
 use rustix::fs::{AtFlags, Mode, OFlags, StatVfsMountFlags, fdatasync, fstat, fstatvfs, openat, statat, syncfs};
 use rustix::io::Errno;
 use std::collections::BTreeMap;
@@ -61,6 +62,8 @@ pub(super) struct Handle {
     is_written: AtomicBool,
     /// It has done neither yet, and an earlier process may have left unsynced writes.
     is_inherited: AtomicBool,
+    /// The descriptor has `O_DIRECT`, which it keeps from one direct write to the next.
+    is_direct: AtomicBool,
     /// The file was closed with unsynced writes.
     watch: Mutex<Option<Watch>>,
 }
@@ -191,6 +194,7 @@ impl Handle {
             was_used: AtomicBool::new(true),
             is_written: AtomicBool::new(false),
             is_inherited: AtomicBool::new(true),
+            is_direct: AtomicBool::new(false),
             watch: Mutex::new(None),
         });
         lock(&dir.handles).insert((relative, id), Arc::downgrade(&handle));
@@ -204,10 +208,33 @@ impl Handle {
         lock(&self.file).clone()
     }
 
-    /// The descriptor. Reopens the file if necessary.
+    /// The descriptor, for ordinary I/O. Reopens the file if necessary.
     pub fn descriptor(self: &Arc<Self>) -> DiskResult<Arc<File>> {
+        let file = self.any_descriptor()?;
+        if self.is_direct.load(Ordering::Relaxed) {
+            direct::set(file.as_fd(), false).map_err(|e| disk_error(e, "change the flags of", &self.path))?;
+            self.is_direct.store(false, Ordering::Relaxed);
+        }
+        Ok(file)
+    }
+
+    fn any_descriptor(self: &Arc<Self>) -> DiskResult<Arc<File>> {
         self.was_used.store(true, Ordering::Relaxed);
         self.if_open().map_or_else(|| self.reopen(), Ok)
+    }
+
+    /// Writes past the page cache. Returns false if an ordinary write has to do it. No other thread may use the file meanwhile.
+    pub fn write_direct(self: &Arc<Self>, bytes: &[u8], position: u64) -> DiskResult<bool> {
+        let file = self.any_descriptor()?;
+        if !self.is_direct.load(Ordering::Relaxed) {
+            if direct::set(file.as_fd(), true).is_err() {
+                return Ok(false);
+            }
+            self.is_direct.store(true, Ordering::Relaxed);
+        }
+        let written = direct::write(file.as_fd(), bytes, position);
+        self.is_written.store(true, Ordering::SeqCst);
+        written.map_err(|e| disk_error(e, "write", &self.path))
     }
 
     /// Runs an operation that changes the file.
@@ -220,7 +247,7 @@ impl Handle {
 
     pub fn sync(self: &Arc<Self>) -> DiskResult<()> {
         // This comes first, because it waits for a close in progress, which may record a failure.
-        let file = match self.dir.open_for_sync(|| self.descriptor()) {
+        let file = match self.dir.open_for_sync(|| self.any_descriptor()) {
             // The file is unlinked, so it has nothing to make durable.
             Err(error) if error.kind == DiskErrorKind::NotFound => None,
             file => file?,
@@ -293,6 +320,7 @@ impl Handle {
         if location.is_unlinked {
             return Err(removed());
         }
+        self.is_direct.store(false, Ordering::Relaxed);
         self.dir.cache.make_room();
         let file = Arc::new(File::from(self.dir.open(&location.path, OFlags::RDWR, "reopen")?));
         if location.identity != Some(identity(&file).map_err(|e| disk_error(e, "stat", &self.path))?) {

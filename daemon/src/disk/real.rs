@@ -319,11 +319,7 @@ impl DiskFile for RealFile {
     }
 
     fn write_uncached(&self, bytes: &[u8], position: u64) -> DiskResult<()> {
-        self.handle.modify(|file| match super::direct::write(file.as_fd(), bytes, position) {
-            Ok(true) => Ok(()),
-            Ok(false) => self.write_all_at(file, &[bytes], position),
-            Err(e) => Err(disk_error(e, "write", self.path())),
-        })
+        if self.handle.write_direct(bytes, position)? { Ok(()) } else { self.write_at(&[bytes], position) }
     }
 
     fn set_len(&self, bytes: u64) -> DiskResult<()> {

@@ -7,6 +7,7 @@ pub mod clients;
 pub mod fd_reserve;
 pub mod inbound;
 pub mod listener;
+mod loop_load;
 pub mod network;
 pub mod outbound;
 pub mod own_name;

@@ -1,8 +1,8 @@
 //! `Network`: all [processors](super::processor), and which of them owns a connection.
 //!
 //! A connection begins on the event loop's own processor. It spends its TLS handshake on a thread for handshakes, and
-//! logs in on the loop. It then moves to a `kqd-net` thread for good: at once on a machine with cores to spare, and
-//! otherwise when it carries bulk data.
+//! logs in on the loop. It moves to a `kqd-net` thread for good when it carries bulk data or, on a machine with cores to
+//! spare, when the loop is busy.
 
 use crate::logging::LogLimit;
 use crate::metrics::Metrics;
@@ -20,7 +20,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-/// The cores from which threads move all bytes. With fewer, a hand-over costs more than it saves.
+/// The cores from which threads take work off a busy loop. With fewer, a hand-over costs more than it saves.
 pub const THREAD_CORES_MIN: usize = 3;
 /// How long a shutdown waits for a thread to send its last responses. It may be stuck on a failed disk.
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(5);

@@ -1,6 +1,6 @@
 //! Handles follower fetches, which always use a session. `broker::fetch` holds the session state.
 
-use super::replication::{FetchRequest, FetchResponse, PartitionStart, SyncedByAll, SyncedOffset};
+use super::replication::{FetchRequest, FetchResponse, PartitionStart, REPORT_EPOCH, SyncedByAll, SyncedOffset};
 use super::{EpochEndOffset, FetchableTopicResponse, PartitionData};
 use crate::api::Context;
 use crate::broker::WakeReason;
@@ -68,7 +68,23 @@ pub(super) fn handle(
         max_bytes: request.max_bytes.max(0) as u32,
     };
     broker.replicas.set_lagging_dirs(&broker.state.image, node, &request.kq_lagging_dirs);
-    admit(broker, wanted, out);
+    if request.session_epoch != REPORT_EPOCH {
+        return admit(broker, wanted, out);
+    }
+    out.push(Effect::Reply { conn: cx.to.conn, slot: cx.to.slot, chunks: Vec::new(), throttle_ms: 0 });
+    if let Some(report) = broker.fetch.followers.admit_report(wanted) {
+        record_report(broker, report, out);
+    }
+}
+
+fn record_report(broker: &mut Broker, mut report: FollowerFetchRequest, out: &mut Vec<Effect<'_>>) {
+    // A new session begins with all positions and their syncs.
+    if broker.fetch.followers.session(report.node) != Some(report.session.0) {
+        return;
+    }
+    for synced in std::mem::take(&mut report.syncs) {
+        record_sync(broker, &report, synced, out);
+    }
 }
 
 /// Serves a node's requests in order. If its previous one is still waiting, that one is answered first.
@@ -326,9 +342,12 @@ fn respond_or_delay(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut 
     } else {
         wait(broker, fetch, out);
     }
-    if let Some(next) = broker.fetch.followers.next_follower_fetch(node) {
-        // This request was queued while the previous one was being served.
-        admit(broker, next, out);
+    // These requests were queued while the previous one was being served.
+    while let Some(next) = broker.fetch.followers.next_follower_fetch(node) {
+        if next.session.1 != REPORT_EPOCH {
+            return admit(broker, next, out);
+        }
+        record_report(broker, next, out);
     }
 }
 
@@ -390,8 +409,13 @@ fn start_to_send(
 }
 
 fn send_response(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {
-    let kq_reads_synced = fetch.request.session.1 == 0;
-    let mut response = FetchResponse { session_id: fetch.session, kq_reads_synced, ..Default::default() };
+    let is_first = fetch.request.session.1 == 0;
+    let mut response = FetchResponse {
+        session_id: fetch.session,
+        kq_reads_synced: is_first,
+        kq_takes_reports: is_first,
+        ..Default::default()
+    };
     let node = fetch.request.node;
     for (position, code) in fetch.refused {
         add(&mut response, &position, error_partition(&position, code));

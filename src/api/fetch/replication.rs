@@ -9,6 +9,10 @@ use crate::removal::{LogStart, StartReason};
 use crate::types::{Offset, Partition, TopicId, Uuid};
 use crate::wire::Str;
 
+/// The session epoch of a *sync report*: a request that only has `kq_synced`. It gets no response, ends no waiting fetch, and
+/// leaves the session's epoch as it is.
+pub(crate) const REPORT_EPOCH: i32 = -2;
+
 /// [`Fetch`] between brokers.
 pub enum ReplicaFetch {}
 
@@ -74,6 +78,8 @@ message! {
         kq_reads_synced: bool [12.., tag 27506],
         // In the order of `responses`, for compacted topics: what every member of the commit set has synced.
         kq_synced_by_all: Vec<SyncedByAll> [12.., tag 27507],
+        // Set in the first response of a session. Without it, a follower must send no sync report.
+        kq_takes_reports: bool [12.., tag 27508],
     }
     struct SyncedByAll {
         topic_id: Uuid [12..],

@@ -2,7 +2,7 @@
 //! responses.
 
 use super::{request, response};
-use crate::api::fetch::replication::{FetchRequest, ReplicaFetch, SyncedOffset, leader_start};
+use crate::api::fetch::replication::{FetchRequest, REPORT_EPOCH, ReplicaFetch, SyncedOffset, leader_start};
 use crate::api::fetch::{Fetch, FetchPartition, FetchTopic, PartitionData, ReplicaState, completes_fetch};
 use crate::broker::{Broker, FetchPart, ResponseFreshness, SentFetch, State, SyncedPart, cx};
 use crate::error::ErrorCode;
@@ -13,6 +13,19 @@ use crate::step::{Channel, Effect, VerifiedFetch};
 use crate::types::{Millis, NodeId};
 use crate::wire::{Reader, Records};
 use std::borrow::Cow;
+
+/// The correlation id of a sync report. No other request has a negative one.
+const REPORT_CORRELATION_ID: i32 = -1;
+
+/// Whether the other node responds to a frame of `Effect::Send`.
+#[doc(hidden)]
+pub fn expects_response(channel: Channel, frame: &[u8]) -> bool {
+    match channel {
+        Channel::Quorum => false,
+        Channel::Fetch => frame.get(4..8) != Some(&REPORT_CORRELATION_ID.to_be_bytes()),
+        _ => true,
+    }
+}
 
 /// Checks the batches of a response on [`Channel::Fetch`], for `Input::PeerReply`. It needs no state, so
 /// any thread can run it. `frame` has no length prefix. Returns `None` if the frame is not a Fetch response, or if a
@@ -33,40 +46,59 @@ pub(super) fn pump(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     while let Some((node, frame)) = next(broker, out) {
         out.push(Effect::Send { node, channel: Channel::Fetch, frame });
     }
+    while let Some(report) = broker.fetch.fetcher.next_report() {
+        let body = FetchRequest {
+            kq_synced: report.syncs.into_iter().map(synced_offset).collect(),
+            session_id: report.session_id,
+            session_epoch: REPORT_EPOCH,
+            ..common_fields(broker)
+        };
+        let frame = request::<ReplicaFetch>(REPORT_CORRELATION_ID, &body);
+        out.push(Effect::Send { node: report.leader, channel: Channel::Fetch, frame });
+    }
+}
+
+fn common_fields(broker: &Broker) -> FetchRequest<'static> {
+    FetchRequest {
+        replica_state: ReplicaState { replica_id: broker.state.node, replica_epoch: broker.status().broker_epoch },
+        kq_lagging_dirs: broker.replicas.lagging_dirs(),
+        ..FetchRequest::default()
+    }
+}
+
+fn synced_offset(part: SyncedPart) -> SyncedOffset {
+    SyncedOffset {
+        topic_id: part.topic,
+        partition_index: part.partition,
+        leader_epoch: part.epoch,
+        offset: part.offset,
+    }
 }
 
 fn next(broker: &mut Broker, out: &mut Vec<Effect<'_>>) -> Option<(NodeId, Vec<u8>)> {
-    let replica_state = ReplicaState { replica_id: broker.state.node, replica_epoch: broker.status().broker_epoch };
     let (node, sent, (parts, syncs)) =
         broker.fetch.fetcher.next_fetch(cx!(broker, out), &broker.replicas, &broker.cluster.peers)?;
+    let &SentFetch { correlation_id, session, .. } = sent;
     let settings = &broker.state.settings.cluster.replica;
     // The first response carries the session id, so it must not wait for data.
-    let begins = sent.session.0 == 0;
+    let begins = session.0 == 0;
     let unsynced = parts.iter().filter(|part| part.synced < part.position.offset).map(|part| SyncedPart {
         topic: part.topic,
         partition: part.partition,
         epoch: part.position.epoch,
         offset: part.synced,
     });
-    let synced_offset = |part: SyncedPart| SyncedOffset {
-        topic_id: part.topic,
-        partition_index: part.partition,
-        leader_epoch: part.epoch,
-        offset: part.offset,
-    };
     let body = FetchRequest {
         kq_synced: unsynced.chain(syncs).map(synced_offset).collect(),
-        kq_lagging_dirs: broker.replicas.lagging_dirs(),
-        replica_state,
         max_wait_ms: if begins { 0 } else { settings.fetch_wait_max_ms },
         min_bytes: settings.fetch_min_bytes,
         max_bytes: settings.fetch_response_max_bytes,
-        session_id: sent.session.0,
-        session_epoch: sent.session.1,
+        session_id: session.0,
+        session_epoch: session.1,
         topics: by_topic(&parts),
-        ..FetchRequest::default()
+        ..common_fields(broker)
     };
-    Some((node, request::<ReplicaFetch>(sent.correlation_id, &body)))
+    Some((node, request::<ReplicaFetch>(correlation_id, &body)))
 }
 
 /// Groups consecutive partitions of the same topic, preserving their order.
@@ -129,6 +161,9 @@ fn handle_response<'a>(
         return Ok(());
     }
     broker.fetch.fetcher.set_fetch_session_id(node, sent, fetched.session_id, fetched.kq_reads_synced);
+    if fetched.kq_takes_reports {
+        broker.fetch.fetcher.allow_reports(node, sent);
+    }
     let mut starts = fetched.kq_log_starts.into_iter().peekable();
     let mut synced_ends = fetched.kq_synced_by_all.into_iter().peekable();
     for topic in fetched.responses {

@@ -273,6 +273,17 @@ impl FollowerFetchSessions {
             _ => Some(request),
         }
     }
+
+    /// Like [`Self::admit`], for a sync report. It waits only for queued requests, whose positions it may concern.
+    pub(crate) fn admit_report(&mut self, report: FollowerFetchRequest) -> Option<FollowerFetchRequest> {
+        let Some(follower) = self.by_node.get_mut(&report.node) else { return Some(report) };
+        match follower.queue.back_mut() {
+            None => return Some(report),
+            Some(earlier) if earlier.session == report.session => earlier.syncs.extend(report.syncs),
+            Some(_) => follower.queue.push_back(report),
+        }
+        None
+    }
 }
 
 impl FollowerFetchSessions {

@@ -5,8 +5,9 @@
 //! one is written, or after a bounded wait without those partitions. Partitions that become ready later go in a second
 //! fetch, which makes the leader answer the first. A partition with an error backs off without delaying the others.
 //!
-//! A position says how much of it is synced, and a later fetch reports the rest. A leader of an earlier release would take
-//! the fetch offset for the synced one, so it gets a position only after the sync.
+//! A position says how much of it is synced. The rest follows in a later fetch, or in a report that leaves the waiting fetch
+//! alone. The leader announces in each session which of these it understands. One that would take the fetch offset for the
+//! synced one gets a position only after the sync.
 
 use super::contact::LeaderContact;
 use super::leaders::Leaders;
@@ -45,6 +46,15 @@ pub struct ReplicaFetcher {
     /// Logs that have yet to send their position to their current leader.
     changed: BTreeSet<LogId>,
     correlation_id: i32,
+    reports: Vec<SyncReport>,
+}
+
+/// Syncs for a leader whose fetch is waiting.
+#[derive(Debug)]
+pub(crate) struct SyncReport {
+    pub leader: NodeId,
+    pub session_id: i32,
+    pub syncs: Vec<SyncedPart>,
 }
 
 /// Fetch state for one leader.
@@ -70,6 +80,8 @@ struct LeaderFetchState {
     awaits_syncs: bool,
     /// The leader has confirmed in this session that it reads the synced offsets.
     reads_synced: bool,
+    /// The same for sync reports.
+    takes_reports: bool,
     /// Logs that may have synced more than their position in `positions` says.
     synced: BTreeSet<LogId>,
     /// Number of unpersisted logs that have already used up the delay.
@@ -212,6 +224,7 @@ impl LeaderFetchState {
         self.session = (0, 0);
         self.positions = LookupMap::default();
         self.reads_synced = false;
+        self.takes_reports = false;
     }
 
     /// The syncs that the leader has yet to learn of. Sending the positions again would make their responses stale.
@@ -322,6 +335,18 @@ impl ReplicaFetcher {
             state.session = (id, 1);
             state.reads_synced = reads_synced;
         }
+    }
+
+    /// Records that a leader takes sync reports in the session that `sent` has begun.
+    pub(crate) fn allow_reports(&mut self, node: NodeId, sent: &SentFetch) {
+        if let Some(state) = self.leaders.get_mut(node).filter(|_| sent.session.0 == 0) {
+            state.takes_reports = true;
+        }
+    }
+
+    /// Takes a report that [`Self::next_fetch`] has found to be due.
+    pub(crate) fn next_report(&mut self) -> Option<SyncReport> {
+        self.reports.pop()
     }
 
     /// Matches a partition in the response to `sent` with its pending position. `None` if the partition was not
@@ -518,6 +543,10 @@ impl ReplicaFetcher {
             false
         });
         let syncs = if state.synced.is_empty() { Vec::new() } else { state.take_syncs(replicas) };
+        if state.takes_reports && !state.sent.is_empty() && parts.is_empty() && !syncs.is_empty() {
+            self.reports.push(SyncReport { leader: node, session_id: state.session.0, syncs });
+            return None;
+        }
         // While a fetch is in flight, send a second one only with news.
         let is_due = !parts.is_empty()
             || !syncs.is_empty()

@@ -113,8 +113,8 @@ pub(super) fn append_bytes<F>(append: &TailAppend<F>) -> usize {
     3 + append.tail.dir.len() + 32 + append.positions.len()
 }
 
-/// Copies an append from its segment's page cache. Returns false, and adds nothing, if it is not intact there: the
-/// kernel may drop pages that it has failed to write.
+/// Takes an append from its copy, or else from its segment's page cache. Returns false, and adds nothing, if it is not intact
+/// there: the kernel may drop pages that it has failed to write.
 pub(super) fn put_append<F: DiskFile>(append: &TailAppend<F>, payload: &mut Vec<u8>) -> bool {
     let start = payload.len();
     let length = append.positions.len();
@@ -122,6 +122,10 @@ pub(super) fn put_append<F: DiskFile>(append: &TailAppend<F>, payload: &mut Vec<
     payload.extend(append.tail.topic_id.0);
     payload.extend(append.base.to_be_bytes());
     payload.extend([append.positions.start, length as u32].map(u32::to_be_bytes).as_flattened());
+    if let Some(copy) = &append.copy {
+        payload.extend_from_slice(copy);
+        return true;
+    }
     let from = payload.len();
     payload.resize(from + length, 0);
     let read = append.file.read_at(&mut payload[from..], u64::from(append.positions.start));

@@ -439,7 +439,7 @@ impl Cluster {
     fn read_range(&mut self, h: usize, id: u64, range: &FileRange) -> Option<Vec<u8>> {
         let host = &mut self.hosts[h];
         let is_for_client = self.conns.get(&id).and_then(Conn::client).is_some();
-        let read = host.process.as_mut()?.store.read(range);
+        let read = host.process.as_mut()?.store.read(range, host.has_lost_data);
         let is_damaged = |bytes: &[u8]| {
             batches(bytes).any(|batch| batch.and_then(|(_, batch)| check(batch)).is_err())
                 || host.damaged_batches.iter().any(|batch| bytes.windows(batch.len()).any(|window| window == batch))

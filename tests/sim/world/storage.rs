@@ -265,7 +265,12 @@ impl Storage {
     }
 
     /// The bytes of a range that was located in this pass. A failed read is reported to the manager, as in the daemon.
-    pub fn read(&mut self, range: &FileRange) -> Result<Vec<u8>, String> {
+    /// Bytes from memory must be those of the file, unless a fault may have changed that.
+    pub fn read(&mut self, range: &FileRange, may_be_damaged: bool) -> Result<Vec<u8>, String> {
+        let loaded = self.manager.take_loaded(range);
+        if let Some(bytes) = loaded.as_ref().filter(|_| may_be_damaged) {
+            return Ok(bytes.clone());
+        }
         let file = self.manager.file_of(range)?;
         let mut bytes = vec![0; range.len as usize];
         match file.read_at(&mut bytes, range.position) {
@@ -277,7 +282,7 @@ impl Storage {
                 return Err(error.what);
             }
         }
-        let is_same = self.manager.take_loaded(range).is_none_or(|loaded| loaded == bytes);
+        let is_same = loaded.is_none_or(|loaded| loaded == bytes);
         if is_same { Ok(bytes) } else { Err("the loaded bytes differ from the file".to_owned()) }
     }
 

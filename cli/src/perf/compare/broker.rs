@@ -270,6 +270,10 @@ impl LoadTarget for Broker {
         process_seconds(self.child.0.id())
     }
 
+    fn process_ids(&self) -> Vec<u32> {
+        vec![self.child.0.id()]
+    }
+
     fn threads(&self) -> Vec<ThreadTime> {
         if self.kind == Kind::Kqd { thread_times(self.child.0.id()) } else { Vec::new() }
     }

@@ -44,6 +44,10 @@ pub trait LoadTarget {
     fn threads(&self) -> Vec<ThreadTime> {
         Vec::new()
     }
+    /// The processes whose system calls and context switches are counted.
+    fn process_ids(&self) -> Vec<u32> {
+        Vec::new()
+    }
     /// The number of broker processes.
     fn broker_count(&self) -> u16 {
         1

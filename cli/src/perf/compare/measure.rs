@@ -103,6 +103,12 @@ pub enum Measure {
     DiskWritesPerSec,
     /// Bytes that the block devices wrote for each byte of values sent, per broker.
     DiskBytesPerByte,
+    /// CPU time of all brokers under a steady load, in percent of one core.
+    SteadyCpu,
+    /// The system calls of all brokers for each record.
+    CallsPerRecord,
+    /// The same for their context switches.
+    SwitchesPerRecord,
     /// A share group's rate with key order, in percent of its rate without.
     ShareOfUnordered,
     /// Bytes of batches in ShareFetch responses for each byte of the acquired records.
@@ -162,7 +168,7 @@ pub enum Measure {
 use Measure::*;
 
 /// All metrics, in output order.
-pub const MEASURES: [Measure; 77] = [
+pub const MEASURES: [Measure; 80] = [
     RequestsPerSec,
     RecordsPerSec,
     CommitsPerSec,
@@ -213,6 +219,9 @@ pub const MEASURES: [Measure; 77] = [
     ShareOfBare,
     DiskWritesPerSec,
     DiskBytesPerByte,
+    SteadyCpu,
+    CallsPerRecord,
+    SwitchesPerRecord,
     ShareOfUnordered,
     SentBytesPerByte,
     ShareOfVolume,
@@ -296,6 +305,9 @@ impl Measure {
             ShareOfBare => "share_of_bare_percent",
             DiskWritesPerSec => "disk_writes_per_sec",
             DiskBytesPerByte => "disk_bytes_per_byte",
+            SteadyCpu => "cpu_percent",
+            CallsPerRecord => "system_calls_per_record",
+            SwitchesPerRecord => "context_switches_per_record",
             ShareOfUnordered => "share_of_unordered_percent",
             SentBytesPerByte => "sent_bytes_per_byte",
             ShareOfVolume => "share_of_volume_percent",
@@ -379,6 +391,9 @@ impl Measure {
             ShareOfBare => ("share of the bare server's throughput", "%"),
             DiskWritesPerSec => ("disk writes", "/s"),
             DiskBytesPerByte => ("disk bytes per byte", ""),
+            SteadyCpu => ("CPU", "%"),
+            CallsPerRecord => ("system calls per record", ""),
+            SwitchesPerRecord => ("context switches per record", ""),
             ShareOfUnordered => ("share of the unordered rate", "%"),
             SentBytesPerByte => ("bytes sent per byte delivered", ""),
             ShareOfVolume => ("share of the volume", "%"),

@@ -12,6 +12,7 @@ pub mod disk;
 pub mod events;
 pub mod groups;
 pub mod jars;
+mod kernel_counts;
 pub mod limits;
 pub mod load;
 pub mod measure;

@@ -221,8 +221,8 @@ pub enum ClusterWorkload {
     Serial(Produce),
     /// Pipelined Produce requests to brokers on their defaults. kqd uses its threads as on a large machine.
     Keyed(Produce),
-    /// Like [`Workload::Steady`].
-    Steady(u32),
+    /// Like [`Workload::Steady`], at this rate. kqd assumes `cores`, if there are any.
+    Steady { partitions: u32, records_per_sec: u32, cores: Option<u32> },
     /// Kafka's `ProducerPerformance` and then `ConsumerPerformance`, with default settings.
     Tools(ToolSetup),
     /// The syncs in series that librdkafka's operations wait for.

@@ -4,6 +4,7 @@ use super::bench::Bench;
 use super::broker::cannot_write;
 use super::child::{check_interrupt, last_lines, run};
 use super::device::count_writes;
+use super::kernel_counts::KernelCounter;
 use super::load::{LoadTarget, measure_cpu};
 use super::measure::Measure::*;
 use super::readiness::{client, end_offsets, with_new_topic};
@@ -16,7 +17,8 @@ use std::process::Command;
 use std::time::Duration;
 
 const SCRIPT: &str = include_str!("steady.py");
-const RECORDS_PER_SEC: u32 = 3_000;
+/// The rate of the rows that name no other.
+pub(super) const RECORDS_PER_SEC: u32 = 3_000;
 const RECORD_BYTES: u32 = 1_024;
 /// Time that the script may take beyond its planned duration, for a broker that falls behind.
 const GRACE_PERIOD: Duration = Duration::from_secs(180);
@@ -50,27 +52,36 @@ pub(crate) fn sample(
     bench: &Bench<'_>,
     brokers: &dyn LoadTarget,
     partitions: u32,
+    records_per_sec: u32,
     is_warm: bool,
 ) -> Result<Sample, Failure> {
     with_new_topic(bench, brokers, partitions, |topic| {
-        let load = |seconds: f64| run_script(bench, brokers, topic, seconds);
+        let load = |seconds: f64| run_script(bench, brokers, topic, records_per_sec, seconds);
         load(FIRST_RUN_SECONDS)?;
         if !is_warm {
             warm_up(bench, brokers, load)?;
         }
-        let stored_per_sec = f64::from(RECORDS_PER_SEC * RECORD_BYTES) * f64::from(brokers.broker_count());
+        let stored_per_sec = f64::from(records_per_sec * RECORD_BYTES) * f64::from(brokers.broker_count());
         prepare_page_cache(bench, (2.0 * stored_per_sec * bench.steady_seconds) as u64)?;
         load(bench.steady_seconds)
     })
 }
 
-fn run_script(bench: &Bench<'_>, brokers: &dyn LoadTarget, topic: &str, seconds: f64) -> Result<Sample, Failure> {
+fn run_script(
+    bench: &Bench<'_>,
+    brokers: &dyn LoadTarget,
+    topic: &str,
+    records_per_sec: u32,
+    seconds: f64,
+) -> Result<Sample, Failure> {
     let script = bench.work.join("steady.py");
     std::fs::write(&script, SCRIPT).map_err(cannot_write(&script))?;
     let ends = end_offsets(&mut client(brokers.bootstrap())?, topic)?;
-    let mut command = Command::new(&bench.python);
+    let counter = KernelCounter::new(bench, &brokers.process_ids());
+    let mut command =
+        counter.as_ref().map_or_else(|| Command::new(&bench.python), |it| it.command(bench.python.as_ref()));
     command.arg(&script).arg(brokers.bootstrap()).arg(topic);
-    command.args([RECORDS_PER_SEC.to_string(), RECORD_BYTES.to_string(), seconds.to_string(), json!(ends).to_string()]);
+    command.args([records_per_sec.to_string(), RECORD_BYTES.to_string(), seconds.to_string(), json!(ends).to_string()]);
     let timeout = Duration::from_secs_f64(seconds) + GRACE_PERIOD;
     let ((ended, cpu), writes) =
         count_writes(bench, || measure_cpu(brokers, || run(&mut command, timeout, &bench.stop)))?;
@@ -81,7 +92,12 @@ fn run_script(bench: &Bench<'_>, brokers: &dyn LoadTarget, topic: &str, seconds:
         failure.causes.extend(last_lines(&ended.stderr));
         return Err(failure);
     };
-    let mut sample = Sample::from([(P50, p50), (P99, p99)]);
+    let records = bytes / f64::from(RECORD_BYTES);
+    let cpu_percent = 100.0 * cpu.seconds / (records / f64::from(records_per_sec));
+    let mut sample = Sample::from([(P50, p50), (P99, p99), (SteadyCpu, cpu_percent)]);
+    if let Some((calls, switches)) = counter.and_then(|counter| counter.take_counts()) {
+        sample.extend([(CallsPerRecord, calls / records), (SwitchesPerRecord, switches / records)]);
+    }
     sample.extend(cpu.compiling_percent.map(|percent| (Compiling, percent)));
     if let Some(writes) = writes {
         let count = f64::from(brokers.broker_count());

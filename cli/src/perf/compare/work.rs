@@ -104,9 +104,9 @@ pub fn sample(
         Workload::SecureFetch(bytes, connections) => {
             turn(&|broker| measure_fetch(bench, broker, &FILL, bytes, connections).map(Some))
         }
-        Workload::Steady(partitions) => {
-            turn(&|broker| steady::sample(bench, broker, partitions, broker.previous.is_some()).map(Some))
-        }
+        Workload::Steady(partitions) => turn(&|broker| {
+            steady::sample(bench, broker, partitions, steady::RECORDS_PER_SEC, broker.previous.is_some()).map(Some)
+        }),
         Workload::Volume(load, partitions) => turn(&|broker| volume::sample(bench, broker, load, partitions).map(Some)),
         Workload::ColdRead(plan) => turn(&|broker| measure_cold_read(bench, broker, &plan).map(Some)),
         Workload::Compaction(keys) => turn(&|broker| compaction::sample(reporter, bench, broker, keys).map(Some)),

@@ -192,7 +192,7 @@ impl PeerConnection {
         if queued > 0 && queued + frame.len() > QUEUE_BYTES_MAX {
             return Err(format!("the send queue is full ({queued} bytes)"));
         }
-        if self.channel != Channel::Quorum {
+        if kq::api::expects_response(self.channel, &frame) {
             self.unanswered.push_back(now);
         }
         match &mut self.state {

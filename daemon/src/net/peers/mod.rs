@@ -56,7 +56,9 @@ pub struct PeerContext<'a> {
 /// All outgoing connections.
 #[derive(Debug, Default)]
 pub struct Peers {
+    /// The first `active` ones are those that a pass visits. The others are [idle](PeerConnection::is_idle).
     connections: Vec<PeerConnection>,
+    active: usize,
     next_id: u64,
     disconnects: Vec<(NodeId, Channel, DisconnectReason)>,
     log_messages: Vec<(Level, String)>,
@@ -120,7 +122,8 @@ impl Peers {
         let Some((host, port)) = address else {
             if let Some(at) = at {
                 self.remove_socket(at);
-                self.connections.swap_remove(at);
+                self.connections.remove(at);
+                self.active -= usize::from(at < self.active);
             }
             return;
         };
@@ -147,6 +150,7 @@ impl Peers {
             self.disconnects.push((node, channel, DisconnectReason::Broken));
             return;
         };
+        let at = self.activate(at);
         if let Err(why) = self.connections[at].send(now, frame) {
             self.disconnect(at, now, &why);
         }
@@ -178,12 +182,16 @@ impl Peers {
     /// The earliest time at which [`Peers::poll`] must be called.
     pub fn deadline(&self, context: &PeerContext<'_>) -> Option<Millis> {
         let at_once = (self.needs_poll || !self.disconnects.is_empty()).then_some(0);
-        self.connections.iter().filter_map(|connection| connection.deadline(context)).chain(at_once).min()
+        self.connections[..self.active]
+            .iter()
+            .filter_map(|connection| connection.deadline(context))
+            .chain(at_once)
+            .min()
     }
 
     /// Connects, sends, and closes connections that have failed or timed out.
     pub fn poll(&mut self, now: Millis, network: &mut Network, context: &PeerContext<'_>) {
-        for at in 0..self.connections.len() {
+        for at in (0..self.active).rev() {
             let connection = &mut self.connections[at];
             let was_open = connection.is_open();
             if let Err(why) = connection.poll(now, &mut self.next_id, &mut self.tokens, network, context) {
@@ -192,6 +200,10 @@ impl Peers {
                 // The first failure was logged, so log the recovery too.
                 let level = if connection.failures() > 0 { Level::Info } else { Level::Debug };
                 self.log_messages.push((level, format!("connected to {}", connection.name())));
+            }
+            if self.connections[at].is_idle() {
+                self.active -= 1;
+                self.connections.swap(at, self.active);
             }
         }
         self.removed.drain(..).for_each(|conn| network.act(conn, Action::Remove));
@@ -271,6 +283,16 @@ impl Peers {
     /// Number of open connections.
     pub fn open_count(&self) -> usize {
         self.connections.iter().filter(|connection| connection.is_open()).count()
+    }
+
+    /// Makes the passes visit a connection. Returns its new index.
+    fn activate(&mut self, at: usize) -> usize {
+        if at < self.active {
+            return at;
+        }
+        self.connections.swap(at, self.active);
+        self.active += 1;
+        self.active - 1
     }
 
     fn position(&self, node: NodeId, channel: Channel) -> Option<usize> {

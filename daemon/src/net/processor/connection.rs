@@ -29,8 +29,8 @@ const PEER_HELD_BYTES_MAX: usize = 64 << 20;
 const LARGE_REQUEST_BYTES: usize = 256 * 1024;
 /// The same for decrypting. It is low because requests arrive several at a time.
 const TLS_REQUEST_BYTES: usize = 12 * 1024;
-/// The size from which encrypting or decrypting any message takes too long for the event loop.
-const TLS_BULK_BYTES: usize = 96 * 1024;
+/// The size from which any message takes too long for the event loop, if it is encrypted or there are cores to spare.
+const BULK_BYTES: usize = 96 * 1024;
 
 /// Which end of a connection this node is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -473,24 +473,21 @@ impl Connection {
         wanted
     }
 
-    /// Whether the connection is on the event loop and should leave it. On a small machine, a hand-over competes with
-    /// the loop for CPU time, so only bulk data is worth it.
+    /// Whether the connection is on the event loop and should leave it. A hand-over costs more than a small message, so
+    /// only bulk data and a busy loop are worth it. On a small machine, it also competes with the loop for CPU time.
     fn belongs_on_thread(&self, cx: &Context) -> bool {
         let Place::Inline { cores } = cx.place else { return false };
         if self.admission != Admission::Admitted || self.stays_inline {
             return false;
         }
         let frame_bytes = self.inbound.recent_frame_bytes();
+        let is_bulk = frame_bytes >= BULK_BYTES || self.out.queued_bytes() >= BULK_BYTES as u64;
         match self.out.transport {
-            _ if self.carries_records && cores >= THREAD_CORES_MIN => true,
+            _ if self.carries_records && cores >= THREAD_CORES_MIN && (is_bulk || cx.load.is_busy()) => true,
             Transport::Plaintext => {
                 cores > 1 && self.is_client() && (self.decompresses || frame_bytes >= LARGE_REQUEST_BYTES)
             }
-            Transport::Tls(_) => {
-                self.decompresses
-                    || frame_bytes >= if self.is_client() { TLS_REQUEST_BYTES } else { TLS_BULK_BYTES }
-                    || self.out.queued_bytes() >= TLS_BULK_BYTES as u64
-            }
+            Transport::Tls(_) => self.decompresses || is_bulk || (self.is_client() && frame_bytes >= TLS_REQUEST_BYTES),
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::metrics::Metrics;
 use crate::net::admission::Admission;
 use crate::net::budget::MemoryBudget;
 use crate::net::buffer_pool::BufferPool;
+use crate::net::loop_load::LoopLoad;
 use crate::runtime::clock::since_boot_us;
 use crate::runtime::timers::Timers;
 use kq::config::BrokerSettings;
@@ -72,6 +73,7 @@ struct Context {
     pushed_back: Vec<ConnId>,
     /// Connections that should move from the event loop to a thread.
     leaving: Vec<ConnId>,
+    load: LoopLoad,
     /// `Some` while a [`Timer::Memory`] is pending. It says whether anything was read since the last one.
     has_read: Option<bool>,
 }
@@ -103,6 +105,7 @@ impl Processor {
             memory_waiters: VecDeque::new(),
             pushed_back: Vec::new(),
             leaving: Vec::new(),
+            load: LoopLoad::default(),
             has_read: None,
         };
         Processor { connections: HashMap::new(), readable: VecDeque::new(), cx }
@@ -124,6 +127,9 @@ impl Processor {
     pub fn begin_pass(&mut self) {
         let Processor { connections, cx, .. } = self;
         cx.now = now_ms();
+        if cx.place != Place::Thread {
+            cx.load.update(cx.now);
+        }
         while let Some(timer) = cx.timers.take(cx.now) {
             match timer {
                 Timer::Idle(id) => connections.get_mut(&id).into_iter().for_each(|link| link.check_idle(cx)),

@@ -53,6 +53,10 @@ impl LoadTarget for LocalCluster {
         self.up().map(Broker::cpu_seconds).sum()
     }
 
+    fn process_ids(&self) -> Vec<u32> {
+        self.up().flat_map(Broker::process_ids).collect()
+    }
+
     fn compiler_seconds(&self) -> f64 {
         self.up().map(Broker::compiler_seconds).sum()
     }

@@ -70,7 +70,7 @@ pub fn sample(
         ClusterWorkload::Produce(..)
             | ClusterWorkload::Serial(_)
             | ClusterWorkload::Keyed(_)
-            | ClusterWorkload::Steady(_)
+            | ClusterWorkload::Steady { .. }
             | ClusterWorkload::Tools(_)
             | ClusterWorkload::LeaderFailover
     ) {
@@ -98,12 +98,12 @@ pub fn sample(
             *jvms = Some(WarmCluster { cluster, load: WarmLoad::Produce(plan), sample: sample.clone() });
             Ok(sample)
         }
-        ClusterWorkload::Steady(partitions) => {
+        ClusterWorkload::Steady { partitions, records_per_sec, cores } => {
             let (cluster, is_warm) = match jvms.take_if(|_| kind == Kind::Kafka) {
                 Some(warm) => (warm.cluster, warm.load == WarmLoad::Steady),
-                None => (LocalCluster::start(bench, kind, Durability::Defaults, None)?, false),
+                None => (LocalCluster::start(bench, kind, Durability::Defaults, cores)?, false),
             };
-            let sample = steady::sample(bench, &cluster, partitions, is_warm)?;
+            let sample = steady::sample(bench, &cluster, partitions, records_per_sec, is_warm)?;
             if kind == Kind::Kafka {
                 *jvms = Some(WarmCluster { cluster, load: WarmLoad::Steady, sample: sample.clone() });
             }

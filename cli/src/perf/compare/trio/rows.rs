@@ -5,6 +5,8 @@ use crate::perf::compare::plan::{ClusterWorkload, Durability, Produce, ToolSetup
 use crate::perf::compare::rows::{
     LARGE, MANY, PACED, Row, SERIAL_PARTITIONS, SIXTEEN, THREAD_OVERHEAD_TARGET, TINY, row, serial_row, steady_row,
 };
+use crate::perf::compare::serial::MANY_CORES;
+use crate::perf::compare::steady::RECORDS_PER_SEC;
 use crate::perf::compare::target::Goal::{self, AtLeast, AtMost, AtMostPlus, Minimum, Within};
 
 /// Partition count of the `kill` row.
@@ -24,6 +26,15 @@ const fn keyed_row(name: &'static str, about: &'static str, partitions: u32, rec
     Row {
         headline: &[MbPerSec, LoopCpuPerRequest],
         ..row(name, about, Workload::Cluster(work), &[(CpuPerGb, AtMost(0.25))])
+    }
+}
+
+/// A row with a steady load that shows the work for each record.
+const fn light_row(name: &'static str, about: &'static str, records_per_sec: u32) -> Row {
+    let work = ClusterWorkload::Steady { partitions: 100, records_per_sec, cores: Some(MANY_CORES) };
+    Row {
+        headline: &[P99, SteadyCpu, CallsPerRecord, SwitchesPerRecord],
+        ..row(name, about, Workload::Cluster(work), &[(P50, AtMostPlus(1.0, 4.0))])
     }
 }
 
@@ -76,9 +87,11 @@ pub const ROWS: &[Row] = &[
     steady_row(
         "steady-100",
         "3 replicas: default settings, librdkafka end to end, 3,000 keyed 1 KB records/s, 100 partitions",
-        Workload::Cluster(ClusterWorkload::Steady(100)),
+        Workload::Cluster(ClusterWorkload::Steady { partitions: 100, records_per_sec: RECORDS_PER_SEC, cores: None }),
         &[(P50, AtMostPlus(1.0, 4.0))],
     ),
+    light_row("light-200", "3 replicas: like steady-100, with 200 records/s and KQD_CORES=8", 200),
+    light_row("light-1000", "3 replicas: like steady-100, with 1,000 records/s and KQD_CORES=8", 1_000),
     Row {
         kafka_rounds_max: 0,
         ..row(
