@@ -125,7 +125,8 @@ impl Pace {
 
     fn note_wait(&mut self, now: Millis, tuning: &Tuning) {
         // Producers whose rate is known to be heavy skip the first probe.
-        let is_known = self.offered.bytes > self.stored.bytes / 2;
+        let is_known =
+            self.offered.bytes > (self.stored.bytes / 2).max(tuning.idle_rate * tuning.period_ms as u64 / 1_000);
         let first_at = self.waits.map_or(if is_known { now - tuning.period_ms } else { now }, |(first_at, _)| first_at);
         self.waits = Some((first_at, now));
     }
@@ -237,7 +238,8 @@ mod tests {
     /// their rate since then, and the largest lag in the second half of the run, both in MB.
     fn run(broker_rate: u64, mut lag: u64, heavy_scan: u64) -> (u64, u64) {
         let in_scan = |rate: u64| rate * TUNING.queue_ms as u64 / 1_000;
-        let mut pace = Pace::default();
+        let offered = Rate { bytes: if heavy_scan == 0 { 30 * MB } else { MB } };
+        let mut pace = Pace { offered, ..Pace::default() };
         let mut is_catching_up = lag > 0;
         let mut total = 0;
         let mut lag_max = 0;

@@ -271,7 +271,7 @@ fn a_comparison_reports_missing_prerequisites() {
         expect![[r#"
             $ kq bench compare --row nonsense
             ! error: invalid value 'nonsense' for '--row <NAME>'
-            !   [possible values: steady-1, steady-100, steady-1000, full-tool-3, full-tool-30, full-16k-1, full-16k-30, full-16k-300, tiny, tiny-synced, 16k-1, 16k-16, 16k-16-lz4, 16k-16-zstd, 16k-16-synced, 1m-4, 1m-4-synced, fetch-64k, fetch-1m, serial-tiny, serial-16k, serial-1m, serial-fetch-64k, serial-fetch-1m, cold-read, open-loop, tls-16k, tls-zstd, tls-fetch, tls-fetch-16k, acls, producer-tool, producer-tool-1000, partitions-5000, partitions-50000, compaction, memory, start, kill, kill-wal, topic-list, mirror-backlog, mirror-lag, mirror-idle, group-join, group-commits, group-load, consumer-tool, txn, share, share-waiting, share-keys, keyed-250k-30, keyed-16k-30, keyed-16k-600, keyed-1k-600, 1m-2, syncs, leader, coordinator, create, idle, tools, tools-cores-8, tools-tls, day, day-backfill, day-bulk, day-compaction, day-scrub, day-retention, day-reassignment, day-restart, day-kill, day-catch-up, day-file-copy, day-busy-restart, day-lagging]
+            !   [possible values: steady-1, steady-100, steady-1000, full-tool-3, full-tool-30, full-16k-1, full-16k-30, full-16k-300, tiny, tiny-synced, 16k-1, 16k-16, 16k-16-lz4, 16k-16-zstd, 16k-16-synced, 1m-4, 1m-4-synced, fetch-64k, fetch-1m, serial-tiny, serial-16k, serial-1m, serial-fetch-64k, serial-fetch-1m, cold-read, open-loop, tls-16k, tls-zstd, tls-fetch, tls-fetch-16k, acls, producer-tool, producer-tool-1000, partitions-5000, partitions-50000, compaction, memory, start, kill, kill-wal, topic-list, mirror-backlog, mirror-lag, mirror-idle, group-join, group-commits, group-load, consumer-tool, txn, share, share-waiting, share-keys, keyed-250k-30, keyed-16k-30, keyed-16k-600, keyed-1k-600, 1m-2, light-200, light-1000, syncs, leader, coordinator, create, idle, tools, tools-cores-8, tools-tls, day, day-backfill, day-bulk, day-compaction, day-scrub, day-retention, day-reassignment, day-restart, day-kill, day-catch-up, day-file-copy, day-busy-restart, day-lagging]
             ! 
             ! For more information, try '--help'.
             exit 2
@@ -282,7 +282,7 @@ fn a_comparison_reports_missing_prerequisites() {
             exit 2
             $ kq bench compare --brokers 3 --row fetch-1m
             ! error: there is no row fetch-1m for --brokers 3
-            !   hint:  available rows: tiny, 16k-16, 16k-16-synced, serial-16k, keyed-250k-30, keyed-16k-30, keyed-16k-600, keyed-1k-600, 1m-2, open-loop, steady-100, syncs, leader, coordinator, start, create, kill, idle, tools, tools-cores-8, tools-tls
+            !   hint:  available rows: tiny, 16k-16, 16k-16-synced, serial-16k, keyed-250k-30, keyed-16k-30, keyed-16k-600, keyed-1k-600, 1m-2, open-loop, steady-100, light-200, light-1000, syncs, leader, coordinator, start, create, kill, idle, tools, tools-cores-8, tools-tls
             exit 2
             $ kq bench compare --rounds 0
             ! error: invalid value '0' for '--rounds <N>': 0 is not in 1..=100

@@ -29,8 +29,10 @@ const PEER_HELD_BYTES_MAX: usize = 64 << 20;
 const LARGE_REQUEST_BYTES: usize = 256 * 1024;
 /// The same for decrypting. It is low because requests arrive several at a time.
 const TLS_REQUEST_BYTES: usize = 12 * 1024;
-/// The size from which any message takes too long for the event loop, if it is encrypted or there are cores to spare.
-const BULK_BYTES: usize = 96 * 1024;
+/// The size from which encrypting or decrypting any message takes too long for the event loop.
+const TLS_BULK_BYTES: usize = 96 * 1024;
+/// The same for any message on a machine with cores to spare.
+const BULK_BYTES: usize = 32 * 1024;
 
 /// Which end of a connection this node is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -481,13 +483,18 @@ impl Connection {
             return false;
         }
         let frame_bytes = self.inbound.recent_frame_bytes();
-        let is_bulk = frame_bytes >= BULK_BYTES || self.out.queued_bytes() >= BULK_BYTES as u64;
+        let has_message_of = |bytes: usize| frame_bytes >= bytes || self.out.queued_bytes() >= bytes as u64;
+        let wants_core = has_message_of(BULK_BYTES) || cx.load.is_busy();
         match self.out.transport {
-            _ if self.carries_records && cores >= THREAD_CORES_MIN && (is_bulk || cx.load.is_busy()) => true,
+            _ if self.carries_records && cores >= THREAD_CORES_MIN && wants_core => true,
             Transport::Plaintext => {
                 cores > 1 && self.is_client() && (self.decompresses || frame_bytes >= LARGE_REQUEST_BYTES)
             }
-            Transport::Tls(_) => self.decompresses || is_bulk || (self.is_client() && frame_bytes >= TLS_REQUEST_BYTES),
+            Transport::Tls(_) => {
+                self.decompresses
+                    || has_message_of(TLS_BULK_BYTES)
+                    || (self.is_client() && frame_bytes >= TLS_REQUEST_BYTES)
+            }
         }
     }
 }
