@@ -65,15 +65,14 @@ fn describe(brokers: &[NodeId], partitions: &[(&str, Partition)]) -> ElectionWai
     // An operator knows the names of the users' topics best.
     let (topic, index) = partitions.iter().find(|(topic, _)| !topic.starts_with('_')).unwrap_or(&partitions[0]);
     let mut cause = format!("{topic}-{index} has no leader, and ");
-    let hint;
-    if brokers.is_empty() {
+    let hint = if brokers.is_empty() {
         cause += "none of its replicas is known to have all acknowledged records";
-        hint = format!("if that lasts, `kq topic elect-leaders {topic} --type unclean` accepts the loss of any others");
+        format!("if that lasts, `kq topic elect-leaders {topic} --type unclean` accepts the loss of any others")
     } else {
         let brokers = brokers.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" or ");
         cause += &format!("waits for a complete replica on broker {brokers}");
-        hint = format!("run broker {brokers} on its former disks; an unclean election can lose acknowledged records");
-    }
+        format!("run broker {brokers} on its former disks; an unclean election can lose acknowledged records")
+    };
     if partitions.len() > 1 {
         cause += &format!("; the same holds for {} more partition(s)", partitions.len() - 1);
     }
