@@ -105,8 +105,9 @@ pub fn compare(partition: Partition, replicas: &[Replica]) -> Outcome {
 
     let has_enough_logs = present().count() >= partition.min_isr.min(replicas.len());
     let has_pair = present().filter(|(replica, _)| replica.is_in_commit_set).count() >= 2;
-    let has_synced_log = partition.commit_set_size == 0 || has_pair || Flaw::UnsyncedMemberElected.is_planted();
-    if has_synced_log && has_enough_logs && !is_disputed { Outcome::Complete(best) } else { Outcome::Unproven(best) }
+    let has_synced_log = partition.commit_set_size == 0 || has_pair;
+    let is_proven = (has_synced_log && has_enough_logs) || Flaw::UnsyncedMemberElected.is_planted();
+    if is_proven && !is_disputed { Outcome::Complete(best) } else { Outcome::Unproven(best) }
 }
 
 fn live_end(partition: Partition, replicas: &[Replica], replica: &Replica) -> Option<LogEnd> {
