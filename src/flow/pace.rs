@@ -16,9 +16,9 @@ pub(crate) struct Replicated {
     pub stored: u64,
     /// The bytes that it has yet to sync.
     pub lag: u64,
-    /// It lacks records that had left the window at the last scan.
+    /// The broker lacks records that had left the window at the last scan.
     pub is_late: bool,
-    /// It does so in a partition whose ISR it has to join, so it has no credit.
+    /// The broker is late in a partition whose ISR it has to join, so it has no credit.
     pub is_catching_up: bool,
 }
 
@@ -45,7 +45,7 @@ pub(crate) struct Pace {
     offered: Rate,
     /// When the first and the last of them waited, unless none has for a period.
     waits: Option<(Millis, Millis)>,
-    /// It is measured from one progress to the next, because a sync may span several scans.
+    /// The rate is measured from one progress to the next, because a sync may span several scans.
     stored: Rate,
     progressed_at: Millis,
     /// Without progress by this time, the broker is too slow to be waited for.

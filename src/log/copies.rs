@@ -19,7 +19,7 @@ const WRITES_MAX: usize = 16;
 /// Its positions only grow, so a copy that has been overwritten is never found.
 #[derive(Default)]
 pub(crate) struct CopyRing {
-    /// It grows to [`RING_BYTES`] as it is used.
+    /// The buffer grows to [`RING_BYTES`] as it is used.
     bytes: Vec<u8>,
     held: Range<u64>,
 }

@@ -80,7 +80,7 @@ struct LeaderFetchState {
     awaits_syncs: bool,
     /// The leader has confirmed in this session that it reads the synced offsets.
     reads_synced: bool,
-    /// The same for sync reports.
+    /// The leader has confirmed in this session that it takes sync reports.
     takes_reports: bool,
     /// Logs that may have synced more than their position in `positions` says.
     synced: BTreeSet<LogId>,

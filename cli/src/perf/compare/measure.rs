@@ -107,7 +107,7 @@ pub enum Measure {
     SteadyCpu,
     /// The system calls of all brokers for each record.
     CallsPerRecord,
-    /// The same for their context switches.
+    /// The context switches of all brokers for each record.
     SwitchesPerRecord,
     /// A share group's rate with key order, in percent of its rate without.
     ShareOfUnordered,

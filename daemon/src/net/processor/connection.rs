@@ -31,7 +31,7 @@ const LARGE_REQUEST_BYTES: usize = 256 * 1024;
 const TLS_REQUEST_BYTES: usize = 12 * 1024;
 /// The size from which encrypting or decrypting any message takes too long for the event loop.
 const TLS_BULK_BYTES: usize = 96 * 1024;
-/// The same for any message on a machine with cores to spare.
+/// The size from which any message is worth a thread, on a machine with cores to spare.
 const BULK_BYTES: usize = 32 * 1024;
 
 /// Which end of a connection this node is.

@@ -161,7 +161,7 @@ impl ReplicaManager {
         });
     }
 
-    /// Passes each broker's progress to its pace, and tells each log which paces apply to it.
+    /// Passes each broker's progress to its pace, and gives each log the paces that apply to it.
     fn update_paces(&mut self, state: &NodeState, totals: &SmallMap<NodeId, Replicated>) {
         let Flow { paces, watch, is_congested, .. } = &mut self.flow;
         for node in totals.keys() {
