@@ -151,7 +151,7 @@ impl Tuning {
         spacing: SpacingTuning { interval_us: 800, synced_logs_max: 4, written_logs_min: 32, overlap_rounds: 32 },
     };
 
-    /// The same rules for a simulation, with all times and all sizes divided.
+    /// The shipped rules for a simulation, with all times and all sizes divided.
     pub fn scaled(time_divisor: u64, size_divisor: u64) -> Tuning {
         let full = Tuning::DEFAULT;
         let time = |ms: Millis| (ms / time_divisor as Millis).max(1);

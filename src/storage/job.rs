@@ -301,7 +301,7 @@ impl<D: Disk> JobResult<D> {
         matches!(&self.0, Outcome::LookedUp(lookup) if matches!(**lookup, Lookup::Locate { .. }))
     }
 
-    /// It is empty unless the job was a round of group commit.
+    /// The result is empty unless the job was a round of group commit.
     #[doc(hidden)]
     pub fn round_size(&self) -> crate::flow::RoundSize {
         let Outcome::Flushed(result) = &self.0 else { return Default::default() };

@@ -15,7 +15,7 @@ use std::path::Path;
 
 /// The number of ranges per pass whose bytes are kept from the lookup for the response.
 const LOADED_MAX: usize = 16;
-/// The same if they come from the copies of recent writes, which takes no system call.
+/// The number of such ranges if they come from the copies of recent writes, which takes no system call.
 const COPIED_MAX: usize = 256;
 /// Up to this size, reading the batches costs no more than reading their headers.
 const SHORT_READ_BYTES: u32 = 8 << 10;
