@@ -8,8 +8,10 @@ mod collect;
 mod lookup_map;
 mod small_map;
 mod sort;
+mod zeros;
 
 pub use collect::{CollectMap, CollectSet};
 pub(crate) use lookup_map::LookupMap;
 pub(crate) use small_map::SmallMap;
 pub use sort::SharedSort;
+pub(crate) use zeros::resize_with_zeros;

@@ -6,6 +6,7 @@
 use super::append::AppendBatch;
 use super::disk::Disk;
 use super::partition::Log;
+use crate::collections::resize_with_zeros;
 use crate::types::Offset;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -43,7 +44,7 @@ impl CopyRing {
 
         let at = (start % RING_BYTES) as usize;
         if self.bytes.len() < at + len {
-            self.bytes.resize((at + len).next_power_of_two(), 0);
+            resize_with_zeros(&mut self.bytes, (at + len).next_power_of_two());
         }
         (start, &mut self.bytes[at..at + len])
     }

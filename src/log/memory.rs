@@ -6,6 +6,7 @@ mod unsynced;
 
 use super::disk::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, DiskSpace};
 use super::sync_guard::SyncGuard;
+use crate::collections::resize_with_zeros;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -366,7 +367,7 @@ fn write_into(content: &mut Vec<u8>, at: usize, bytes: &[u8]) {
         return content.extend_from_slice(bytes);
     }
     if content.len() < at + bytes.len() {
-        content.resize(at + bytes.len(), 0);
+        resize_with_zeros(content, at + bytes.len());
     }
     content[at..at + bytes.len()].copy_from_slice(bytes);
 }
@@ -539,7 +540,7 @@ impl DiskFile for MemoryFile {
         state.change("set the length of", "a file")?;
         let file = state.file(self.node)?;
         let before = file.content.len() as u64;
-        file.content.resize(bytes as usize, 0);
+        resize_with_zeros(&mut file.content, bytes as usize);
         file.bad_sector.take_if(|bad| *bad >= bytes);
         file.pending.push(ContentChange::SetLen(bytes));
         state.used_bytes = (state.used_bytes + bytes).saturating_sub(before);

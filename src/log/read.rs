@@ -5,6 +5,7 @@ use super::disk::{Disk, DiskErrorKind, DiskFile, DiskResult};
 use super::partition::Log;
 use super::scanner::{BatchScanner, BatchSummary, HEADER_BYTES, HEADER_SCAN_BYTES};
 use super::segment::Segment;
+use crate::collections::resize_with_zeros;
 use crate::event::Read;
 use crate::record::records;
 use crate::types::{FileRange, Millis, Offset};
@@ -150,7 +151,7 @@ impl<D: Disk> Log<D> {
         if len > bytes_max {
             return Ok(None);
         }
-        buffer.resize(len as usize, 0);
+        resize_with_zeros(buffer, len as usize);
         let cached = self.segment_file(base)?.read_cached(buffer, u64::from(position));
         buffer.truncate(cached);
         let mut end = 0;

@@ -3,6 +3,7 @@
 use super::damage::Mark;
 use super::disk::read_or_zeros;
 use super::disk::{DiskFile, DiskResult};
+use crate::collections::resize_with_zeros;
 use crate::record::{BatchHeader, check};
 use crate::types::{Epoch, Millis, Offset, ProducerId};
 
@@ -219,7 +220,7 @@ impl<'a, F: DiskFile> BatchScanner<'a, F> {
             return Ok(true);
         }
         let want = need.max(chunk).min((self.end - at).try_into().unwrap_or(usize::MAX));
-        self.buffer.resize(want, 0);
+        resize_with_zeros(&mut self.buffer, want);
         let read = read_or_zeros(self.file, &mut self.buffer, at)?;
         self.buffer.truncate(read);
         self.buffer_at = at;

@@ -1,6 +1,7 @@
 //! What a sync, a kill and a power failure do to the unsynced changes of a file or directory.
 
 use super::{ContentChange, Directory, File, NameChange, SECTOR_BYTES, write_into};
+use crate::collections::resize_with_zeros;
 use std::collections::BTreeMap;
 
 impl Directory {
@@ -96,7 +97,7 @@ impl ContentChange {
     pub(super) fn apply(&self, content: &mut Vec<u8>) {
         match self {
             ContentChange::Write(at, bytes) => write_into(content, *at as usize, bytes),
-            ContentChange::SetLen(len) => content.resize(*len as usize, 0),
+            ContentChange::SetLen(len) => resize_with_zeros(content, *len as usize),
         }
     }
 }

@@ -3,6 +3,7 @@
 //! An entry takes whole blocks, so that no block with acknowledged data is written again. Every block has a header. Files
 //! are reused, and a producer's bytes in an old entry could otherwise pass for the start of a new one.
 
+use crate::collections::resize_with_zeros;
 use crate::log::checkpoint::WRITE_AHEAD_PREFIX;
 use crate::log::{Disk, DiskError, DiskFile, DiskResult, TailAppend, replace_file};
 use crate::record::batch::{batches, check};
@@ -40,7 +41,7 @@ pub(super) fn encode_entry(number: i64, payload: &[u8], out: &mut Vec<u8>) {
         out.extend(number.to_be_bytes());
         out.extend([entry_crc, payload.len() as u32, index as u32].map(u32::to_be_bytes).as_flattened());
         out.extend(part);
-        out.resize(start + BLOCK_BYTES, 0);
+        resize_with_zeros(out, start + BLOCK_BYTES);
         seal(&mut out[start..]);
     }
 }
@@ -127,7 +128,7 @@ pub(super) fn put_append<F: DiskFile>(append: &TailAppend<F>, payload: &mut Vec<
         return true;
     }
     let from = payload.len();
-    payload.resize(from + length, 0);
+    resize_with_zeros(payload, from + length);
     let read = append.file.read_at(&mut payload[from..], u64::from(append.positions.start));
     let is_intact = read == Ok(length) && are_intact(&payload[from..]);
     if !is_intact {

@@ -5,6 +5,7 @@ use super::background::{NewFile, Step};
 use super::format::unused_block;
 use super::format::{BLOCK_BYTES, Control, append_bytes, encode_entry, entry_bytes, put_append, put_cancel};
 use super::replay::remove_files;
+use crate::collections::resize_with_zeros;
 use crate::flow::{Bypass, BypassTuning, Load};
 use crate::log::checkpoint::add_write_ahead_mark;
 use crate::log::{Disk, DiskError, DiskErrorKind, DiskFile, DiskResult, NO_ENTRY, TailAppend, UnsyncedTail};
@@ -344,7 +345,7 @@ impl<F: DiskFile> WriteAheadLog<F> {
         self.blocks.clear();
         self.blocks.reserve(BLOCK_BYTES + entry_bytes(self.payload.len()) as usize);
         let padding = self.blocks.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
-        self.blocks.resize(padding, 0);
+        resize_with_zeros(&mut self.blocks, padding);
         encode_entry(self.next_number, &self.payload, &mut self.blocks);
         self.payload.clear();
 

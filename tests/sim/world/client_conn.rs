@@ -279,9 +279,7 @@ impl Cluster {
         if self.clients[client_index].conn != Some(conn) {
             return;
         }
-        for byte in bytes {
-            self.fingerprint = (self.fingerprint ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-        }
+        self.fingerprint = (self.fingerprint ^ u64::from(kq::record::crc::crc32c(bytes))).wrapping_mul(0x100_0000_01b3);
         self.clients[client_index].answered += 1;
         if self.clients[client_index].stage == Stage::Connected {
             let acks_before = self.oracle.acks;
