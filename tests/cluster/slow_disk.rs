@@ -137,7 +137,7 @@ fn assert_event_loop_was_not_delayed(node: &Broker, dir: &Path) {
 }
 
 /// The leader and leader epoch of each topic's first partition.
-fn leaders(client: &mut Client) -> Vec<(i32, i32)> {
+pub fn leaders(client: &mut Client) -> Vec<(i32, i32)> {
     let request = MetadataRequest { topics: None, ..Default::default() };
     client.call::<Metadata, _>(12, &request, |response| {
         response.topics.iter().map(|topic| (topic.partitions[0].leader_id, topic.partitions[0].leader_epoch)).collect()
@@ -145,7 +145,7 @@ fn leaders(client: &mut Client) -> Vec<(i32, i32)> {
 }
 
 /// The controller and its epoch.
-fn controller(client: &mut Client) -> (i32, i32) {
+pub fn controller(client: &mut Client) -> (i32, i32) {
     let partitions = vec![PartitionData { partition_index: 0 }];
     let topics = vec![TopicData { topic_name: "__cluster_metadata".into(), partitions }];
     client.call::<DescribeQuorum, _>(2, &DescribeQuorumRequest { topics }, |response| {
@@ -155,7 +155,7 @@ fn controller(client: &mut Client) -> (i32, i32) {
 }
 
 /// Writes a topic's first record, and returns a client of its leader.
-fn leader_of(nodes: &[Broker], topic: &str) -> Client {
+pub fn leader_of(nodes: &[Broker], topic: &str) -> Client {
     let mut leader = None;
     eventually("the topic has a leader", || {
         let mut clients = nodes.iter().map(Broker::client);

@@ -11,6 +11,7 @@ mod probes;
 mod setup;
 
 mod hung_disk;
+mod saturated_loop;
 mod sendfile;
 mod slow_disk;
 mod zookeeper;
