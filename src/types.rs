@@ -141,6 +141,11 @@ pub struct FileRange {
     pub more: bool,
 }
 
+/// Whether a topic holds the state of a coordinator. Kafka calls these internal, and only the broker creates them.
+pub(crate) fn is_coordinator_topic(topic: &str) -> bool {
+    matches!(topic, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

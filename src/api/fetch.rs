@@ -309,6 +309,10 @@ impl Delayed<WakeReason> for DelayedFetch {
         let deadline = if reason == WakeReason::Late { broker.state.now.min(self.deadline) } else { self.deadline };
         attempt(broker, DelayedFetch { deadline, ..*self }, out);
     }
+
+    fn is_on_record_path(&self) -> bool {
+        true
+    }
 }
 
 /// A fetch that waits for storage to locate its records.
@@ -342,6 +346,10 @@ impl Delayed<QueryResult> for LocatingFetch {
             }
         }
         respond_or_delay(broker, fetch, plans, out);
+    }
+
+    fn is_on_record_path(&self) -> bool {
+        true
     }
 }
 

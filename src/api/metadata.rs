@@ -5,6 +5,8 @@
 //! A topic without DESCRIBE is omitted from a list of all topics. If it is requested, it gets an error that reveals
 //! neither its existence nor the id of its name or the name of its id.
 
+pub(super) use crate::types::is_coordinator_topic as is_internal;
+
 use super::{Api, Context, required_fields};
 use crate::broker::{Access, Broker, Caller, LiveBroker, respond};
 use crate::change_log::Change;
@@ -88,11 +90,6 @@ message! {
 /// Bit set of all cluster operations: create, alter, describe, cluster action, describe configs, alter configs,
 /// idempotent write.
 pub(super) const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
-
-/// Whether a topic is internal. Only the broker creates such topics.
-pub(super) fn is_internal(topic: &str) -> bool {
-    matches!(topic, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
-}
 
 /// Maximum wait for auto-created topics, in milliseconds. It is short because the response may also cover existing
 /// topics.

@@ -292,6 +292,10 @@ impl Delayed<Vec<PartitionStatus>> for DelayedProduce {
         let DelayedProduce { sender, acks, response, waits } = *self;
         respond_after_wait(broker, sender, acks, response, &waits, parts, out);
     }
+
+    fn is_on_record_path(&self) -> bool {
+        true
+    }
 }
 
 /// A [`DelayedProduce`] with one batch. Its response is built last, because allocations that many waiting requests hold
@@ -321,6 +325,10 @@ impl Delayed<Vec<PartitionStatus>> for DelayedBatch {
         let responses = vec![TopicProduceResponse { name: name.into(), topic_id, partition_responses }];
         let response = ProduceResponse { responses, ..Default::default() };
         respond_after_wait(broker, sender, acks, response, &[wait], parts, out);
+    }
+
+    fn is_on_record_path(&self) -> bool {
+        true
     }
 }
 

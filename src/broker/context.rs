@@ -309,6 +309,18 @@ pub(crate) enum Event {
     ShutDown,
 }
 
+impl Event {
+    /// Whether routing the event leaves alone the components that [`super::background`] polls.
+    pub(super) fn is_on_record_path(&self) -> bool {
+        match self {
+            Event::Completed(completion) => completion.is_on_record_path(),
+            Event::PartitionsCompleted(operation, _) => operation.is_on_record_path(),
+            Event::LeaderAdvanced { .. } | Event::FollowerChanged(_) | Event::FollowerPersisted { .. } => true,
+            _ => false,
+        }
+    }
+}
+
 /// The context of one call to a component. `'a` is the lifetime of the record bytes that effects may borrow.
 pub struct Cx<'s, 'a> {
     pub now: Millis,

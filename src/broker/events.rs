@@ -8,13 +8,16 @@ use super::{Broker, cx, write_markers};
 use crate::event::{DisconnectReason, Level, QueryResult, StorageQuery};
 use crate::meta::{Command, Reply};
 use crate::step::{Channel, Effect};
-use crate::types::{ConnId, Millis, NodeId, Offset};
+use crate::types::{ConnId, Millis, NodeId, Offset, is_coordinator_topic};
 
 impl Broker {
     /// Routes all pending events, and those that they cause.
     #[inline]
     pub(crate) fn route(&mut self, out: &mut Vec<Effect<'_>>) {
         while let Some(event) = self.events.pop_front() {
+            if !event.is_on_record_path() {
+                self.background.mark();
+            }
             self.route_one(event, out);
         }
     }
@@ -53,10 +56,15 @@ impl Broker {
             }
             Event::LeaderAdvanced { log, appended, committed } => {
                 let cx = cx!(self, out);
-                if committed {
+                if committed && self.replicas.hosted(log).is_some_and(|hosted| is_coordinator_topic(&hosted.name.topic))
+                {
+                    self.background.mark();
                     self.groups.on_committed(cx, &mut self.replicas, log);
                     self.txns.on_committed(cx, &mut self.replicas, log);
                     self.share_coordinator.on_committed(cx, &mut self.replicas, log);
+                }
+                if committed && self.share_partitions.reads(log) {
+                    self.background.mark();
                     self.share_partitions.on_log_changed(cx, &mut self.replicas, log);
                 }
                 self.fetch.followers.schedule_follower_wakeups(cx, log, appended);

@@ -1,4 +1,4 @@
-//! Routes the node's inputs, other than requests and responses, and runs the components' timers.
+//! Routes the node's inputs, other than requests and responses.
 
 use super::cluster::NodeView;
 use super::purgatory::{Token, Waiting, WakeReason};
@@ -9,141 +9,6 @@ use crate::planted::Flaw;
 use crate::security::principal::Principal;
 use crate::step::{Channel, ConnectionFact, Effect, FailedLogin, Input};
 use crate::types::{ConnId, Millis, NodeId};
-
-/// Defines `Broker::deadline` and `Broker::tick` from one table, as straight-line code.
-///
-/// A row is `deadline => tick;`. Ticks run in order after every step, whether or not they are due. Events are routed
-/// before each stage, and the rows of a `stage(cx)` share one context.
-macro_rules! timers {
-    (
-        $broker:ident, $out:ident;
-        $($(return_unless($condition:expr);)? stage $(($cx:ident))? { $($deadline:expr $(=> $tick:expr)?;)* })*
-    ) => {
-        impl Broker {
-            /// The time of the next timer.
-            pub(crate) fn deadline(&self) -> Option<Millis> {
-                let $broker = self;
-                let mut next = None;
-                $($(next = earlier(next, $deadline);)*)*
-                next
-            }
-
-            /// Runs due timers and the work that follows every step.
-            pub(crate) fn tick(&mut self, $out: &mut Vec<Effect<'_>>) {
-                let $broker = self;
-                $(
-                    $broker.route($out);
-                    $(if !$condition {
-                        return;
-                    })?
-                    $(let $cx = cx!($broker, $out);)?
-                    $($($tick;)?)*
-                )*
-            }
-        }
-    };
-}
-
-// The order of the rows is the order of their effects, on which the simulator's recorded seeds depend. A row with
-// `None` has no deadline of its own: it sends what the step has queued, or its component has another row.
-timers! {
-    broker, out;
-    stage {
-        broker.purgatory.deadline() => broker.expire_due(out);
-        broker.security.sessions.deadline() => broker.security.sessions.tick(broker.state.now, out);
-        // The node flushes these two at the end of the step, after the last entry.
-        broker.state.audit.borrow().deadline();
-        broker.state.changes.borrow().deadline();
-    }
-    stage(cx) {
-        broker.replicas.deadline() => broker.replicas.tick(cx);
-        broker.remote.deadline() => broker.remote.tick(cx, &mut broker.replicas);
-        broker.repairs.deadline() => broker.repairs.tick(cx, &mut broker.replicas, &broker.remote);
-        broker.groups.deadline() => broker.groups.tick(cx, &mut broker.replicas);
-        broker.end_offset_waiters.deadline(&broker.end_offsets)
-            => broker.end_offset_waiters.tick(cx, &broker.end_offsets);
-        broker.txns.deadline() => broker.txns.tick(cx, &mut broker.replicas, &mut broker.txn_peers);
-        broker.share_partitions.deadline() => broker.share_partitions.tick(cx, &mut broker.replicas);
-        broker.share_coordinator.deadline() => broker.share_coordinator.tick(cx, &mut broker.replicas);
-        broker.persister.deadline() => broker.persister.tick(cx, &mut broker.share_coordinator, &mut broker.replicas);
-        broker.backups.deadline(broker.state.now) => {
-            let logs = (&mut broker.replicas, &mut broker.remote);
-            let coordinators = (&broker.groups, &broker.share_coordinator, &mut broker.txns);
-            broker.backups.tick(cx, logs, &mut broker.metadata, coordinators);
-        };
-        broker.cluster.lifecycle.deadline(broker.state.settings.cluster.roles.broker) => {
-            let view = NodeView { replicas: &broker.replicas, metadata: &broker.metadata };
-            broker.cluster.lifecycle.poll_lifecycle(cx, view);
-        };
-    }
-    stage(cx) {
-        None => broker.replicas.send_dir_assignments(cx);
-        broker.metadata.deadline() => broker.metadata.tick_quorum(cx);
-    }
-    return_unless(broker.state.settings.cluster.is_cluster());
-    stage {
-        broker.step_aside.deadline() => broker.check_contact(out);
-        broker.cluster.channel.deadline(broker.state.settings.cluster.controller_socket_timeout_ms.max(1)) => {
-            let stalled = broker.cluster.channel.poll_controller_requests(cx!(broker, out));
-            broker.reset_channels(stalled, Channel::Control, out);
-            broker.run_local_commands(out);
-        };
-    }
-    stage(cx) {
-        None => broker.cluster.channel.release_delayed_replies(cx);
-        broker.fetch.old_reads.deadline() => broker.fetch.old_reads.tick(cx);
-        None => broker.replicas.send_proposals(cx, &broker.fetch.followers);
-        None => broker.replicas.send_resignations(cx);
-        None => broker.cluster.peers.poll_peers(cx);
-    }
-    stage {
-        broker.fetch.fetcher.deadline(broker.fetch_timeout_ms()) => {
-            broker.fetch.fetcher.schedule_changed_followers(cx!(broker, out), &broker.replicas);
-            let stalled = broker.fetch.fetcher.timed_out(broker.state.now, broker.fetch_timeout_ms());
-            broker.reset_channels(stalled, Channel::Fetch, out);
-        };
-        broker.dead_letters.deadline() => {
-            let has_address = |node| broker.cluster.peers.has_address(node, Channel::DeadLetters);
-            let stalled = broker.dead_letters.stalled(cx!(broker, out), has_address);
-            broker.reset_channels(stalled, Channel::DeadLetters, out);
-        };
-        broker.repairs.peers().deadline() => {
-            let has_address = |node| broker.cluster.peers.has_address(node, Channel::Repair);
-            let stalled = broker.repairs.peers().stalled(cx!(broker, out), has_address);
-            broker.reset_channels(stalled, Channel::Repair, out);
-        };
-        broker.epoch_queries.deadline() => {
-            let has_address = |node| broker.cluster.peers.has_address(node, Channel::EpochQueries);
-            let stalled = broker.epoch_queries.stalled(cx!(broker, out), has_address);
-            broker.reset_channels(stalled, Channel::EpochQueries, out);
-        };
-        broker.end_offsets.next_destination().map(|_| broker.state.now) => {
-            let stalled = broker.end_offsets.timed_out(broker.state.now);
-            broker.reset_channels(stalled, Channel::EndOffsets, out);
-        };
-        broker.txn_peers.deadline() => {
-            let has_address = |node, channel| broker.cluster.peers.has_address(node, channel);
-            let stalled = broker.txn_peers.stalled(cx!(broker, out), has_address);
-            for (node, channel) in stalled {
-                broker.reset_channel(node, channel, out);
-            }
-        };
-        None => {
-            let cx = cx!(broker, out);
-            let has_address = |node| broker.cluster.peers.has_address(node, Channel::Share);
-            let stalled = broker.persister.peers().stalled(cx, has_address);
-            broker.reset_channels(stalled, Channel::Share, out);
-        };
-    }
-}
-
-#[inline]
-fn earlier(a: Option<Millis>, b: Option<Millis>) -> Option<Millis> {
-    match (a, b) {
-        (Some(a), Some(b)) => Some(a.min(b)),
-        _ => a.or(b),
-    }
-}
 
 impl Broker {
     /// Starts the broker by opening the metadata log, which drives the rest of startup.
@@ -185,6 +50,9 @@ impl Broker {
             Input::LogSizes(sizes) => self.state.log_sizes = super::LogSizes::new(&sizes, replicas),
             Input::Answer { token, answer } => {
                 if let Some(Waiting::Storage(operation)) = cx.purgatory.take(token) {
+                    if !operation.is_on_record_path() {
+                        self.background.mark();
+                    }
                     operation.complete(self, answer, out);
                 }
             }
@@ -329,7 +197,7 @@ impl Broker {
     }
 
     /// Checks the contact with the controller, the leaders and the followers, if that is due.
-    fn check_contact(&mut self, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn check_contact(&mut self, out: &mut Vec<Effect<'_>>) {
         if !self.step_aside.is_due(self.state.now) || !self.step_aside.schedule_check(cx!(self, out)) {
             return;
         }
@@ -341,17 +209,22 @@ impl Broker {
         self.step_aside.check_contact(cx, &mut self.replicas, &self.cluster.lifecycle, &self.metadata, &self.fetch);
     }
 
-    fn fetch_timeout_ms(&self) -> Millis {
+    pub(super) fn fetch_timeout_ms(&self) -> Millis {
         self.state.settings.cluster.replica.socket_timeout_ms.max(1)
     }
 
-    fn reset_channels(&mut self, nodes: impl IntoIterator<Item = NodeId>, channel: Channel, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn reset_channels(
+        &mut self,
+        nodes: impl IntoIterator<Item = NodeId>,
+        channel: Channel,
+        out: &mut Vec<Effect<'_>>,
+    ) {
         for node in nodes {
             self.reset_channel(node, channel, out);
         }
     }
 
-    fn expire_due(&mut self, out: &mut Vec<Effect<'_>>) {
+    pub(super) fn expire_due(&mut self, out: &mut Vec<Effect<'_>>) {
         while let Some((token, waiting)) = self.purgatory.take_due(self.state.now) {
             self.expire(token, waiting, out);
         }
@@ -367,6 +240,7 @@ impl Broker {
     }
 
     fn expire(&mut self, token: Token, waiting: Waiting, out: &mut Vec<Effect<'_>>) {
+        self.background.mark();
         match waiting {
             Waiting::Partitions { parts, operation, .. } => operation.complete(self, parts, out),
             Waiting::Fetch { logs, operation } => {

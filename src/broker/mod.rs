@@ -4,6 +4,7 @@
 //! and the effect list, and it reports back with [`Event`]s. [`Broker`] itself only routes: inputs in `inputs`, events
 //! in `events`, and committed metadata in `publish`.
 
+mod background;
 pub(crate) mod backup;
 pub(crate) mod clients;
 mod cluster;
@@ -36,6 +37,7 @@ pub(crate) mod set_aside;
 pub(crate) mod share;
 mod step_aside;
 pub(crate) mod telemetry;
+mod timers;
 mod topic_creation;
 mod txn;
 
@@ -58,7 +60,7 @@ pub(crate) use crate::step::Pool;
 pub(crate) use cluster::{
     ControllerChannel, ControllerRequest, LeadershipChecks, MetadataCache, RequestBody, ResponseMatch,
 };
-pub(crate) use context::{Cx, NodeState, cx};
+pub(crate) use context::{Cx, NodeState, StartupState, cx};
 pub(crate) use continuation::to_mirrors;
 pub(crate) use coordinator::{GroupCoordinator, PartitionEnds, Tenure, Witnesses};
 pub(crate) use epoch_query::{EpochEnd, EpochQuery};
@@ -157,6 +159,7 @@ pub struct Broker {
     pub(crate) state: NodeState,
     pub(crate) purgatory: Purgatory,
     pub(crate) events: VecDeque<Event>,
+    pub(crate) background: background::BackgroundPoll,
     pub(crate) connections: Connections,
     pub(crate) correlation_ids: in_flight::CorrelationIds,
     pub(crate) clients: clients::Clients,
@@ -199,6 +202,7 @@ impl Broker {
         Broker {
             purgatory: Purgatory::default(),
             events: VecDeque::new(),
+            background: background::BackgroundPoll::default(),
             connections: Connections::default(),
             correlation_ids: in_flight::CorrelationIds::default(),
             clients: clients::Clients::default(),
@@ -282,6 +286,7 @@ impl Broker {
     }
 
     pub(crate) fn collect_metrics(&mut self, cursor: &mut MetricsCursor, sink: &mut dyn Sink) -> Option<Millis> {
+        self.background.mark();
         let is_controller = self.status().is_controller;
         let Broker { state, counters, replicas, metadata, groups, txns, end_offsets, .. } = self;
         let mut sources = Sources {
@@ -334,6 +339,7 @@ impl Broker {
     #[cold]
     fn on_topic_used(&mut self, topic: Uuid) {
         if self.usage.note(&self.state, topic) {
+            self.background.mark();
             self.cluster.lifecycle.expedite_heartbeat(self.state.now);
         }
     }

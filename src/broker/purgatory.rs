@@ -37,6 +37,11 @@ pub type Token = u64;
 /// An operation that continues when its result `T` is available: `DelayedProduce`, `DelayedFetch` and so on.
 pub trait Delayed<T>: Send {
     fn complete(self: Box<Self>, broker: &mut Broker, result: T, out: &mut Vec<Effect<'_>>);
+
+    /// Whether `complete` uses only replicas and fetch sessions, so that no other component needs a poll afterwards.
+    fn is_on_record_path(&self) -> bool {
+        false
+    }
 }
 
 pub type Callback<T> = Box<dyn Delayed<T>>;
@@ -108,8 +113,16 @@ impl Completion {
             fn complete(self: Box<Self>, broker: &mut Broker, (): (), out: &mut Vec<Effect<'_>>) {
                 self.0.complete(broker, self.1, out);
             }
+
+            fn is_on_record_path(&self) -> bool {
+                self.0.is_on_record_path()
+            }
         }
         Completion(Box::new(Ready(operation, result)))
+    }
+
+    pub fn is_on_record_path(&self) -> bool {
+        self.0.is_on_record_path()
     }
 
     pub fn run(self, broker: &mut Broker, out: &mut Vec<Effect<'_>>) {

@@ -16,6 +16,7 @@ pub fn dispatch<'a>(broker: &mut Broker, now: Millis, frame: Frame<'a>, out: &mu
 
 /// Sends the requests that are due.
 pub fn pump(broker: &mut Broker, _now: Millis, out: &mut Vec<Effect<'_>>) {
+    broker.background.mark();
     with_effects(out, |out| api::peer::send_due(broker, out));
 }
 

@@ -17,7 +17,7 @@ pub use config::{EngineConfig, LogDirFacts};
 pub use status::{AutomaticAction, Commits, Status};
 
 use crate::api;
-use crate::broker::{Broker, Cx, cx};
+use crate::broker::{Broker, Cx, StartupState, cx};
 use crate::event::QueryResult;
 use crate::metrics::Sink;
 use crate::mirror::{self, Mirrors};
@@ -49,9 +49,13 @@ impl Engine {
 
     /// Processes one input and appends the resulting effects to `out`, in order.
     pub fn step<'a>(&mut self, now: Millis, input: Input<'a>, out: &mut Vec<Effect<'a>>) {
+        self.mark_unless_serving();
         let broker = &mut self.broker;
         broker.state.now = now;
         let earlier = out.len();
+        if !is_on_record_path(&input) {
+            broker.background.mark();
+        }
         match input {
             Input::Start => return broker.begin(out),
             Input::WallClock(wall) => return broker.state.wall_clock = wall,
@@ -116,6 +120,7 @@ impl Engine {
 
             self.broker.state.now = now;
             let earlier = out.len();
+            self.mark_unless_serving();
             self.broker.on_input(input, out);
             while let Some(input) = inputs.next_if(is_storage_progress) {
                 self.broker.route(out);
@@ -169,18 +174,32 @@ impl Engine {
         broker.share_partitions.check_invariants();
     }
 
+    /// Panics if a component that the last step has not polled has work to do. Only tests call it.
+    pub fn check_skipped_poll(&mut self) {
+        self.broker.check_skipped_poll(api::peer::send_background_requests);
+    }
+
+    /// A start and a shutdown wait for the replicas, so each of their steps polls everything.
+    fn mark_unless_serving(&mut self) {
+        if self.stop != ShutdownPhase::Running || self.broker.cluster.lifecycle.startup_state() != StartupState::Ready {
+            self.broker.background.mark();
+        }
+    }
+
     /// Runs the work that follows every input. The effects of this step begin at `out[earlier]`.
     fn finish_step(&mut self, now: Millis, earlier: usize, out: &mut Vec<Effect<'_>>) {
         self.stop_if_due(now, out);
         self.broker.route(out);
         let broker = &mut self.broker;
         if self.startup_topics.is_due(now) && broker.status().is_ready() {
+            broker.background.mark();
             self.startup_topics.create(cx!(broker, out));
             broker.tick(out);
             broker.route(out);
         }
         let mut is_due = broker.mirror_inbox.is_due(now);
         while is_due {
+            broker.background.mark();
             self.mirrors.poll(&mut mirror_context(broker, out), self.stop == ShutdownPhase::Running);
             broker.health.stalled_mirrors = self.mirrors.stalled();
             broker.route(out);
@@ -201,7 +220,23 @@ impl Engine {
                 broker.state.are_acls_loaded = broker.security.has_loaded_acls(&broker.state, status, &broker.metadata);
             }
         }
+        broker.end_poll();
     }
+}
+
+/// Whether an input leaves alone the components that are not on the path of a record, unless its handler marks them.
+fn is_on_record_path(input: &Input<'_>) -> bool {
+    match input {
+        Input::Frame { bytes, .. } => has_key::<api::produce::Produce>(bytes) || has_key::<api::fetch::Fetch>(bytes),
+        Input::PeerReply { channel, .. } => *channel == Channel::Fetch,
+        Input::Tick | Input::WallClock(_) | Input::FetchProgress { .. } | Input::ResponsesSent { .. } => true,
+        Input::Connection { fact, .. } => matches!(fact, ConnectionFact::RequestMicros(_)),
+        _ => is_storage_progress(input),
+    }
+}
+
+fn has_key<A: api::Api>(frame: &[u8]) -> bool {
+    frame.starts_with(&A::KEY.to_be_bytes())
 }
 
 fn is_storage_progress(input: &Input<'_>) -> bool {
@@ -215,9 +250,7 @@ fn is_storage_progress(input: &Input<'_>) -> bool {
 /// Whether a frame was a Produce request that has only appended. The components are then polled in the step that completes
 /// the append, which serves many requests.
 fn is_plain_produce(frame: &[u8], effects: &[Effect<'_>]) -> bool {
-    frame.starts_with(&<api::produce::Produce as api::Api>::KEY.to_be_bytes())
-        && !effects.is_empty()
-        && effects.iter().all(Effect::is_append)
+    has_key::<api::produce::Produce>(frame) && !effects.is_empty() && effects.iter().all(Effect::is_append)
 }
 
 fn mirror_context<'s, 'a>(broker: &'s mut Broker, out: &'s mut Vec<Effect<'a>>) -> mirror::Cx<'s, 'a> {

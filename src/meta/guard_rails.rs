@@ -22,7 +22,7 @@ impl Image {
     /// The limits that apply to a topic. The topics that kq creates for itself have none.
     pub(crate) fn limits_for(&self, settings: &BrokerSettings, topic: &str) -> TopicLimits {
         let registry_topic: &str = setting!(settings, "schema.registry.topic");
-        let is_own = matches!(topic, "__consumer_offsets" | "__transaction_state" | "__share_group_state")
+        let is_own = crate::types::is_coordinator_topic(topic)
             || registry_topic == topic
             || topic.strip_suffix(SAVED_TOPIC_SUFFIX).is_some_and(|copied| self.mirrored_row(copied).is_some());
         if is_own { TopicLimits::default() } else { TopicLimits::read(|name| settings.value(name)) }

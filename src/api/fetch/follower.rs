@@ -254,6 +254,10 @@ impl Delayed<QueryResult> for LocatingFetch {
         }
         respond_or_delay(broker, fetch, out);
     }
+
+    fn is_on_record_path(&self) -> bool {
+        true
+    }
 }
 
 type Located = Vec<Result<Option<crate::types::FileRange>, crate::event::StorageError>>;
@@ -369,6 +373,10 @@ impl Delayed<WakeReason> for DelayedFollowerFetch {
             fetch.request.deadline = fetch.request.deadline.min(broker.state.now);
         }
         try_complete(broker, fetch, out);
+    }
+
+    fn is_on_record_path(&self) -> bool {
+        true
     }
 }
 

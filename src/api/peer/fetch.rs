@@ -153,6 +153,7 @@ fn handle_response<'a>(
 ) -> Result<(), String> {
     let fetched = response::<ReplicaFetch>(sent.correlation_id, bytes)?;
     if fetched.error_code != 0 {
+        broker.background.mark();
         let code = ErrorCode::from_code(fetched.error_code);
         if matches!(code, ErrorCode::TopicAuthorizationFailed | ErrorCode::ClusterAuthorizationFailed) {
             broker.security.report_peer_denial(now, node, Channel::Fetch, out);

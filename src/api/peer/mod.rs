@@ -31,10 +31,17 @@ pub(crate) fn send_due(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
     if !broker.state.settings.cluster.is_cluster() {
         return;
     }
+    fetch::pump(broker, out);
+    send_background_requests(broker, out);
+}
+
+pub(crate) fn send_background_requests(broker: &mut Broker, out: &mut Vec<Effect<'_>>) {
+    if !broker.background.is_due() || !broker.state.settings.cluster.is_cluster() {
+        return;
+    }
     quorum_message::send_due(broker, out);
     observe_quorum::pump(broker, out);
     control::pump(broker, out);
-    fetch::pump(broker, out);
     txn::pump(broker, out);
     share::pump(broker, out);
     dead_letters::pump(broker, out);

@@ -89,4 +89,8 @@ impl EndOffsets {
     pub fn timed_out(&self, now: Millis) -> Option<NodeId> {
         self.in_flight.nodes().find(|node| self.in_flight.is_overdue(now, *node))
     }
+
+    pub fn deadline(&self, now: Millis) -> Option<Millis> {
+        if self.next_destination().is_some() { Some(now) } else { self.in_flight.deadline() }
+    }
 }

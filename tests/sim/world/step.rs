@@ -30,6 +30,7 @@ impl Cluster {
         process.node.step(self.now + host.skew_ms, input, &mut effects);
         if self.event_count.is_multiple_of(INVARIANTS_ONE_IN) {
             process.node.check_invariants();
+            process.node.check_skipped_poll();
             process.store.manager.check_invariants();
         }
         process.deadline = None;
@@ -174,6 +175,9 @@ impl Cluster {
             }
             let process = self.hosts[h].process.as_mut().expect("only an effect stops a node");
             process.node.step_all(now, &mut inputs.into_iter(), &mut effects);
+            if self.event_count.is_multiple_of(INVARIANTS_ONE_IN) {
+                process.node.check_skipped_poll();
+            }
             process.deadline = None;
             self.perform(h, effects);
             if let Some(process) = &mut self.hosts[h].process {

@@ -134,6 +134,11 @@ impl SharePartitionManager {
         }
     }
 
+    /// Whether a share-partition of the log is loaded.
+    pub fn reads(&self, log: LogId) -> bool {
+        !self.by_log.is_empty() && self.by_log.range((log, 0)..=(log, CacheId::MAX)).next().is_some()
+    }
+
     /// Drops the log's share-partitions. Their locks end, and the next leader loads the stored state.
     pub fn on_leader_lost(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         let ids: Vec<CacheId> = self.by_log.range((log, 0)..=(log, CacheId::MAX)).map(|(_, id)| *id).collect();

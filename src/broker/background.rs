@@ -1,0 +1,52 @@
+//! [`BackgroundPoll`]: decides whether a step polls the components that are not on the path of a record.
+//!
+//! Most steps only move records: a Produce, a Fetch, a finished write or sync. They cannot change the coordinators, the quorum
+//! or the remote store, so polling those would only load their state into the CPU's cache. Every other input, event and
+//! completion marks them as due. The simulator checks that a skipped poll would have found nothing.
+
+use crate::types::Millis;
+
+#[derive(Debug)]
+pub(crate) struct BackgroundPoll {
+    /// A component may have changed since the last poll began.
+    is_marked: bool,
+    /// This step polls them.
+    is_running: bool,
+    /// Their next timer, as of the last poll.
+    deadline: Option<Millis>,
+}
+
+impl Default for BackgroundPoll {
+    fn default() -> Self {
+        BackgroundPoll { is_marked: true, is_running: false, deadline: None }
+    }
+}
+
+impl BackgroundPoll {
+    /// A mark during a poll also holds for the next step, because a component may queue work for one that was polled earlier.
+    #[inline]
+    pub fn mark(&mut self) {
+        self.is_marked = true;
+    }
+
+    #[inline]
+    pub fn begin(&mut self, now: Millis) {
+        self.is_running |= std::mem::take(&mut self.is_marked) || self.deadline.is_some_and(|at| at <= now);
+    }
+
+    #[inline]
+    pub fn is_due(&self) -> bool {
+        self.is_running || self.is_marked
+    }
+
+    pub fn end(&mut self, deadline: Option<Millis>) {
+        self.is_running = false;
+        self.deadline = deadline;
+    }
+
+    /// The next timer. It is valid unless a poll [is due](Self::is_due).
+    #[inline]
+    pub fn deadline(&self) -> Option<Millis> {
+        self.deadline
+    }
+}
