@@ -5,6 +5,8 @@
 //! A topic without DESCRIBE is omitted from a list of all topics. If it is requested, it gets an error that reveals
 //! neither its existence nor the id of its name or the name of its id.
 
+mod encoded;
+
 pub(super) use crate::types::is_coordinator_topic as is_internal;
 
 use super::{Api, Context, required_fields};
@@ -18,6 +20,7 @@ use crate::security::acl::{CLUSTER_NAME, Operation, ResourceKind};
 use crate::step::Effect;
 use crate::types::{Millis, Uuid};
 use crate::wire::Str;
+use encoded::Topic;
 use std::collections::BTreeSet;
 
 pub enum Metadata {}
@@ -196,10 +199,10 @@ fn build_response(
     broker: &Broker,
     params: &MetadataParams,
     refused: &[(String, ErrorCode)],
-) -> MetadataResponse<'static> {
+) -> encoded::MetadataResponse<'static> {
     let live_brokers = broker.cache().live_brokers(params.listener);
     let access = Access::new(&broker.state, &params.caller).for_request(Metadata::NAME, params.listener);
-    let topics: Vec<MetadataResponseTopic<'static>> = match &params.topics {
+    let topics: Vec<Topic<'static>> = match &params.topics {
         None => {
             let is_visible =
                 |topic: &&TopicImage| access.permits(Operation::Describe, ResourceKind::Topic, &topic.name);
@@ -213,12 +216,16 @@ fn build_response(
     };
     let controller_id = broker.cache().advertised_controller(&live_brokers);
     let mut listed = live_brokers;
-    if params.topics.is_some() {
+    if let Some(requested) = &params.topics {
         // If one response moves a partition and omits its old leader, librdkafka 2.16 loses the new leader
         // for a second. Kafka lists a failed broker for longer, until its session expires.
-        let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
+        let partitions = || {
+            let found = requested.iter().filter_map(|(id, name)| find_topic(broker, *id, name.as_deref()));
+            let visible = found.filter(|topic| access.permits(Operation::Describe, ResourceKind::Topic, &topic.name));
+            visible.flat_map(|topic| &topic.partitions)
+        };
         let failed = broker.cache().recently_failed_brokers(params.listener).into_iter();
-        listed.extend(failed.filter(|failed| partitions().any(|one| one.replica_nodes.contains(&failed.id))));
+        listed.extend(failed.filter(|failed| partitions().any(|one| one.replicas.contains(&failed.id))));
     }
     let brokers = listed.into_iter().map(|broker| MetadataResponseBroker {
         node_id: broker.id,
@@ -231,13 +238,20 @@ fn build_response(
         true => 0,
         false => i32::MIN,
     };
-    MetadataResponse {
+    encoded::MetadataResponse {
         brokers: brokers.collect(),
         cluster_id: Some(broker.state.shown_cluster_id().to_owned().into()),
         controller_id,
         topics,
         cluster_authorized_operations,
         ..Default::default()
+    }
+}
+
+fn find_topic<'b>(broker: &'b Broker, id: Uuid, name: Option<&str>) -> Option<&'b TopicImage> {
+    match name {
+        Some(name) if id.is_zero() => broker.state.image.topic(name),
+        _ => broker.state.image.topic_by_id(id),
     }
 }
 
@@ -249,22 +263,19 @@ fn requested_topic(
     name: Option<&str>,
     refused: &[(String, ErrorCode)],
     live_brokers: &[LiveBroker],
-) -> MetadataResponseTopic<'static> {
+) -> Topic<'static> {
     // The name of a topic id may be null only from v12.
     let missing_name = if params.version >= 12 { None } else { Some("".into()) };
     let by_name = name.filter(|_| id.is_zero());
-    let found = match by_name {
-        Some(name) => broker.state.image.topic(name),
-        None => broker.state.image.topic_by_id(id),
-    };
+    let found = find_topic(broker, id, name);
     let resource = by_name.or(found.map(|topic| topic.name.as_str()));
     if resource.is_some_and(|name| !access.allows(Operation::Describe, ResourceKind::Topic, name)) {
-        return MetadataResponseTopic {
+        return Topic::Plain(MetadataResponseTopic {
             error_code: ErrorCode::TopicAuthorizationFailed.code(),
             name: by_name.map_or(missing_name, |name| Some(name.to_owned().into())),
             topic_id: id,
             ..Default::default()
-        };
+        });
     }
     if let Some(topic) = found {
         return describe(broker, access, params, topic, live_brokers);
@@ -281,22 +292,41 @@ fn requested_topic(
         }
         None => ErrorCode::UnknownTopicId,
     };
-    MetadataResponseTopic {
+    Topic::Plain(MetadataResponseTopic {
         error_code: code.code(),
         name: name.map_or(missing_name, |name| Some(name.to_owned().into())),
         topic_id: id,
         is_internal: name.is_some_and(is_internal),
         ..Default::default()
-    }
+    })
 }
 
+/// A topic that the client may describe.
 fn describe(
     broker: &Broker,
     access: &Access<'_>,
     params: &MetadataParams,
     topic: &TopicImage,
     live_brokers: &[LiveBroker],
-) -> MetadataResponseTopic<'static> {
+) -> Topic<'static> {
+    if params.topic_operations {
+        let topic_authorized_operations = access.operations(ResourceKind::Topic, &topic.name);
+        return Topic::Plain(MetadataResponseTopic {
+            topic_authorized_operations,
+            ..build(broker, topic, live_brokers)
+        });
+    }
+
+    let encode = || encoded::encode(&build(broker, topic, live_brokers), params.version);
+    let key = (topic.id, params.version, params.listener);
+    let encoded = broker.encoded_topics.borrow_mut().get_or_encode(broker.view_version(), key, encode);
+    if broker.state.checks_shortcuts {
+        assert_eq!(*encoded, encode(), "the encoded metadata of {} is stale", topic.name);
+    }
+    Topic::Encoded(encoded)
+}
+
+fn build(broker: &Broker, topic: &TopicImage, live_brokers: &[LiveBroker]) -> MetadataResponseTopic<'static> {
     let partitions = (0..).zip(&topic.partitions).map(|(index, partition)| {
         let metadata = broker.cache().partition_metadata(topic, index, partition, live_brokers);
         MetadataResponsePartition {
@@ -315,9 +345,6 @@ fn describe(
         topic_id: topic.id,
         is_internal: is_internal(&topic.name),
         partitions: partitions.collect(),
-        topic_authorized_operations: match params.topic_operations {
-            true => access.operations(ResourceKind::Topic, &topic.name),
-            false => i32::MIN,
-        },
+        ..Default::default()
     }
 }

@@ -513,6 +513,17 @@ pub fn find(key: i16) -> Option<&'static Row> {
     TABLE.binary_search_by_key(&key, |row| row.key).ok().map(|at| &TABLE[at]).or_else(own)
 }
 
+/// Whether the requests of an API only read, so that they take turns behind all others. A follower's Fetch is the exception,
+/// which only its connection shows.
+#[doc(hidden)]
+pub fn is_read_api(key: i16) -> bool {
+    match key {
+        produce::Produce::KEY => false,
+        fetch::Fetch::KEY | metadata::Metadata::KEY | share_fetch::ShareFetch::KEY => true,
+        _ => find(key).is_some_and(|row| row.name.starts_with("List") || row.name.contains("Describe")),
+    }
+}
+
 pub use crate::compat::renamed::api::At;
 
 #[cfg(test)]

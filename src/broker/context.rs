@@ -35,6 +35,10 @@ pub struct NodeState {
     pub now: Millis,
     /// Wall-clock time; 0 if unknown. It is for timestamps, never for deadlines.
     pub wall_clock: Millis,
+    /// Counts the changes of the image and the settings.
+    pub(super) version: u64,
+    /// Every answer from a cache or a list of due partitions is compared with a full computation. Only for tests.
+    pub(crate) checks_shortcuts: bool,
     pub node: NodeId,
     /// Identifies this process.
     pub incarnation: Uuid,
@@ -78,12 +82,14 @@ impl NodeState {
 
     /// Lends the image for a change, and forgets the decisions that were based on it.
     pub(super) fn image_mut(&mut self) -> &mut Image {
+        self.version += 1;
         self.allowed.get_mut().clear();
         self.parsed_groups.get_mut().clear();
         &mut self.image
     }
 
     pub(super) fn set_settings(&mut self, settings: BrokerSettings) {
+        self.version += 1;
         self.internal = InternalSettings::of(&settings);
         self.parsed_groups.get_mut().clear();
         self.settings = Arc::new(settings);
@@ -105,6 +111,11 @@ impl NodeState {
     /// Whether this process's registration has been replayed, with any broker epoch.
     pub fn is_registered(&self) -> bool {
         self.image.broker(self.node).is_some_and(|known| known.incarnation == self.incarnation)
+    }
+
+    /// Whether leaders send consumers to followers (KIP-392).
+    pub(crate) fn do_followers_serve_consumers(&self) -> bool {
+        self.settings.cluster.replica.selector == crate::config::ReplicaSelector::RackAware
     }
 
     /// A topic's settings: its overrides over the broker's defaults.
@@ -230,6 +241,10 @@ pub(crate) enum Event {
     },
     /// The leader has lost its followers' positions, which they have no reason to send again.
     FollowerPositionsLost(LogId),
+    /// The high watermark of a local follower has advanced.
+    FollowerCommitted(LogId),
+    /// The consumers that wait for a local replica may have an error or a new log start offset to learn.
+    ReplicaChanged(LogId),
     /// A local follower has a new leader or position.
     FollowerChanged(LogId),
     /// A local follower has written what it fetched, or has synced more of it. `is_synced`: no sync is needed any more.
@@ -316,6 +331,7 @@ impl Event {
             Event::Completed(completion) => completion.is_on_record_path(),
             Event::PartitionsCompleted(operation, _) => operation.is_on_record_path(),
             Event::LeaderAdvanced { .. } | Event::FollowerChanged(_) | Event::FollowerPersisted { .. } => true,
+            Event::FollowerCommitted(_) => true,
             _ => false,
         }
     }
@@ -422,7 +438,7 @@ impl<'s, 'a> Cx<'s, 'a> {
 
     /// Wakes a follower's fetch, unless it has timed out.
     pub fn complete_fetch(&mut self, token: Token, reason: WakeReason) {
-        if let Some(Waiting::Fetch { operation, .. }) = self.purgatory.take(token) {
+        if let Some(Waiting::Fetch { operation }) = self.purgatory.take(token) {
             self.complete(operation, reason);
         }
     }

@@ -8,17 +8,23 @@ use super::{Broker, cx, write_markers};
 use crate::event::{DisconnectReason, Level, QueryResult, StorageQuery};
 use crate::meta::{Command, Reply};
 use crate::step::{Channel, Effect};
-use crate::types::{ConnId, Millis, NodeId, Offset, is_coordinator_topic};
+use crate::types::{ConnId, LogId, Millis, NodeId, Offset, is_coordinator_topic};
 
 impl Broker {
     /// Routes all pending events, and those that they cause.
     #[inline]
     pub(crate) fn route(&mut self, out: &mut Vec<Effect<'_>>) {
-        while let Some(event) = self.events.pop_front() {
-            if !event.is_on_record_path() {
-                self.background.mark();
+        loop {
+            while let Some(event) = self.events.pop_front() {
+                if !event.is_on_record_path() {
+                    self.background.mark();
+                }
+                self.route_one(event, out);
             }
-            self.route_one(event, out);
+            if self.readers.is_driven || self.readers.is_empty() {
+                return;
+            }
+            self.serve_reader(out);
         }
     }
 
@@ -54,22 +60,14 @@ impl Broker {
                 self.share_coordinator.on_leader_ready(cx!(self, out), &self.replicas, log);
                 self.backups.on_leader_ready(cx!(self, out), &self.replicas, log);
             }
-            Event::LeaderAdvanced { log, appended, committed } => {
-                let cx = cx!(self, out);
-                if committed && self.replicas.hosted(log).is_some_and(|hosted| is_coordinator_topic(&hosted.name.topic))
-                {
-                    self.background.mark();
-                    self.groups.on_committed(cx, &mut self.replicas, log);
-                    self.txns.on_committed(cx, &mut self.replicas, log);
-                    self.share_coordinator.on_committed(cx, &mut self.replicas, log);
-                }
-                if committed && self.share_partitions.reads(log) {
-                    self.background.mark();
-                    self.share_partitions.on_log_changed(cx, &mut self.replicas, log);
-                }
-                self.fetch.followers.schedule_follower_wakeups(cx, log, appended);
+            Event::LeaderAdvanced { log, appended, committed: true } => self.on_commit(log, appended, out),
+            Event::LeaderAdvanced { log, appended, committed: false } => {
+                self.fetch.followers.schedule_follower_wakeups(cx!(self, out), log, appended);
             }
+            Event::FollowerCommitted(log) => self.mark_consumers_due(log),
+            Event::ReplicaChanged(log) => self.fetch.consumers.mark_changed(log, None, &mut self.readers),
             Event::LeaderLost(log) => {
+                self.fetch.consumers.mark_changed(log, None, &mut self.readers);
                 self.mirror_inbox.mark_changed();
                 self.groups.on_leader_lost(cx!(self, out), log);
                 self.txns.on_leader_lost(cx!(self, out), log);
@@ -85,6 +83,7 @@ impl Broker {
             }
             Event::DamageSuspected(log, offsets) => self.repairs.suspect(cx!(self, out), log, offsets),
             Event::LogStartAdvanced { log, is_awaited } => {
+                self.fetch.consumers.mark_changed(log, None, &mut self.readers);
                 self.share_partitions.on_log_changed(cx!(self, out), &mut self.replicas, log);
                 self.fetch.followers.mark_follower_fetches_due(log);
                 if is_awaited {
@@ -149,6 +148,30 @@ impl Broker {
                 self.cluster.lifecycle.begin_shutdown(cx!(self, out), node);
             }
             Event::ShutDown => self.cluster.channel.fail_controller_requests(cx!(self, out)),
+        }
+    }
+
+    /// The high watermark of a local leader has advanced.
+    fn on_commit(&mut self, log: LogId, appended: Offset, out: &mut Vec<Effect<'_>>) {
+        self.mark_consumers_due(log);
+        self.share_partitions.mark_committed(log, &mut self.readers);
+
+        let cx = cx!(self, out);
+        let is_internal = self.replicas.hosted(log).is_some_and(|hosted| is_coordinator_topic(&hosted.name.topic));
+        if is_internal {
+            self.background.mark();
+            self.groups.on_committed(cx, &mut self.replicas, log);
+            self.txns.on_committed(cx, &mut self.replicas, log);
+            self.share_coordinator.on_committed(cx, &mut self.replicas, log);
+        }
+        let wakes_all = !is_internal && cx.state.do_followers_serve_consumers();
+        self.fetch.followers.schedule_follower_wakeups(cx, log, if wakes_all { Offset::MAX } else { appended });
+    }
+
+    fn mark_consumers_due(&mut self, log: LogId) {
+        if self.fetch.consumers.is_watched(log) {
+            let appended_bytes = self.replicas.hosted(log).map(|hosted| hosted.appended_bytes.total());
+            self.fetch.consumers.mark_changed(log, appended_bytes, &mut self.readers);
         }
     }
 

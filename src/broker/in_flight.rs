@@ -75,6 +75,11 @@ impl<R> InFlightRequests<R> {
         Some(self.requests.get(&node)?.front()?.correlation_id)
     }
 
+    /// When the oldest request to a broker was sent.
+    pub fn oldest_sent_at(&self, node: NodeId) -> Option<Millis> {
+        Some(self.requests.get(&node)?.front()?.sent_at)
+    }
+
     pub fn oldest(&self, node: NodeId) -> Option<&R> {
         Some(&self.requests.get(&node)?.front()?.contents)
     }

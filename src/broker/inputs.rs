@@ -91,6 +91,7 @@ impl Broker {
             | Input::Frame { .. }
             | Input::PeerReply { .. }
             | Input::Source { .. } => unreachable!("the engine handles this input"),
+            Input::ReaderTurn => self.serve_reader(out),
             Input::Tick => {}
         }
     }
@@ -112,7 +113,8 @@ impl Broker {
 
     /// Cleans up after a closed connection. If a broker used it, that broker may have failed.
     fn on_disconnect(&mut self, conn: ConnId, out: &mut Vec<Effect<'_>>) {
-        self.fetch.sessions.disconnected(conn);
+        self.fetch.consumers.disconnected(conn, &mut self.readers);
+        self.fetch.old_reads.disconnected(conn);
         self.fetch.followers.disconnected(conn);
         self.telemetry.disconnected(conn);
         self.clients.disconnected(conn);
@@ -225,8 +227,8 @@ impl Broker {
     }
 
     pub(super) fn expire_due(&mut self, out: &mut Vec<Effect<'_>>) {
-        while let Some((token, waiting)) = self.purgatory.take_due(self.state.now) {
-            self.expire(token, waiting, out);
+        while let Some((_, waiting)) = self.purgatory.take_due(self.state.now) {
+            self.expire(waiting, out);
         }
     }
 
@@ -234,19 +236,16 @@ impl Broker {
     pub(crate) fn expire_all(&mut self, tokens: Vec<Token>, out: &mut Vec<Effect<'_>>) {
         for token in tokens {
             if let Some(waiting) = self.purgatory.take(token) {
-                self.expire(token, waiting, out);
+                self.expire(waiting, out);
             }
         }
     }
 
-    fn expire(&mut self, token: Token, waiting: Waiting, out: &mut Vec<Effect<'_>>) {
+    fn expire(&mut self, waiting: Waiting, out: &mut Vec<Effect<'_>>) {
         self.background.mark();
         match waiting {
             Waiting::Partitions { parts, operation, .. } => operation.complete(self, parts, out),
-            Waiting::Fetch { logs, operation } => {
-                self.replicas.unwatch_fetch(token, &logs);
-                operation.complete(self, WakeReason::Late, out);
-            }
+            Waiting::Fetch { operation } => operation.complete(self, WakeReason::Late, out),
             Waiting::Storage(_) | Waiting::Records(_) => {}
             Waiting::Controller(operation) => operation.complete(self, None, out),
             Waiting::Group(operation) => operation.complete(self, Err(ErrorCode::CoordinatorNotAvailable), out),

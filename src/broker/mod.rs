@@ -29,6 +29,7 @@ mod mirror_inbox;
 mod peer_queue;
 mod publish;
 mod purgatory;
+mod reader_turns;
 mod remote;
 pub(crate) mod repair;
 mod replica_manager;
@@ -41,6 +42,7 @@ mod timers;
 mod topic_creation;
 mod txn;
 
+pub use crate::compat::fetch_sessions::{Session, SessionKey, Sessions};
 pub use crate::compat::group::GroupResult;
 pub use crate::compat::hosted_partition::HostedPartition;
 pub use crate::compat::renamed::broker::*;
@@ -48,9 +50,7 @@ pub use crate::step::{RemoteJob, RemoteResult};
 pub use crate::types::META_LOG;
 pub use cluster::{AfterRestart, BeforeRestart, LiveBroker, PartitionMetadata, PartitionSample};
 pub use connection::{DeferredRequest, OrderingClass};
-pub use fetch::{
-    FetchPosition, Session, SessionKey, SessionPart, Sessions, diverging_epoch, is_prefix_of_leader, next_epoch,
-};
+pub use fetch::{FetchPosition, SessionPart, diverging_epoch, is_prefix_of_leader, next_epoch};
 pub use metadata_log::VoterChange;
 pub use metrics::MetricsCursor;
 pub use purgatory::{PARKED_REQUESTS_MAX, PartitionStatus, Token, WAIT_MS_MAX, WakeReason};
@@ -58,18 +58,20 @@ pub use replica_manager::{Reader, RejectedSequences, SequenceRange, State, Topic
 
 pub(crate) use crate::step::Pool;
 pub(crate) use cluster::{
-    ControllerChannel, ControllerRequest, LeadershipChecks, MetadataCache, RequestBody, ResponseMatch,
+    ControllerChannel, ControllerRequest, EncodedTopic, LeadershipChecks, MetadataCache, RequestBody, ResponseMatch,
 };
 pub(crate) use context::{Cx, NodeState, StartupState, cx};
 pub(crate) use continuation::to_mirrors;
 pub(crate) use coordinator::{GroupCoordinator, PartitionEnds, Tenure, Witnesses};
 pub(crate) use epoch_query::{EpochEnd, EpochQuery};
 pub(crate) use fetch::{FetchPart, FollowerFetchRequest, PendingFetch, ResponseFreshness, SentFetch, SyncedPart};
+pub(crate) use fetch::{Offsets, PartitionKey, PartitionSet, ReadOptions, SessionRequest, SetRef};
 pub(crate) use metadata_log::MetadataLog;
 pub(crate) use metrics::request_failure_note;
 pub(crate) use mirror_inbox::{MirrorInbox, MirrorInput};
 pub(crate) use peer_queue::PeerQueue;
-pub(crate) use purgatory::{Callback, Delayed, fan_out, map, respond, then, wait_ms};
+pub(crate) use purgatory::{Callback, Delayed, Waiting, fan_out, map, respond, then, wait_ms};
+pub(crate) use reader_turns::ReaderTask;
 pub(crate) use remote::{ReadFailure, ReadResult, RemoteLogManager};
 pub(crate) use replica_manager::{
     AppendInfo, AppendWait, BatchRejection, Damage, DelayedProducers, HostedReplica, IN_FLIGHT_WINDOW_MS, OffsetQueue,
@@ -160,6 +162,8 @@ pub struct Broker {
     pub(crate) purgatory: Purgatory,
     pub(crate) events: VecDeque<Event>,
     pub(crate) background: background::BackgroundPoll,
+    pub(crate) readers: reader_turns::ReaderTurns,
+    pub(crate) encoded_topics: RefCell<cluster::EncodedTopics>,
     pub(crate) connections: Connections,
     pub(crate) correlation_ids: in_flight::CorrelationIds,
     pub(crate) clients: clients::Clients,
@@ -203,6 +207,8 @@ impl Broker {
             purgatory: Purgatory::default(),
             events: VecDeque::new(),
             background: background::BackgroundPoll::default(),
+            readers: reader_turns::ReaderTurns::default(),
+            encoded_topics: RefCell::default(),
             connections: Connections::default(),
             correlation_ids: in_flight::CorrelationIds::default(),
             clients: clients::Clients::default(),
@@ -215,7 +221,7 @@ impl Broker {
             repairs: repair::Repairs::default(),
             set_aside: set_aside::SetAside::default(),
             fetch: fetch::Fetch {
-                sessions: Sessions::new(slots, seed[0] ^ seed[1].rotate_left(17)),
+                consumers: fetch::ConsumerFetches::new(slots, seed[0] ^ seed[1].rotate_left(17)),
                 followers: fetch::FollowerFetchSessions::default(),
                 fetcher: fetch::ReplicaFetcher::default(),
                 windows: Default::default(),
@@ -250,6 +256,8 @@ impl Broker {
             drive_again: None,
             state: NodeState {
                 now: 0,
+                version: 0,
+                checks_shortcuts: false,
                 wall_clock: 0,
                 node: settings.node_id,
                 incarnation: random_uuid(&mut [seed[0].rotate_left(7), seed[1].rotate_left(8)]),
@@ -346,6 +354,11 @@ impl Broker {
 
     pub(crate) fn may_mislead_clients(&self) -> bool {
         self.step_aside.may_mislead_clients(&self.state, &self.replicas)
+    }
+
+    /// Changes with the metadata, the settings and the state of any local replica, but not with a replica's offsets.
+    pub(crate) fn view_version(&self) -> u64 {
+        self.state.version + self.replicas.state_version()
     }
 
     pub(crate) fn cache(&self) -> MetadataCache<'_> {

@@ -73,6 +73,11 @@ impl<T: PeerCall> PeerQueue<T> {
         self.in_flight.expected(node)
     }
 
+    /// How long a broker's oldest request has been waiting for its response.
+    pub fn waited_ms(&self, now: Millis, node: NodeId) -> Millis {
+        self.in_flight.oldest_sent_at(node).map_or(0, |at| now - at)
+    }
+
     /// The calls of the request whose response is expected next from a broker.
     pub fn expected_calls(&self, node: NodeId) -> impl Iterator<Item = &T> {
         self.in_flight.oldest(node).into_iter().flatten().map(|(call, _)| call)

@@ -278,7 +278,7 @@ impl Broker {
         }
         state.set_settings(settings);
         self.metadata.set_settings(state.settings.clone());
-        self.fetch.sessions.set_slots(state.settings.max_incremental_fetch_session_cache_slots.max(0) as usize);
+        self.fetch.consumers.set_slots(state.settings.max_incremental_fetch_session_cache_slots.max(0) as usize);
         out.push(Effect::Settings { settings: state.settings.clone() });
     }
 }

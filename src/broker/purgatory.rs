@@ -9,7 +9,7 @@ use crate::meta;
 use crate::record::job::RecordJobResult;
 use crate::share::StateResult;
 use crate::step::Effect;
-use crate::types::{LogId, Millis};
+use crate::types::Millis;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -163,9 +163,8 @@ pub enum Waiting {
         open: usize,
         operation: Callback<Vec<PartitionStatus>>,
     },
-    /// Waits for any of the logs to grow.
+    /// Waits until its owner wakes it.
     Fetch {
-        logs: Vec<LogId>,
         operation: Callback<WakeReason>,
     },
     Storage(Callback<QueryResult>),

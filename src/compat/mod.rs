@@ -5,6 +5,7 @@ pub(crate) mod api;
 mod channel;
 mod convert;
 pub(crate) mod event;
+pub(crate) mod fetch_sessions;
 pub mod flaw;
 pub(crate) mod group;
 pub(crate) mod hosted_partition;

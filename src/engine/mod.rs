@@ -47,6 +47,17 @@ impl Engine {
         }
     }
 
+    /// From now on, a delayed read that can continue waits for an [`Input::ReaderTurn`]. The driver must give one to each,
+    /// while [`Status::has_due_readers`].
+    pub fn give_reader_turns(&mut self) {
+        self.broker.readers.is_driven = true;
+    }
+
+    /// From now on, compares each answer from a cache or a list of due partitions with a full computation. Only for tests.
+    pub fn check_shortcuts(&mut self) {
+        self.broker.state.checks_shortcuts = true;
+    }
+
     /// Processes one input and appends the resulting effects to `out`, in order.
     pub fn step<'a>(&mut self, now: Millis, input: Input<'a>, out: &mut Vec<Effect<'a>>) {
         self.mark_unless_serving();
@@ -229,6 +240,7 @@ fn is_on_record_path(input: &Input<'_>) -> bool {
     match input {
         Input::Frame { bytes, .. } => has_key::<api::produce::Produce>(bytes) || has_key::<api::fetch::Fetch>(bytes),
         Input::PeerReply { channel, .. } => *channel == Channel::Fetch,
+        Input::ReaderTurn => true,
         Input::Tick | Input::WallClock(_) | Input::FetchProgress { .. } | Input::ResponsesSent { .. } => true,
         Input::Connection { fact, .. } => matches!(fact, ConnectionFact::RequestMicros(_)),
         _ => is_storage_progress(input),

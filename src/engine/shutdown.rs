@@ -31,6 +31,7 @@ impl Engine {
         if self.stop == ShutdownPhase::MovingLeaders && broker.status().is_shut_down {
             let until = broker.state.settings.cluster.is_cluster().then(|| now.saturating_add(DRAIN_MS));
             self.stop = ShutdownPhase::Draining { until };
+            broker.readers.is_driven = false;
             // Requests that wait for the disk are left to finish.
             broker.expire_all(broker.purgatory.fetches(), out);
             broker.groups.drain(cx!(broker, out));

@@ -181,6 +181,16 @@ impl<'e> Status<'e> {
         self.broker.connections.active_slot(conn)
     }
 
+    /// Whether a delayed read waits for its turn.
+    pub fn has_due_readers(&self) -> bool {
+        !self.broker.readers.is_empty()
+    }
+
+    /// Whether an authorized follower fetches on this connection.
+    pub fn is_follower_connection(&self, conn: ConnId) -> bool {
+        self.broker.fetch.followers.uses(conn)
+    }
+
     /// Whether requests may be waiting for a disk or a handover before they are appended.
     pub fn delays_appends(&self) -> bool {
         self.broker.replicas.may_delay_appends()

@@ -185,6 +185,8 @@ pub enum Input<'a> {
     RegistryError(Option<String>),
     /// The certificates that the driver uses now, one for each subject.
     Certificates(Vec<CertificateExpiry>),
+    /// Continues one delayed read. See `Engine::give_reader_turns`.
+    ReaderTurn,
     /// `Engine::deadline` has been reached.
     Tick,
     /// Shutdown was requested: finish delayed requests and accept no new ones.

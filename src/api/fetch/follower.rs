@@ -12,7 +12,7 @@ use crate::error::ErrorCode;
 use crate::event::{QueryResult, Read, StorageQuery};
 use crate::replica::{Leader, ReplicaView};
 use crate::step::Effect;
-use crate::types::{LogId, NodeId, Offset};
+use crate::types::{LogId, NodeId, Offset, is_coordinator_topic};
 use crate::wire::Records;
 
 /// Whether this response completes a pending fetch, so that the follower must send its position again. A high watermark
@@ -341,7 +341,8 @@ fn respond_or_delay(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut 
     let bytes: u64 = fetch.parts.iter().map(|part| super::bytes_of(&part.data)).sum();
     let has_error = !fetch.refused.is_empty()
         || fetch.parts.iter().any(|p| completes_fetch(&p.data) && super::bytes_of(&p.data) == 0);
-    if bytes >= fetch.request.min_bytes.max(1) || has_error || broker.state.now >= fetch.request.deadline {
+    let is_due = bytes >= fetch.request.min_bytes.max(1) || broker.state.now >= fetch.request.deadline;
+    if is_due || has_error || has_commit_for_consumers(broker, &fetch) {
         send_response(broker, fetch, out);
     } else {
         wait(broker, fetch, out);
@@ -353,6 +354,16 @@ fn respond_or_delay(broker: &mut Broker, fetch: DelayedFollowerFetch, out: &mut 
         }
         record_report(broker, next, out);
     }
+}
+
+/// Whether the follower's own consumers may be waiting for a new high watermark.
+fn has_commit_for_consumers(broker: &Broker, fetch: &DelayedFollowerFetch) -> bool {
+    let is_awaited_commit = |part: &PartitionResult| {
+        part.pending.position.known_offsets.0 < part.data.high_watermark
+            && is_awaited(broker, fetch.request.node, part.log)
+            && broker.replicas.hosted(part.log).is_some_and(|hosted| !is_coordinator_topic(&hosted.name.topic))
+    };
+    broker.state.do_followers_serve_consumers() && fetch.parts.iter().any(is_awaited_commit)
 }
 
 fn wait(broker: &mut Broker, mut fetch: DelayedFollowerFetch, out: &mut Vec<Effect<'_>>) {

@@ -1,6 +1,6 @@
 //! Recognizes a consumer that is far behind, and makes it give way to replication.
 
-use super::DelayedFetch;
+use super::consumer::DelayedFetch;
 use crate::broker::Broker;
 use crate::event::Read;
 use crate::step::Effect;
@@ -9,7 +9,7 @@ use crate::types::ConnId;
 /// Limits the response of a fetch that reads old records, because nothing can overtake it once it is sent. Returns
 /// whether the fetch has to wait for its turn.
 #[inline]
-pub(super) fn must_wait(broker: &Broker, fetch: &mut DelayedFetch, reads: &[Read]) -> bool {
+pub(super) fn must_wait(broker: &mut Broker, fetch: &mut DelayedFetch, reads: &[Read]) -> bool {
     let state = &broker.state;
     if fetch.reads_old_records || !broker.replicas.is_replicating(state) {
         return false;
@@ -22,10 +22,14 @@ pub(super) fn must_wait(broker: &Broker, fetch: &mut DelayedFetch, reads: &[Read
 
     // The largest batch that the consumer allows still fits behind another partition's records.
     let largest_read = reads.iter().map(|read| read.max_bytes).max().unwrap_or(0);
-    fetch.max_bytes = fetch.max_bytes.min(largest_read.saturating_mul(2).max(threshold as u32));
+    let first_limit = largest_read.saturating_mul(2).max(threshold as u32);
+    let is_late = broker.replicas.is_replication_late(state);
+    let limit =
+        if is_late { first_limit } else { broker.fetch.old_reads.grow_limit(state, fetch.to.conn, first_limit) };
+    fetch.max_bytes = fetch.max_bytes.min(limit);
     fetch.min_bytes = fetch.min_bytes.min(1);
     fetch.reads_old_records = true;
-    broker.replicas.is_replication_late(state)
+    is_late
 }
 
 /// Asks to learn when a consumer's turn ends. Call it after the response.

@@ -3,7 +3,9 @@
 //! They are read first, all at once, and the local partitions get what is left of the size limit. Their bytes reach the
 //! response without a copy: it is encoded with a placeholder range, which [`attach`] replaces.
 
-use super::{AbortedTransaction, DelayedFetch, PartitionPlan, attempt};
+use super::AbortedTransaction;
+use super::consumer::{DelayedFetch, attempt};
+use super::plan::PartitionPlan;
 use crate::broker::{Broker, Callback, Delayed, ReadFailure, ReadResult, cx, fan_out};
 use crate::event::Read;
 use crate::remote::RemoteRead;
@@ -35,10 +37,10 @@ pub(super) fn first_offset(broker: &Broker, replica: ReplicaView<'_>) -> Offset 
 /// Puts the remote records into `plans` and returns the fetch, or else starts the reads and attempts it again later.
 pub(super) fn fill(
     broker: &mut Broker,
-    mut fetch: DelayedFetch,
+    mut fetch: Box<DelayedFetch>,
     plans: &mut [PartitionPlan],
     out: &mut Vec<Effect<'_>>,
-) -> Option<DelayedFetch> {
+) -> Option<Box<DelayedFetch>> {
     if plans.iter().all(|plan| plan.remote.is_none()) {
         return Some(fetch);
     }
@@ -46,7 +48,8 @@ pub(super) fn fill(
     let mut reads = Vec::new();
     let mut left = fetch.max_bytes;
     let mut is_first = true;
-    for (index, plan) in plans.iter().enumerate() {
+    for plan in plans.iter() {
+        let index = plan.index;
         let Some(read) = plan.remote.or(plan.read) else { continue };
         let read = Read { max_bytes: read.max_bytes.min(left), at_least_one: is_first, ..read };
         if plan.remote.is_some() && !fetch.remote.contains_key(&index) {
@@ -69,9 +72,8 @@ pub(super) fn fill(
         return None;
     }
     let mut total = 0;
-    for (index, result) in &fetch.remote {
-        let plan = &mut plans[*index];
-        let Some(read) = plan.remote else { continue };
+    for plan in plans {
+        let (Some(read), Some(result)) = (plan.remote, fetch.remote.get(&plan.index)) else { continue };
         match result {
             Ok(RemoteRead { batches, aborted }) if !batches.is_empty() => {
                 // An oversized first batch leaves less than the later reads were given.
@@ -80,7 +82,8 @@ pub(super) fn fill(
                     continue;
                 }
                 total += u64::from(len);
-                let range = FileRange { log: read.log, segment: PLACEHOLDER, position: *index as u64, len, more: true };
+                let range =
+                    FileRange { log: read.log, segment: PLACEHOLDER, position: plan.index as u64, len, more: true };
                 plan.data.records = Some(Records::Range(range));
                 if let Some(listed) = &mut plan.data.aborted_transactions {
                     let transaction = |&(producer_id, first_offset)| AbortedTransaction { producer_id, first_offset };
@@ -109,7 +112,7 @@ pub(super) fn attach(mut results: RemoteResults, effects: &mut [Effect<'_>]) {
 
 /// A fetch that waits for the remote reads of the partitions at `indexes`.
 struct ReadingFetch {
-    fetch: DelayedFetch,
+    fetch: Box<DelayedFetch>,
     indexes: Vec<usize>,
 }
 

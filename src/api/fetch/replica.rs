@@ -1,10 +1,14 @@
 //! Decides whether a local replica may serve a consumer's fetch.
 
-use super::{CommittedOnly, DelayedFetch, FOLLOWER_FETCH_MIN_VERSION, remote};
+use super::consumer::DelayedFetch;
+use super::remote;
 use crate::broker::{Broker, SessionPart};
 use crate::error::ErrorCode;
 use crate::replica::ReplicaView;
 use crate::types::{Epoch, LogId, Offset};
+
+/// The first version in which consumers send their rack and may fetch from followers.
+pub(super) const FOLLOWER_FETCH_MIN_VERSION: i16 = 11;
 
 /// The replica that serves the fetch: the leader or, for consumers that support it, a local follower.
 pub(super) fn replica_for<'b>(
@@ -45,10 +49,7 @@ fn committed_reader<'b>(
         .ok()
         .filter(|_| broker.replicas.serves_committed_only(log))?;
     let replica = ReplicaView::Leader(leader);
-    let end = match fetch.committed_only {
-        CommittedOnly::No => replica.high_watermark(),
-        CommittedOnly::Yes => replica.last_stable_offset(),
-    };
+    let end = if fetch.options.is_committed_only { replica.last_stable_offset() } else { replica.high_watermark() };
     let has_records = (remote::first_offset(broker, replica)..end).contains(&part.fetch_offset);
     (has_records && diverging(replica, part).is_none()).then_some(replica)
 }

@@ -1,88 +1,78 @@
 //! Applies a consumer's Fetch request to its fetch session (KIP-227).
 
+use super::FetchPartition;
+use super::consumer::SessionMode;
 use super::replication::FetchRequest;
-use super::{FetchPartition, SessionMode};
-use crate::api::Context;
-use crate::broker::{Broker, Caller, SessionKey, SessionPart, next_epoch};
+use crate::broker::{Broker, Caller, PartitionKey, PartitionSet, ReadOptions, SessionPart, SessionRequest, SetRef};
 use crate::error::ErrorCode;
 use crate::meta::TOPIC_NAME_BYTES_MAX;
-use crate::types::Uuid;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// A session that grows beyond this many partitions is closed.
 const SESSION_PARTS_MAX: usize = 200_000;
 
-type Started = (SessionMode, Vec<(SessionKey, SessionPart)>);
-
-/// The partitions to fetch: those in the request, or those in its session after applying the request's changes
-/// (KIP-227). They are in the order in which they are read.
+/// The partitions to fetch: those in the request, or those in its session after applying the request's changes.
 pub(super) fn start(
     broker: &mut Broker,
-    cx: &Context<'_>,
     caller: Option<&Caller>,
+    options: ReadOptions,
     request: &FetchRequest<'_>,
-) -> Result<Started, ErrorCode> {
-    // Another principal's session counts as unknown, because its responses would reveal that principal's topics.
-    let is_foreign =
-        caller.is_some_and(|caller| broker.fetch.sessions.is_foreign(request.session_id, &caller.principal));
-    let possible = request.topics.iter().filter(|topic| topic.topic.len() <= TOPIC_NAME_BYTES_MAX);
-    let requested = possible.flat_map(|topic| {
-        topic.partitions.iter().map(move |wanted| (key(&topic.topic, topic.topic_id, wanted.partition), part(wanted)))
-    });
+) -> Result<(SessionMode, SetRef), ErrorCode> {
+    let consumers = &mut broker.fetch.consumers;
+    let principal = caller.map(|caller| &caller.principal);
+    let id = request.session_id;
     if request.session_epoch <= 0 {
-        if request.session_id != 0 && !is_foreign {
-            broker.fetch.sessions.close(request.session_id);
+        if id != 0 {
+            consumers.close_session(id, principal, &mut broker.readers);
         }
-        let wanted: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
-        let opens = request.session_epoch == 0 && cx.to.version >= 7 && wanted <= SESSION_PARTS_MAX;
+        let partitions = distinct_partitions(request);
+        let opens = request.session_epoch == 0 && options.version >= 7 && partitions.len() <= SESSION_PARTS_MAX;
         let session = if opens { SessionMode::Open } else { SessionMode::None };
-        let numbered =
-            requested.enumerate().map(|(order, (key, part))| (key, SessionPart { turn: order as u64, ..part }));
-        let mut parts = Vec::with_capacity(wanted.min(SESSION_PARTS_MAX));
-        parts.extend(numbered);
-        // Deduplicate, or a repeated partition would be checked once per occurrence on every append.
-        if wanted > 1 && has_duplicates(request, wanted) {
-            parts.sort_by(|(a, _), (b, _)| a.cmp(b));
-            parts.dedup_by(|(later, _), (first, _)| later == first);
-            parts.sort_by_key(|(_, part)| part.turn);
-        }
-        return Ok((session, parts));
+        return Ok((session, consumers.begin(PartitionSet::new(options, partitions))));
     }
-    if is_foreign {
-        return Err(ErrorCode::FetchSessionIdNotFound);
+
+    let session = SessionRequest { id, epoch: request.session_epoch, principal, options };
+    let held = consumers.resume(broker.state.now, session, &mut broker.readers)?;
+    let set = consumers.set_mut(held);
+    for (key, wanted) in requested(request) {
+        set.update(key, wanted);
     }
-    let session = broker.fetch.sessions.get_mut(cx.now, request.session_id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
-    if session.epoch != request.session_epoch {
-        return Err(ErrorCode::InvalidFetchSessionEpoch);
-    }
-    // A session uses either topic names or ids throughout. A client that switches must start a new one.
-    let by_id = cx.to.version >= 13;
-    if session.parts.keys().any(|key| key.topic_id.is_zero() == by_id) {
-        return Err(ErrorCode::FetchSessionTopicIdError);
-    }
-    session.epoch = next_epoch(session.epoch);
-    for (key, wanted) in requested {
-        let order = session.next_order();
-        let known = session.parts.entry(key).or_insert(SessionPart { turn: order, ..wanted });
-        *known = SessionPart {
-            told_high_watermark: known.told_high_watermark,
-            told_start: known.told_start,
-            turn: known.turn,
-            ..wanted
-        };
-    }
-    for topic in &request.forgotten_topics_data {
-        for partition in &topic.partitions {
-            session.parts.remove(&key(&topic.topic, topic.topic_id, *partition));
+    for forgotten in &request.forgotten_topics_data {
+        let topic: Arc<str> = Arc::from(&*forgotten.topic);
+        for &partition in &forgotten.partitions {
+            set.forget(&PartitionKey { topic: Arc::clone(&topic), topic_id: forgotten.topic_id, partition });
         }
     }
-    if session.parts.len() > SESSION_PARTS_MAX {
-        broker.fetch.sessions.close(request.session_id);
+    if set.len() > SESSION_PARTS_MAX {
+        consumers.close_session(id, principal, &mut broker.readers);
         return Err(ErrorCode::FetchSessionIdNotFound);
     }
-    let mut parts: Vec<_> = session.parts.iter().map(|(key, part)| (key.clone(), *part)).collect();
-    parts.sort_by_key(|(_, part)| part.turn);
-    Ok((SessionMode::Continue(request.session_id), parts))
+    Ok((SessionMode::Continue(id), held))
+}
+
+fn requested(request: &FetchRequest<'_>) -> impl Iterator<Item = (PartitionKey, SessionPart)> {
+    let possible = request.topics.iter().filter(|topic| topic.topic.len() <= TOPIC_NAME_BYTES_MAX);
+    possible.flat_map(|topic| {
+        let name: Arc<str> = Arc::from(&*topic.topic);
+        topic.partitions.iter().map(move |wanted| {
+            let key = PartitionKey { topic: Arc::clone(&name), topic_id: topic.topic_id, partition: wanted.partition };
+            (key, part(wanted))
+        })
+    })
+}
+
+/// The partitions of a full fetch. Only the first occurrence of each counts.
+fn distinct_partitions(request: &FetchRequest<'_>) -> Vec<(PartitionKey, SessionPart)> {
+    let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+    let mut partitions = Vec::with_capacity(count.min(SESSION_PARTS_MAX));
+    if count > 1 && has_duplicates(request, count) {
+        let mut seen = BTreeSet::new();
+        partitions.extend(requested(request).filter(|(key, _)| seen.insert(key.clone())));
+    } else {
+        partitions.extend(requested(request));
+    }
+    partitions
 }
 
 /// Whether one of the request's `count` partitions is repeated. Sorting numbers is much cheaper than sorting keys.
@@ -103,10 +93,6 @@ fn has_duplicates(request: &FetchRequest<'_>, count: usize) -> bool {
     numbers.sort();
     numbers.dedup();
     numbers.len() < count
-}
-
-fn key(topic: &str, topic_id: Uuid, partition: i32) -> SessionKey {
-    SessionKey { topic: topic.to_owned(), topic_id, partition }
 }
 
 fn part(wanted: &FetchPartition) -> SessionPart {

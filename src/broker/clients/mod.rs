@@ -9,6 +9,7 @@ mod usage;
 
 pub(crate) use rates::Measure;
 pub(crate) use refusals::Refusal;
+pub(crate) use usage::NOTE_INTERVAL_MS;
 pub use usage::UsageGap;
 pub(crate) use usage::UsageReporter;
 
@@ -24,7 +25,6 @@ use rates::Rates;
 use refusals::Refusals;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use usage::NOTE_INTERVAL_MS;
 
 /// The client id with which a mirror reads its source. This is no interface for other crates.
 pub const MIRROR_CLIENT_ID: &str = "kqd-mirror";

@@ -7,7 +7,7 @@ use crate::types::{Millis, TopicId};
 use std::collections::BTreeMap;
 
 /// A connection's uses of a topic are noted at most this often.
-pub(super) const NOTE_INTERVAL_MS: Millis = 1_000;
+pub(crate) const NOTE_INTERVAL_MS: Millis = 1_000;
 
 /// Why a topic may have been used after its last known use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

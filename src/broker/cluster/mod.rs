@@ -1,6 +1,7 @@
 //! This broker's place in the cluster: its lifecycle, its channel to the controller, and its view of the other nodes.
 
 mod controller_channel;
+mod encoded_topics;
 mod health_reporter;
 mod leadership_check;
 mod lifecycle;
@@ -9,6 +10,7 @@ mod peer_addresses;
 mod restart_probes;
 
 pub use controller_channel::{ControllerChannel, ControllerRequest, RequestBody, ResponseMatch};
+pub(crate) use encoded_topics::{EncodedTopic, EncodedTopics};
 pub use leadership_check::LeadershipChecks;
 pub use lifecycle::{BrokerLifecycle, NodeView};
 pub use metadata_cache::{LiveBroker, MetadataCache, PartitionMetadata};

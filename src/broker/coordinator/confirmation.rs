@@ -11,7 +11,7 @@ use crate::planted::Flaw;
 use crate::types::{Epoch, LogId, Millis, NodeId};
 use std::collections::BTreeMap;
 
-/// The controller is asked too when the followers have taken this long.
+/// The controller is asked too once a follower has left a query unanswered for this long.
 const FOLLOWERS_WAIT_MS: Millis = 100;
 
 /// A log that this broker leads, and the leader epoch in which it does.
@@ -109,9 +109,12 @@ impl Confirmations {
         self.last_round_id += 1;
         let id = self.last_round_id;
         let timeout_ms = cx.settings.groups.offsets_commit_timeout_ms;
-        let timers = [(FOLLOWERS_WAIT_MS, RoundEvent::FollowersLate), (timeout_ms, RoundEvent::TimedOut)];
+        // A follower that has not answered an earlier round is not waited for again.
+        let waited_ms = followers.iter().map(|node| witnesses.queries.waited_ms(cx.now, *node)).max().unwrap_or(0);
+        let timers =
+            [((FOLLOWERS_WAIT_MS - waited_ms).max(0), RoundEvent::FollowersLate), (timeout_ms, RoundEvent::TimedOut)];
         let timers = timers.map(|(delay_ms, event)| {
-            let waiting = Waiting::Fetch { logs: Vec::new(), operation: to_round(tenure, id, move |_| event) };
+            let waiting = Waiting::Fetch { operation: to_round(tenure, id, move |_| event) };
             cx.purgatory.put(waiting, Some(cx.now.saturating_add(delay_ms)))
         });
         let round =
@@ -119,9 +122,11 @@ impl Confirmations {
         self.rounds.insert(tenure, round);
 
         if needs_controller {
-            self.on_news(cx, witnesses, RoundNews { tenure, id, event: RoundEvent::FollowersFailed });
-        } else {
-            ask_followers(witnesses, tenure, id, &followers);
+            return self.on_news(cx, witnesses, RoundNews { tenure, id, event: RoundEvent::FollowersFailed });
+        }
+        ask_followers(Witnesses { replicas: witnesses.replicas, queries: witnesses.queries }, tenure, id, &followers);
+        if waited_ms >= FOLLOWERS_WAIT_MS {
+            self.on_news(cx, witnesses, RoundNews { tenure, id, event: RoundEvent::FollowersLate });
         }
     }
 

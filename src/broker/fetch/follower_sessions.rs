@@ -258,6 +258,10 @@ impl FollowerFetchSessions {
         self.by_node.iter().filter_map(pending).collect()
     }
 
+    pub fn uses(&self, conn: ConnId) -> bool {
+        self.by_node.values().any(|follower| follower.conn == conn)
+    }
+
     /// Drops the sessions of a closed connection.
     pub fn disconnected(&mut self, conn: ConnId) {
         self.by_node.retain(|_, follower| follower.conn != conn);
@@ -316,7 +320,7 @@ impl FollowerFetchSessions {
         deadline: Millis,
         operation: Callback<WakeReason>,
     ) {
-        let token = cx.purgatory.put(Waiting::Fetch { logs: Vec::new(), operation }, Some(deadline));
+        let token = cx.purgatory.put(Waiting::Fetch { operation }, Some(deadline));
         if let Some(follower) = self.by_node.get_mut(&node) {
             follower.waiting = Some(token);
         }

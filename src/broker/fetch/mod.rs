@@ -1,23 +1,27 @@
 //! Fetching: consumers' sessions, followers' sessions on a leader, and this node's own fetches from leaders.
 
+mod consumers;
 mod contact;
 mod follower_sessions;
 mod follower_windows;
 mod leaders;
 mod old_reads;
+mod partition_set;
 mod replica_fetcher;
-mod session_cache;
 
+pub use consumers::next_epoch;
+pub(crate) use consumers::{ConsumerFetches, SessionRequest, SetRef};
 pub use contact::{CONTACT_CHECKS, contact_timeout_ms};
 pub use follower_sessions::{
     FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, diverging_epoch, is_prefix_of_leader,
 };
+pub use partition_set::SessionPart;
+pub(crate) use partition_set::{Offsets, PartitionKey, PartitionSet, ReadOptions};
 pub use replica_fetcher::{FetchPart, ReplicaFetcher, ResponseFreshness, SentFetch, SyncedPart};
-pub use session_cache::{Session, SessionKey, SessionPart, Sessions, next_epoch};
 
 #[derive(Debug)]
 pub struct Fetch {
-    pub sessions: Sessions,
+    pub(crate) consumers: ConsumerFetches,
     pub followers: FollowerFetchSessions,
     pub fetcher: ReplicaFetcher,
     pub(crate) windows: follower_windows::FollowerWindows,

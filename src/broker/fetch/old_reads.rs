@@ -3,24 +3,43 @@
 //! TCP shares a full link equally among its connections, so a dozen such consumers leave a follower almost nothing. While
 //! replication is late, they take turns, and only a few have a response on its way. A turn ends once that has been
 //! sent, so they still use whatever replication leaves, on a link of any speed.
+//!
+//! While replication is on time, their responses double from one to the next, as in TCP's slow start. So a full link shows
+//! while the responses are still small.
 
-use crate::broker::context::Cx;
+use crate::broker::context::{Cx, NodeState};
 use crate::broker::purgatory::{Callback, Token, Waiting, WakeReason};
 use crate::types::{ConnId, Millis};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Debug, Default)]
 pub(crate) struct OldReads {
     /// The consumers that have a turn, each with its end, oldest first.
     turns: VecDeque<(ConnId, Millis)>,
     waiting: VecDeque<(ConnId, Token)>,
+    /// The size limit of each consumer's last response, and its time.
+    limits: BTreeMap<ConnId, (u32, Millis)>,
 }
 
 impl OldReads {
     pub fn delay_until_turn(&mut self, cx: &mut Cx<'_, '_>, conn: ConnId, operation: Callback<WakeReason>) {
         let deadline = cx.now + 2 * cx.state.tuning.consumers_per_turn as Millis * cx.state.tuning.turn_ms;
-        let token = cx.purgatory.put(Waiting::Fetch { logs: Vec::new(), operation }, Some(deadline));
+        let token = cx.purgatory.put(Waiting::Fetch { operation }, Some(deadline));
         self.waiting.push_back((conn, token));
+    }
+
+    /// The limit for a consumer's next response. After a pause, it begins at `first_limit` again.
+    pub fn grow_limit(&mut self, state: &NodeState, conn: ConnId, first_limit: u32) -> u32 {
+        let limit = match self.limits.get(&conn) {
+            Some((limit, at)) if state.now - at < state.tuning.lasting_ms => limit.saturating_mul(2).max(first_limit),
+            _ => first_limit,
+        };
+        self.limits.insert(conn, (limit, state.now));
+        limit
+    }
+
+    pub fn disconnected(&mut self, conn: ConnId) {
+        self.limits.remove(&conn);
     }
 
     pub fn has_turn(&self, conn: ConnId) -> bool {

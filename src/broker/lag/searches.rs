@@ -116,7 +116,7 @@ impl LagSearches {
             return cx.complete(operation, results);
         }
         self.last_id += 1;
-        let timeout = Waiting::Fetch { logs: Vec::new(), operation: Box::new(SearchTimeout(self.last_id)) };
+        let timeout = Waiting::Fetch { operation: Box::new(SearchTimeout(self.last_id)) };
         let timer = cx.purgatory.put(timeout, Some(cx.now.saturating_add(TIMEOUT_MS)));
         let search = |(index, position): (usize, Position)| {
             let key = || SharePartitionKey {

@@ -80,7 +80,7 @@ impl LagTimes {
     /// Makes a step follow that sends the queued requests. A scrape has no effects of its own.
     pub fn schedule(&mut self, now: Millis, purgatory: &mut Purgatory) {
         if !self.queued.is_empty() && !std::mem::replace(&mut self.is_scheduled, true) {
-            purgatory.put(Waiting::Fetch { logs: Vec::new(), operation: Box::new(LagTimesDue) }, Some(now));
+            purgatory.put(Waiting::Fetch { operation: Box::new(LagTimesDue) }, Some(now));
         }
     }
 

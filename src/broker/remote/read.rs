@@ -158,7 +158,7 @@ impl RemoteLogManager {
             let result = filled.lock().unwrap_or_else(PoisonError::into_inner).take();
             result.unwrap_or(Err(ReadFailure::RetryAt(deadline)))
         });
-        let token = cx.purgatory.put(Waiting::Fetch { logs: Vec::new(), operation }, Some(deadline));
+        let token = cx.purgatory.put(Waiting::Fetch { operation }, Some(deadline));
         let done = remote_call(move |manager, cx, replicas, result: StoreResult<(u64, T)>| {
             let bytes = result.as_ref().map_or(0, |(bytes, _)| *bytes);
             let rate = manager.settings().expect(HAS_STORE).fetch_bytes_per_second;

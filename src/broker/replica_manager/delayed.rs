@@ -1,9 +1,8 @@
-//! Delayed requests that wait on a partition: for offsets to be written or committed, for new data, or for the log to
-//! open.
+//! Delayed requests that wait on a partition: for offsets to be written or committed, or for the log to open.
 
 use super::{HostedReplica, ReplicaManager, partition};
 use crate::broker::context::{Cx, Event};
-use crate::broker::purgatory::{Callback, PartitionStatus, Token, Waiting, WakeReason};
+use crate::broker::purgatory::{Callback, PartitionStatus, Waiting};
 use crate::error::ErrorCode;
 use crate::replica::{Leader, Moved};
 use crate::step::Effect;
@@ -62,31 +61,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Delays a fetch until one of `logs` grows.
-    pub fn delay_until_any(
-        &mut self,
-        cx: &mut Cx<'_, '_>,
-        logs: Vec<LogId>,
-        deadline: Millis,
-        operation: Callback<WakeReason>,
-    ) {
-        let token = cx.purgatory.put(Waiting::Fetch { logs: logs.clone(), operation }, Some(deadline));
-        for log in logs {
-            if let Some(hosted) = self.hosted_mut(log) {
-                hosted.fetches.insert(token);
-            }
-        }
-    }
-
-    pub fn unwatch_fetch(&mut self, token: Token, logs: &[LogId]) {
-        for log in logs {
-            if let Some(hosted) = self.hosted_mut(*log) {
-                hosted.fetches.remove(&token);
-            }
-        }
-    }
-
-    /// Reacts to a leader's progress: requests a flush, and completes produce requests and fetches.
+    /// Reacts to a leader's progress: requests a flush, and completes produce requests.
     pub(super) fn on_leader_progress(&mut self, cx: &mut Cx<'_, '_>, log: LogId, moved: Moved) {
         let Some(hosted) = self.hosted(log) else { return };
         let Ok(leader) = hosted.leader() else { return };
@@ -102,8 +77,6 @@ impl ReplicaManager {
         self.complete_queue(cx, log, |hosted| &mut hosted.until_appended, appended);
         if moved.high_watermark {
             self.complete_queue(cx, log, |hosted| &mut hosted.until_committed, high_watermark);
-
-            self.wake_fetches(cx, log);
         }
         self.complete_delete_records(cx, log);
         cx.emit(Event::LeaderAdvanced { log, appended, committed: moved.high_watermark });
@@ -114,17 +87,6 @@ impl ReplicaManager {
         let Some(hosted) = self.hosted(log).filter(|hosted| !hosted.until_trimmed.is_empty()) else { return };
         let Ok(start) = hosted.leader().map(Leader::lowest_start) else { return };
         self.complete_queue(cx, log, |hosted| &mut hosted.until_trimmed, start);
-    }
-
-    /// Wakes consumer fetches after the high watermark advances, on a leader or a follower.
-    pub(super) fn wake_fetches(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
-        let Some(hosted) = self.hosted_mut(log) else { return };
-        for token in std::mem::take(&mut hosted.fetches) {
-            if let Some(Waiting::Fetch { logs, operation }) = cx.purgatory.take(token) {
-                self.unwatch_fetch(token, &logs);
-                cx.complete(operation, WakeReason::Grown);
-            }
-        }
     }
 
     pub(super) fn complete_queue(
@@ -155,10 +117,10 @@ impl ReplicaManager {
 
     /// Fails all requests that wait on this log.
     pub(super) fn fail_waiters(&mut self, cx: &mut Cx<'_, '_>, log: LogId, code: ErrorCode) {
+        self.state_version += 1;
         cx.emit(Event::LeaderLost(log));
         self.fail_queue(cx, log, |hosted| &mut hosted.until_appended, code);
         self.fail_queue(cx, log, |hosted| &mut hosted.until_committed, code);
         self.fail_queue(cx, log, |hosted| &mut hosted.until_trimmed, code);
-        self.wake_fetches(cx, log);
     }
 }

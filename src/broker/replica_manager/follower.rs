@@ -78,7 +78,7 @@ impl ReplicaManager {
             self.update_damage_state(cx, log);
         }
         if is_committed {
-            self.wake_fetches(cx, log);
+            cx.emit(Event::FollowerCommitted(log));
         }
     }
 

@@ -85,6 +85,7 @@ impl ReplicaManager {
                 PartitionStatus::Failed(ErrorCode::KafkaStorageError)
             }
         };
+        self.state_version += 1;
         let waiting = std::mem::take(&mut self.expect_hosted_mut(log).until_open);
         self.queue_dir_assignment(log);
         cx.emit(Event::LeaderReady(log));
@@ -171,7 +172,7 @@ impl ReplicaManager {
             cx.out.push(Effect::Sync { log, generation });
         }
         if moved.high_watermark {
-            self.wake_fetches(cx, log);
+            cx.emit(Event::FollowerCommitted(log));
         }
     }
 
@@ -211,6 +212,7 @@ impl ReplicaManager {
                 let before = follower.start();
                 follower.trimmed_to(start);
                 if follower.start() > before {
+                    cx.emit(Event::ReplicaChanged(log));
                     // The leader may be waiting for the new start offset.
                     cx.emit(Event::FollowerChanged(log));
                 }
@@ -373,6 +375,7 @@ impl ReplicaManager {
     /// Prepares a log for reopening and returns its new generation. Producer state is saved for batches still in
     /// flight.
     pub(super) fn prepare_reopen(&mut self, log: LogId) -> u32 {
+        self.state_version += 1;
         self.generations += 1;
         let generation = self.generations;
         let hosted = self.expect_hosted_mut(log);

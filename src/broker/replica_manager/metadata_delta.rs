@@ -327,7 +327,7 @@ impl ReplicaManager {
                 leader.expect_first(&std::mem::take(&mut hosted.rejected_producers));
                 hosted.state = State::Online(Box::new(leader));
                 self.update_role_index(cx, log);
-                self.wake_fetches(cx, log);
+                cx.emit(Event::ReplicaChanged(log));
                 cx.emit(Event::LeaderReady(log));
             }
             State::Following(mut known) => {
@@ -389,7 +389,7 @@ impl ReplicaManager {
                         cx.out.push(Effect::Sync { log, generation });
                     }
                     if moved.high_watermark {
-                        self.wake_fetches(cx, log);
+                        cx.emit(Event::FollowerCommitted(log));
                     }
                 }
                 // The new config is sent to storage once the log is open.

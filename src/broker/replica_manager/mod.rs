@@ -2,6 +2,7 @@
 
 mod admission;
 mod append;
+mod appended_bytes;
 mod cleanup;
 mod commit_sets;
 mod crash;
@@ -64,6 +65,8 @@ pub struct ReplicaManager {
     by_topic: BTreeMap<TopicId, Vec<Option<LogId>>>,
     /// The last generation given to a log.
     generations: u32,
+    /// Counts the changes of any replica's role or availability.
+    state_version: u64,
     /// The number of logs that startup still waits for.
     startup_opens: Option<usize>,
     /// All logs found at startup had been closed cleanly.
@@ -225,6 +228,10 @@ impl ReplicaManager {
             },
             _ => self.leader_at(log, current_epoch).map(ReplicaView::Leader),
         }
+    }
+
+    pub(super) fn state_version(&self) -> u64 {
+        self.state_version
     }
 
     /// Whether this node follows `leader` in this leader epoch.

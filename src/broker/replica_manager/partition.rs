@@ -16,7 +16,7 @@ use crate::removal::LogStart;
 use crate::replica::{Durability, IsrChange, Leader};
 use crate::step::Effect;
 use crate::types::{Epoch, Millis, Offset, ProducerId};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Requests waiting for an offset: the offset, the request's token, and the index of the partition in the request.
@@ -49,8 +49,7 @@ pub struct HostedReplica {
     delayed_producers: DelayedProducers,
     /// Requests waiting for the log to open.
     pub until_open: Vec<(Token, usize)>,
-    /// Consumer fetches waiting for new data.
-    pub fetches: BTreeSet<Token>,
+    pub(crate) appended_bytes: super::appended_bytes::AppendedBytes,
     /// The high watermark before the log was reopened; -1 before the first open.
     pub high_watermark: Offset,
     /// If there are other replicas, this node leads only in leader epochs above this one. A previous incarnation may
@@ -104,7 +103,7 @@ impl HostedReplica {
             rejected_producers: Producers::new(),
             delayed_producers: DelayedProducers::default(),
             until_open: Vec::new(),
-            fetches: BTreeSet::new(),
+            appended_bytes: Default::default(),
             high_watermark: -1,
             lead_after,
             integrity: Integrity::default(),

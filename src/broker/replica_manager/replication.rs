@@ -163,6 +163,7 @@ impl ReplicaManager {
 
     /// Updates the sets of led and followed logs after a role change.
     pub(super) fn update_role_index(&mut self, cx: &mut Cx<'_, '_>, log: LogId) {
+        self.state_version += 1;
         self.update_remote_role(cx, log);
         if self.hosted(log).is_some_and(|hosted| hosted.open_replica().is_none()) {
             self.close_flow(cx.state, log);

@@ -180,13 +180,14 @@ impl ReplicaManager {
     }
 
     pub(super) fn set_suspension(&mut self, cx: &mut Cx<'_, '_>, log: LogId, suspension: Suspension) {
+        self.state_version += u64::from(self.expect_hosted(log).suspension != suspension);
         let hosted = self.expect_hosted_mut(log);
         let was_suspended = hosted.is_suspended();
         let leads = hosted.leader().is_ok();
         hosted.suspension = suspension;
         match (was_suspended, hosted.is_suspended()) {
             (false, true) if leads => self.fail_waiters(cx, log, ErrorCode::NotLeaderOrFollower),
-            (false, true) => self.wake_fetches(cx, log),
+            (false, true) => cx.emit(Event::ReplicaChanged(log)),
             (true, false) if leads => cx.emit(Event::LeaderReady(log)),
             _ => {}
         }

@@ -183,6 +183,7 @@ impl ReplicaManager {
         hosted.generation = generation;
         hosted.high_watermark = high_watermark.min(to);
         hosted.state = State::Opening;
+        self.state_version += 1;
         generation
     }
 }

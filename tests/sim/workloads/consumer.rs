@@ -14,6 +14,11 @@ const FETCH_VERSION: i16 = 13;
 const LIST_VERSION: i16 = 7;
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
+/// The consumer makes this many fetches in a session, and then as many without one.
+const SESSION_FETCHES: u64 = 20;
+/// One fetch in this many waits for several records.
+const PATIENT_ONE_IN: u64 = 3;
+const PATIENT_MIN_BYTES: i32 = 300;
 
 enum ConsumerRequest {
     /// The log start offset. Records below the given offset were already deleted.
@@ -42,6 +47,16 @@ pub struct Consumer {
     /// The offset that was last rejected as out of range.
     out_of_range: Option<Offset>,
     backfill: Option<Backfill>,
+    session: Option<Session>,
+}
+
+/// A fetch session with the consumer's partition.
+#[derive(Clone, Copy)]
+struct Session {
+    id: i32,
+    next_epoch: i32,
+    /// The position that the broker knows.
+    offset: Offset,
 }
 
 /// Makes a consumer read old records repeatedly in large fetches, for as long as the clients are busy.
@@ -79,6 +94,7 @@ impl Consumer {
             fetches: 0,
             out_of_range: None,
             backfill: None,
+            session: None,
         }
     }
 
@@ -139,8 +155,33 @@ impl Consumer {
         }
     }
 
+    /// Puts a request into the session, or begins or ends one. The request omits a position that the broker knows.
+    fn apply_session(&mut self, request: &mut FetchRequest<'_>, offset: Offset) {
+        let wants_session = self.audit.is_none() && (self.fetches / SESSION_FETCHES).is_multiple_of(2);
+        request.session_id = self.session.map_or(0, |session| session.id);
+        if !wants_session {
+            self.session = None;
+        }
+        request.session_epoch = match self.session {
+            Some(session) => session.next_epoch,
+            None if wants_session => 0,
+            None => -1,
+        };
+        if self.session.is_some_and(|session| session.offset == offset) {
+            request.topics.clear();
+        }
+    }
+
     fn fetched(&mut self, cx: &mut Cx<'_>, partition_id: PartitionId, from: Offset, bytes: &[u8]) {
         let response: FetchResponse<'_> = read(bytes, FETCH_VERSION);
+        let next_epoch = self.session.take().map_or(1, |session| session.next_epoch + 1);
+        if response.error_code == ErrorCode::FetchSessionIdNotFound.code() {
+            return;
+        }
+        if response.session_id != 0 {
+            self.session = Some(Session { id: response.session_id, next_epoch, offset: from });
+            self.fetches += u64::from(response.responses.is_empty());
+        }
         if response.error_code != 0 {
             return cx.oracle.violated(format!("{}: fetch failed with {}", self.name(), response.error_code));
         }
@@ -217,6 +258,7 @@ impl Client for Consumer {
         let partition_id = cx.partition_id(self.topic, self.partition);
         if partition_id != self.partition_id {
             self.partition_id = partition_id;
+            self.session = None;
             self.offset = None;
             self.high_watermark = 0;
         }
@@ -253,12 +295,13 @@ impl Client for Consumer {
                     ..Default::default()
                 };
                 let topic = FetchTopic { topic_id: partition_id.0, partitions: vec![partition], ..Default::default() };
-                let request = FetchRequest {
+                let mut request = FetchRequest {
                     max_wait_ms: if self.audit.is_some() { 0 } else { cx.rng.below(30 * cx.pace as i32) },
-                    min_bytes: 1,
+                    min_bytes: if self.fetches.is_multiple_of(PATIENT_ONE_IN) { PATIENT_MIN_BYTES } else { 1 },
                     topics: vec![topic],
                     ..Default::default()
                 };
+                self.apply_session(&mut request, offset);
                 cx.send(FETCH_VERSION, &request);
                 self.asked = Some(ConsumerRequest::Records(offset));
             }
@@ -270,6 +313,7 @@ impl Client for Consumer {
         let asked = self.asked.take().expect("a pending request");
         cx.wake_in = Some(if self.audit.is_some() { 1 } else { cx.rng.below(10 * cx.load_pace) });
         if std::mem::take(&mut self.stale) {
+            self.session = None;
             return;
         }
         match asked {
@@ -309,6 +353,7 @@ impl Client for Consumer {
     fn disconnected(&mut self) {
         self.asked = None;
         self.stale = false;
+        self.session = None;
         self.out_of_range = None;
         if self.leaders_change {
             self.high_watermark = 0;

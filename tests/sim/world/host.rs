@@ -112,6 +112,8 @@ pub struct Process {
     pub source_requests: Vec<kq::mirror::SourceRequest>,
     /// Shutdown was requested.
     pub stopping: bool,
+    /// An `Event::ReaderTurn` is on its way.
+    pub has_reader_turn: bool,
     /// The node keeps a replica offline, and its log asks the operator for `--accept-lost-logs`.
     pub misses_logs: bool,
     /// Number of times that the share coordinator has refused a write of this leader, which then dropped its locks.
@@ -220,6 +222,7 @@ impl Cluster {
             remote: RemoteJobs::default(),
             source_requests: Vec::new(),
             stopping: false,
+            has_reader_turn: false,
             misses_logs: false,
             share_unloads: 0,
             peer_conns: BTreeMap::new(),
@@ -294,7 +297,9 @@ impl Cluster {
         config.log_dirs.has_partitions =
             dirs.iter().flat_map(LogDir::partitions).any(|name| !name.starts_with(METADATA_TOPIC));
         let has_spare_cores = self.scenario.has(Part::SpareCores);
-        let (node, mut manager) = assemble(config, Machine { dirs, unusable_dirs, real_paths, has_spare_cores });
+        let (mut node, mut manager) = assemble(config, Machine { dirs, unusable_dirs, real_paths, has_spare_cores });
+        node.give_reader_turns();
+        node.check_shortcuts();
         manager.scale_checkpoint_interval();
         Ok((node, manager))
     }

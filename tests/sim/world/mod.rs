@@ -61,6 +61,7 @@ pub enum Event {
     MoveReplica { host: usize, incarnation: u64 },
     Gone { host: usize, incarnation: u64, conn: u64 },
     AwaitSent { host: usize, incarnation: u64, conn: u64 },
+    ReaderTurn { host: usize, incarnation: u64 },
     Start { host: usize },
     KillIfRunning { host: usize, incarnation: u64 },
     Inject { fault: Part, rng: Rng },
@@ -280,6 +281,7 @@ impl Cluster {
             | Event::MoveReplica { host, .. }
             | Event::Gone { host, .. }
             | Event::AwaitSent { host, .. }
+            | Event::ReaderTurn { host, .. }
             | Event::LateRequest { host, .. }
             | Event::ZkPoll { host, .. }
             | Event::ZkDelivery { host, .. } => *host,
@@ -306,6 +308,7 @@ impl Cluster {
             Event::MoveReplica { host, incarnation } => self.move_replica(host, incarnation),
             Event::Gone { host, incarnation, conn } => self.gone(host, incarnation, conn),
             Event::AwaitSent { host, incarnation, conn } => self.report_sent(host, incarnation, conn),
+            Event::ReaderTurn { host, incarnation } => self.give_reader_turn(host, incarnation),
             Event::Start { host } => self.start(host),
             Event::KillIfRunning { host, incarnation } => self.kill_if_running(host, incarnation),
             Event::Inject { fault, rng } => self.inject_next(fault, rng),

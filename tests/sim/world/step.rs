@@ -20,6 +20,7 @@ const MOVE_PAUSE_MS: Millis = 150;
 const SINGLE_REQUEST_MS: Millis = 100;
 /// The invariants visit all of a node's state, so they are checked after one step in this many.
 const INVARIANTS_ONE_IN: u64 = 8;
+const LATE_TURNS_ONE_IN: u64 = 5;
 
 impl Cluster {
     /// Steps a node, if it is running.
@@ -154,7 +155,7 @@ impl Cluster {
                 }
             }
             if inputs.is_empty() {
-                return;
+                return self.schedule_reader_turn(h);
             }
             let mut effects = Vec::new();
             let mut failed = Vec::new();
@@ -184,6 +185,23 @@ impl Cluster {
                 process.failed.extend(failed);
                 process.store.end_pass(now);
             }
+        }
+    }
+
+    /// Readers usually get their turn at once, and sometimes after whatever else happens in the next millisecond.
+    fn schedule_reader_turn(&mut self, h: usize) {
+        let Host { process: Some(process), incarnation, .. } = &mut self.hosts[h] else { return };
+        if process.node.status().has_due_readers() && !std::mem::replace(&mut process.has_reader_turn, true) {
+            let event = Event::ReaderTurn { host: h, incarnation: *incarnation };
+            self.at(self.now + Millis::from(self.event_count.is_multiple_of(LATE_TURNS_ONE_IN)), event);
+        }
+    }
+
+    pub fn give_reader_turn(&mut self, h: usize, incarnation: u64) {
+        let host = &mut self.hosts[h];
+        if let Some(process) = host.process.as_mut().filter(|_| host.incarnation == incarnation) {
+            process.has_reader_turn = false;
+            self.step(h, Input::ReaderTurn);
         }
     }
 

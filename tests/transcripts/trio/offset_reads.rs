@@ -55,6 +55,7 @@ fn the_controller_confirms_for_a_silent_follower() {
     let (result, took_ms) = fetch(&mut world, coordinator);
     assert_eq!(result, Ok(7));
     assert!((1..500).contains(&took_ms), "{took_ms}");
+    assert_eq!(fetch(&mut world, coordinator), (Ok(7), 0), "the follower is not waited for again");
 }
 
 #[test]
@@ -87,9 +88,18 @@ fn a_request_is_not_served_by_a_confirmation_that_began_before_it() {
     world.run(1, |_| false);
     assert!(!conns.iter().any(|conn| world.has_reply(*conn)));
 
-    // The controller confirms after a delay: once for the first request, and once for all others.
+    // The controller confirms once for the first request, and once for all others.
+    let controller = world.controller(coordinator);
+    world.hold(Hold::RepliesFrom(controller, Channel::Control));
+    world.run(150, |_| false);
+    world.release();
+    world.hold(silent);
+    world.hold(Hold::RequestsTo(controller, Channel::Control));
     assert!(world.run(500, |world| world.has_reply(conns[0])));
-    assert!(!world.has_reply(conns[1]));
+    assert!(!world.run(50, |world| world.has_reply(conns[1])));
+
+    world.release();
+    world.hold(silent);
     assert!(world.run(500, |world| world.has_reply(conns[1])));
     assert!(conns.iter().all(|conn| world.has_reply(*conn)));
 }

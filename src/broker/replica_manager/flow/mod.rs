@@ -199,6 +199,7 @@ impl ReplicaManager {
         let now = state.now;
         let tuning = &state.tuning;
         let hosted = self.hosted[log.0 as usize].as_mut().expect("the partition is hosted");
+        hosted.appended_bytes.add(hosted.known_high_watermark(), offsets.1, bytes);
         let is_disk_mode = hosted.durability() == Durability::Disk;
         let has_followers = hosted.leader().is_ok_and(|leader| leader.has_followers());
         let is_producer = matches!(appender, Appender::LoneProducer | Appender::Producer);

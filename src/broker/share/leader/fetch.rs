@@ -289,7 +289,7 @@ impl SharePartitionManager {
         let waits = limits.min_bytes > 0 && limits.deadline > cx.now && parts.iter().any(|part| part.source.is_ok());
         let timeout = waits.then(|| {
             let operation = callback(move |_: WakeReason| CallResult::Timeout(request));
-            cx.purgatory.put(Waiting::Fetch { logs: Vec::new(), operation }, Some(limits.deadline))
+            cx.purgatory.put(Waiting::Fetch { operation }, Some(limits.deadline))
         });
         self.fetches.entry(session.clone()).or_default().push(request);
         let limits = FetchLimits { max_bytes: limits.max_bytes.min(RESPONSE_BYTES_MAX), ..limits };

@@ -17,6 +17,7 @@ pub(crate) use request::{FetchLimits, PartitionResult, Requester, ShareRequest, 
 
 use super::ShareWaits;
 use crate::broker::purgatory::Waiting;
+use crate::broker::reader_turns::{ReaderTask, ReaderTurns};
 use crate::broker::replica_manager::ReplicaManager;
 use crate::broker::{Callback, Cx, WakeReason, map};
 use crate::error::ErrorCode;
@@ -84,6 +85,8 @@ pub(crate) struct SharePartitionManager {
     /// The work for [`SharePartitionManager::run`]. Both are empty between calls.
     changed: BTreeSet<CacheId>,
     runnable: BTreeSet<RequestId>,
+    /// The share-partitions that wait for their turn.
+    committed: BTreeSet<CacheId>,
     last_id: u64,
     /// Offsets, indexed by [`AcknowledgeType`].
     acknowledged: [u64; 5],
@@ -119,14 +122,13 @@ impl SharePartitionManager {
             // The client retries at once, so this error is delayed as an empty response would be.
             (Err(code @ ErrorCode::ShareSessionLimitReached), Some(limits)) => {
                 let operation = map(operation, move |_: WakeReason| Err(code));
-                cx.purgatory.put(Waiting::Fetch { logs: Vec::new(), operation }, Some(limits.deadline));
+                cx.purgatory.put(Waiting::Fetch { operation }, Some(limits.deadline));
             }
             (Err(code), _) => cx.complete(operation, Err(code)),
         }
     }
 
-    /// The log's high watermark or start offset has advanced.
-    #[inline]
+    /// The log's start offset has advanced.
     pub fn on_log_changed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, log: LogId) {
         if !self.by_log.is_empty() {
             self.changed.extend(self.by_log.range((log, 0)..=(log, CacheId::MAX)).map(|(_, id)| *id));
@@ -134,9 +136,24 @@ impl SharePartitionManager {
         }
     }
 
-    /// Whether a share-partition of the log is loaded.
-    pub fn reads(&self, log: LogId) -> bool {
-        !self.by_log.is_empty() && self.by_log.range((log, 0)..=(log, CacheId::MAX)).next().is_some()
+    /// Queues the log's share-partitions for a turn, after its high watermark has advanced.
+    #[inline]
+    pub fn mark_committed(&mut self, log: LogId, turns: &mut ReaderTurns) {
+        if self.by_log.is_empty() {
+            return;
+        }
+        for (_, id) in self.by_log.range((log, 0)..=(log, CacheId::MAX)) {
+            if self.committed.insert(*id) {
+                turns.push(ReaderTask::SharePartition(*id));
+            }
+        }
+    }
+
+    /// Serves the fetches of a share-partition whose turn has come.
+    pub fn serve_committed(&mut self, cx: &mut Cx<'_, '_>, replicas: &mut ReplicaManager, id: CacheId) {
+        self.committed.remove(&id);
+        self.changed.insert(id);
+        self.run(cx, replicas);
     }
 
     /// Drops the log's share-partitions. Their locks end, and the next leader loads the stored state.

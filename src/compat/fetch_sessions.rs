@@ -1,8 +1,7 @@
-//! Incremental fetch sessions (KIP-227): the broker remembers a consumer's partitions and returns only those that
-//! changed.
+//! The released cache of fetch sessions (KIP-227). The broker keeps its own in `ConsumerFetches`.
 
-use crate::security::principal::Principal;
-use crate::types::{ConnId, Epoch, Millis, Offset, Partition, TopicId};
+use crate::broker::SessionPart;
+use crate::types::{ConnId, Millis, Partition, TopicId};
 use std::collections::BTreeMap;
 
 /// A session used within this time is not evicted for a new one, in milliseconds (as in Kafka).
@@ -18,31 +17,12 @@ pub struct SessionKey {
     pub partition: Partition,
 }
 
-/// The cached state of a partition in a session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SessionPart {
-    pub fetch_offset: Offset,
-    pub max_bytes: i32,
-    /// The consumer's current leader epoch; -1 if unknown.
-    pub current_epoch: Epoch,
-    /// The epoch of the consumer's last fetched record; -1 if unknown.
-    pub last_fetched_epoch: Epoch,
-    /// The high watermark last sent; -1 before the first response.
-    pub told_high_watermark: Offset,
-    /// The log start offset last sent; -1 before the first response.
-    pub told_start: Offset,
-    /// Position in the read order. Partitions that returned data move to the back.
-    pub turn: u64,
-}
-
 #[derive(Clone, Debug)]
 pub struct Session {
     /// The epoch that the next request must carry.
     pub epoch: i32,
     pub parts: BTreeMap<SessionKey, SessionPart>,
     conn: ConnId,
-    /// The principal that opened the session; `None` without an authorizer.
-    owner: Option<Principal>,
     used_at: Millis,
     last_order: u64,
 }
@@ -63,11 +43,6 @@ pub struct Sessions {
     /// While the cache is full, no session is old enough for eviction before this time.
     next_eviction_at: Millis,
     random: u64,
-}
-
-/// The epoch after `epoch`: it wraps to 1, since 0 opens a session.
-pub fn next_epoch(epoch: i32) -> i32 {
-    if epoch == i32::MAX { 1 } else { epoch + 1 }
 }
 
 impl Sessions {
@@ -110,19 +85,8 @@ impl Sessions {
         let parts = parts();
         let id = self.new_id();
         let last_order = parts.len() as u64;
-        self.by_id.insert(id, Session { epoch: 1, parts, conn, owner: None, used_at: now, last_order });
+        self.by_id.insert(id, Session { epoch: 1, parts, conn, used_at: now, last_order });
         Some(id)
-    }
-
-    pub(crate) fn set_owner(&mut self, id: i32, owner: Principal) {
-        if let Some(session) = self.by_id.get_mut(&id) {
-            session.owner = Some(owner);
-        }
-    }
-
-    /// Whether the session belongs to another principal.
-    pub(crate) fn is_foreign(&self, id: i32, principal: &Principal) -> bool {
-        self.by_id.get(&id).and_then(|session| session.owner.as_ref()).is_some_and(|owner| owner != principal)
     }
 
     /// Looks up a session and marks it as used.

@@ -1,0 +1,372 @@
+//! [`ConsumerFetches`]: the [partition sets](super::partition_set) of all consumers, their fetch sessions (KIP-227), and the
+//! sets that each log has to mark when it changes.
+
+use super::partition_set::{PartitionSet, ReadOptions};
+use crate::broker::reader_turns::{ReaderTask, ReaderTurns};
+use crate::collections::LookupMap;
+use crate::error::ErrorCode;
+use crate::security::principal::Principal;
+use crate::types::{ConnId, LogId, Millis};
+use std::collections::BTreeSet;
+
+/// A session used within this time is not evicted for a new one, in milliseconds (as in Kafka).
+const EVICTION_AGE_MS: Millis = 120_000;
+/// Shorter lists of watchers are not searched for obsolete entries.
+const PURGED_WATCHERS_MIN: usize = 16;
+
+/// A fetch's hold on its set. The next fetch in the session, the session's end and a disconnect all revoke it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SetRef {
+    slot: usize,
+    claim: u64,
+}
+
+/// What an incremental fetch says of its session.
+pub(crate) struct SessionRequest<'a> {
+    pub id: i32,
+    pub epoch: i32,
+    /// `None` without an authorizer.
+    pub principal: Option<&'a Principal>,
+    pub options: ReadOptions,
+}
+
+#[derive(Debug)]
+struct Entry {
+    set: PartitionSet,
+    /// The claim of the fetch in progress.
+    claim: Option<u64>,
+    session: Option<Session>,
+}
+
+#[derive(Debug)]
+struct Session {
+    id: i32,
+    /// The epoch that the next request must carry.
+    epoch: i32,
+    owner: Option<Principal>,
+    used_at: Millis,
+}
+
+/// A partition of a set. A log learns that it is gone only when it next looks.
+#[derive(Clone, Copy, Debug)]
+struct Watcher {
+    slot: u32,
+    index: u32,
+    number: u64,
+}
+
+#[derive(Debug, Default)]
+struct Watchers {
+    list: Vec<Watcher>,
+    /// The length after the last search for obsolete entries.
+    purged_len: usize,
+}
+
+#[derive(Debug)]
+pub(crate) struct ConsumerFetches {
+    entries: Vec<Option<Entry>>,
+    free: Vec<usize>,
+    by_conn: BTreeSet<(ConnId, usize)>,
+    by_session: LookupMap<i32, usize>,
+    /// By the index of the log.
+    watchers: Vec<Watchers>,
+    /// Numbers claims and watchers.
+    last_number: u64,
+    session_count: usize,
+    /// `max.incremental.fetch.session.cache.slots`.
+    sessions_max: usize,
+    /// While the cache is full, no session is old enough for eviction before this time.
+    next_eviction_at: Millis,
+    random: u64,
+}
+
+/// The epoch after `epoch`: it wraps to 1, since 0 opens a session.
+pub fn next_epoch(epoch: i32) -> i32 {
+    if epoch == i32::MAX { 1 } else { epoch + 1 }
+}
+
+fn is_valid(entries: &[Option<Entry>], watcher: &Watcher) -> bool {
+    let entry = entries[watcher.slot as usize].as_ref();
+    entry.is_some_and(|entry| entry.set.is_watching(watcher.index as usize, watcher.number))
+}
+
+impl Entry {
+    /// Revokes the hold of the fetch in progress, which then gets an empty response.
+    fn revoke(&mut self, turns: &mut ReaderTurns) {
+        self.claim = None;
+        if let Some(token) = self.set.take_waiter() {
+            turns.push(ReaderTask::Woken(token));
+        }
+    }
+}
+
+impl ConsumerFetches {
+    /// `seed` makes session ids hard for other clients to guess.
+    pub fn new(sessions_max: usize, seed: u64) -> Self {
+        ConsumerFetches {
+            entries: Vec::new(),
+            free: Vec::new(),
+            by_conn: BTreeSet::new(),
+            by_session: LookupMap::default(),
+            watchers: Vec::new(),
+            last_number: 0,
+            session_count: 0,
+            sessions_max,
+            next_eviction_at: Millis::MIN,
+            random: seed | 1,
+        }
+    }
+
+    /// Changes the limit on sessions. Existing ones are kept.
+    pub fn set_slots(&mut self, sessions_max: usize) {
+        self.sessions_max = sessions_max;
+    }
+
+    fn entry_mut(&mut self, slot: usize) -> &mut Entry {
+        self.entries[slot].as_mut().expect("the slot is in use")
+    }
+
+    pub fn is_held(&self, held: SetRef) -> bool {
+        self.entries[held.slot].as_ref().is_some_and(|entry| entry.claim == Some(held.claim))
+    }
+
+    /// The set of a fetch that [holds](Self::is_held) it.
+    pub fn set(&self, held: SetRef) -> &PartitionSet {
+        &self.entries[held.slot].as_ref().expect("the set is held").set
+    }
+
+    pub fn set_mut(&mut self, held: SetRef) -> &mut PartitionSet {
+        &mut self.entry_mut(held.slot).set
+    }
+
+    fn claim(&mut self, slot: usize) -> SetRef {
+        self.last_number += 1;
+        let claim = self.last_number;
+        self.entry_mut(slot).claim = Some(claim);
+        SetRef { slot, claim }
+    }
+
+    /// Begins a full fetch.
+    pub fn begin(&mut self, set: PartitionSet) -> SetRef {
+        let slot = self.free.pop().unwrap_or(self.entries.len());
+        if slot == self.entries.len() {
+            self.entries.push(None);
+        }
+        self.by_conn.insert((set.options().conn, slot));
+        self.entries[slot] = Some(Entry { set, claim: None, session: None });
+        self.claim(slot)
+    }
+
+    /// Another principal's session counts as unknown, because its responses would reveal that principal's topics.
+    fn find_session(&self, id: i32, principal: Option<&Principal>) -> Option<usize> {
+        let slot = *self.by_session.get(&id)?;
+        let owner = self.entries[slot].as_ref()?.session.as_ref()?.owner.as_ref();
+        let is_foreign = owner.zip(principal).is_some_and(|(owner, principal)| owner != principal);
+        if is_foreign { None } else { Some(slot) }
+    }
+
+    /// Begins an incremental fetch.
+    pub fn resume(
+        &mut self,
+        now: Millis,
+        request: SessionRequest<'_>,
+        turns: &mut ReaderTurns,
+    ) -> Result<SetRef, ErrorCode> {
+        let slot = self.find_session(request.id, request.principal).ok_or(ErrorCode::FetchSessionIdNotFound)?;
+        let entry = self.entry_mut(slot);
+        let session = entry.session.as_mut().expect("the entry is a session");
+        session.used_at = now;
+        if session.epoch != request.epoch {
+            return Err(ErrorCode::InvalidFetchSessionEpoch);
+        }
+        // A session uses either topic names or ids throughout. A client that switches must start a new one.
+        let uses_ids = |options: &ReadOptions| options.version >= 13;
+        if entry.set.len() > 0 && uses_ids(entry.set.options()) != uses_ids(&request.options) {
+            return Err(ErrorCode::FetchSessionTopicIdError);
+        }
+        session.epoch = next_epoch(session.epoch);
+        entry.revoke(turns);
+
+        let former_conn = entry.set.options().conn;
+        let conn = request.options.conn;
+        entry.set.set_options(request.options);
+        if conn != former_conn {
+            self.by_conn.remove(&(former_conn, slot));
+        }
+        self.by_conn.insert((conn, slot));
+        Ok(self.claim(slot))
+    }
+
+    /// Keeps the set of a full fetch as a session. `None` if the cache is full of active ones.
+    pub fn open_session(
+        &mut self,
+        now: Millis,
+        held: SetRef,
+        owner: Option<Principal>,
+        turns: &mut ReaderTurns,
+    ) -> Option<i32> {
+        if self.session_count >= self.sessions_max && !self.evict(now, turns) {
+            return None;
+        }
+        let id = self.new_session_id();
+        self.by_session.insert(id, held.slot);
+        self.session_count += 1;
+        let entry = self.entry_mut(held.slot);
+        entry.session = Some(Session { id, epoch: 1, owner, used_at: now });
+        entry.set.begin_session();
+        Some(id)
+    }
+
+    fn evict(&mut self, now: Millis, turns: &mut ReaderTurns) -> bool {
+        if now < self.next_eviction_at {
+            return false;
+        }
+        let used_at = |(slot, entry): (usize, &Option<Entry>)| Some((entry.as_ref()?.session.as_ref()?.used_at, slot));
+        let Some((used_at, slot)) = self.entries.iter().enumerate().filter_map(used_at).min() else { return false };
+        self.next_eviction_at = used_at.saturating_add(EVICTION_AGE_MS);
+        if now < self.next_eviction_at {
+            return false;
+        }
+        self.entry_mut(slot).revoke(turns);
+        self.remove(slot);
+        true
+    }
+
+    pub fn close_session(&mut self, id: i32, principal: Option<&Principal>, turns: &mut ReaderTurns) {
+        if let Some(slot) = self.find_session(id, principal) {
+            self.entry_mut(slot).revoke(turns);
+            self.remove(slot);
+        }
+    }
+
+    /// Ends a fetch. Its set stays only if it is a session's.
+    pub fn finish(&mut self, now: Millis, held: SetRef) {
+        let entry = self.entry_mut(held.slot);
+        entry.claim = None;
+        match &mut entry.session {
+            Some(session) => session.used_at = now,
+            None => self.remove(held.slot),
+        }
+    }
+
+    fn remove(&mut self, slot: usize) {
+        let entry = self.entries[slot].take().expect("the slot is in use");
+        self.free.push(slot);
+        self.by_conn.remove(&(entry.set.options().conn, slot));
+        if let Some(session) = entry.session {
+            self.by_session.remove(&session.id);
+            self.session_count -= 1;
+        }
+    }
+
+    /// Ends the fetches of a closed connection. Its sessions may continue on another one, unless their slots are needed.
+    pub fn disconnected(&mut self, conn: ConnId, turns: &mut ReaderTurns) {
+        while let Some(&(_, slot)) = self.by_conn.range((conn, 0)..=(conn, usize::MAX)).next() {
+            self.by_conn.remove(&(conn, slot));
+            let entry = self.entry_mut(slot);
+            entry.revoke(turns);
+            match &mut entry.session {
+                Some(session) => {
+                    session.used_at = Millis::MIN;
+                    self.next_eviction_at = Millis::MIN;
+                }
+                None => self.remove(slot),
+            }
+        }
+    }
+
+    /// Lets `log` mark a partition that has just been checked. `counted_bytes` are the log's bytes that the check has covered.
+    pub fn watch(&mut self, held: SetRef, index: usize, log: LogId, counted_bytes: Option<u64>) {
+        self.last_number += 1;
+        let number = self.last_number;
+        if !self.set_mut(held).set_checked(index, log, counted_bytes, number) {
+            return;
+        }
+
+        if self.watchers.len() <= log.0 as usize {
+            self.watchers.resize_with(log.0 as usize + 1, Watchers::default);
+        }
+        let watchers = &mut self.watchers[log.0 as usize];
+        if watchers.list.len() >= (2 * watchers.purged_len).max(PURGED_WATCHERS_MIN) {
+            watchers.list.retain(|watcher| is_valid(&self.entries, watcher));
+            watchers.purged_len = watchers.list.len();
+        }
+        watchers.list.push(Watcher { slot: held.slot as u32, index: index as u32, number });
+    }
+
+    #[inline]
+    pub fn is_watched(&self, log: LogId) -> bool {
+        self.watchers.get(log.0 as usize).is_some_and(|watchers| !watchers.list.is_empty())
+    }
+
+    /// Marks a log's partition as due in every set, and queues the fetches that may be complete. `appended_bytes` is the
+    /// log's count after a commit, and `None` after any other change.
+    pub fn mark_changed(&mut self, log: LogId, appended_bytes: Option<u64>, turns: &mut ReaderTurns) {
+        let Some(watchers) = self.watchers.get_mut(log.0 as usize) else { return };
+        watchers.list.retain(|watcher| {
+            if !is_valid(&self.entries, watcher) {
+                return false;
+            }
+            let entry = self.entries[watcher.slot as usize].as_mut().expect("the watcher is valid");
+            if let Some(token) = entry.set.mark_changed(watcher.index as usize, appended_bytes) {
+                turns.push(ReaderTask::Woken(token));
+            }
+            true
+        });
+        watchers.purged_len = watchers.list.len();
+    }
+
+    /// An unused random positive id (xorshift64).
+    fn new_session_id(&mut self) -> i32 {
+        loop {
+            self.random ^= self.random << 13;
+            self.random ^= self.random >> 7;
+            self.random ^= self.random << 17;
+            let id = (self.random >> 33) as i32;
+            if id > 0 && !self.by_session.contains_key(&id) {
+                return id;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::partition_set::tests::set_of;
+    use super::*;
+
+    fn open(fetches: &mut ConsumerFetches, now: Millis, conn: u64) -> Option<i32> {
+        let held = fetches.begin(set_of(conn, 1));
+        let id = fetches.open_session(now, held, None, &mut ReaderTurns::default());
+        fetches.finish(now, held);
+        id
+    }
+
+    #[test]
+    fn a_consumer_that_disconnects_during_a_fetch_frees_its_slot() {
+        let mut fetches = ConsumerFetches::new(1, 7);
+        let mut turns = ReaderTurns::default();
+        let id = open(&mut fetches, 1, 1).unwrap();
+        let request = SessionRequest { id, epoch: 1, principal: None, options: set_of(1, 0).options().clone() };
+        let held = fetches.resume(100_000, request, &mut turns).unwrap();
+        fetches.set_mut(held).wait_for(5, 1);
+        assert_eq!(open(&mut fetches, 120_001, 2), None, "the session was used meanwhile");
+
+        fetches.disconnected(ConnId(1), &mut turns);
+        assert!(!fetches.is_held(held) && !turns.is_empty());
+        assert!(open(&mut fetches, 120_002, 2).is_some());
+        assert_eq!(open(&mut fetches, 240_001, 3), None);
+        assert!(open(&mut fetches, 240_002, 3).is_some());
+    }
+
+    #[test]
+    fn a_quiet_log_forgets_the_fetches_that_have_ended() {
+        let mut fetches = ConsumerFetches::new(1, 7);
+        for _ in 0..1_000 {
+            let held = fetches.begin(set_of(1, 1));
+            fetches.watch(held, 0, LogId(3), Some(0));
+            fetches.finish(0, held);
+        }
+        assert!(fetches.watchers[3].list.len() <= PURGED_WATCHERS_MIN && fetches.entries.len() == 1);
+    }
+}

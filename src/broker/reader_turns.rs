@@ -1,0 +1,55 @@
+//! [`ReaderTurns`]: the delayed reads that can continue, in the order in which they became due.
+//!
+//! A commit may wake thousands of them. It only queues them, and the driver serves them one at a time, as its budget allows.
+
+use super::purgatory::{Callback, Token, Waiting, WakeReason};
+use super::{Broker, cx};
+use crate::step::Effect;
+use std::collections::VecDeque;
+
+#[derive(Debug)]
+pub(crate) enum ReaderTask {
+    /// A fetch in the purgatory, unless it has expired since.
+    Woken(Token),
+    /// A fetch whose time is up.
+    Expired(Callback<WakeReason>),
+    /// The cache id of a share-partition whose log has new records.
+    SharePartition(u64),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct ReaderTurns {
+    queue: VecDeque<ReaderTask>,
+    /// The driver gives the turns. Otherwise every step serves all readers.
+    pub is_driven: bool,
+}
+
+impl ReaderTurns {
+    pub fn push(&mut self, task: ReaderTask) {
+        self.queue.push_back(task);
+    }
+
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+}
+
+impl Broker {
+    /// Continues the reader that has been due for longest, if there is one.
+    pub(super) fn serve_reader(&mut self, out: &mut Vec<Effect<'_>>) {
+        match self.readers.queue.pop_front() {
+            None => {}
+            Some(ReaderTask::Woken(token)) => {
+                if let Some(Waiting::Fetch { operation }) = self.purgatory.take(token) {
+                    operation.complete(self, WakeReason::Grown, out);
+                }
+            }
+            Some(ReaderTask::Expired(operation)) => operation.complete(self, WakeReason::Grown, out),
+            Some(ReaderTask::SharePartition(id)) => {
+                self.background.mark();
+                self.share_partitions.serve_committed(cx!(self, out), &mut self.replicas, id);
+            }
+        }
+    }
+}
