@@ -34,6 +34,7 @@ mod lost_quorum;
 mod network_threads;
 mod observability;
 mod open_files;
+mod readers;
 mod roles;
 mod settings;
 mod space;

@@ -2,6 +2,7 @@
 //! until it emits no more effects.
 
 use super::Completion;
+use super::shared_ranges::SharedRanges;
 use crate::admin::reload::ConfigReader;
 use crate::admin::{health, probes};
 use crate::cli::Options;
@@ -13,7 +14,7 @@ use crate::metrics::{Metrics, MetricsSnapshot};
 use crate::mirror_sources::{SourceResult, Sources};
 use crate::net::clients::{ClientConnection, ClientConnections};
 use crate::net::network::Network;
-use crate::net::outbound::{FilePart, Part};
+use crate::net::outbound::{FilePart, Part, SENDFILE_BYTES_MIN};
 use crate::net::peers::Peers;
 use crate::net::processor::Action;
 use crate::remote::RemoteWorkers;
@@ -62,6 +63,7 @@ pub struct EffectExecutor {
     /// The requests of [`Effect::Again`], with the next one last.
     redispatched: Vec<(ConnId, u64, Peer, Vec<u8>)>,
     spare_effects: Vec<Effect<'static>>,
+    pub(super) shared_ranges: SharedRanges,
     /// Runs the jobs for the remote store, if there is one.
     pub remote: Option<RemoteWorkers>,
     /// Forwards clients' metrics, if there is a collector.
@@ -119,6 +121,7 @@ impl EffectExecutor {
             cold_fetches: Vec::new(),
             redispatched: Vec::new(),
             spare_effects: Vec::new(),
+            shared_ranges: SharedRanges::default(),
             remote: None,
             telemetry: None,
             mailbox,
@@ -382,11 +385,19 @@ impl EffectExecutor {
     }
 
     fn file_part(&mut self, range: &FileRange) -> Result<Part, String> {
-        if let Some(bytes) = self.storage.take_loaded(range) {
-            return Ok(Part::Bytes(bytes));
+        let mut loaded = self.storage.take_loaded(range);
+        // The pages of a larger range are shared by sendfile.
+        if u64::from(range.len) < SENDFILE_BYTES_MIN {
+            let load =
+                || loaded.take().or_else(|| FilePart::of(self.storage.file_of(range).ok()?, range).read_cached());
+            if let Some(bytes) = self.shared_ranges.share(range, load) {
+                return Ok(Part::Shared(bytes));
+            }
         }
-        let file = self.storage.file_of(range)?;
-        Ok(Part::File(FilePart { file, position: range.position, left: u64::from(range.len), warm_to: 0 }))
+        match loaded {
+            Some(bytes) => Ok(Part::Bytes(bytes)),
+            None => Ok(Part::File(FilePart::of(self.storage.file_of(range)?, range))),
+        }
     }
 }
 

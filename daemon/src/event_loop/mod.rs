@@ -1,4 +1,5 @@
-//! The event loop: wait, take the requests, step the core, execute effects. One thread owns the core and the clock.
+//! The event loop: wait, take the requests, step the core, execute effects, and give [`readers`] their turns. One
+//! thread owns the core and the clock.
 //! [Processors](crate::net::processor) own the connections, and one of them runs on this thread.
 
 mod acceptor;
@@ -8,8 +9,10 @@ mod completion;
 mod config_reload;
 mod executor;
 mod peers;
+mod readers;
 mod requests;
 mod scrapes;
+mod shared_ranges;
 mod slow_steps;
 mod stalled_stop;
 
@@ -96,6 +99,7 @@ pub struct EventLoop {
     staged_requests: usize,
     /// Requests of clients that did not fit into their turn, oldest first.
     backlog: Vec<Staged>,
+    readers: readers::ReaderQueue,
     /// Requests that are kept to push back on their connections; see [`EventLoop::account_for_copies`].
     pinned: Vec<SharedBytes>,
     /// The same for requests whose copies wait in the core, each with its connection and the slot after it.
@@ -119,13 +123,14 @@ impl EventLoop {
     /// # Errors
     /// Fails if the epoll instance cannot be set up.
     pub fn new(
-        node: Engine,
+        mut node: Engine,
         poller: Poller,
         executor: EffectExecutor,
         sockets: Vec<ListenSocket>,
         signals: std::os::unix::net::UnixStream,
     ) -> Result<EventLoop, String> {
         let failed = |e: std::io::Error| format!("cannot set up the event loop: {e}");
+        node.give_reader_turns();
         let epoll = poller.epoll();
         executor.mailbox.register(&epoll, MAILBOX).map_err(failed)?;
         epoll::add(&epoll, &signals, EventData::new_u64(SIGNAL), EventFlags::IN).map_err(|e| failed(e.into()))?;
@@ -151,6 +156,7 @@ impl EventLoop {
             stage: Vec::new(),
             staged_requests: 0,
             backlog: Vec::new(),
+            readers: readers::ReaderQueue::default(),
             pinned: Vec::new(),
             delayed: Vec::new(),
             completions: Vec::new(),
@@ -200,6 +206,7 @@ impl EventLoop {
             if self.node.deadline().is_some_and(|at| at <= self.executor.now) {
                 self.step(Input::Tick);
             }
+            self.serve_readers(pass_started);
         }
     }
 
@@ -242,7 +249,8 @@ impl EventLoop {
         // Wait at least 1 ms, so that a deadline that the last tick did not advance cannot make the loop spin.
         let timeouts = next.into_iter().flatten().map(|at| at.saturating_sub(now).max(1));
         let timeout = timeouts.chain(self.executor.network.timeout_ms()).min();
-        let timeout = if self.backlog.is_empty() && self.executor.mailbox.may_sleep() { timeout } else { Some(0) };
+        let is_idle = self.backlog.is_empty() && !self.has_due_readers();
+        let timeout = if is_idle && self.executor.mailbox.may_sleep() { timeout } else { Some(0) };
         self.ready.extend(self.poller.wait(timeout).map_err(|e| format!("the event loop failed: {e}"))?);
         Ok(())
     }
@@ -359,6 +367,6 @@ impl EventLoop {
         }
         self.poll_peers();
         self.account_for_copies();
-        self.executor.network.flush();
+        self.executor.network.end_pass();
     }
 }

@@ -1,16 +1,17 @@
 //! Takes the processors' events and passes the requests to the core.
 //!
 //! The requests that have arrived together are stepped together, so their appends become one write per log. If that takes long,
-//! the rest waits in a backlog, which only the connections of other nodes pass.
+//! the rest waits in a backlog, which only the connections of other nodes pass. Requests that only read wait for
+//! [their turn](super::readers).
 
 use super::EventLoop;
 use super::slow_steps::StepTimer;
 use crate::logging::{self, LogLimit};
 use crate::net::admission::Admission;
 use crate::net::peers::is_peer;
-use crate::net::processor::{Action, Check, CloseReason, Event, Frames};
-use kq::api::Api;
+use crate::net::processor::{Action, Check, CloseReason, Event, Frame, Frames};
 use kq::api::produce::Produce;
+use kq::api::{Api, is_read_api};
 use kq::engine::{Channel, ConnectionFact, Input};
 use kq::event::{Level, Peer};
 use kq::storage::Pass;
@@ -33,6 +34,24 @@ pub(super) struct Staged {
     frames: Frames,
     peer: Arc<Peer>,
     is_from_node: bool,
+    /// The connection is a client's, and has logged in.
+    may_be_reader: bool,
+}
+
+impl Staged {
+    fn is_read(&self, frame: &Frame) -> bool {
+        let key = self.frames.bytes(frame).first_chunk().map(|key| i16::from_be_bytes(*key));
+        self.may_be_reader && key.is_some_and(is_read_api)
+    }
+}
+
+/// Whose requests run together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Turn {
+    /// Those that have arrived, up to each connection's first read.
+    Shared,
+    /// Those of one connection, from its first read up to its second.
+    OfReader,
 }
 
 impl EventLoop {
@@ -60,10 +79,10 @@ impl EventLoop {
         }
     }
 
-    /// Takes the closed connections, except those whose last requests are in the backlog.
+    /// Takes the closed connections, except those whose last requests still wait.
     pub(super) fn take_disconnected(&mut self) -> Vec<ConnId> {
         let waiting: BTreeSet<ConnId> = self.backlog.iter().map(|staged| staged.frames.conn).collect();
-        self.disconnected.extract_if(.., |id| !waiting.contains(id)).collect()
+        self.disconnected.extract_if(.., |id| !waiting.contains(id) && !self.readers.contains(*id)).collect()
     }
 
     fn handle_network_event(&mut self, event: Event) {
@@ -93,8 +112,15 @@ impl EventLoop {
         if frames.first_slot == 0 {
             client.identify(frames.bytes(&frames.frames[0]));
         }
-        let is_from_node = self.executor.settings.is_for_nodes(client.peer.listener);
-        let staged = Staged { frames, peer: Arc::clone(&client.peer), is_from_node };
+        let settings = &self.executor.settings;
+        let listener = client.peer.listener;
+        // A follower may have earlier requests in the backlog, from before it was known as one.
+        let is_follower = client.is_follower && self.backlog.iter().all(|other| other.frames.conn != frames.conn);
+        let is_from_node = is_follower || settings.is_for_nodes(listener);
+        let may_be_reader = client.admission == Admission::Admitted
+            && !client.is_follower
+            && !settings.is_controller_listener(listener);
+        let staged = Staged { frames, peer: Arc::clone(&client.peer), is_from_node, may_be_reader };
         if !is_from_node && !self.backlog.is_empty() {
             return self.backlog.push(staged);
         }
@@ -129,27 +155,43 @@ impl EventLoop {
         self.disconnected.push(id);
     }
 
-    /// Passes the staged requests to the core and executes the effects.
     fn run_stage(&mut self) {
         if self.stage.is_empty() {
             return;
         }
         let mut stage = std::mem::take(&mut self.stage);
+        self.staged_requests = 0;
+        self.run_requests(&mut stage, Turn::Shared);
+        self.stage = stage;
+    }
+
+    /// Passes requests to the core and executes the effects. Those that have to wait move to their queues.
+    pub(super) fn run_requests(&mut self, stage: &mut Vec<Staged>, turn: Turn) {
         let node = &mut self.node;
         let now = self.executor.now;
-        self.staged_requests = 0;
         let mut effects = self.executor.effect_buffer();
         let mut pass = Pass::default();
         let is_measured = node.status().measures_request_time();
         let mut timer = StepTimer::start();
         let mut in_turn = stage.len();
-        for (index, Staged { frames, peer, is_from_node }) in stage.iter().enumerate() {
-            if timer.is_turn_over() && !is_from_node {
+        for (index, staged) in stage.iter().enumerate() {
+            let Staged { frames, peer, is_from_node, .. } = staged;
+            if turn == Turn::Shared && timer.is_turn_over() && !is_from_node {
                 in_turn = in_turn.min(index);
                 continue;
             }
+
+            let mut count = usize::from(turn == Turn::OfReader && index == 0);
+            if !self.readers.contains(frames.conn) {
+                count += frames.frames[count..].iter().take_while(|frame| !staged.is_read(frame)).count();
+            }
+            if count < frames.frames.len() {
+                self.readers
+                    .push(frames.conn, Staged { frames: frames.skip(count), peer: Arc::clone(peer), ..*staged });
+            }
+
             pass.share(&frames.buffer);
-            for (slot, frame) in (frames.first_slot..).zip(&frames.frames) {
+            for (slot, frame) in (frames.first_slot..).zip(&frames.frames[..count]) {
                 let conn = frames.conn;
                 let peer = &**peer;
                 let bytes = frames.bytes(frame);
@@ -172,7 +214,7 @@ impl EventLoop {
                 continue;
             }
             let frames = staged.frames;
-            self.after_requests(frames.conn);
+            self.after_requests(frames.conn, turn);
             let is_produce = |frame| frames.bytes(frame).starts_with(&Produce::KEY.to_be_bytes());
             if is_pinning && frames.frames.iter().any(is_produce) {
                 self.pinned.push(frames.buffer);
@@ -182,7 +224,6 @@ impl EventLoop {
                 self.delayed.push((frames.conn, frames.first_slot + frames.frames.len() as u64, frames.buffer));
             }
         }
-        self.stage = stage;
     }
 
     /// Counts the copies of requests and batches against the memory budget. They belong to no connection, so if too
@@ -200,11 +241,15 @@ impl EventLoop {
         unwritten > UNWRITTEN_COPIES_BYTES_MAX
     }
 
-    /// Sends the connection's processor its new login state or decompression setting.
-    fn after_requests(&mut self, id: ConnId) {
+    /// Sends the connection's processor its new login state, class or decompression setting.
+    fn after_requests(&mut self, id: ConnId, turn: Turn) {
         let Some(client) = self.executor.connections.get(id) else { return };
         if client.admission == Admission::Login {
             return self.continue_login(id);
+        }
+        if turn == Turn::OfReader && !client.is_follower && self.node.status().is_follower_connection(id) {
+            client.is_follower = true;
+            self.executor.network.act(id, Action::ServeFollower);
         }
         // The core reports only authorized requests to topics that are validated, so no other client causes this work.
         let decompresses = match self.node.status().decompressed_bytes(id) {

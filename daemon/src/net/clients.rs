@@ -26,6 +26,8 @@ pub struct ClientConnection {
     pub is_closing: bool,
     /// The processor has been asked to validate compressed batches.
     pub decompresses: bool,
+    /// An authorized follower has fetched on this connection.
+    pub is_follower: bool,
     /// The client id of the first request, as a field of a log message. Empty if there is none.
     client_id_field: String,
 }
@@ -100,6 +102,7 @@ impl ClientConnections {
             admission: Admission::Delayed,
             is_closing: false,
             decompresses: false,
+            is_follower: false,
             client_id_field: String::new(),
         };
         if index == self.table.len() {

@@ -13,6 +13,7 @@ pub mod outbound;
 pub mod own_name;
 pub mod peers;
 pub mod processor;
+pub mod read_budget;
 #[cfg(test)]
 mod tls_tests;
 pub mod transport;

@@ -141,6 +141,14 @@ impl Network {
         self.threads.iter_mut().for_each(|thread| thread.handle.flush());
     }
 
+    /// Like [`Network::flush`], and also writes some responses of the readers on the event loop. Call it once in a pass.
+    pub fn end_pass(&mut self) {
+        self.flush();
+        if self.inline.flush_readers() {
+            self.flush();
+        }
+    }
+
     /// How long the event loop may wait.
     pub fn timeout_ms(&self) -> Option<Millis> {
         if self.events.is_empty() { self.inline.timeout_ms() } else { Some(0) }

@@ -42,7 +42,7 @@ const SHORT_QUEUE_PARTS: usize = 16;
 /// Slots that stay allocated while a connection is idle: enough for a client that pipelines.
 const IDLE_SLOTS_MAX: usize = 16;
 /// File ranges smaller than this are copied into the response. Larger ones use sendfile.
-const SENDFILE_BYTES_MIN: u64 = 64 * 1024;
+pub const SENDFILE_BYTES_MIN: u64 = 64 * 1024;
 /// Approximate limit on copied bytes in one connection's responses, because the client may be slow to read them.
 const COPIED_BYTES_MAX: usize = 1024 * 1024;
 
@@ -53,6 +53,8 @@ pub enum Part {
     Length([u8; 4]),
     /// Bytes in memory.
     Bytes(Vec<u8>),
+    /// Records in memory that other responses have too.
+    Shared(Arc<[u8]>),
     /// A byte range of a file.
     File(FilePart),
 }
@@ -209,6 +211,11 @@ impl Outbound {
         self.queue.push_back(Part::Bytes(buffer));
     }
 
+    /// The API of the oldest request whose response is not queued yet.
+    pub fn oldest_api_key(&self) -> Option<i16> {
+        self.slots.front().map(|slot| slot.api_key)
+    }
+
     /// Number of requests whose responses are not queued yet.
     pub fn waiting(&self) -> usize {
         self.slots.len()
@@ -333,6 +340,7 @@ impl Outbound {
             let bytes = match part {
                 Part::Length(bytes) => &bytes[..],
                 Part::Bytes(bytes) => bytes,
+                Part::Shared(bytes) => bytes,
                 Part::File(_) => {
                     flags |= SendFlags::MORE;
                     break;
@@ -366,9 +374,8 @@ impl Outbound {
         self.sent += n;
         while let Some(front) = self.queue.front() {
             let len = match front {
-                Part::Length(_) => 4,
-                Part::Bytes(bytes) => bytes.len(),
                 Part::File(_) => break,
+                part => part.memory_bytes(),
             };
             if self.sent < len {
                 break;
@@ -379,16 +386,26 @@ impl Outbound {
     }
 }
 
+impl FilePart {
+    pub fn of(file: RealFile, range: &kq::types::FileRange) -> Self {
+        FilePart { file, position: range.position, left: u64::from(range.len), warm_to: 0 }
+    }
+
+    /// The bytes that are left, if all are in the page cache.
+    pub fn read_cached(&self) -> Option<Vec<u8>> {
+        let mut bytes = vec![0; self.left as usize];
+        if self.file.read_cached(&mut bytes, self.position) == bytes.len() { Some(bytes) } else { None }
+    }
+}
+
 impl Part {
     /// Reads a short, cached file range into memory, so that it is sent together with its neighbours.
     fn load_if_short(&mut self) {
         if let Part::File(part) = self
             && part.left < SENDFILE_BYTES_MIN
+            && let Some(bytes) = part.read_cached()
         {
-            let mut bytes = vec![0; part.left as usize];
-            if part.file.read_cached(&mut bytes, part.position) == bytes.len() {
-                *self = Part::Bytes(bytes);
-            }
+            *self = Part::Bytes(bytes);
         }
     }
 
@@ -405,6 +422,7 @@ impl Part {
         match self {
             Part::Length(bytes) => bytes.len(),
             Part::Bytes(bytes) => bytes.len(),
+            Part::Shared(bytes) => bytes.len(),
             Part::File(_) => 0,
         }
     }

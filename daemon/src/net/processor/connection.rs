@@ -85,7 +85,18 @@ pub struct Connection {
     is_closing: bool,
     /// [`Event::Closed`] has been reported.
     pub(super) has_ended: bool,
-    is_dirty: bool,
+    /// The list in which the connection waits for its next flush.
+    dirty: Option<Class>,
+    /// The class of the oldest request that is unanswered, or else of the last one.
+    class: Class,
+    serves_follower: bool,
+}
+
+/// Connections of the later class are flushed only within a [budget](crate::net::read_budget).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Class {
+    Other,
+    Reader,
 }
 
 impl Connection {
@@ -139,7 +150,9 @@ impl Connection {
             reports_sent: false,
             is_closing: false,
             has_ended: false,
-            is_dirty: false,
+            dirty: None,
+            class: Class::Other,
+            serves_follower: false,
         })
     }
 
@@ -151,7 +164,7 @@ impl Connection {
     pub(super) fn enter(&mut self, cx: &mut Context) {
         self.waiter = None;
         self.is_pushed_back = false;
-        self.is_dirty = false;
+        self.dirty = None;
         self.interest = EventFlags::IN;
         self.has_backlog = self.inbound.unread() > 0;
         self.mark_active(cx.now);
@@ -189,6 +202,7 @@ impl Connection {
                 self.awaits_login_step = false;
             }
             Action::Decompress(decompresses) => self.decompresses = decompresses,
+            Action::ServeFollower => self.serves_follower = true,
             Action::Warmed => {
                 self.is_cold = false;
                 self.out.warmed();
@@ -283,7 +297,7 @@ impl Connection {
 
     /// Writes the ready responses, takes the frames that had to wait, and updates epoll.
     pub(super) fn flush(&mut self, cx: &mut Context) {
-        self.is_dirty = false;
+        self.dirty = None;
         if self.has_ended {
             return;
         }
@@ -390,8 +404,17 @@ impl Connection {
     }
 
     pub(super) fn mark_dirty(&mut self, cx: &mut Context) {
-        if !std::mem::replace(&mut self.is_dirty, true) {
-            cx.dirty.push(self.id);
+        if let Some(key) = self.out.oldest_api_key() {
+            let is_reader = self.carries_records && !self.serves_follower && kq::api::is_read_api(key);
+            self.class = if is_reader { Class::Reader } else { Class::Other };
+        }
+        if self.dirty.is_some_and(|listed| listed <= self.class) {
+            return;
+        }
+        self.dirty = Some(self.class);
+        match self.class {
+            Class::Other => cx.dirty.push(self.id),
+            Class::Reader => cx.dirty_readers.push_back(self.id),
         }
     }
 

@@ -31,6 +31,8 @@ pub enum Action {
     Admit(Admission),
     /// Whether compressed batches may be decompressed for validation.
     Decompress(bool),
+    /// An authorized follower fetches on this connection, so it never waits behind readers.
+    ServeFollower,
     /// Answers [`Event::Cold`]: the range is in the page cache.
     Warmed,
     /// Answers [`Event::Cold`]: the range cannot be read.
@@ -76,6 +78,7 @@ pub struct Frames {
     pub is_last: bool,
 }
 
+#[derive(Clone)]
 pub struct Frame {
     /// The place in the buffer, without the length prefix.
     pub range: Range<usize>,
@@ -106,6 +109,12 @@ pub enum CloseReason {
 }
 
 impl Frames {
+    /// The frames after the first `count`.
+    pub fn skip(&self, count: usize) -> Frames {
+        let first_slot = self.first_slot + count as u64;
+        Frames { first_slot, buffer: Arc::clone(&self.buffer), frames: self.frames[count..].to_vec(), ..*self }
+    }
+
     pub fn bytes(&self, frame: &Frame) -> &[u8] {
         &(*self.buffer).as_ref()[frame.range.clone()]
     }

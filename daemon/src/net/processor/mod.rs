@@ -6,6 +6,7 @@
 //! 1. [`Processor::begin_pass`], and [`Processor::on_ready`] for each epoll event.
 //! 2. [`Processor::receive`], until it returns false.
 //! 3. [`Processor::execute`] for each command, and [`Processor::flush`].
+//! 4. [`Processor::flush_readers`], once.
 
 mod connection;
 mod frames;
@@ -13,13 +14,14 @@ mod message;
 pub mod thread;
 
 pub use connection::{Connection, Role};
-pub use message::{Action, Check, CloseReason, Command, Event, Frames};
+pub use message::{Action, Check, CloseReason, Command, Event, Frame, Frames};
 
 use crate::metrics::Metrics;
 use crate::net::admission::Admission;
 use crate::net::budget::MemoryBudget;
 use crate::net::buffer_pool::BufferPool;
 use crate::net::loop_load::LoopLoad;
+use crate::net::read_budget::end_of_turns;
 use crate::runtime::clock::since_boot_us;
 use crate::runtime::timers::Timers;
 use kq::config::BrokerSettings;
@@ -28,6 +30,7 @@ use rustix::event::epoll::{self, EventFlags};
 use rustix::fd::OwnedFd;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 /// The bytes of new frames at which reading pauses, so that they are processed while they are in the CPU's cache.
 const RECEIVED_BYTES_MAX: usize = 256 * 1024;
@@ -67,6 +70,9 @@ struct Context {
     received: (usize, usize),
     /// Connections with a ready response or a changed state.
     dirty: Vec<ConnId>,
+    /// The same for readers, oldest first.
+    dirty_readers: VecDeque<ConnId>,
+    pass_started: Instant,
     /// Connections whose next request is large and waits for the budget, oldest first.
     memory_waiters: VecDeque<ConnId>,
     /// Connections that wait until their earlier requests are written.
@@ -102,6 +108,8 @@ impl Processor {
             events: Vec::new(),
             received: (0, 0),
             dirty: Vec::new(),
+            dirty_readers: VecDeque::new(),
+            pass_started: Instant::now(),
             memory_waiters: VecDeque::new(),
             pushed_back: Vec::new(),
             leaving: Vec::new(),
@@ -119,6 +127,9 @@ impl Processor {
     /// How long the driver may wait for epoll.
     pub fn timeout_ms(&self) -> Option<Millis> {
         let cx = &self.cx;
+        if !cx.dirty_readers.is_empty() {
+            return Some(0);
+        }
         let poll = (!cx.memory_waiters.is_empty() || !cx.pushed_back.is_empty()).then_some(MEMORY_POLL_MS);
         cx.timers.next().map(|at| (at - cx.now).max(0)).into_iter().chain(poll).min()
     }
@@ -127,6 +138,7 @@ impl Processor {
     pub fn begin_pass(&mut self) {
         let Processor { connections, cx, .. } = self;
         cx.now = now_ms();
+        cx.pass_started = Instant::now();
         if cx.place != Place::Thread {
             cx.load.update(cx.now);
         }
@@ -200,7 +212,7 @@ impl Processor {
         }
     }
 
-    /// Writes the ready responses, resumes the connections that may continue, and updates epoll.
+    /// Writes the ready responses, resumes the connections that may continue, and updates epoll. Readers are left out.
     pub fn flush(&mut self) {
         let Processor { connections, cx, .. } = self;
         while !cx.memory_waiters.is_empty()
@@ -219,6 +231,24 @@ impl Processor {
                 link.flush(cx);
             }
         }
+    }
+
+    /// Does the same for as many readers as the pass has time for. Returns whether there were any.
+    pub fn flush_readers(&mut self) -> bool {
+        let Processor { connections, cx, .. } = self;
+        if cx.dirty_readers.is_empty() {
+            return false;
+        }
+        let end = end_of_turns(cx.pass_started);
+        while let Some(id) = cx.dirty_readers.pop_front() {
+            if let Some(link) = connections.get_mut(&id) {
+                link.flush(cx);
+            }
+            if Instant::now() >= end {
+                break;
+            }
+        }
+        true
     }
 
     /// Gives up a connection, which another processor may then adopt.

@@ -109,6 +109,9 @@ fn run(
             events.post_all(processor.take_events().map(Ok));
         }
         processor.flush();
+        if processor.flush_readers() {
+            processor.flush();
+        }
         events.post_all(processor.take_events().map(Ok));
     }
 }

@@ -1,0 +1,70 @@
+//! Gives readers their turns, at the end of each pass.
+//!
+//! A connection whose oldest request [only reads](kq::api::is_read_api) waits here with all its later requests. Its turn runs
+//! that request and the writes that follow it. Such turns alternate with those of the core's delayed reads.
+
+use super::EventLoop;
+use super::requests::{Staged, Turn};
+use crate::net::read_budget::end_of_turns;
+use kq::engine::Input;
+use kq::types::ConnId;
+use std::collections::{HashMap, VecDeque};
+use std::time::Instant;
+
+#[derive(Default)]
+pub(super) struct ReaderQueue {
+    order: VecDeque<ConnId>,
+    /// Oldest first.
+    requests: HashMap<ConnId, Vec<Staged>>,
+}
+
+impl ReaderQueue {
+    pub fn contains(&self, conn: ConnId) -> bool {
+        !self.order.is_empty() && self.requests.contains_key(&conn)
+    }
+
+    pub fn push(&mut self, conn: ConnId, staged: Staged) {
+        let requests = self.requests.entry(conn).or_default();
+        if requests.is_empty() {
+            self.order.push_back(conn);
+        }
+        requests.push(staged);
+    }
+
+    fn pop(&mut self) -> Option<(ConnId, Vec<Staged>)> {
+        let conn = self.order.pop_front()?;
+        Some((conn, self.requests.remove(&conn).expect("a connection in the queue has requests")))
+    }
+}
+
+impl EventLoop {
+    pub(super) fn has_due_readers(&self) -> bool {
+        !self.readers.order.is_empty() || self.node.status().has_due_readers()
+    }
+
+    pub(super) fn serve_readers(&mut self, pass_started: Instant) {
+        if !self.has_due_readers() {
+            return;
+        }
+        // What the others have caused leaves first.
+        self.poll_peers();
+        self.executor.network.flush();
+
+        let end = end_of_turns(pass_started);
+        self.executor.shared_ranges.begin();
+        loop {
+            if self.node.status().has_due_readers() {
+                self.step(Input::ReaderTurn);
+            }
+            if let Some((conn, mut requests)) = self.readers.pop()
+                && self.executor.connections.peek(conn).is_some_and(|client| !client.is_closing)
+            {
+                self.run_requests(&mut requests, Turn::OfReader);
+            }
+            if !self.has_due_readers() || Instant::now() >= end {
+                break;
+            }
+        }
+        self.executor.shared_ranges.end();
+    }
+}
