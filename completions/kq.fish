@@ -3354,6 +3354,9 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l row -d 'Run only this row (benchmark); may be repeated [default: all but the day rows]' -r -f -a "steady-1\t''
 steady-100\t''
 steady-1000\t''
+tail-1\t''
+tail-30\t''
+tail-300\t''
 full-tool-3\t''
 full-tool-30\t''
 full-16k-1\t''
@@ -3435,7 +3438,7 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l only -d 'Measure only this broker' -r -f -a "kqd\t'kq\'s broker'
 kafka\t'Apache Kafka'"
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l rounds -d 'Number of runs per row and broker' -r
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l seconds -d 'Duration of each run in seconds. Above about 4, disk throughput affects the results [default: 3, or 20 for the steady, full and tools rows of a comparison]' -r
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l seconds -d 'Duration of each run in seconds. Above about 4, disk throughput affects the results [default: 3, or 20 for the steady, light, tail, full and tools rows of a comparison]' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-seconds -d 'Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles; for kqd it is capped at 1 second' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-max-seconds -d 'Stop repeating Kafka\'s warm-up load after this many seconds' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l warm-bytes -d 'Maximum bytes to write and delete before each run, to pre-fault the memory used by the page cache' -r
@@ -3443,7 +3446,7 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l kqd -d 'kqd binary to measure [default: the kqd built into kq]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l broker-dir -d 'With --brokers 3, the directory for one broker\'s data; give it three times for a disk each [default: --data-dir]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l day-scale -d 'Size of the data in the day rows, from 0.01 to 1 [default: 1]' -r
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l python -d 'Python with the confluent-kafka package, for the steady and syncs rows [env: KQ_PYTHON] [default: python3]' -r -F
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l python -d 'Python with the confluent-kafka package, for the steady, light, tail and syncs rows [env: KQ_PYTHON] [default: python3]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l kafka-jars -d 'Directory with the Apache Kafka jars [env: KAFKA_JARS] [default: the cache directory of tests/run]' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l bare-server -d 'Also run the rows tiny, 16k-16 and 1m-4 on this build of tests/bench/bare_server.c, and compare kqd with it' -r -F
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from compare" -l svg -d 'Write an SVG chart of the results to this file' -r -F
@@ -3469,7 +3472,7 @@ complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l record-size -d 'Size of each record value in bytes' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l records-per-batch -d 'Records per request' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l rounds -d 'Number of runs per point' -r
-complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l seconds -d 'Duration of each run in seconds. Above about 4, disk throughput affects the results [default: 3, or 20 for the steady, full and tools rows of a comparison]' -r
+complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l seconds -d 'Duration of each run in seconds. Above about 4, disk throughput affects the results [default: 3, or 20 for the steady, light, tail, full and tools rows of a comparison]' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-seconds -d 'Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles; for kqd it is capped at 1 second' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-max-seconds -d 'Stop repeating Kafka\'s warm-up load after this many seconds' -r
 complete -c kq -n "__fish_kq_using_subcommand bench; and __fish_seen_subcommand_from curves" -l warm-bytes -d 'Maximum bytes to write and delete before each run, to pre-fault the memory used by the page cache' -r

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 #[derive(clap::Args)]
 struct RunFlags {
     /// Duration of each run in seconds. Above about 4, disk throughput affects the results [default: 3, or 20 for the
-    /// steady, full and tools rows of a comparison]
+    /// steady, light, tail, full and tools rows of a comparison]
     #[arg(long, value_name = "S", value_parser = positive)]
     seconds: Option<f64>,
     /// Seconds of unmeasured warm-up load for each workload. For Kafka it is repeated until JIT compilation settles;

@@ -138,6 +138,8 @@ pub enum Workload {
     KilledAfterAppends(u32),
     /// Keyed records at a fixed rate through librdkafka, over the given number of partitions.
     Steady(u32),
+    /// Groups of one librdkafka consumer follow the end of a topic.
+    Tail { groups: u32, partitions: u32, records_per_sec: u32 },
     /// Full load on the given number of partitions, until all records are on disk.
     Volume(VolumeLoad, u32),
     /// The given number of members join one group.
@@ -176,6 +178,7 @@ impl Workload {
             | Workload::ConsumerTool(..)
             | Workload::GroupJoin(_)
             | Workload::GroupCommits(..)
+            | Workload::Tail { .. }
             | Workload::TopicList => &[Preset::PageCache],
             Workload::OpenLoop(_) => &[Preset::PageCache, Preset::Synced],
             Workload::Produce(_, Durability::Synced) | Workload::Transactions(_) | Workload::Share(_) => {

@@ -114,6 +114,12 @@ pub(crate) const fn steady_row(
     Row { headline: &[P99, DiskWritesPerSec, DiskBytesPerByte], ..row(name, about, work, targets) }
 }
 
+/// A row in which groups follow the end of a topic. Its latencies are the writer's.
+const fn tail_row(name: &'static str, about: &'static str, groups: u32, records_per_sec: u32) -> Row {
+    let work = Workload::Tail { groups, partitions: 6, records_per_sec };
+    Row { headline: &[P50], ..row(name, about, work, &[(SteadyCpu, AtMost(0.33)), (P99, AtMost(1.0))]) }
+}
+
 /// A row that compares the brokers' defaults under full load.
 const fn full_row(name: &'static str, about: &'static str, work: Workload, targets: &'static [(Measure, Goal)]) -> Row {
     Row { headline: &[MbPerSec, DiskBytesPerByte], ..row(name, about, work, targets) }
@@ -139,6 +145,9 @@ pub const ROWS: &[Row] = &[
         Workload::Steady(MANY),
         STEADY_TARGETS,
     ),
+    tail_row("tail-1", "1 librdkafka group at the end of 6 partitions, 500 records/s of 1 KB, page cache", 1, 500),
+    tail_row("tail-30", "30 librdkafka groups at the end of 6 partitions, 100 records/s of 1 KB, page cache", 30, 100),
+    tail_row("tail-300", "300 librdkafka groups at the end of 6 partitions, 20 records/s of 1 KB, page cache", 300, 20),
     full_row(
         "full-tool-3",
         "default settings, Kafka's ProducerPerformance, 1 KB records, 3 partitions",

@@ -1,4 +1,4 @@
-//! The `steady` rows: keyed records at a fixed rate, from a librdkafka producer to a librdkafka consumer.
+//! The `steady`, `light` and `tail` rows: records at a fixed rate, from a librdkafka producer to librdkafka consumers.
 
 use super::bench::Bench;
 use super::broker::cannot_write;
@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
 
-const SCRIPT: &str = include_str!("steady.py");
 /// The rate of the rows that name no other.
 pub(super) const RECORDS_PER_SEC: u32 = 3_000;
 const RECORD_BYTES: u32 = 1_024;
@@ -24,6 +23,15 @@ const RECORD_BYTES: u32 = 1_024;
 const GRACE_PERIOD: Duration = Duration::from_secs(180);
 /// Duration of the unmeasured run that makes the brokers create every partition's files.
 const FIRST_RUN_SECONDS: f64 = 0.1;
+
+/// Who reads the records.
+#[derive(Clone, Copy)]
+pub(crate) enum Readers {
+    /// The latency is from the producer to the consumer.
+    One,
+    /// This many groups with one consumer each. The latency is the producer's.
+    Groups(u32),
+}
 
 /// Checks that the script can run.
 ///
@@ -53,10 +61,11 @@ pub(crate) fn sample(
     brokers: &dyn LoadTarget,
     partitions: u32,
     records_per_sec: u32,
+    readers: Readers,
     is_warm: bool,
 ) -> Result<Sample, Failure> {
     with_new_topic(bench, brokers, partitions, |topic| {
-        let load = |seconds: f64| run_script(bench, brokers, topic, records_per_sec, seconds);
+        let load = |seconds: f64| run_script(bench, brokers, topic, records_per_sec, readers, seconds);
         load(FIRST_RUN_SECONDS)?;
         if !is_warm {
             warm_up(bench, brokers, load)?;
@@ -72,16 +81,22 @@ fn run_script(
     brokers: &dyn LoadTarget,
     topic: &str,
     records_per_sec: u32,
+    readers: Readers,
     seconds: f64,
 ) -> Result<Sample, Failure> {
     let script = bench.work.join("steady.py");
-    std::fs::write(&script, SCRIPT).map_err(cannot_write(&script))?;
+    let (source, groups) = match readers {
+        Readers::One => (include_str!("steady.py"), None),
+        Readers::Groups(groups) => (include_str!("tail.py"), Some(groups.to_string())),
+    };
+    std::fs::write(&script, source).map_err(cannot_write(&script))?;
     let ends = end_offsets(&mut client(brokers.bootstrap())?, topic)?;
     let counter = KernelCounter::new(bench, &brokers.process_ids());
     let mut command =
         counter.as_ref().map_or_else(|| Command::new(&bench.python), |it| it.command(bench.python.as_ref()));
     command.arg(&script).arg(brokers.bootstrap()).arg(topic);
     command.args([records_per_sec.to_string(), RECORD_BYTES.to_string(), seconds.to_string(), json!(ends).to_string()]);
+    command.args(groups);
     let timeout = Duration::from_secs_f64(seconds) + GRACE_PERIOD;
     let ((ended, cpu), writes) =
         count_writes(bench, || measure_cpu(brokers, || run(&mut command, timeout, &bench.stop)))?;

@@ -105,7 +105,12 @@ pub fn sample(
             turn(&|broker| measure_fetch(bench, broker, &FILL, bytes, connections).map(Some))
         }
         Workload::Steady(partitions) => turn(&|broker| {
-            steady::sample(bench, broker, partitions, steady::RECORDS_PER_SEC, broker.previous.is_some()).map(Some)
+            let is_warm = broker.previous.is_some();
+            steady::sample(bench, broker, partitions, steady::RECORDS_PER_SEC, steady::Readers::One, is_warm).map(Some)
+        }),
+        Workload::Tail { groups, partitions, records_per_sec } => turn(&|broker| {
+            let readers = steady::Readers::Groups(groups);
+            steady::sample(bench, broker, partitions, records_per_sec, readers, broker.previous.is_some()).map(Some)
         }),
         Workload::Volume(load, partitions) => turn(&|broker| volume::sample(bench, broker, load, partitions).map(Some)),
         Workload::ColdRead(plan) => turn(&|broker| measure_cold_read(bench, broker, &plan).map(Some)),

@@ -38,7 +38,7 @@ pub struct Args {
     /// Size of the data in the day rows, from 0.01 to 1 [default: 1]
     #[arg(long, value_name = "FACTOR", value_parser = scale)]
     pub(super) day_scale: Option<f64>,
-    /// Python with the confluent-kafka package, for the steady and syncs rows [env: KQ_PYTHON] [default: python3]
+    /// Python with the confluent-kafka package, for the steady, light, tail and syncs rows [env: KQ_PYTHON] [default: python3]
     #[arg(long, value_name = "FILE")]
     pub python: Option<PathBuf>,
     /// Directory with the Apache Kafka jars [env: KAFKA_JARS] [default: the cache directory of tests/run]

@@ -129,7 +129,10 @@ fn run_row(
     let mut kqd: Vec<Sample> = Vec::new();
     let mut kafka: Vec<Sample> = Vec::new();
     let mut notes: Vec<String> = Vec::new();
-    let is_steady = matches!(row.work, Workload::Steady(_) | Workload::Cluster(ClusterWorkload::Steady { .. }));
+    let is_steady = matches!(
+        row.work,
+        Workload::Steady(_) | Workload::Tail { .. } | Workload::Cluster(ClusterWorkload::Steady { .. })
+    );
     if (is_steady || row.work == Workload::Cluster(ClusterWorkload::Syncs))
         && let Err(failure) = steady::require_client(bench)
     {

@@ -103,7 +103,7 @@ pub fn sample(
                 Some(warm) => (warm.cluster, warm.load == WarmLoad::Steady),
                 None => (LocalCluster::start(bench, kind, Durability::Defaults, cores)?, false),
             };
-            let sample = steady::sample(bench, &cluster, partitions, records_per_sec, is_warm)?;
+            let sample = steady::sample(bench, &cluster, partitions, records_per_sec, steady::Readers::One, is_warm)?;
             if kind == Kind::Kafka {
                 *jvms = Some(WarmCluster { cluster, load: WarmLoad::Steady, sample: sample.clone() });
             }
