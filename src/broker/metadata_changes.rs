@@ -117,8 +117,11 @@ impl BatchChanges {
             let reason = match self.removal_reason(image, old, r, old.leader) {
                 Some(reason) => reason,
                 None if old.leader == NO_LEADER => format!("broker {leader} is available"),
-                None if !isr.contains(&old.leader) => format!("broker {} cannot write its log", old.leader),
-                None => "preferred leader election".to_owned(),
+                None if !isr.contains(&old.leader) => {
+                    format!("broker {} cannot write its log, or not fast enough", old.leader)
+                }
+                None if old.replicas.first() == Some(&leader) => "preferred leader election".to_owned(),
+                None => format!("broker {} has handed the partition over", old.leader),
             };
             state.log_change(Change::info("leader changed", &name, &reason), |line| {
                 partition(line).field("from", old.leader).field("to", leader).field("epoch", old.leader_epoch + 1)
@@ -128,8 +131,10 @@ impl BatchChanges {
         if let Some(&removed) = old.isr.iter().find(|id| !isr.contains(id)) {
             counters.isr_shrinks += u64::from(leader == state.node);
             let reason = self.removal_reason(image, old, r, removed).unwrap_or_else(|| match removed == old.leader {
-                true => format!("broker {removed} cannot write its log"),
-                false => format!("broker {removed} lags by more than replica.lag.time.max.ms or cannot write its log"),
+                true => format!("broker {removed} cannot write its log, or not fast enough"),
+                false => format!(
+                    "broker {removed} lags by more than replica.lag.time.max.ms, or its disk is failing or too slow"
+                ),
             });
             state.log_change(Change::info("ISR shrunk", &name, &reason), isr_fields);
         }

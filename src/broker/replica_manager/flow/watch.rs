@@ -9,6 +9,7 @@ use crate::broker::context::{Cx, Event, NodeState};
 use crate::broker::replica_manager::{HostedReplica, ReplicaManager};
 use crate::collections::{CollectMap, SmallMap};
 use crate::flow::{Replicated, Scope, Tuning};
+use crate::meta::ResourceType;
 use crate::replica::{Leader, Reached};
 use crate::types::{LogId, Millis, NodeId, Offset};
 use std::collections::BTreeMap;
@@ -280,7 +281,6 @@ fn paced_replicas(state: &NodeState, hosted: &HostedReplica, leader: &Leader) ->
 /// Whether a replica is kept behind on purpose, so that producers would give way in vain.
 fn is_held_back(state: &NodeState, hosted: &HostedReplica, replica: Reached) -> bool {
     let name = &hosted.name;
-    let settings = &hosted.settings;
     let is_healing = || {
         let moves = &state.image.tables().healing_moves.get_or_default(&name.topic_id).moves;
         let is_new =
@@ -288,8 +288,17 @@ fn is_held_back(state: &NodeState, hosted: &HostedReplica, replica: Reached) -> 
         is_new && moves.contains_key(&name.partition)
     };
     !replica.is_awaited
-        && (settings.leader_throttled.has(name.partition, state.node)
-            || settings.follower_throttled.has(name.partition, replica.node)
-            || state.image.is_slow_broker(replica.node)
-            || is_healing())
+        && (is_throttled(state, hosted, replica.node) || state.image.is_slow_broker(replica.node) || is_healing())
+}
+
+/// A list of throttled replicas often outlives its reassignment, and means nothing without a rate.
+fn is_throttled(state: &NodeState, hosted: &HostedReplica, follower: NodeId) -> bool {
+    let rates = &state.settings.cluster.replica;
+    let partition = hosted.name.partition;
+    let has_follower_rate = || {
+        let own = state.image.overrides(ResourceType::Broker, &follower.to_string());
+        rates.follower_throttled_rate < i64::MAX || own.contains_key("follower.replication.throttled.rate")
+    };
+    (hosted.settings.leader_throttled.has(partition, state.node) && rates.leader_throttled_rate < i64::MAX)
+        || (hosted.settings.follower_throttled.has(partition, follower) && has_follower_rate())
 }
