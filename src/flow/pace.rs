@@ -1,7 +1,7 @@
 //! [`Pace`]: makes heavy producers give way to a broker that is behind with the records that have left the window.
 //!
 //! A broker that falls half a second behind gets a credit, which appends use up and its syncs return. Producers wait while it
-//! is used up. If that lasts, or the broker has to catch up, they get half of their rate. A broker that does not gain even
+//! is used up. If that lasts, they get half of their rate, and during a catch-up half of the broker's. A broker that does not gain even
 //! then holds back only the partitions whose commits wait for it, and one that makes no progress holds back none.
 
 use super::rate::Rate;
@@ -88,6 +88,9 @@ impl Pace {
             (Scope::None, 0)
         } else if does_credit_suffice && !found.is_catching_up {
             (Scope::All, 0)
+        } else if may_gain && found.is_catching_up {
+            // Once the broker is back, producers cannot be faster than it. Half of a higher rate would leave it too little.
+            (Scope::All, (self.offered.bytes * 2 / 3).max(self.stored.bytes).max(tuning.floor_bytes) / 2)
         } else if may_gain {
             (Scope::All, self.offered.bytes.max(self.stored.bytes).max(tuning.floor_bytes) / 2)
         } else {
@@ -107,6 +110,11 @@ impl Pace {
             self.credit_since.get_or_insert(now);
         }
         let Some(credit_since) = self.credit_since else { return };
+        if found.is_catching_up && now > self.progress_due_at {
+            // The broker may be down. Whether it gains shows only once it runs, and producers give way.
+            self.overdrawn_since = Some(now);
+            return;
+        }
         if found.is_catching_up || found.counted_lag() > credit {
             self.overdrawn_since.get_or_insert(now);
             return;
@@ -118,9 +126,9 @@ impl Pace {
     }
 
     /// A catch-up may last for hours, and a heavy producer may begin at any time in it. So producers run freely for a period
-    /// when they first wait, and again now and then.
+    /// when they first wait, and again once a minute. Each time costs the broker a few seconds of its gain.
     fn is_probing(&self, now: Millis, tuning: &Tuning) -> bool {
-        self.waits.is_some_and(|(first_at, _)| (now - first_at) % tuning.load_span_ms() < tuning.period_ms)
+        self.waits.is_some_and(|(first_at, _)| (now - first_at) % tuning.memory_ms < tuning.period_ms)
     }
 
     fn note_wait(&mut self, now: Millis, tuning: &Tuning) {
@@ -148,7 +156,7 @@ impl Pace {
         // Other leaders give way too. A producer that waits for them seems slower here, so the rate must not fall. One that
         // does not gets their share in the later probes, so only half of it counts.
         let is_giving_way = self.scope == Scope::All || self.is_probing(now, tuning);
-        let is_later_probe = self.waits.is_some_and(|(first_at, _)| now - first_at >= tuning.load_span_ms());
+        let is_later_probe = self.waits.is_some_and(|(first_at, _)| now - first_at >= tuning.memory_ms);
         let before = self.offered.bytes;
         self.offered.add(
             if is_later_probe { found.released / 2 } else { found.released },
@@ -284,9 +292,9 @@ mod tests {
     }
 
     #[test]
-    fn a_producer_that_begins_during_a_catch_up_keeps_over_a_third_of_its_rate() {
+    fn a_producer_that_begins_during_a_catch_up_keeps_half_of_the_brokers_rate() {
         let (rate, _) = run(20, 10_000 * MB, 50);
-        assert!((11..=17).contains(&rate), "{rate} MB/s");
+        assert!((10..=17).contains(&rate), "{rate} MB/s");
     }
 
     #[test]
@@ -297,6 +305,16 @@ mod tests {
         assert_eq!(pace.scope(), Scope::All);
         pace.update(2 * TUNING.queue_ms + TUNING.lasting_ms, Replicated { stored: 0, ..found }, TUNING);
         assert_eq!(pace.scope(), Scope::None);
+    }
+
+    #[test]
+    fn producers_give_way_to_a_broker_that_returns_however_long_it_was_down() {
+        let mut pace = Pace { offered: Rate { bytes: 30 * MB }, ..Pace::default() };
+        let down = Replicated { released: 4_500_000, stored: 0, lag: 500 * MB, is_late: true, is_catching_up: true };
+        (1..100).for_each(|scan| pace.update(scan * TUNING.queue_ms, down, TUNING));
+        assert_eq!(pace.scope(), Scope::None);
+        pace.update(100 * TUNING.queue_ms, Replicated { stored: MB, ..down }, TUNING);
+        assert_eq!(pace.scope(), Scope::All);
     }
 
     #[test]
