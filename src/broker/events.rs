@@ -3,6 +3,7 @@
 use super::cluster::NodeView;
 use super::context::Event;
 use super::continuation::ControllerCall;
+use super::fetch::LogChange;
 use super::purgatory::{Callback, Waiting};
 use super::{Broker, cx, write_markers};
 use crate::event::{DisconnectReason, Level, QueryResult, StorageQuery};
@@ -65,9 +66,9 @@ impl Broker {
                 self.fetch.followers.schedule_follower_wakeups(cx!(self, out), log, appended);
             }
             Event::FollowerCommitted(log) => self.mark_consumers_due(log),
-            Event::ReplicaChanged(log) => self.fetch.consumers.mark_changed(log, None, &mut self.readers),
+            Event::ReplicaChanged(log) => self.fetch.consumers.on_change(log, LogChange::Other, &mut self.readers),
             Event::LeaderLost(log) => {
-                self.fetch.consumers.mark_changed(log, None, &mut self.readers);
+                self.fetch.consumers.on_change(log, LogChange::Other, &mut self.readers);
                 self.mirror_inbox.mark_changed();
                 self.groups.on_leader_lost(cx!(self, out), log);
                 self.txns.on_leader_lost(cx!(self, out), log);
@@ -83,7 +84,7 @@ impl Broker {
             }
             Event::DamageSuspected(log, offsets) => self.repairs.suspect(cx!(self, out), log, offsets),
             Event::LogStartAdvanced { log, is_awaited } => {
-                self.fetch.consumers.mark_changed(log, None, &mut self.readers);
+                self.fetch.consumers.on_change(log, LogChange::Other, &mut self.readers);
                 self.share_partitions.on_log_changed(cx!(self, out), &mut self.replicas, log);
                 self.fetch.followers.mark_follower_fetches_due(log);
                 if is_awaited {
@@ -169,10 +170,15 @@ impl Broker {
     }
 
     fn mark_consumers_due(&mut self, log: LogId) {
-        if self.fetch.consumers.is_watched(log) {
-            let appended_bytes = self.replicas.hosted(log).map(|hosted| hosted.appended_bytes.total());
-            self.fetch.consumers.mark_changed(log, appended_bytes, &mut self.readers);
+        if !self.fetch.consumers.is_watched(log) {
+            return;
         }
+        let open = self.replicas.hosted(log).and_then(|hosted| Some((hosted, hosted.open_replica()?.0)));
+        let change = open.map_or(LogChange::Other, |(hosted, replica)| LogChange::Commit {
+            appended_bytes: hosted.appended_bytes.total(),
+            last_stable: replica.last_stable_offset(),
+        });
+        self.fetch.consumers.on_change(log, change, &mut self.readers);
     }
 
     fn on_dir_health(&mut self, dir: usize, out: &mut Vec<Effect<'_>>) {

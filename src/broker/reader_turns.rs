@@ -1,14 +1,17 @@
 //! [`ReaderTurns`]: the delayed reads that can continue, in the order in which they became due.
 //!
-//! A commit may wake thousands of them. It only queues them, and the driver serves them one at a time, as its budget allows.
+//! A commit may wake thousands of them. It only queues the work, and the driver serves one reader at a time, as its budget allows.
 
 use super::purgatory::{Callback, Token, Waiting, WakeReason};
 use super::{Broker, cx};
 use crate::step::Effect;
+use crate::types::LogId;
 use std::collections::VecDeque;
 
 #[derive(Debug)]
 pub(crate) enum ReaderTask {
+    /// A log that has changed, and has many fetches to mark.
+    Log(LogId),
     /// A fetch in the purgatory, unless it has expired since.
     Woken(Token),
     /// A fetch whose time is up.
@@ -40,6 +43,7 @@ impl Broker {
     pub(super) fn serve_reader(&mut self, out: &mut Vec<Effect<'_>>) {
         match self.readers.queue.pop_front() {
             None => {}
+            Some(ReaderTask::Log(log)) => self.fetch.consumers.mark_pending(log, &mut self.readers),
             Some(ReaderTask::Woken(token)) => {
                 if let Some(Waiting::Fetch { operation }) = self.purgatory.take(token) {
                     operation.complete(self, WakeReason::Grown, out);

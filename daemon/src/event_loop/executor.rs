@@ -17,6 +17,7 @@ use crate::net::network::Network;
 use crate::net::outbound::{FilePart, Part, SENDFILE_BYTES_MIN};
 use crate::net::peers::Peers;
 use crate::net::processor::Action;
+use crate::net::unsent::UnsentBytes;
 use crate::remote::RemoteWorkers;
 use crate::runtime::mailbox::Mailbox;
 use crate::runtime::thread_pool::ThreadPool;
@@ -386,6 +387,10 @@ impl EffectExecutor {
 
     fn file_part(&mut self, range: &FileRange) -> Result<Part, String> {
         let mut loaded = self.storage.take_loaded(range);
+        if UnsentBytes::are_too_many() {
+            // Clients are not reading their responses, and a range of a file takes no memory.
+            return Ok(Part::File(FilePart::of(self.storage.file_of(range)?, range)));
+        }
         // The pages of a larger range are shared by sendfile.
         if u64::from(range.len) < SENDFILE_BYTES_MIN {
             let load =

@@ -31,6 +31,15 @@ impl ReaderQueue {
         requests.push(staged);
     }
 
+    /// Takes the requests of a connection, if one of them is not a read.
+    fn take_with_write(&mut self, conn: ConnId) -> Option<Vec<Staged>> {
+        if !self.requests.get(&conn)?.iter().any(Staged::has_write) {
+            return None;
+        }
+        self.order.retain(|other| *other != conn);
+        self.requests.remove(&conn)
+    }
+
     fn pop(&mut self) -> Option<(ConnId, Vec<Staged>)> {
         let conn = self.order.pop_front()?;
         Some((conn, self.requests.remove(&conn).expect("a connection in the queue has requests")))
@@ -40,6 +49,21 @@ impl ReaderQueue {
 impl EventLoop {
     pub(super) fn has_due_readers(&self) -> bool {
         !self.readers.order.is_empty() || self.node.status().has_due_readers()
+    }
+
+    /// Runs the writes of closed connections without waiting for their turns, because their clients may write on new ones.
+    pub(super) fn finish_writes_of_closed(&mut self) {
+        for conn in self.disconnected.clone() {
+            while let Some(requests) = self.readers.take_with_write(conn) {
+                self.run_turn(conn, requests);
+            }
+        }
+    }
+
+    fn run_turn(&mut self, conn: ConnId, mut requests: Vec<Staged>) {
+        if self.executor.connections.peek(conn).is_some_and(|client| !client.is_closing) {
+            self.run_requests(&mut requests, Turn::OfReader);
+        }
     }
 
     pub(super) fn serve_readers(&mut self, pass_started: Instant) {
@@ -56,10 +80,8 @@ impl EventLoop {
             if self.node.status().has_due_readers() {
                 self.step(Input::ReaderTurn);
             }
-            if let Some((conn, mut requests)) = self.readers.pop()
-                && self.executor.connections.peek(conn).is_some_and(|client| !client.is_closing)
-            {
-                self.run_requests(&mut requests, Turn::OfReader);
+            if let Some((conn, requests)) = self.readers.pop() {
+                self.run_turn(conn, requests);
             }
             if !self.has_due_readers() || Instant::now() >= end {
                 break;

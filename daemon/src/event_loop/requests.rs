@@ -5,7 +5,7 @@
 //! [their turn](super::readers).
 
 use super::EventLoop;
-use super::slow_steps::StepTimer;
+use super::slow_steps::{StepTimer, TURN_MS};
 use crate::logging::{self, LogLimit};
 use crate::net::admission::Admission;
 use crate::net::peers::is_peer;
@@ -39,6 +39,10 @@ pub(super) struct Staged {
 }
 
 impl Staged {
+    pub fn has_write(&self) -> bool {
+        self.frames.frames.iter().any(|frame| !self.is_read(frame))
+    }
+
     fn is_read(&self, frame: &Frame) -> bool {
         let key = self.frames.bytes(frame).first_chunk().map(|key| i16::from_be_bytes(*key));
         self.may_be_reader && key.is_some_and(is_read_api)
@@ -55,15 +59,17 @@ pub(super) enum Turn {
 }
 
 impl EventLoop {
-    /// Handles the events of the network threads, and reads the ready connections of the loop's own processor.
+    /// Handles the events of the network threads, and reads the ready connections of the loop's own processor for one turn.
     pub(super) fn receive(&mut self) {
         let mut events = std::mem::take(&mut self.network_events);
         let has_backlog = !self.backlog.is_empty();
+        let started = Instant::now();
         loop {
             let has_more = self.executor.network.receive(&mut events);
             events.drain(..).for_each(|event| self.handle_network_event(event));
             self.run_stage();
-            if !has_more {
+            self.finish_writes_of_closed();
+            if !has_more || !self.backlog.is_empty() || started.elapsed().as_millis() >= TURN_MS as u128 {
                 break;
             }
             // These clients can prepare their next requests while the others are read.

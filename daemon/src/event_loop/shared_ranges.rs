@@ -5,10 +5,14 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
+/// The bytes that one pass copies. Further ranges are left to the limits of their connections.
+const COPIED_BYTES_MAX: u32 = 1 << 20;
+
 /// It is active only during the readers' turns, in which no log changes other than by an append.
 #[derive(Default)]
 pub(super) struct SharedRanges {
     is_active: bool,
+    copied_bytes: u32,
     /// A range has no copy until a second response has it, so that a lone consumer costs no more than its own read.
     copies: HashMap<(LogId, Offset, u64, u32), Option<Arc<[u8]>>>,
 }
@@ -20,6 +24,7 @@ impl SharedRanges {
 
     pub fn end(&mut self) {
         self.is_active = false;
+        self.copied_bytes = 0;
         self.copies.clear();
     }
 
@@ -31,7 +36,8 @@ impl SharedRanges {
         match self.copies.entry((range.log, range.segment, range.position, range.len)) {
             Entry::Vacant(entry) => entry.insert(None).clone(),
             Entry::Occupied(mut entry) => {
-                if entry.get().is_none() {
+                if entry.get().is_none() && self.copied_bytes < COPIED_BYTES_MAX {
+                    self.copied_bytes += range.len;
                     entry.insert(load().map(Arc::from));
                 }
                 entry.get().clone()

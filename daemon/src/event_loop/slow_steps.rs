@@ -11,7 +11,7 @@ use rustix::time::{ClockId, clock_gettime};
 const SLOW_MS: Millis = 100;
 
 /// The time after which the remaining requests of clients wait for the next turn.
-const TURN_MS: Millis = 10;
+pub(super) const TURN_MS: Millis = 10;
 
 static SLOW_STEPS: LogLimit = LogLimit::new();
 

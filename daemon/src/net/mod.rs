@@ -17,4 +17,4 @@ pub mod read_budget;
 #[cfg(test)]
 mod tls_tests;
 pub mod transport;
-mod unsent;
+pub mod unsent;

@@ -6,7 +6,7 @@ use super::replica::{diverging, replica_for};
 use super::{EpochEndOffset, Fetch, PartitionData, aborted, remote};
 use crate::api::Api;
 use crate::broker::clients::{NOTE_INTERVAL_MS, Role};
-use crate::broker::{Access, Broker, Offsets, PartitionKey};
+use crate::broker::{Access, Baseline, Broker, Offsets, PartitionKey};
 use crate::error::ErrorCode;
 use crate::event::Read;
 use crate::replica::ReplicaView;
@@ -26,8 +26,7 @@ pub(super) struct PartitionPlan {
     /// The result depends on whether this node is still the leader.
     pub needs_leader_check: bool,
     generation: u32,
-    /// The log's appended bytes that the plan covers, if they are known.
-    counted_bytes: Option<u64>,
+    baseline: Baseline,
     /// The partition has only its offsets to report, until its log or the view version changes.
     is_quiet: bool,
 }
@@ -42,7 +41,7 @@ impl PartitionPlan {
             log: None,
             needs_leader_check: false,
             generation: 0,
-            counted_bytes: None,
+            baseline: Baseline::Unknown,
             is_quiet: false,
         }
     }
@@ -86,7 +85,7 @@ impl PartitionPlan {
 /// Checks the partitions that are due, in the order in which they are read, and lets their logs mark them again.
 pub(super) fn check_due(broker: &mut Broker, fetch: &DelayedFetch) -> Vec<PartitionPlan> {
     let view_version = broker.view_version();
-    let (due, is_scan) = broker.fetch.consumers.set_mut(fetch.set).begin_attempt(broker.state.now, view_version);
+    let (due, is_scan) = broker.fetch.consumers.begin_attempt(broker.state.now, fetch.set, view_version);
     // A pending event may be a mark.
     if broker.state.checks_shortcuts && broker.events.is_empty() {
         assert_others_are_quiet(broker, fetch);
@@ -103,7 +102,7 @@ pub(super) fn check_due(broker: &mut Broker, fetch: &DelayedFetch) -> Vec<Partit
 
     for plan in &plans {
         if let Some(log) = plan.log {
-            broker.fetch.consumers.watch(fetch.set, plan.index, log, plan.counted_bytes);
+            broker.fetch.consumers.watch(fetch.set, plan.index, log, plan.baseline);
         }
     }
     note_topics(broker, fetch, topics, is_scan);
@@ -228,10 +227,10 @@ fn check(broker: &Broker, fetch: &DelayedFetch, topic: Result<Uuid, ErrorCode>, 
     });
     let hosted = broker.replicas.hosted(replica.log()).expect("the replica is hosted");
     let (read, remote) = if part.fetch_offset < replica.start() { (None, read) } else { (read, None) };
-    // The small marker of an open transaction releases all that has been committed since its start.
-    let counted_bytes = match upto < data.high_watermark {
-        true => None,
-        false => hosted.appended_bytes.committed(data.high_watermark, replica.end()),
+    let baseline = if fetch.options.is_committed_only && data.last_stable_offset < data.high_watermark {
+        Baseline::LastStable(data.last_stable_offset)
+    } else {
+        hosted.appended_bytes.committed(data.high_watermark, replica.end()).map_or(Baseline::Unknown, Baseline::Bytes)
     };
     let may_redirect = matches!(replica, ReplicaView::Leader(leader) if has_replica_in_rack(broker, fetch, leader));
     PartitionPlan {
@@ -239,7 +238,7 @@ fn check(broker: &Broker, fetch: &DelayedFetch, topic: Result<Uuid, ErrorCode>, 
         remote,
         log: Some(replica.log()),
         generation: hosted.generation,
-        counted_bytes,
+        baseline,
         is_quiet: read.is_none() && remote.is_none() && !may_redirect,
         ..PartitionPlan::without_read(index, data)
     }

@@ -1,7 +1,7 @@
 //! [`ConsumerFetches`]: the [partition sets](super::partition_set) of all consumers, their fetch sessions (KIP-227), and the
 //! sets that each log has to mark when it changes.
 
-use super::partition_set::{PartitionSet, ReadOptions};
+use super::partition_set::{Baseline, LogChange, PartitionSet, ReadOptions};
 use crate::broker::reader_turns::{ReaderTask, ReaderTurns};
 use crate::collections::LookupMap;
 use crate::error::ErrorCode;
@@ -13,6 +13,8 @@ use std::collections::BTreeSet;
 const EVICTION_AGE_MS: Millis = 120_000;
 /// Shorter lists of watchers are not searched for obsolete entries.
 const PURGED_WATCHERS_MIN: usize = 16;
+/// A log with more watchers marks them in a reader's turn, so that a write does not wait for that.
+const PROMPT_WATCHERS_MAX: usize = 8;
 
 /// A fetch's hold on its set. The next fetch in the session, the session's end and a disconnect all revoke it.
 #[derive(Clone, Copy, Debug)]
@@ -60,6 +62,8 @@ struct Watchers {
     list: Vec<Watcher>,
     /// The length after the last search for obsolete entries.
     purged_len: usize,
+    /// The change for which the list waits to be marked.
+    pending: Option<LogChange>,
 }
 
 #[derive(Debug)]
@@ -70,6 +74,8 @@ pub(crate) struct ConsumerFetches {
     by_session: LookupMap<i32, usize>,
     /// By the index of the log.
     watchers: Vec<Watchers>,
+    /// The number of logs that have a pending change.
+    pending_count: usize,
     /// Numbers claims and watchers.
     last_number: u64,
     session_count: usize,
@@ -109,6 +115,7 @@ impl ConsumerFetches {
             by_conn: BTreeSet::new(),
             by_session: LookupMap::default(),
             watchers: Vec::new(),
+            pending_count: 0,
             last_number: 0,
             session_count: 0,
             sessions_max,
@@ -275,11 +282,20 @@ impl ConsumerFetches {
         }
     }
 
-    /// Lets `log` mark a partition that has just been checked. `counted_bytes` are the log's bytes that the check has covered.
-    pub fn watch(&mut self, held: SetRef, index: usize, log: LogId, counted_bytes: Option<u64>) {
+    /// See [`PartitionSet::begin_attempt`]. The attempt includes the changes that wait for their turn.
+    pub fn begin_attempt(&mut self, now: Millis, held: SetRef, view_version: u64) -> (Vec<usize>, bool) {
+        let set = &mut self.entries[held.slot].as_mut().expect("the set is held").set;
+        if self.pending_count > 0 {
+            set.mark_logs(|log| self.watchers[log.0 as usize].pending.is_some());
+        }
+        set.begin_attempt(now, view_version)
+    }
+
+    /// Lets `log` mark a partition that has just been checked.
+    pub fn watch(&mut self, held: SetRef, index: usize, log: LogId, baseline: Baseline) {
         self.last_number += 1;
         let number = self.last_number;
-        if !self.set_mut(held).set_checked(index, log, counted_bytes, number) {
+        if !self.set_mut(held).set_checked(index, log, baseline, number) {
             return;
         }
 
@@ -299,19 +315,43 @@ impl ConsumerFetches {
         self.watchers.get(log.0 as usize).is_some_and(|watchers| !watchers.list.is_empty())
     }
 
-    /// Marks a log's partition as due in every set, and queues the fetches that may be complete. `appended_bytes` is the
-    /// log's count after a commit, and `None` after any other change.
-    pub fn mark_changed(&mut self, log: LogId, appended_bytes: Option<u64>, turns: &mut ReaderTurns) {
+    /// Has a log's partition marked in every set, now or in a turn of its own.
+    pub fn on_change(&mut self, log: LogId, change: LogChange, turns: &mut ReaderTurns) {
         let Some(watchers) = self.watchers.get_mut(log.0 as usize) else { return };
+        match watchers.pending {
+            Some(LogChange::Other) => {}
+            Some(LogChange::Commit { .. }) => watchers.pending = Some(change),
+            None if watchers.list.len() <= PROMPT_WATCHERS_MAX => self.mark_watchers(log, change, turns),
+            None => {
+                watchers.pending = Some(change);
+                self.pending_count += 1;
+                turns.push(ReaderTask::Log(log));
+            }
+        }
+    }
+
+    /// Marks the sets for a log whose turn has come.
+    pub fn mark_pending(&mut self, log: LogId, turns: &mut ReaderTurns) {
+        let change = self.watchers[log.0 as usize].pending.take().expect("a log in the queue has a change");
+        self.pending_count -= 1;
+        self.mark_watchers(log, change, turns);
+    }
+
+    /// Also queues the fetches that may be complete. One mark is enough for a session without a fetch, which may be abandoned.
+    fn mark_watchers(&mut self, log: LogId, change: LogChange, turns: &mut ReaderTurns) {
+        let watchers = &mut self.watchers[log.0 as usize];
         watchers.list.retain(|watcher| {
             if !is_valid(&self.entries, watcher) {
                 return false;
             }
             let entry = self.entries[watcher.slot as usize].as_mut().expect("the watcher is valid");
-            if let Some(token) = entry.set.mark_changed(watcher.index as usize, appended_bytes) {
+            if let Some(token) = entry.set.mark_changed(watcher.index as usize, change) {
                 turns.push(ReaderTask::Woken(token));
             }
-            true
+            if entry.claim.is_none() {
+                entry.set.unwatch(watcher.index as usize);
+            }
+            entry.claim.is_some()
         });
         watchers.purged_len = watchers.list.len();
     }
@@ -332,7 +372,7 @@ impl ConsumerFetches {
 
 #[cfg(test)]
 mod tests {
-    use super::super::partition_set::tests::set_of;
+    use super::super::partition_set::tests::{commit, set_of};
     use super::*;
 
     fn open(fetches: &mut ConsumerFetches, now: Millis, conn: u64) -> Option<i32> {
@@ -359,12 +399,46 @@ mod tests {
         assert!(open(&mut fetches, 240_002, 3).is_some());
     }
 
+    /// Begins a fetch that has found nothing in its only partition, which has the log 0.
+    fn begin_quiet(fetches: &mut ConsumerFetches) -> SetRef {
+        let held = fetches.begin(set_of(1, 1));
+        fetches.begin_attempt(0, held, 1);
+        fetches.watch(held, 0, LogId(0), Baseline::Bytes(0));
+        fetches.set_mut(held).end_attempt([(0, Default::default())].into_iter());
+        held
+    }
+
+    #[test]
+    fn many_watchers_are_marked_in_a_turn_but_an_earlier_attempt_misses_nothing() {
+        let mut fetches = ConsumerFetches::new(1, 7);
+        let mut turns = ReaderTurns::default();
+        let held: Vec<SetRef> = (0..100).map(|_| begin_quiet(&mut fetches)).collect();
+        fetches.on_change(LogId(0), commit(10), &mut turns);
+        assert_eq!(fetches.set(held[1]).arrived_bytes(), 0);
+        assert_eq!(fetches.begin_attempt(0, held[0], 1).0, [0]);
+
+        fetches.on_change(LogId(0), commit(30), &mut turns);
+        fetches.mark_pending(LogId(0), &mut turns);
+        assert_eq!(fetches.set(held[1]).arrived_bytes(), 30);
+    }
+
+    #[test]
+    fn an_abandoned_session_is_marked_only_once() {
+        let mut fetches = ConsumerFetches::new(1, 7);
+        let mut turns = ReaderTurns::default();
+        let held = begin_quiet(&mut fetches);
+        fetches.open_session(0, held, None, &mut turns).unwrap();
+        fetches.finish(0, held);
+        fetches.on_change(LogId(0), commit(10), &mut turns);
+        assert!(!fetches.is_watched(LogId(0)) && fetches.set(held).quiet_members().next().is_none());
+    }
+
     #[test]
     fn a_quiet_log_forgets_the_fetches_that_have_ended() {
         let mut fetches = ConsumerFetches::new(1, 7);
         for _ in 0..1_000 {
             let held = fetches.begin(set_of(1, 1));
-            fetches.watch(held, 0, LogId(3), Some(0));
+            fetches.watch(held, 0, LogId(3), Baseline::Unknown);
             fetches.finish(0, held);
         }
         assert!(fetches.watchers[3].list.len() <= PURGED_WATCHERS_MIN && fetches.entries.len() == 1);

@@ -16,7 +16,7 @@ pub use follower_sessions::{
     FetchPosition, FollowerFetchRequest, FollowerFetchSessions, PendingFetch, diverging_epoch, is_prefix_of_leader,
 };
 pub use partition_set::SessionPart;
-pub(crate) use partition_set::{Offsets, PartitionKey, PartitionSet, ReadOptions};
+pub(crate) use partition_set::{Baseline, LogChange, Offsets, PartitionKey, PartitionSet, ReadOptions};
 pub use replica_fetcher::{FetchPart, ReplicaFetcher, ResponseFreshness, SentFetch, SyncedPart};
 
 #[derive(Debug)]

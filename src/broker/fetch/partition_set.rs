@@ -64,6 +64,24 @@ enum Due {
     Checked,
 }
 
+/// What a commit has to bring before a partition has more records to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Baseline {
+    /// The log's appended bytes beyond this count are new.
+    Bytes(u64),
+    /// An open transaction begins here. Its small marker may release any amount, and no other commit releases anything.
+    LastStable(Offset),
+    /// Any commit may bring any amount.
+    Unknown,
+}
+
+/// How a log has changed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum LogChange {
+    Commit { appended_bytes: u64, last_stable: Offset },
+    Other,
+}
+
 #[derive(Debug)]
 pub(crate) struct Member {
     pub key: PartitionKey,
@@ -73,8 +91,7 @@ pub(crate) struct Member {
     due: Due,
     /// The log that marks this partition, and the number of that registration.
     watch: Option<(LogId, u64)>,
-    /// How many of the log's appended bytes are accounted for. `None` if any commit may bring enough.
-    counted_bytes: Option<u64>,
+    baseline: Baseline,
 }
 
 #[derive(Debug)]
@@ -152,8 +169,14 @@ impl PartitionSet {
         self.last_turn += 1;
         self.smallest_max_bytes = self.smallest_max_bytes.min(wanted.max_bytes.max(0) as u64);
         let wanted = SessionPart { turn: self.last_turn, ..wanted };
-        let member =
-            Member { key, wanted, offsets: Offsets::default(), due: Due::Yes, watch: None, counted_bytes: None };
+        let member = Member {
+            key,
+            wanted,
+            offsets: Offsets::default(),
+            due: Due::Yes,
+            watch: None,
+            baseline: Baseline::Unknown,
+        };
         let index = self.free.pop().unwrap_or(self.members.len());
         if index == self.members.len() {
             self.members.push(None);
@@ -232,9 +255,9 @@ impl PartitionSet {
     }
 
     /// Records the result of a partition's check. Returns whether `log` has yet to learn of the partition.
-    pub(super) fn set_checked(&mut self, index: usize, log: LogId, counted_bytes: Option<u64>, number: u64) -> bool {
+    pub(super) fn set_checked(&mut self, index: usize, log: LogId, baseline: Baseline, number: u64) -> bool {
         let member = self.member_mut(index);
-        member.counted_bytes = counted_bytes;
+        member.baseline = baseline;
         let is_new = member.watch.is_none_or(|(watched, _)| watched != log);
         if is_new {
             member.watch = Some((log, number));
@@ -248,13 +271,28 @@ impl PartitionSet {
         member.is_some_and(|member| member.watch.is_some_and(|(_, own)| own == number))
     }
 
-    /// Marks a partition as due. `appended_bytes` is its log's count after a commit, and `None` after any other change.
-    /// Returns the delayed fetch if that may be complete now.
-    pub(super) fn mark_changed(&mut self, index: usize, appended_bytes: Option<u64>) -> Option<Token> {
+    /// Ends a partition's registration. The partition must be due, so that its next check registers it again.
+    pub(super) fn unwatch(&mut self, index: usize) {
+        self.member_mut(index).watch = None;
+    }
+
+    /// Marks the partitions of these logs as due, ahead of the logs' own marks.
+    pub(super) fn mark_logs(&mut self, has_changed: impl Fn(LogId) -> bool) {
+        for index in 0..self.members.len() {
+            if self.members[index].as_ref().and_then(|member| member.watch).is_some_and(|(log, _)| has_changed(log)) {
+                self.mark_due(index);
+            }
+        }
+    }
+
+    /// Marks a partition as due. Returns the delayed fetch if that may be complete now.
+    pub(super) fn mark_changed(&mut self, index: usize, change: LogChange) -> Option<Token> {
         self.mark_due(index);
-        let counted_bytes = std::mem::replace(&mut self.member_mut(index).counted_bytes, appended_bytes);
-        let arrived_bytes = match (appended_bytes, counted_bytes) {
-            (Some(appended), Some(counted)) if appended >= counted => (appended - counted).max(1),
+        let arrived_bytes = match (change, &mut self.member_mut(index).baseline) {
+            (LogChange::Commit { appended_bytes, .. }, Baseline::Bytes(counted)) if appended_bytes >= *counted => {
+                (appended_bytes - std::mem::replace(counted, appended_bytes)).max(1)
+            }
+            (LogChange::Commit { last_stable, .. }, Baseline::LastStable(known)) if last_stable == *known => 0,
             _ => u64::MAX,
         };
         self.arrived_bytes = self.arrived_bytes.saturating_add(arrived_bytes);
@@ -332,11 +370,15 @@ pub(super) mod tests {
         PartitionSet::new(options, (0..count).map(|partition| (key(partition), wanted)).collect())
     }
 
+    pub fn commit(appended_bytes: u64) -> LogChange {
+        LogChange::Commit { appended_bytes, last_stable: 0 }
+    }
+
     /// Runs an attempt that finds nothing, and returns the partitions that it has visited.
     fn attempt(set: &mut PartitionSet, view_version: u64) -> Vec<usize> {
         let (due, _) = set.begin_attempt(0, view_version);
         for index in &due {
-            set.set_checked(*index, LogId(*index as u32), Some(0), 1);
+            set.set_checked(*index, LogId(*index as u32), Baseline::Bytes(0), 1);
         }
         set.end_attempt(due.iter().map(|index| (*index, Offsets::default())));
         due
@@ -347,16 +389,25 @@ pub(super) mod tests {
         let mut set = set_of(1, 4);
         assert_eq!(attempt(&mut set, 1), [0, 1, 2, 3]);
         assert!(attempt(&mut set, 1).is_empty());
-        set.mark_changed(2, Some(10));
+        set.mark_changed(2, commit(10));
         assert_eq!(attempt(&mut set, 1), [2]);
         assert_eq!(attempt(&mut set, 2), [0, 1, 2, 3]);
+    }
+
+    #[test]
+    fn an_open_transaction_lets_only_its_end_wake_a_fetch() {
+        let mut set = set_of(1, 1);
+        set.set_checked(0, LogId(0), Baseline::LastStable(0), 1);
+        set.wait_for(7, 100);
+        assert_eq!(set.mark_changed(0, commit(1_000)), None);
+        assert_eq!(set.mark_changed(0, LogChange::Commit { appended_bytes: 1_001, last_stable: 5 }), Some(7));
     }
 
     #[test]
     fn a_change_during_an_attempt_is_not_lost() {
         let mut set = set_of(1, 2);
         set.begin_attempt(0, 1);
-        set.mark_changed(1, Some(10));
+        set.mark_changed(1, commit(10));
         set.end_attempt([0, 1].map(|index| (index, Offsets::default())).into_iter());
         assert_eq!(attempt(&mut set, 1), [1]);
     }
@@ -366,11 +417,11 @@ pub(super) mod tests {
         let mut set = set_of(1, 2);
         attempt(&mut set, 1);
         set.wait_for(7, 100);
-        assert_eq!([set.mark_changed(0, Some(60)), set.mark_changed(0, Some(90))], [None, None]);
-        assert_eq!(set.mark_changed(1, Some(10)), Some(7));
+        assert_eq!([set.mark_changed(0, commit(60)), set.mark_changed(0, commit(90))], [None, None]);
+        assert_eq!(set.mark_changed(1, commit(10)), Some(7));
 
         attempt(&mut set, 1);
         set.wait_for(8, 100);
-        assert_eq!(set.mark_changed(0, None), Some(8));
+        assert_eq!(set.mark_changed(0, LogChange::Other), Some(8));
     }
 }

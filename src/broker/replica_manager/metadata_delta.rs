@@ -306,6 +306,14 @@ impl ReplicaManager {
         let is_held = hosted.hold_for_remote_store(cx, leads == ShouldLead::Yes);
         let leads = if is_held { ShouldLead::AfterRemoteCheck } else { leads };
         let stays = matches!(&hosted.state, State::Online(known) if known.epoch == epoch) && leads != ShouldLead::No;
+        let former_epoch = match &hosted.state {
+            State::Online(known) => known.epoch,
+            State::Following(known) => known.epoch,
+            State::Opening | State::Offline(_) => epoch,
+        };
+        if former_epoch != epoch {
+            cx.emit(Event::ReplicaChanged(log));
+        }
         match std::mem::replace(&mut hosted.state, State::Opening) {
             State::Online(mut known) if leads == ShouldLead::Yes || stays => {
                 known.set_commit_set(commit_set);
@@ -327,7 +335,6 @@ impl ReplicaManager {
                 leader.expect_first(&std::mem::take(&mut hosted.rejected_producers));
                 hosted.state = State::Online(Box::new(leader));
                 self.update_role_index(cx, log);
-                cx.emit(Event::ReplicaChanged(log));
                 cx.emit(Event::LeaderReady(log));
             }
             State::Following(mut known) => {

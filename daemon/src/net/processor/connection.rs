@@ -85,6 +85,8 @@ pub struct Connection {
     is_closing: bool,
     /// [`Event::Closed`] has been reported.
     pub(super) has_ended: bool,
+    /// The connection is in its processor's list of those to read.
+    pub(super) is_readable: bool,
     /// The list in which the connection waits for its next flush.
     dirty: Option<Class>,
     /// The class of the oldest request that is unanswered, or else of the last one.
@@ -150,6 +152,7 @@ impl Connection {
             reports_sent: false,
             is_closing: false,
             has_ended: false,
+            is_readable: false,
             dirty: None,
             class: Class::Other,
             serves_follower: false,
@@ -160,10 +163,15 @@ impl Connection {
         matches!(self.role, Role::Server { .. })
     }
 
+    pub(super) fn is_between_nodes(&self) -> bool {
+        !self.is_client() || !self.carries_records || self.serves_follower
+    }
+
     /// Joins a processor. The queues and timers of the previous one no longer apply.
     pub(super) fn enter(&mut self, cx: &mut Context) {
         self.waiter = None;
         self.is_pushed_back = false;
+        self.is_readable = false;
         self.dirty = None;
         self.interest = EventFlags::IN;
         self.has_backlog = self.inbound.unread() > 0;
@@ -405,7 +413,7 @@ impl Connection {
 
     pub(super) fn mark_dirty(&mut self, cx: &mut Context) {
         if let Some(key) = self.out.oldest_api_key() {
-            let is_reader = self.carries_records && !self.serves_follower && kq::api::is_read_api(key);
+            let is_reader = !self.is_between_nodes() && kq::api::is_read_api(key);
             self.class = if is_reader { Class::Reader } else { Class::Other };
         }
         if self.dirty.is_some_and(|listed| listed <= self.class) {

@@ -4,7 +4,7 @@
 //! The same code runs on the event loop's thread and on [threads of its own](thread). A pass of either is:
 //!
 //! 1. [`Processor::begin_pass`], and [`Processor::on_ready`] for each epoll event.
-//! 2. [`Processor::receive`], until it returns false.
+//! 2. [`Processor::receive`], until it returns false or the driver has no more time.
 //! 3. [`Processor::execute`] for each command, and [`Processor::flush`].
 //! 4. [`Processor::flush_readers`], once.
 
@@ -51,6 +51,7 @@ pub enum Place {
 
 pub struct Processor {
     connections: HashMap<ConnId, Box<Connection>>,
+    /// Those of other nodes come first. A client's may have to wait for a later pass.
     readable: VecDeque<ConnId>,
     cx: Context,
 }
@@ -127,7 +128,7 @@ impl Processor {
     /// How long the driver may wait for epoll.
     pub fn timeout_ms(&self) -> Option<Millis> {
         let cx = &self.cx;
-        if !cx.dirty_readers.is_empty() {
+        if !cx.dirty_readers.is_empty() || !self.readable.is_empty() {
             return Some(0);
         }
         let poll = (!cx.memory_waiters.is_empty() || !cx.pushed_back.is_empty()).then_some(MEMORY_POLL_MS);
@@ -163,9 +164,11 @@ impl Processor {
     }
 
     pub fn on_ready(&mut self, id: ConnId, flags: EventFlags) {
-        if self.connections.get_mut(&id).is_some_and(|link| link.on_ready(flags, &mut self.cx)) {
-            self.readable.push_back(id);
+        let Some(link) = self.connections.get_mut(&id) else { return };
+        if !link.on_ready(flags, &mut self.cx) || std::mem::replace(&mut link.is_readable, true) {
+            return;
         }
+        if link.is_between_nodes() { self.readable.push_front(id) } else { self.readable.push_back(id) }
     }
 
     /// Reads ready connections until enough frames have arrived. Returns whether connections are left.
@@ -176,6 +179,7 @@ impl Processor {
             && let Some(id) = self.readable.pop_front()
         {
             let Some(link) = self.connections.get_mut(&id) else { continue };
+            link.is_readable = false;
             link.read(&mut self.cx);
             if link.has_finished_handshake()
                 && let Some(link) = self.release(id)
