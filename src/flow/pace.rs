@@ -80,7 +80,9 @@ impl Pace {
         let is_held_too_low =
             self.stored.bytes < self.offered.bytes / 3 && age_ms(self.credit_since) >= tuning.period_ms;
         let does_credit_suffice = overdrawn_ms < tuning.period_ms && !is_held_too_low;
-        let may_gain = overdrawn_ms < tuning.lasting_ms || self.stored.bytes > self.offered.bytes / 2;
+        // Once the broker is back, producers cannot be faster than it. Half of a higher rate would leave it too little to catch up.
+        let lowest_rate = self.offered.bytes / if found.is_catching_up { 3 } else { 2 };
+        let may_gain = overdrawn_ms < tuning.lasting_ms || self.stored.bytes > lowest_rate;
         let is_waited_for = self.credit_since.is_some() && now <= self.progress_due_at;
 
         let former_limit = self.limit;
@@ -88,11 +90,8 @@ impl Pace {
             (Scope::None, 0)
         } else if does_credit_suffice && !found.is_catching_up {
             (Scope::All, 0)
-        } else if may_gain && found.is_catching_up {
-            // Once the broker is back, producers cannot be faster than it. Half of a higher rate would leave it too little.
-            (Scope::All, (self.offered.bytes * 2 / 3).max(self.stored.bytes).max(tuning.floor_bytes) / 2)
         } else if may_gain {
-            (Scope::All, self.offered.bytes.max(self.stored.bytes).max(tuning.floor_bytes) / 2)
+            (Scope::All, lowest_rate.max(self.stored.bytes.max(tuning.floor_bytes) / 2))
         } else {
             (Scope::Overdue, self.stored.bytes.max(tuning.floor_bytes) / 2)
         };
