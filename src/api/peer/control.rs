@@ -86,7 +86,9 @@ pub(super) fn reply(broker: &mut Broker, now: Millis, node: NodeId, bytes: &[u8]
     };
     let bytes = match ControlResponse::parse(bytes) {
         ControlResponse::Answer(bytes) => bytes,
-        ControlResponse::NotController => return broker.cluster.channel.retry_controller_request(now, pending),
+        ControlResponse::NotController => {
+            return complete(broker, now, node, pending, Ok(DecodedReply::NotController), out);
+        }
     };
     if !is_enveloped(&broker.state, &pending) {
         return on_response(broker, now, node, pending, bytes, out);
@@ -167,7 +169,10 @@ fn complete(
         Ok(DecodedReply::Reply(reply)) => {
             broker.cluster.channel.complete_controller_request(cx!(broker, out), pending, reply)
         }
-        Ok(DecodedReply::NotController) => broker.cluster.channel.retry_controller_request(now, pending),
+        Ok(DecodedReply::NotController) => {
+            broker.metadata.on_not_controller(node);
+            broker.cluster.channel.retry_controller_request(now, pending);
+        }
         Err(reason) => {
             broker.on_invalid_response(node, Channel::Control, &reason, out);
             broker.cluster.channel.retry_controller_request(now, pending);

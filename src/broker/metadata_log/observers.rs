@@ -131,6 +131,14 @@ impl MetadataLog {
         self.observers.outstanding.remove(&node);
         if let Some(quorum) = self.quorum_mut() {
             quorum.on_request_connection_lost(node, loss);
+            quorum.doubt_leader(node);
+        }
+    }
+
+    /// Handles a response in which `node` says that it is not the controller.
+    pub(crate) fn on_not_controller(&mut self, node: NodeId) {
+        if let Some(quorum) = self.quorum_mut() {
+            quorum.doubt_leader(node);
         }
     }
 }

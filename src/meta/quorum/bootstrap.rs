@@ -43,11 +43,21 @@ impl Bootstrap {
 }
 
 impl Quorum {
+    /// Reports a sign that `node` does not lead. A new leader does not know the observers, so one that follows `node`
+    /// announces itself to all voters, until a leader sends to it.
+    pub(crate) fn doubt_leader(&mut self, node: NodeId) {
+        self.is_leader_doubted |= !self.votes() && self.leader() == Some(node);
+    }
+
+    fn trusted_leader(&self) -> Option<NodeId> {
+        if self.is_leader_doubted && !self.votes() { None } else { self.leader() }
+    }
+
     /// When the next `Hello` is due, or `None` if none is needed.
     pub(super) fn hello_deadline(&self) -> Option<Millis> {
         let alone = self.config.alone || (self.votes() && self.voters.len() == 1);
         // A node without a leader may have been removed as a voter, in which case no node contacts it unprompted.
-        let needs_hello = match self.leader() {
+        let needs_hello = match self.trusted_leader() {
             Some(id) => id != self.config.node && self.votes() && !self.is_own_voter_current(),
             None => true,
         };
@@ -60,7 +70,7 @@ impl Quorum {
         }
         self.hello_at = now.saturating_add((self.config.heartbeat_ms / 2).max(1));
         let hello = self.hello();
-        if let Some(leader) = self.leader() {
+        if let Some(leader) = self.trusted_leader() {
             return self.messages.push((leader, hello));
         }
         let QuorumConfig { node, founders, servers, .. } = &self.config;

@@ -115,6 +115,8 @@ pub struct Quorum {
     incoming: Option<IncomingSnapshot>,
     bootstrap: Option<Bootstrap>,
     hello_at: Millis,
+    /// See [`Quorum::doubt_leader`].
+    is_leader_doubted: bool,
     /// The leader's view of the other nodes.
     contacts: BTreeMap<Peer, Contact>,
     /// The term in which this node was last seen as the leader. `led_since` is when that began.
@@ -326,6 +328,7 @@ impl Quorum {
         }
         // Errors here are for stale or irrelevant messages, which raft-rs ignores.
         let _ = self.node.step(message);
+        self.is_leader_doubted &= from != self.node.raft.leader_id;
         self.reset_election_timeout();
         self.expedite_startup_election();
         self.record_contact(from);

@@ -130,6 +130,7 @@ impl Quorum {
             incoming: None,
             bootstrap: must_bootstrap.then(|| Bootstrap::new(now)),
             hello_at: now,
+            is_leader_doubted: false,
             contacts: BTreeMap::new(),
             led: None,
             led_since: now,
