@@ -195,7 +195,11 @@ impl Cluster {
             Target::Anyone => Stage::Connected,
             _ => Stage::LookingUp,
         };
-        let host = self.rng.below(self.brokers as i64) as usize;
+        let mut host = self.rng.below(self.brokers as i64) as usize;
+        // Where waits are checked, a client does not back off from all brokers because one has refused it. Kafka's do not either.
+        if self.oracle.is_fault_free && self.hosts[host].process.is_none() {
+            host = (host + 1) % self.brokers;
+        }
         self.connect_client(client_index, host, stage);
     }
 
