@@ -4,7 +4,8 @@ use super::cluster::NodeView;
 use super::context::Event;
 use super::continuation::ControllerCall;
 use super::fetch::LogChange;
-use super::purgatory::{Callback, Waiting};
+use super::purgatory::{Callback, Waiting, WakeReason};
+use super::reader_turns::ReaderTask;
 use super::{Broker, cx, write_markers};
 use crate::event::{DisconnectReason, Level, QueryResult, StorageQuery};
 use crate::meta::{Command, Reply};
@@ -149,6 +150,24 @@ impl Broker {
                 self.cluster.lifecycle.begin_shutdown(cx!(self, out), node);
             }
             Event::ShutDown => self.cluster.channel.fail_controller_requests(cx!(self, out)),
+        }
+    }
+
+    /// Continues the reader that has been due for longest, if there is one.
+    pub(super) fn serve_reader(&mut self, out: &mut Vec<Effect<'_>>) {
+        match self.readers.pop() {
+            None => {}
+            Some(ReaderTask::Log(log)) => self.fetch.consumers.mark_pending(log, &mut self.readers),
+            Some(ReaderTask::Woken(token)) => {
+                if let Some(Waiting::Fetch { operation }) = self.purgatory.take(token) {
+                    operation.complete(self, WakeReason::Grown, out);
+                }
+            }
+            Some(ReaderTask::Expired(operation)) => operation.complete(self, WakeReason::Grown, out),
+            Some(ReaderTask::SharePartition(id)) => {
+                self.background.mark();
+                self.share_partitions.serve_committed(cx!(self, out), &mut self.replicas, id);
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Each component owns its state. It is called with a [`Cx`], which lends it the time, the settings, the metadata image
 //! and the effect list, and it reports back with [`Event`]s. [`Broker`] itself only routes: inputs in `inputs`, events
-//! in `events`, and committed metadata in `publish`.
+//! in `events`, timers in `timers`, and committed metadata in `publish`.
 
 mod background;
 pub(crate) mod backup;

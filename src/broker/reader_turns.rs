@@ -2,9 +2,7 @@
 //!
 //! A commit may wake thousands of them. It only queues the work, and the driver serves one reader at a time, as its budget allows.
 
-use super::purgatory::{Callback, Token, Waiting, WakeReason};
-use super::{Broker, cx};
-use crate::step::Effect;
+use super::purgatory::{Callback, Token, WakeReason};
 use crate::types::LogId;
 use std::collections::VecDeque;
 
@@ -32,28 +30,12 @@ impl ReaderTurns {
         self.queue.push_back(task);
     }
 
+    pub fn pop(&mut self) -> Option<ReaderTask> {
+        self.queue.pop_front()
+    }
+
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.queue.is_empty()
-    }
-}
-
-impl Broker {
-    /// Continues the reader that has been due for longest, if there is one.
-    pub(super) fn serve_reader(&mut self, out: &mut Vec<Effect<'_>>) {
-        match self.readers.queue.pop_front() {
-            None => {}
-            Some(ReaderTask::Log(log)) => self.fetch.consumers.mark_pending(log, &mut self.readers),
-            Some(ReaderTask::Woken(token)) => {
-                if let Some(Waiting::Fetch { operation }) = self.purgatory.take(token) {
-                    operation.complete(self, WakeReason::Grown, out);
-                }
-            }
-            Some(ReaderTask::Expired(operation)) => operation.complete(self, WakeReason::Grown, out),
-            Some(ReaderTask::SharePartition(id)) => {
-                self.background.mark();
-                self.share_partitions.serve_committed(cx!(self, out), &mut self.replicas, id);
-            }
-        }
     }
 }

@@ -4,8 +4,13 @@ use crate::none;
 use crate::tree::{File, code, rust};
 
 /// The only files with an `impl Broker`.
-const ROUTING: [&str; 4] =
-    ["src/broker/events.rs", "src/broker/inputs.rs", "src/broker/mod.rs", "src/broker/publish.rs"];
+const ROUTING: [&str; 5] = [
+    "src/broker/events.rs",
+    "src/broker/inputs.rs",
+    "src/broker/mod.rs",
+    "src/broker/publish.rs",
+    "src/broker/timers.rs",
+];
 
 /// Files that define how a delayed operation continues, which it does with the whole broker.
 const CONTINUATIONS: [&str; 2] = ["src/broker/continuation.rs", "src/broker/purgatory.rs"];

@@ -297,7 +297,8 @@ fn is_throttled(state: &NodeState, hosted: &HostedReplica, follower: NodeId) -> 
     let partition = hosted.name.partition;
     let has_follower_rate = || {
         let own = state.image.overrides(ResourceType::Broker, &follower.to_string());
-        rates.follower_throttled_rate < i64::MAX || own.contains_key("follower.replication.throttled.rate")
+        rates.follower_throttled_rate < i64::MAX
+            || own.contains_key(crate::declared!(Broker, "follower.replication.throttled.rate"))
     };
     (hosted.settings.leader_throttled.has(partition, state.node) && rates.leader_throttled_rate < i64::MAX)
         || (hosted.settings.follower_throttled.has(partition, follower) && has_follower_rate())
