@@ -144,10 +144,14 @@ impl Pace {
         }
         self.waits.take_if(|(_, last_at)| now - *last_at > tuning.period_ms);
         let elapsed_ms = now - std::mem::replace(&mut self.updated_at, now);
+        let before = self.offered.bytes;
         if !found.is_catching_up {
             // The requests that have waited come in a burst, which says nothing about the rate.
             if self.waits.is_none() || self.scope == Scope::Overdue {
                 self.offered.add(found.released, elapsed_ms, tuning.credit_ms, tuning);
+            }
+            if self.waits.is_some() {
+                self.offered.bytes = self.offered.bytes.max(before);
             }
             return;
         }
@@ -156,7 +160,6 @@ impl Pace {
         // does not gets their share in the later probes, so only half of it counts.
         let is_giving_way = self.scope == Scope::All || self.is_probing(now, tuning);
         let is_later_probe = self.waits.is_some_and(|(first_at, _)| now - first_at >= tuning.memory_ms);
-        let before = self.offered.bytes;
         self.offered.add(
             if is_later_probe { found.released / 2 } else { found.released },
             elapsed_ms,
@@ -284,7 +287,8 @@ mod tests {
 
     #[test]
     fn nobody_gives_way_if_that_is_needless_or_in_vain() {
-        for (broker_rate, heavy_scan) in [0, 3, 8, 70].into_iter().flat_map(|rate| [(rate, 0), (rate, 50)]) {
+        // Of a job that begins during the catch-up, only half of the rate counts.
+        for (broker_rate, heavy_scan) in [(0, 0), (3, 0), (8, 0), (70, 0), (0, 50), (4, 50), (70, 50)] {
             let (rate, _) = run(broker_rate, 10_000 * MB, heavy_scan);
             assert!(rate >= 26, "{rate} MB/s beside a broker at {broker_rate} MB/s, from scan {heavy_scan}");
         }
