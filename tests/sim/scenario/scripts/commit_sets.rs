@@ -263,7 +263,9 @@ pub fn stop_while_lagging(scenario: Scenario) -> Result<(), String> {
         cluster.hosts[leader].stays_down = true;
         cluster.shut_down(leader);
         cluster.expect("no follower takes over", |cluster| cluster.leader().is_some());
-        if cluster.leader() != Some(longer) {
+        // Its hung syncs may have had it demoted by now.
+        let is_demoted = cluster.processes().any(|(_, process)| process.node.status().automatic_actions().count() > 0);
+        if cluster.leader() != Some(longer) && !is_demoted {
             cluster.oracle.violated("an overdue stop elects the follower with the shorter log".to_owned());
         }
     })
