@@ -49,6 +49,9 @@ pub(crate) struct Backlog {
     /// The oldest bytes that are left, and since when they have waited at least.
     oldest_bytes: u64,
     since: Millis,
+    /// The longest wait that has ended recently, and when.
+    longest_ms: Millis,
+    longest_at: Millis,
     is_at_limit: bool,
 }
 
@@ -59,6 +62,12 @@ impl Backlog {
 
     pub fn age_ms(&self, now: Millis) -> Millis {
         if self.bytes > 0 { now - self.since } else { 0 }
+    }
+
+    /// The longest wait of the last period. The age alone is low after each sync, however long the syncs take.
+    pub fn recent_wait_ms(&self, now: Millis, tuning: &Tuning) -> Millis {
+        let ended_ms = if now - self.longest_at <= tuning.period_ms { self.longest_ms } else { 0 };
+        ended_ms.max(self.age_ms(now))
     }
 
     pub fn is_full(&self, tuning: &Tuning) -> bool {
@@ -79,7 +88,11 @@ impl Backlog {
         self.is_at_limit |= self.is_full(tuning);
     }
 
-    pub fn complete(&mut self, now: Millis, bytes: u64) {
+    pub fn complete(&mut self, now: Millis, bytes: u64, tuning: &Tuning) {
+        if bytes > 0 && self.age_ms(now) >= self.recent_wait_ms(now, tuning) {
+            self.longest_ms = self.age_ms(now);
+            self.longest_at = now;
+        }
         self.bytes -= bytes;
         self.oldest_bytes = self.oldest_bytes.saturating_sub(bytes);
         if self.oldest_bytes == 0 {
@@ -112,14 +125,24 @@ mod tests {
     }
 
     #[test]
+    fn a_long_wait_is_reported_for_a_period_after_its_sync() {
+        let mut backlog = Backlog::default();
+        backlog.add(0, 100, TUNING);
+        backlog.complete(900, 100, TUNING);
+        backlog.add(900, 1, TUNING);
+        backlog.complete(905, 1, TUNING);
+        assert_eq!([906, 901 + TUNING.period_ms].map(|now| backlog.recent_wait_ms(now, TUNING)), [900, 0]);
+    }
+
+    #[test]
     fn a_limit_holds_until_the_backlog_is_worked_off() {
         let mut backlog = Backlog::default();
         backlog.add(0, TUNING.backlog_bytes_max, TUNING);
-        backlog.complete(1_000, TUNING.backlog_bytes_max / 2);
+        backlog.complete(1_000, TUNING.backlog_bytes_max / 2, TUNING);
         backlog.check_limits(1_000, 30_000, TUNING);
         assert!(backlog.is_at_limit() && !backlog.is_full(TUNING));
 
-        backlog.complete(2_000, TUNING.backlog_bytes_max / 2);
+        backlog.complete(2_000, TUNING.backlog_bytes_max / 2, TUNING);
         backlog.add(3_000, 1, TUNING);
         backlog.check_limits(32_999, 30_000, TUNING);
         assert!(!backlog.is_at_limit());

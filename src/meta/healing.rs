@@ -58,7 +58,7 @@ pub(crate) struct HealthReport {
     pub round_trips_ms: BTreeMap<NodeId, Millis>,
     /// The same for this broker's own disk, in the partitions that it leads.
     pub own_wait_ms: Option<Millis>,
-    /// For how long its oldest unsynced records have waited for their disk, in all replicated partitions.
+    /// The longest that records have recently waited for their disk, in all replicated partitions.
     pub sync_wait_ms: Millis,
     /// The replicas with known damage.
     pub damaged: BTreeSet<(TopicId, Partition)>,

@@ -70,7 +70,8 @@ impl HealthReporter {
         report.round_trips_ms = replicas.commit_waits(state);
         report.own_wait_ms = report.round_trips_ms.remove(&state.node);
         let backlogs = state.dir_health.keys().filter_map(|dir| replicas.backlog(*dir));
-        report.sync_wait_ms = backlogs.map(|backlog| backlog.age_ms(state.now)).max().unwrap_or(0);
+        report.sync_wait_ms =
+            backlogs.map(|backlog| backlog.recent_wait_ms(state.now, &state.tuning)).max().unwrap_or(0);
         let (written, sent) = replicas.network_bytes();
         report.moved = MovedBytes { written, sent, disk: self.count_disk_bytes(state, replicas) };
         let recipient = (cx.status.controller, cx.status.broker_epoch);

@@ -271,7 +271,7 @@ impl ReplicaManager {
             self.flow.dir(own.dir).complete(state.now, bytes, &state.tuning);
         }
         if !own.backlog.is_empty() {
-            self.flow.dir(own.dir).backlog.complete(state.now, own.backlog.release(synced));
+            self.flow.dir(own.dir).backlog.complete(state.now, own.backlog.release(synced), &state.tuning);
         }
     }
 

@@ -76,7 +76,9 @@ impl Observer {
         let waits = waits.0.get(&id);
         let do_commits_wait =
             own.own_wait_ms.is_some_and(|ms| ms > cx.tuning().slow_ms) || waits.is_some_and(|waits| waits.overdue > 0);
-        if !do_commits_wait || disk_ms(own) <= cx.tuning().slow_ms {
+        // Waits stay in the reports for a while after their load has ended.
+        let is_slow_now = probe_ms(own).max(own.sync_wait_ms) > cx.tuning().slow_ms;
+        if !do_commits_wait || disk_ms(own) <= cx.tuning().slow_ms || !is_slow_now {
             return None;
         }
         let is_at_ease = |(peer, report)| has_idle_disk(cx, report, disk_ms(own)) && self.has_like_load(cx, peer, id);
