@@ -8,13 +8,16 @@ use std::sync::Arc;
 /// The bytes that one pass copies. Further ranges are left to the limits of their connections.
 const COPIED_BYTES_MAX: u32 = 1 << 20;
 
+/// The log, the segment's base offset, the position and the length.
+type RangeKey = (LogId, Offset, u64, u32);
+
 /// It is active only during the readers' turns, in which no log changes other than by an append.
 #[derive(Default)]
 pub(super) struct SharedRanges {
     is_active: bool,
     copied_bytes: u32,
     /// A range has no copy until a second response has it, so that a lone consumer costs no more than its own read.
-    copies: HashMap<(LogId, Offset, u64, u32), Option<Arc<[u8]>>>,
+    copies: HashMap<RangeKey, Option<Arc<[u8]>>>,
 }
 
 impl SharedRanges {
