@@ -64,3 +64,10 @@ pub struct Problem {
     /// The next command.
     pub hint: String,
 }
+
+impl DirHealth {
+    /// Whether less than 15 % is free, as in the alert `KqDiskSpaceLow`.
+    pub(crate) fn is_nearly_full(&self) -> bool {
+        self.is_full || self.space.is_some_and(|space| space.usable_bytes < space.total_bytes / 100 * 15)
+    }
+}

@@ -19,6 +19,7 @@
 //!  1  removal                                     why records may go, and whether they are set aside
 //!  1  flow                                        how much may be queued for a log directory, and for how long
 //!  1  placement                                   which broker gets a replica
+//!  0  memory                                      the bounds that follow from the memory limit
 //!  0  pacing                                      backoff and rate limits
 //!  0  types  error  planted  metrics  log_message  random  collections
 //! ```
@@ -44,6 +45,8 @@ pub mod group;
 pub mod health;
 pub mod log;
 pub mod log_message;
+#[doc(hidden)]
+pub mod memory;
 pub mod meta;
 pub mod metrics;
 pub mod mirror;

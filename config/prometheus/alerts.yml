@@ -125,6 +125,14 @@ groups:
           summary: "{{ $labels.instance }} reports the warning {{ $labels.kind }}."
           description: "`kq cluster health` names the broker, the cause and the next command."
 
+      - alert: KqMemoryStateHigh
+        expr: kqd_memory_pool_bytes{pool="state"} / kqd_memory_pool_limit_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Producers, groups and transactional IDs take {{ $value | humanizePercentage }} of their memory on {{ $labels.instance }}."
+          description: "New ones are refused at 100%. `kq cluster health` names the clients that create them."
+
       - alert: KqDiskSpaceLow
         expr: kqd_log_dir_free_bytes / kqd_log_dir_capacity_bytes < 0.15
         for: 10m

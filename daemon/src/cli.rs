@@ -3,9 +3,11 @@
 
 use crate::environment::Variables;
 use crate::input;
+use crate::memory_plan;
 use clap::Parser;
 use kq::config::table::{self, KnownName};
 use kq::config::{BrokerSettings, ConfigError, Entry, excerpt, jaas, load, parse_toml, provider, roles};
+use kq::memory::MemoryLimit;
 use kq::meta::NewTopic;
 use kq::types::{NodeId, Uuid};
 use std::ffi::OsString;
@@ -84,6 +86,15 @@ pub struct Options {
     /// `KAFKA_OPTS`, and the environment variables that `--env` selects.
     #[arg(skip)]
     variables: Variables,
+    #[arg(skip)]
+    memory_limit: MemoryLimit,
+}
+
+impl Options {
+    /// Derives the defaults of the large buffers from a memory limit.
+    pub fn limited_to(self, memory_limit: MemoryLimit) -> Options {
+        Options { memory_limit, ..self }
+    }
 }
 
 /// Leaves out the overrides, which may contain passwords.
@@ -173,6 +184,7 @@ pub fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
         entries.retain(|entry: &Entry| !replaces(key, &entry.key));
         entries.push(Entry { line: 0, key: key.clone(), value: value.clone() });
     }
+    memory_plan::add_defaults(options.memory_limit, &mut entries);
     let mut errors = provider::resolve(&mut entries, &input::Process, load::is_used);
     roles::advertise_hostname(&mut entries, &rustix::system::uname().nodename().to_string_lossy());
     let jaas_problem = jaas::load_file(&mut entries, &input::Process, &options.working_dir).err();
@@ -196,9 +208,10 @@ pub fn settings(options: &Options) -> Result<LoadedConfig, Vec<String>> {
     };
     let lines =
         |problems: &[ConfigError]| problems.iter().map(|problem| locate(problem.to_string())).collect::<Vec<_>>();
-    let warnings = lines(&report.warnings);
+    let mut warnings = lines(&report.warnings);
     match report.settings.filter(|_| errors.is_empty()) {
         Some(settings) => {
+            warnings.extend(memory_plan::warning(options.memory_limit, &settings));
             let notes = report.notes.into_iter().map(locate).collect();
             let variables = &options.variables;
             let topics = variables.topics().map_err(|why| vec![why])?;

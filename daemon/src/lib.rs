@@ -6,17 +6,17 @@
 //!
 //! ```text
 //!  7  compat                              released names that the product does not use
-//!  6  startup  ports                      from the settings to a running broker
+//!  6  startup  ports  start_watch         from the settings to a running broker
 //!  6  bootstrap  recovery                 finds a running cluster; reads stored metadata and rebuilds a lost quorum
 //!  5  event_loop                          wait, take the requests and completions, step the core, execute its effects
 //!  5  internal                            items for the CLI
 //!  4  admin  registry                     HTTP routes: health checks, probes, metrics and reloads; the schema registry
 //!  4  remote  telemetry                   clients of the object store and of the collector for clients' metrics
 //!  4  zookeeper  mirror_sources           clients of ZooKeeper and of the mirrors' sources
-//!  3  cli  environment                    settings from the command line, files and KAFKA_* variables
+//!  3  cli  environment  memory_plan       settings from the command line, files and KAFKA_* variables
 //!  2  net  disk  http                     connections and network threads; files and storage workers; the HTTP server
 //!  1  logging  metrics                    server.log; counters and their text format
-//!  0  runtime                             clock, timers, epoll, mailbox and thread pools
+//!  0  runtime                             clock, memory, timers, epoll, mailbox and thread pools
 //! ```
 
 mod admin;
@@ -30,6 +30,7 @@ mod http;
 #[doc(hidden)]
 pub mod internal;
 pub mod logging;
+mod memory_plan;
 pub mod metrics;
 mod mirror_sources;
 mod net;
@@ -38,6 +39,7 @@ pub mod recovery;
 mod registry;
 pub mod remote;
 mod runtime;
+mod start_watch;
 mod startup;
 mod telemetry;
 mod zookeeper;
@@ -59,7 +61,7 @@ use std::process::ExitCode;
 /// Runs kqd with the given arguments (excluding the program name) and returns its exit code.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let options = match cli::parse(args) {
-        Ok(options) => options,
+        Ok(options) => options.limited_to(runtime::memory::limit()),
         Err(error) => {
             let _ = error.print();
             return if error.use_stderr() { ExitCode::from(2) } else { ExitCode::SUCCESS };

@@ -16,7 +16,9 @@ use crate::ports::Ports;
 use crate::random::Random;
 use crate::remote::RemoteWorkers;
 use crate::runtime::mailbox::Mailbox;
+use crate::runtime::memory;
 use crate::runtime::poller::Poller;
+use crate::start_watch::StartWatch;
 use crate::telemetry::Exporter;
 use crate::tls::Contexts;
 use crate::zookeeper;
@@ -133,8 +135,10 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
         initial_credentials: formatted_users,
         initial_features: formatted_features,
         startup_topics: topics,
+        memory_limit: memory::limit(),
         tuning: kq::flow::Tuning::DEFAULT,
     };
+    let start_watch = StartWatch::begin()?;
     let cores = network::cores();
     let storage_results = mailbox.sender(Completion::Storage);
     let workers = StorageWorkers::start(loaded.len(), &settings, &storage_results, (cores / 2).clamp(2, WRITERS_MAX))?;
@@ -153,6 +157,7 @@ pub fn run(options: &Options, loaded: LoadedConfig, on_ready: impl FnOnce(&Addre
     executor.telemetry = telemetry;
     let mut drive = EventLoop::new(node, poller, executor, sockets, signals)?;
     let end = drive.run(|executor| {
+        drop(start_watch);
         if options.accept_damaged_metadata {
             executor.storage.rename_unopened_logs();
         }
@@ -444,6 +449,7 @@ fn log_startup(settings: &BrokerSettings, config_notes: &[String], dirs: &LogDir
     if let Some(warning) = crate::internal::unoptimized_warning() {
         tracing::warn!("{warning}");
     }
+    tracing::info!("{}", crate::memory_plan::describe(memory::limit(), settings));
     for line in config_notes {
         tracing::info!("{line}");
     }

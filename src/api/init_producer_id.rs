@@ -6,6 +6,7 @@
 
 use super::old_errors::error_for;
 use super::{Api, Context, refusal_of, required_fields, submit_txn};
+use crate::broker::memory::StateKind;
 use crate::broker::{Broker, Delayed, ReplyTo, respond};
 use crate::error::ErrorCode;
 use crate::message;
@@ -90,6 +91,9 @@ pub(super) fn handle(
         };
         let command = txn::Command::Init { timeout_ms: request.transaction_timeout_ms, current };
         return submit_txn(broker, transactional_id, command, respond(then), out);
+    }
+    if current.is_none() && broker.state.memory.refuses(StateKind::Producers) {
+        return refuse(to, ErrorCode::CoordinatorLoadInProgress, out);
     }
     if let Some(producer_id) = broker.cluster.producer_ids.next() {
         return to.reply(&InitProducerIdResponse { producer_id, producer_epoch: 0, ..Default::default() }, out);

@@ -69,6 +69,7 @@ pub struct NodeState {
     /// By the index of the log directory. Empty if the driver does not watch them.
     pub(crate) dir_health: SmallMap<usize, crate::health::DirHealth>,
     pub(crate) log_sizes: LogSizes,
+    pub(crate) memory: super::memory::MemoryAccount,
     pub(crate) tuning: crate::flow::Tuning,
     /// When each broker was last fenced without a controlled shutdown.
     pub(super) failed_at: BTreeMap<NodeId, Millis>,

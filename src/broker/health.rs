@@ -4,7 +4,9 @@
 
 use super::cluster::BrokerLifecycle;
 use super::context::Status;
+use super::coordinator::ShardMemory;
 use super::fetch::Fetch;
+use super::memory::Creators;
 use super::repair::Repairs;
 use super::set_aside::SetAside;
 use super::share::SharePartitionManager;
@@ -14,14 +16,12 @@ use crate::log_message::list;
 use crate::collections::{SharedSort, SmallMap};
 use crate::flow::Tuning;
 use crate::health::{CertificateExpiry, DirHealth, Problem};
-use crate::log::DiskSpace;
+use crate::memory::Pool;
 use crate::meta::mirror::State as MirrorState;
 use crate::metrics::{self, Sink};
 use crate::types::{Millis, NodeId};
 use std::collections::BTreeMap;
 
-/// Less free space is a warning, as in the alert `KqDiskSpaceLow`.
-const FREE_PERCENT_MIN: u64 = 15;
 /// A switch that runs fences a cluster for a few seconds.
 const FENCED_MS_MAX: u64 = 20_000;
 
@@ -33,6 +33,10 @@ pub(crate) struct Evidence {
     /// Why the schema registry has been unable to read its topic for longer than an election takes.
     pub registry_error: Option<String>,
     pub certificates: Vec<CertificateExpiry>,
+    /// By the kind of state.
+    pub creators: [Creators; 3],
+    /// The bytes in the pools that the driver keeps.
+    pub driver_pools: Vec<(Pool, usize)>,
     /// The mirrors with partitions that are led here and make no progress, and the number of those.
     pub stalled_mirrors: Vec<(String, usize)>,
     /// What each dedicated standby controller has last reported, and when. They repeat it with every quorum message.
@@ -73,7 +77,6 @@ enum DirProblem {
 
 impl DirProblem {
     fn of(dir: &DirHealth, synced_age_ms: Millis, stall_timeout_ms: Millis, tuning: &Tuning) -> Option<DirProblem> {
-        let is_low = |space: DiskSpace| space.usable_bytes < space.total_bytes / 100 * FREE_PERCENT_MIN;
         if dir.stalled_since.is_some() {
             Some(DirProblem::Stalled)
         } else if dir.is_full {
@@ -86,7 +89,7 @@ impl DirProblem {
         } else if dir.probe_ms > tuning.lasting_ms {
             Some(DirProblem::Slow)
         } else {
-            dir.space.is_some_and(is_low).then_some(DirProblem::NearlyFull)
+            dir.is_nearly_full().then_some(DirProblem::NearlyFull)
         }
     }
 }
@@ -96,6 +99,7 @@ pub(crate) struct HealthView<'a> {
     pub state: &'a NodeState,
     pub status: Status,
     pub has_store: bool,
+    pub coordinators: [ShardMemory; 3],
     pub evidence: &'a Evidence,
     pub lifecycle: &'a BrokerLifecycle,
     pub replicas: &'a ReplicaManager,
@@ -129,6 +133,7 @@ impl HealthView<'_> {
         problems.extend(self.retention_problems());
         problems.extend(self.replicas.start_problem(self.state));
         problems.extend(self.set_aside.problem(self.state));
+        problems.extend(self.memory_problems());
         problems.extend(self.early_warnings());
         problems.extend(self.share_problems());
         problems.shared_sort_by_key(|problem| problem.is_warning);
@@ -165,6 +170,7 @@ impl HealthView<'_> {
             sink.sample(&metrics::DIR_SYNCED_AGE, &[("dir", dir.path.as_str())], seconds);
         }
         self.collect_early_warning_metrics(sink);
+        self.collect_memory_metrics(sink);
     }
 
     /// The broker that stays in service with a stalled disk, because shared storage can stall all of them at once.
@@ -214,6 +220,8 @@ impl HealthView<'_> {
             if found.is_none_or(|found| found == DirProblem::NearlyFull) {
                 problems.extend(self.replicas.backlog_warning(state, index, &dir.path));
             }
+            let internal = if dir.is_nearly_full() { self.replicas.internal_topics_hint(state, index) } else { None };
+            let free = internal.as_deref().unwrap_or(free);
             let (kind, what, hint) = match found {
                 Some(DirProblem::Stalled) => ("disk_stalled", "has a write or sync that hangs", inspect.as_str()),
                 Some(DirProblem::Unsynced) => ("disk_unsynced", "has no recent synced write", inspect.as_str()),
@@ -325,6 +333,7 @@ impl HealthView<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::log::DiskSpace;
 
     #[test]
     fn a_directory_reports_its_most_basic_problem() {

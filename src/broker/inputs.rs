@@ -1,6 +1,7 @@
 //! Routes the node's inputs, other than requests and responses.
 
 use super::cluster::NodeView;
+use super::memory::StateKind;
 use super::purgatory::{Token, Waiting, WakeReason};
 use super::{Broker, META_LOG, cx};
 use crate::error::ErrorCode;
@@ -79,6 +80,10 @@ impl Broker {
             Input::SetAside(event) => self.set_aside.on_event(cx, replicas, *event),
             Input::RegistryError(error) => self.health.registry_error = error,
             Input::Certificates(certificates) => self.health.certificates = certificates,
+            Input::MemoryMeasured { bytes, pools } => {
+                self.health.driver_pools = pools;
+                self.on_memory_measured(bytes, out);
+            }
             Input::Reload(file) => self.reload_settings(&file, out),
             Input::LoginFailed(&FailedLogin { user, host, port, scheme, reason }) => {
                 self.state.audit.get_mut().record_failed_login(self.state.now, user, host, port, scheme, reason);
@@ -108,6 +113,35 @@ impl Broker {
             }
             ConnectionFact::Trusted => security.sessions.trust(conn),
             ConnectionFact::RequestMicros(micros) => security.quotas.record_request_time(conn, micros),
+        }
+    }
+
+    fn on_memory_measured(&mut self, bytes: u64, out: &mut Vec<Effect<'_>>) {
+        let state = &mut self.state;
+        if !state.memory.set_measured(state.now, bytes) {
+            return;
+        }
+
+        let (replicas, producer_bytes) = self.replicas.count_producer_bytes();
+        let group_bytes = self.groups.memory().bytes + self.share_coordinator.memory().bytes;
+        let has_peers = state.image.brokers().nth(1).is_some();
+        state.memory.set_counted(
+            state.now,
+            [producer_bytes, group_bytes, self.txns.memory().bytes],
+            replicas,
+            has_peers,
+        );
+        if state.memory.expires_producers_early() {
+            self.replicas.expire_producers_soon(cx!(self, out));
+        }
+    }
+
+    /// Counts the state that a connection's request has just created.
+    #[cold]
+    pub(crate) fn count_creator(&mut self, conn: ConnId, kind: StateKind) {
+        if let Some((_, client)) = self.clients.connections_from(conn).next().filter(|(found, _)| *found == conn) {
+            let user = self.security.sessions.principal(conn).as_str();
+            self.health.creators[kind as usize].count(client.ip, user, client.client_id.as_deref().unwrap_or_default());
         }
     }
 

@@ -22,6 +22,7 @@ pub(crate) mod in_flight;
 mod inputs;
 pub(crate) mod lag;
 pub(crate) mod log_sizes;
+pub(crate) mod memory;
 mod metadata_changes;
 mod metadata_log;
 mod metrics;
@@ -269,6 +270,7 @@ impl Broker {
                 changes: RefCell::default(),
                 dir_health: Default::default(),
                 log_sizes: LogSizes::default(),
+                memory: Default::default(),
                 tuning: crate::flow::Tuning::DEFAULT,
                 failed_at: Default::default(),
                 internal: crate::config::internal::InternalSettings::of(&settings),
@@ -322,7 +324,7 @@ impl Broker {
     pub(crate) fn health_view(&self) -> health::HealthView<'_> {
         health::HealthView {
             has_store: self.remote.settings().is_some(),
-
+            coordinators: [self.groups.memory(), self.txns.memory(), self.share_coordinator.memory()],
             state: &self.state,
             status: self.status(),
             evidence: &self.health,

@@ -18,6 +18,7 @@ use super::table;
 use super::topic::{self, TopicSettings};
 use super::transaction::TransactionSettings;
 use super::values::Values;
+use crate::memory::{MemoryLimit, Pool};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -238,6 +239,17 @@ impl BrokerSettings {
     #[doc(hidden)]
     pub fn is_set(&self, name: &str) -> bool {
         self.layers().into_iter().any(|layer| layer.get(name).is_some())
+    }
+
+    /// A pool's bound in bytes. For two of them, a setting decides.
+    #[doc(hidden)]
+    pub fn pool_bytes(&self, limit: MemoryLimit, pool: Pool) -> u64 {
+        let configured = match pool {
+            Pool::Requests => self.queued_max_request_bytes,
+            Pool::CleanerKeys => self.log_cleaner_dedupe_buffer_size,
+            _ => return limit.of(pool) as u64,
+        };
+        if configured > 0 { configured.unsigned_abs() } else { limit.0 }
     }
 
     /// The layers above the defaults, in order of precedence.

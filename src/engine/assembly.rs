@@ -29,6 +29,7 @@ pub fn assemble<D: Disk>(mut config: EngineConfig, machine: Machine<D>) -> (Engi
     config.log_dirs.has_lost_usage = storage.has_lost_usage();
     config.log_dirs.epochs = storage.dir_epochs();
     storage.set_tuning(config.tuning);
+    storage.set_memory_limit(config.memory_limit);
     storage.watch_dirs();
     storage.use_log_checkpoints();
     if !has_peers(&config.settings) {

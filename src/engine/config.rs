@@ -5,6 +5,7 @@ use crate::config::BrokerSettings;
 use crate::event::Level;
 use crate::flow::Tuning;
 use crate::log::DirEpoch;
+use crate::memory::{MemoryLimit, Pool};
 use crate::meta::{InitialCredential, InitialFeatures, NewTopic};
 use crate::security::sasl::{GssAcceptor, TokenValidator};
 use crate::types::Uuid;
@@ -42,6 +43,7 @@ pub struct EngineConfig {
     pub initial_features: InitialFeatures,
     /// Topics to create once the node is ready.
     pub startup_topics: Vec<NewTopic>,
+    pub memory_limit: MemoryLimit,
     /// Only a simulation changes it.
     pub tuning: Tuning,
 }
@@ -87,13 +89,17 @@ impl EngineConfig {
             initial_credentials: Vec::new(),
             initial_features: InitialFeatures::default(),
             startup_topics: Vec::new(),
+            memory_limit: MemoryLimit::NONE,
             tuning: Tuning::DEFAULT,
         }
     }
 
     pub(super) fn into_broker(self) -> Broker {
         let mut broker = Broker::new(self.settings, self.cluster_id, self.endpoints, self.seed);
-        let Broker { state, metadata, replicas, security, .. } = &mut broker;
+        let Broker { state, metadata, replicas, security, fetch, remote, .. } = &mut broker;
+        state.memory.limit = self.memory_limit;
+        fetch.consumers.set_bytes_max(self.memory_limit.of(Pool::FetchSessions));
+        remote.limit_cache(self.memory_limit.of(Pool::RemoteCache));
         state.cluster_name = self.cluster_name;
         state.log_level = self.log_level;
         state.tuning = self.tuning;

@@ -88,7 +88,12 @@ impl Engine {
                 if let Some(summary) = summary {
                     broker.connections.set_summary(conn, slot, summary);
                 }
+                // An operation that was delayed may have left its note.
+                broker.state.memory.take_created();
                 api::dispatch_frame(broker, now, api::Frame { conn, slot, peer, bytes }, out);
+                if let Some(kind) = broker.state.memory.take_created() {
+                    broker.count_creator(conn, kind);
+                }
                 if !is_plain_produce(bytes, &out[earlier..]) {
                     broker.tick(out);
                 }

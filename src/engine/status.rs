@@ -170,6 +170,11 @@ impl<'e> Status<'e> {
         self.broker.connections.bytes()
     }
 
+    /// The memory that the state of clients takes beyond its bound.
+    pub fn excess_state_bytes(&self) -> usize {
+        self.broker.state.memory.excess_bytes()
+    }
+
     /// The bytes decompressed to validate a connection's last Produce request, or 0 if a summary would not have helped.
     /// The daemon uses it to choose the connections whose requests it summarizes.
     pub fn decompressed_bytes(&self, conn: ConnId) -> usize {

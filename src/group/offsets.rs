@@ -12,6 +12,11 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+/// The memory of an offset in a map that is half full, and of the first node of each map.
+const OFFSET_BYTES: usize = 160;
+const TOPIC_BYTES: usize = 750;
+const GROUP_BYTES: usize = 600;
+
 /// The author of a mirrored topic's committed offset. The stored leader epoch records it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CommitAuthor {
@@ -67,6 +72,10 @@ impl Stored {
         }
     }
 
+    fn memory_bytes(&self) -> usize {
+        OFFSET_BYTES + self.metadata.len()
+    }
+
     /// Whether a client has committed this offset of a mirrored topic.
     pub(crate) fn is_local(&self) -> bool {
         CommitAuthor::parse(self.leader_epoch, self.expires_at) == CommitAuthor::Client
@@ -100,6 +109,8 @@ pub struct Offsets {
     /// Interned topic names. A million offsets of a thousand groups typically refer to a few topics.
     names: BTreeMap<Arc<str>, ()>,
     pending: PendingOffsets,
+    /// The estimated memory of `groups`.
+    bytes: usize,
 }
 
 impl Offsets {
@@ -140,14 +151,19 @@ impl Offsets {
     }
 
     fn put(&mut self, group: &str, topic: &str, partition: Partition, stored: Stored) {
+        self.bytes += stored.memory_bytes();
         if let Some(slot) = self.groups.get_mut(group).and_then(|topics| topics.get_mut(topic)) {
-            slot.insert(partition, stored);
+            self.bytes -= slot.insert(partition, stored).map_or(0, |former| former.memory_bytes());
             return;
         }
+        self.bytes += TOPIC_BYTES;
         let name = self.name(topic);
         let topics = match self.groups.get_mut(group) {
             Some(topics) => topics,
-            None => self.groups.entry(group.into()).or_default(),
+            None => {
+                self.bytes += GROUP_BYTES + group.len();
+                self.groups.entry(group.into()).or_default()
+            }
         };
         topics.entry(name).or_default().insert(partition, stored);
     }
@@ -166,16 +182,22 @@ impl Offsets {
     fn remove(&mut self, group: &str, topic: &str, partition: Partition) {
         let Some(topics) = self.groups.get_mut(group) else { return };
         let Some(partitions) = topics.get_mut(topic) else { return };
-        partitions.remove(&partition);
+        self.bytes -= partitions.remove(&partition).map_or(0, |former| former.memory_bytes());
         if partitions.is_empty() {
+            self.bytes -= TOPIC_BYTES;
             topics.remove(topic);
             if self.names.get_key_value(topic).is_some_and(|(name, ())| Arc::strong_count(name) == 1) {
                 self.names.remove(topic);
             }
         }
         if topics.is_empty() {
+            self.bytes -= GROUP_BYTES + group.len();
             self.groups.remove(group);
         }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.bytes
     }
 
     pub fn get(&self, group: &str, topic: &str, partition: Partition) -> Option<&Stored> {

@@ -42,6 +42,29 @@ pub enum GroupCommand {
     Streams(streams::Command),
 }
 
+impl GroupCommand {
+    /// Whether it creates its group if that is missing. A transactional commit does too, but its transaction must go on.
+    pub(crate) fn may_create_group(&self) -> bool {
+        match self {
+            GroupCommand::Join(request) => request.member_id.is_empty(),
+            GroupCommand::Commit(request) => request.who.generation < 0,
+            GroupCommand::CommitMirrored(topics) => !topics.is_empty(),
+            GroupCommand::Consume(request, _) => request.member_epoch == 0,
+            GroupCommand::Share(share::Command::Heartbeat(request, _)) => request.member_epoch == 0,
+            GroupCommand::Streams(streams::Command::Heartbeat(request, _)) => request.member_epoch == 0,
+            _ => false,
+        }
+    }
+
+    pub(crate) fn commits_offsets(&self) -> bool {
+        match self {
+            GroupCommand::Commit(_) | GroupCommand::CommitTransactional(..) => true,
+            GroupCommand::CommitMirrored(topics) => !topics.is_empty(),
+            _ => false,
+        }
+    }
+}
+
 /// A shard's reply to a command.
 #[derive(Debug, PartialEq)]
 pub enum GroupReply {

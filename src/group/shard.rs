@@ -23,6 +23,9 @@ mod share;
 mod streams;
 mod transactions;
 
+/// The memory of a group without members and offsets.
+const GROUP_BYTES: usize = 600;
+
 /// A group of any type.
 #[derive(Debug)]
 enum Group {
@@ -340,6 +343,12 @@ impl Shard {
             };
             Listed { id: id.to_string(), protocol_type: protocol_type.to_owned(), state, kind }
         })
+    }
+
+    /// Estimates the memory of the groups and their offsets. Members are left out, because they end with their clients.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let id_bytes = self.groups.first_key_value().map_or(0, |(id, _)| id.len());
+        self.groups.len() * (GROUP_BYTES + id_bytes) + self.offsets.memory_bytes()
     }
 
     /// Counts the objects held in memory.

@@ -62,6 +62,12 @@ impl<D: Disk> Log<D> {
         segment.size > 0 && is_old
     }
 
+    /// Whether the active segment has `bytes_min`, and is as large as all closed ones together.
+    pub(crate) fn has_doubled(&self, bytes_min: u32) -> bool {
+        let active = self.active_segment().size;
+        active >= bytes_min && 2 * u64::from(active) >= self.size_bytes()
+    }
+
     /// Reads the active segment's first timestamp when the log is opened. If that fails, its age counts from now.
     pub(super) fn load_first_timestamp(&mut self) {
         let segment = self.active_segment();

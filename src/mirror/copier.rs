@@ -25,8 +25,6 @@ use std::sync::Arc;
 
 /// Maximum number of last batches that are read at once. Each is loaded whole.
 const READS_MAX: usize = 16;
-/// Nothing is fetched while this many bytes wait for the local disks.
-const UNWRITTEN_BYTES_MAX: usize = 32 << 20;
 /// The delay before the partitions of a lost connection are looked up again.
 const RECONNECT_MS: Millis = 200;
 
@@ -200,7 +198,7 @@ impl Copier {
         while let Some((.., bytes)) = self.unwritten.pop_front_if(is_written) {
             self.unwritten_bytes -= bytes;
         }
-        if self.unwritten_bytes >= UNWRITTEN_BYTES_MAX {
+        if self.unwritten_bytes >= cx.base.state.memory.limit.of(crate::memory::Pool::MirroredBatches) {
             cx.inbox.watch_logs(true);
             return None;
         }

@@ -109,9 +109,11 @@ impl Fetcher {
         let replicas = &*cx.replicas;
         let mut added = Vec::new();
         let mut removed = Vec::new();
-        if cx.base.state.dir_health.values().any(|health| health.is_full) {
+        let lacks_memory = cx.base.state.memory.refuses_first_batches();
+        if lacks_memory || cx.base.state.dir_health.values().any(|health| health.is_full) {
             // An idle partition would otherwise stay in the session, and receive one more response.
-            self.changed.extend(self.positions.keys().filter(|log| replicas.is_at_reserve(cx.base.state, **log)));
+            let must_wait = |log: &&LogId| lacks_memory || replicas.is_at_reserve(cx.base.state, **log);
+            self.changed.extend(self.positions.keys().filter(must_wait));
         }
         for log in std::mem::take(&mut self.changed) {
             let copy = copies.get(&log).filter(|copy| copy.source_leader.is_some_and(|(leader, _)| leader == node));
@@ -202,6 +204,7 @@ fn is_blocked(cx: &Cx<'_, '_>, log: LogId, copy: Option<&Copy>) -> bool {
         leader.high_watermark() < copy.window
             || leader.is_under_min_isr()
             || cx.replicas.is_at_reserve(cx.base.state, log)
+            || cx.base.state.memory.refuses_first_batches()
     })
 }
 

@@ -23,7 +23,12 @@ pub const BATCHES_KEPT_MAX: usize = 5;
 const PRODUCERS_MAX: usize = 1_000_000;
 /// How long a producer may still retry a batch. Early expiry never removes a producer that was active within this time.
 /// It also limits how long a producer without a batch in the log is kept.
-const RETRY_MS: Millis = 600_000;
+pub(crate) const RETRY_MS: Millis = 600_000;
+
+/// The memory of a producer and of each of its batches, with their copies in two checkpoints.
+const PRODUCER_BYTES: usize = 190;
+const BATCH_BYTES: usize = 120;
+const SAMPLED_PRODUCERS: usize = 32;
 
 /// Maximum distance between a retried batch's sequence and the producer's last sequence.
 const PAST_SEQUENCES_MAX: i32 = 1 << 30;
@@ -146,6 +151,8 @@ impl Producer {
         if self.batches.len() == BATCHES_KEPT_MAX {
             self.batches.pop_front();
         }
+        // Most short-lived producers write one batch to a partition.
+        self.batches.reserve_exact(1);
         self.batches.push_back(BatchMetadata {
             last_sequence: batch.last_sequence(),
             last_offset: base_offset.saturating_add(i64::from(batch.last_offset_delta)),
@@ -158,7 +165,8 @@ impl Producer {
 /// State of all producers of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Producers {
-    by_id: BTreeMap<ProducerId, Producer>,
+    /// The nodes of a map are only half full when IDs ascend, so they hold pointers.
+    by_id: BTreeMap<ProducerId, Box<Producer>>,
     /// `None` until there is a transaction. Its open transactions are the producers' `txn_first_offset`s.
     transactions: Option<Box<Transactions>>,
     /// The lower bound of the last stable offset.
@@ -182,12 +190,25 @@ impl Producers {
 
     /// Looks up a producer's state.
     pub fn get(&self, id: ProducerId) -> Option<&Producer> {
-        self.by_id.get(&id)
+        self.by_id.get(&id).map(Box::as_ref)
     }
 
     /// All producers, by id.
     pub fn iter(&self) -> impl Iterator<Item = &Producer> {
-        self.by_id.values()
+        self.by_id.values().map(Box::as_ref)
+    }
+
+    /// Estimates the memory of this state and of the log's checkpoints of it, from the oldest and the newest producers.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let count = self.by_id.len();
+        let batches = if count < SAMPLED_PRODUCERS {
+            count * BATCHES_KEPT_MAX
+        } else {
+            let half = SAMPLED_PRODUCERS / 2;
+            let sample = self.by_id.values().take(half).chain(self.by_id.values().rev().take(half));
+            count * sample.map(|producer| producer.batches.len()).sum::<usize>() / SAMPLED_PRODUCERS
+        };
+        count * PRODUCER_BYTES + batches * BATCH_BYTES
     }
 
     /// Whether replaying the log from `start` would miss state: a batch that may still be retried, the start of an open
@@ -288,12 +309,14 @@ impl Producers {
     /// place.
     pub fn expect_first(&mut self, before: &Producers) {
         for old in before.by_id.values() {
-            self.by_id.entry(old.id).or_insert_with(|| Producer {
-                batches: VecDeque::new(),
-                coordinator_epoch: -1,
-                txn_first_offset: None,
-                last_marker: None,
-                ..old.clone()
+            self.by_id.entry(old.id).or_insert_with(|| {
+                Box::new(Producer {
+                    batches: VecDeque::new(),
+                    coordinator_epoch: -1,
+                    txn_first_offset: None,
+                    last_marker: None,
+                    ..**old
+                })
             });
         }
     }
@@ -359,20 +382,22 @@ impl Producers {
 /// The state of a batch's producer, created if necessary, with the batch's epoch and time.
 #[inline]
 fn active_producer<'a>(
-    by_id: &'a mut BTreeMap<ProducerId, Producer>,
+    by_id: &'a mut BTreeMap<ProducerId, Box<Producer>>,
     batch: &BatchHeader,
     now: Millis,
 ) -> &'a mut Producer {
-    let producer = by_id.entry(batch.producer_id).or_insert_with(|| Producer {
-        id: batch.producer_id,
-        epoch: batch.producer_epoch,
-        batches: VecDeque::new(),
-        first_sequence: batch.base_sequence,
-        last_timestamp: batch.max_timestamp,
-        coordinator_epoch: -1,
-        txn_first_offset: None,
-        last_marker: None,
-        last_active: now,
+    let producer = by_id.entry(batch.producer_id).or_insert_with(|| {
+        Box::new(Producer {
+            id: batch.producer_id,
+            epoch: batch.producer_epoch,
+            batches: VecDeque::new(),
+            first_sequence: batch.base_sequence,
+            last_timestamp: batch.max_timestamp,
+            coordinator_epoch: -1,
+            txn_first_offset: None,
+            last_marker: None,
+            last_active: now,
+        })
     });
     if producer.epoch != batch.producer_epoch {
         producer.batches.clear();

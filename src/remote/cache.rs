@@ -2,11 +2,10 @@
 
 use super::manifest::RemoteSegment;
 use super::segment::SegmentIndex;
+use crate::memory::{MemoryLimit, Pool};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The size limit, whatever the setting says. Kafka's is for files, and the store has its own cache on disk.
-const BYTES_MAX: u64 = 64 << 20;
 /// The memory of an entry besides its content.
 const ENTRY_BYTES: u64 = 400;
 
@@ -37,14 +36,16 @@ struct Entries {
 
 impl Default for Cache {
     fn default() -> Self {
-        Cache { entries: Arc::default(), blocks: Arc::default(), bytes_max: BYTES_MAX }
+        // The setting cannot raise this. Kafka's is for files, and the store has its own cache on disk.
+        let bytes_max = MemoryLimit::NONE.of(Pool::RemoteCache) as u64;
+        Cache { entries: Arc::default(), blocks: Arc::default(), bytes_max }
     }
 }
 
 impl Cache {
-    /// A handle to the same entries with another size limit.
+    /// A handle to the same entries with a lower size limit.
     pub fn limited_to(&self, bytes_max: u64) -> Cache {
-        Cache { bytes_max: bytes_max.min(BYTES_MAX), ..self.clone() }
+        Cache { bytes_max: bytes_max.min(self.bytes_max), ..self.clone() }
     }
 
     /// The cache of blocks. The size limit applies to it separately, so that blocks do not evict indexes.

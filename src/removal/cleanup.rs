@@ -27,6 +27,8 @@ pub struct Cleanup {
     tombstones_upto: Offset,
     /// The longest retention among the partition's replicas.
     longest: Retention,
+    /// From this size on, the active segment rolls once it is as large as the closed ones.
+    early_roll_bytes: Option<u32>,
 }
 
 impl Retention {
@@ -64,19 +66,31 @@ impl Retention {
 impl Cleanup {
     /// See [`Removal::unchecked`](super::Removal::unchecked).
     pub fn unchecked(upto: Offset) -> Cleanup {
-        Cleanup { upto, by_size_upto: upto, tombstones_upto: upto, longest: Retention { ms: 0, bytes: 0 } }
+        Cleanup {
+            upto,
+            by_size_upto: upto,
+            tombstones_upto: upto,
+            longest: Retention { ms: 0, bytes: 0 },
+            early_roll_bytes: None,
+        }
     }
 
     /// A topic's settings apply to the records that are committed and durable. Storage has those settings with the log.
     pub(crate) fn of_topic(log: &impl CommittedLog, longest: Retention) -> Cleanup {
         let upto = log.durable_high_watermark();
-        Cleanup { upto, by_size_upto: upto, tombstones_upto: upto, longest }
+        Cleanup { upto, by_size_upto: upto, tombstones_upto: upto, longest, early_roll_bytes: None }
     }
 
     /// For the segments that `trim` covers, as far as storage has checkpointed the new log start offset.
     pub(crate) fn of_trimmed_segments(trim: Trim, durable_start: Offset) -> Cleanup {
         let upto = trim.start().min(durable_start);
-        Cleanup { upto, by_size_upto: upto, tombstones_upto: upto, longest: Retention::UNLIMITED }
+        Cleanup {
+            upto,
+            by_size_upto: upto,
+            tombstones_upto: upto,
+            longest: Retention::UNLIMITED,
+            early_roll_bytes: None,
+        }
     }
 
     /// Exempts the records from `offset` on.
@@ -92,6 +106,14 @@ impl Cleanup {
     /// Keeps the tombstones and transaction markers from `offset` on.
     pub(crate) fn sparing_tombstones(self, offset: Offset) -> Cleanup {
         Cleanup { tombstones_upto: self.tombstones_upto.min(offset), ..self }
+    }
+
+    pub(crate) fn rolling_from(self, early_roll_bytes: Option<u32>) -> Cleanup {
+        Cleanup { early_roll_bytes, ..self }
+    }
+
+    pub(crate) fn early_roll_bytes(self) -> Option<u32> {
+        self.early_roll_bytes
     }
 
     pub(crate) fn tombstones_upto(self) -> Offset {

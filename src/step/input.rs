@@ -185,6 +185,11 @@ pub enum Input<'a> {
     RegistryError(Option<String>),
     /// The certificates that the driver uses now, one for each subject.
     Certificates(Vec<CertificateExpiry>),
+    /// The memory of the process without the page cache, and the bytes in the driver's pools.
+    MemoryMeasured {
+        bytes: u64,
+        pools: Vec<(crate::memory::Pool, usize)>,
+    },
     /// Continues one delayed read. See `Engine::give_reader_turns`.
     ReaderTurn,
     /// `Engine::deadline` has been reached.

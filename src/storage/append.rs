@@ -67,7 +67,7 @@ impl<D: Disk> StorageManager<D> {
                 self.dirs[dir].gathering.note_append(now, bytes);
             }
             self.append_or_hold(now, batches, &mut pass.buffers);
-            if !self.uses_writers && self.holds.is_over_limit() {
+            if !self.uses_writers && self.holds.is_over_limit(self.memory_limit()) {
                 self.wait_for_jobs(now, log);
             }
         }

@@ -4,16 +4,15 @@
 //! their offsets, and are written if the disk returns. They are copied into memory with a limit of its own.
 
 use super::batch::{BatchBytes, PendingAppend};
+use crate::memory::{MemoryLimit, Pool};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// The lowest limit. Replicated batches are not part of the budget for requests.
-const LIMIT_BYTES_MIN: usize = 256 << 20;
-
 #[derive(Default)]
 pub(super) struct DetachedMemory {
+    pub memory: MemoryLimit,
     used: Arc<AtomicUsize>,
-    bytes_max: usize,
+    budget_bytes: usize,
 }
 
 /// A batch that counts against [`DetachedMemory`] until it is dropped.
@@ -23,9 +22,14 @@ pub(super) struct DetachedBatch {
 }
 
 impl DetachedMemory {
-    /// Derives the limit from `queued.max.request.bytes`.
+    /// Takes `queued.max.request.bytes`.
     pub fn configure(&mut self, budget_bytes: i64) {
-        self.bytes_max = usize::try_from(budget_bytes).unwrap_or(0).saturating_mul(2).max(LIMIT_BYTES_MIN);
+        self.budget_bytes = usize::try_from(budget_bytes).unwrap_or(0);
+    }
+
+    /// Replicated batches are not part of the budget for requests, so the limit is higher than that.
+    fn bytes_max(&self) -> usize {
+        self.budget_bytes.saturating_mul(2).max(self.memory.of(Pool::StalledBatches))
     }
 
     /// Copies the batches that fit. Returns the decrease of their [`PendingAppend::unshared_bytes`].
@@ -33,7 +37,7 @@ impl DetachedMemory {
         let mut unshared_bytes = 0;
         for append in batches.iter_mut().filter(|append| !matches!(append.batch, BatchBytes::Detached(_))) {
             let bytes = append.as_batch().bytes;
-            if self.used.load(Relaxed) + bytes.len() > self.bytes_max {
+            if self.used.load(Relaxed) + bytes.len() > self.bytes_max() {
                 break;
             }
             self.used.fetch_add(bytes.len(), Relaxed);

@@ -14,14 +14,11 @@ use super::job::SharedJob;
 use super::watch::{Head, Queue};
 use super::write::WriteJob;
 use crate::log::{Compacted, Disk, DiskError, DiskResult};
+use crate::memory::{MemoryLimit, Pool};
 use crate::planted::Flaw;
 use crate::step::Effect;
 use crate::types::{LogId, Millis, Offset};
 use std::collections::{BTreeMap, VecDeque};
-
-/// The size of all copied batches at which an event loop without writers waits for a roll. Nothing else slows an
-/// `acks=0` producer there.
-const HELD_BYTES_MAX: usize = 64 << 20;
 
 /// The logs that wait for a job.
 pub(super) struct Holds<D: Disk> {
@@ -104,8 +101,9 @@ impl<D: Disk> Holds<D> {
         self.by_log.contains_key(&log)
     }
 
-    pub fn is_over_limit(&self) -> bool {
-        self.unshared_bytes > HELD_BYTES_MAX
+    /// Whether an event loop without writers must wait for a roll. Nothing else slows an `acks=0` producer there.
+    pub fn is_over_limit(&self, memory: MemoryLimit) -> bool {
+        self.unshared_bytes > memory.of(Pool::CopiedBatches)
     }
 
     /// Whether a log holds nothing but appends and syncs, which concern only its own directory.
@@ -262,7 +260,7 @@ impl<D: Disk> StorageManager<D> {
             Held::SyncIfDirty { generation } => self.sync_if_dirty(log, generation),
             Held::Effect(effect) => _ = self.change_log(now, *effect),
             Held::Retain(CleanRequest { generation, cleanup, tombstones }) => {
-                if self.roll_before_cleaning(now, log, generation, cleanup.upto()) {
+                if self.roll_before_cleaning(now, log, generation, cleanup) {
                     let effect = Effect::Retain { log, generation, cleanup, tombstones };
                     self.run_or_hold(now, log, Held::Effect(Box::new(effect)));
                 }

@@ -8,14 +8,15 @@ use super::watch::Queue;
 use super::{Entry, StorageManager, storage_error};
 use crate::event::Appended;
 use crate::log::{Disk, DiskError, DiskErrorKind, Log};
+use crate::removal::Cleanup;
 use crate::step::Input;
-use crate::types::{LogId, META_LOG, Millis, Offset};
+use crate::types::{LogId, META_LOG, Millis};
 use std::collections::VecDeque;
 
 impl<D: Disk> StorageManager<D> {
     /// Starts the roll that retention or compaction would otherwise do on the event loop. Returns false if they have to wait
     /// for their next turn, because the disk is too busy for a roll.
-    pub(super) fn roll_before_cleaning(&mut self, now: Millis, log: LogId, generation: u32, upto: Offset) -> bool {
+    pub(super) fn roll_before_cleaning(&mut self, now: Millis, log: LogId, generation: u32, cleanup: Cleanup) -> bool {
         if self.holds.contains(log) || self.cleaner.is_swapping(log, 0) {
             return true;
         }
@@ -24,7 +25,8 @@ impl<D: Disk> StorageManager<D> {
         let Ok((dir, open)) = self.open_log(log, generation) else { return true };
         // A roll for compaction alone frees nothing.
         let frees_space = open.config().delete || !open.config().compact;
-        match open.must_roll_for_cleaning(now, clock, upto) {
+        let is_early = cleanup.early_roll_bytes().is_some_and(|bytes| open.has_doubled(bytes));
+        match open.must_roll_for_cleaning(now, clock, cleanup.upto()).map(|is_due| is_due || is_early) {
             Ok(true) if open.is_roll_postponed() => return false,
             // Cleaning reports a failed mark.
             Ok(true) if self.dirs[dir].mark_in_use().is_ok() => self.spawn_roll(log, generation, frees_space),

@@ -12,6 +12,7 @@ use crate::config::BrokerSettings;
 use crate::config::internal::HealingSettings;
 use crate::event::DirUse;
 use crate::log::{Disk, DiskErrorKind};
+use crate::memory::MemoryLimit;
 use crate::step::Input;
 use crate::types::{LogId, META_LOG, Millis};
 use std::collections::VecDeque;
@@ -110,6 +111,14 @@ impl<D: Disk> StorageManager<D> {
             dir.health.path = dir.path.display().to_string();
             dir.health.file_system = index;
         }
+    }
+
+    pub(crate) fn set_memory_limit(&mut self, limit: MemoryLimit) {
+        self.watch.detached.memory = limit;
+    }
+
+    pub(super) fn memory_limit(&self) -> MemoryLimit {
+        self.watch.detached.memory
     }
 
     /// `log.dir.stall.timeout.ms`.

@@ -76,6 +76,15 @@ impl Shard {
         self.entries.is_empty()
     }
 
+    pub(crate) fn contains(&self, transactional_id: &str) -> bool {
+        self.entries.contains_key(transactional_id)
+    }
+
+    /// Estimates the memory. The map's nodes are half full.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.entries.len() * 2 * size_of::<(String, Entry)>() + self.id_bytes
+    }
+
     /// When [`Shard::wake`] is due.
     pub fn deadline(&self) -> Option<Millis> {
         [self.timeouts.first().map(|(at, _)| *at), self.waiting.deadline()].into_iter().flatten().min()

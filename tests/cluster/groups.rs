@@ -214,3 +214,23 @@ fn ten_thousand_members_join_at_once() {
         assert!(grown < bound, "{grown} KiB for {capacity} members");
     }
 }
+
+#[test]
+fn the_offsets_topic_stays_near_its_live_size_unless_the_operator_chose_a_segment_size() {
+    let check = |settings: &[&str], is_done: fn(f64) -> bool| {
+        let dir = tempfile::tempdir().unwrap();
+        let common = ["offsets.topic.num.partitions=1", "log.cleaner.backoff.ms=100"];
+        let broker = Broker::start(dir.path(), &[&common, settings].concat());
+        let mut client = coordinator(&broker);
+        assert_eq!(client.create("t", 25, &[]), 0);
+        let metadata = "m".repeat(4_000);
+        for _ in 0..60 {
+            assert_eq!(client.commit(Committer("g", "", -1), 8, "t", &[metadata.as_str(); 25])[0], ErrorCode::None);
+            std::thread::sleep(std::time::Duration::from_millis(5));
+        }
+        let series = r#"kqd_log_size_bytes{topic="__consumer_offsets",partition="0"}"#;
+        crate::broker::eventually("the log has its size", || broker.metric(series).is_some_and(is_done));
+    };
+    check(&[], |bytes| bytes < 1.3e6);
+    check(&["offsets.topic.segment.bytes=104857600"], |bytes| bytes > 6e6);
+}

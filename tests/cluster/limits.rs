@@ -111,3 +111,15 @@ fn two_thousand_connections_cost_little_and_leave_nothing() {
     }
     assert_eq!(client.produce_values("t", &["still served"]).0, 0);
 }
+
+#[test]
+fn clients_that_have_given_up_use_no_connection_rate() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = ["max.connection.creation.rate=1", "connection.authentication.timeout.ms=600000"];
+    let broker = Broker::start(dir.path(), &settings);
+    // At that rate, these would take five minutes.
+    let abandoned: Vec<_> = (0..300).map(|_| broker.connect()).collect();
+    eventually("they are accepted", || broker.metric("kqd_connections") == Some(300.0));
+    drop(abandoned);
+    eventually("they are closed", || broker.metric("kqd_connections") == Some(0.0));
+}

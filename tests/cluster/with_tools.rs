@@ -1,4 +1,4 @@
-//! Tests with real kqd processes that also need ZooKeeper or strace. `tests/run cluster` sets those up.
+//! Tests with real kqd processes that also need ZooKeeper, strace or root. `tests/run cluster` sets those up.
 
 #[path = "../support/kqd.rs"]
 pub mod kqd;
@@ -7,10 +7,12 @@ pub mod zookeeper_server;
 
 pub mod broker;
 pub mod client;
+pub mod member;
 mod probes;
 mod setup;
 
 mod hung_disk;
+mod memory;
 mod saturated_loop;
 mod sendfile;
 mod slow_disk;

@@ -124,8 +124,8 @@ def test_a_mounted_file_comes_before_the_defaults(engine, encoding):
 
 
 @pytest.mark.parametrize(("files", "requests", "cleaner"), [
-    ({"memory.max": "268435456\n"}, 64 << 20, 32 << 20),
-    ({"memory/memory.limit_in_bytes": "2147483648\n"}, 512 << 20, 128 << 20),
+    ({"memory.max": "268435456\n"}, 32 << 20, 16 << 20),
+    ({"memory/memory.limit_in_bytes": "2147483648\n"}, 256 << 20, 128 << 20),
     ({"memory.max": "max\n", "memory/memory.limit_in_bytes": "9223372036854771712\n"}, 1 << 30, 128 << 20),
 ])
 def test_buffers_follow_the_memory_limit(engine, files, requests, cleaner):

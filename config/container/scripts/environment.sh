@@ -16,7 +16,6 @@ prepare_environment() {
   default_log_dirs
   default_broker_id
   default_replication
-  fit_memory_limit
 }
 
 # wurstmeister's image takes values from shell commands, and puts two of them in place of _{NAME_COMMAND}.
@@ -115,16 +114,4 @@ default_replication() {
   if has_value zookeeper.connect || { has_value process.roles && [ "$value" = broker ]; }; then
     default internal.topics.allow.fewer.replicas true
   fi
-}
-
-# kqd sizes its threads by the CPU limit itself. Its two large buffers get at most 3/8 of the memory limit.
-fit_memory_limit() {
-  local file limit
-  for file in /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes; do
-    [ -r "$file" ] || continue
-    read -r limit <"$file"
-    [[ $limit =~ ^[0-9]{1,18}$ ]] || continue
-    if ((limit / 4 < 1 << 30)); then default queued.max.request.bytes $((limit / 4)); fi
-    if ((limit / 8 < 128 << 20)); then default log.cleaner.dedupe.buffer.size $((limit / 8)); fi
-  done
 }

@@ -13,21 +13,44 @@ pub const AUDIT: &str = "kqd::audit";
 const TARGET: &str = "kqd::logging";
 /// A message is logged once per interval.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// Maximum number of different messages per interval.
+/// Maximum number of different messages per interval for one cause, and for all causes.
 const MESSAGES_MAX: usize = 20;
+const TOTAL_MESSAGES_MAX: usize = 60;
+/// The first message of a cause is logged beyond that total, up to this one.
+const TOTAL_WITH_NEW_CAUSES_MAX: usize = 120;
 
 static SUPPRESSED: AtomicU64 = AtomicU64::new(0);
 
 /// The limit for one kind of message. Each kind has its own, so that a client cannot hide one by causing another.
+///
+/// The same goes for each cause of a message, which is the text after its first colon, without the numbers.
 #[derive(Default)]
 pub struct LogLimit(Mutex<RecentMessages>);
 
 #[derive(Default)]
 struct RecentMessages {
-    /// The times and hashes of the messages that were logged in the last interval, oldest first.
-    logged: VecDeque<(Instant, u64)>,
+    /// The messages that were logged in the last interval, oldest first.
+    logged: VecDeque<Logged>,
     /// Messages suppressed since the last one that was logged.
     suppressed: u64,
+}
+
+/// The hashes of a message and of its cause.
+struct Logged {
+    at: Instant,
+    message: u64,
+    cause: u64,
+}
+
+impl Logged {
+    fn new(at: Instant, message: &str) -> Logged {
+        let mut whole = DefaultHasher::new();
+        message.hash(&mut whole);
+        let mut cause = DefaultHasher::new();
+        let text = message.split_once(": ").map_or("", |(_, cause)| cause);
+        text.bytes().filter(|byte| !byte.is_ascii_digit()).for_each(|byte| cause.write_u8(byte));
+        Logged { at, message: whole.finish(), cause: cause.finish() }
+    }
 }
 
 /// Logs a message whose level is known only at run time, such as an event of the core.
@@ -67,16 +90,18 @@ impl LogLimit {
 
     /// Returns the number of messages suppressed before this one, or `None` if this one is suppressed too.
     fn admit(&self, now: Instant, message: &str) -> Option<u64> {
-        let mut hasher = DefaultHasher::new();
-        message.hash(&mut hasher);
-        let hash = hasher.finish();
+        let new = Logged::new(now, message);
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        recent.logged.retain(|(at, _)| now.duration_since(*at) < INTERVAL);
-        if recent.logged.len() >= MESSAGES_MAX || recent.logged.iter().any(|(_, logged)| *logged == hash) {
+        recent.logged.retain(|logged| now.duration_since(logged.at) < INTERVAL);
+
+        let of_cause = recent.logged.iter().filter(|logged| logged.cause == new.cause).count();
+        let total_max = if of_cause == 0 { TOTAL_WITH_NEW_CAUSES_MAX } else { TOTAL_MESSAGES_MAX };
+        let is_repeat = recent.logged.iter().any(|logged| logged.message == new.message);
+        if is_repeat || of_cause >= MESSAGES_MAX || recent.logged.len() >= total_max {
             recent.suppressed += 1;
             return None;
         }
-        recent.logged.push_back((now, hash));
+        recent.logged.push_back(new);
         Some(std::mem::take(&mut recent.suppressed))
     }
 }
@@ -84,6 +109,14 @@ impl LogLimit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_frequent_cause_hides_no_other() {
+        let limit = LogLimit::new();
+        let now = Instant::now();
+        let logged = |cause: &str| (0..100).filter_map(|n| limit.admit(now, &format!("from {n}: {cause} {n}"))).count();
+        assert_eq!(["corrupt", "too old", "no cipher", "expired"].map(logged), [20, 20, 20, 1]);
+    }
 
     #[test]
     fn repeats_and_excess_messages_are_counted() {

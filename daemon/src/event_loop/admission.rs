@@ -1,6 +1,7 @@
 //! Takes a new connection through the connection rate quota, the TLS handshake and the SASL login, within
 //! `connection.authentication.timeout.ms`. It counts against the connection limits from the start.
 
+use super::failed_logins::TURN_MS;
 use super::{EventLoop, Timer};
 use crate::logging::LogLimit;
 use crate::net::admission::Admission;
@@ -25,7 +26,14 @@ static UNMAPPED_SUBJECTS: LogLimit = LogLimit::new();
 impl EventLoop {
     /// Starts the admission of an accepted connection. Without security and quotas, it is admitted at once.
     pub(super) fn begin_admission(&mut self, id: ConnId) {
-        self.check_connection_rate(id);
+        if let Some((_, ip)) = self.origin(id).filter(|_| self.goes_last(id)) {
+            self.executor.failed_logins.push(ip, id);
+            if !self.executor.failed_logins.is_scheduled {
+                self.admit_after_failed_login();
+            }
+        } else {
+            self.check_connection_rate(id);
+        }
         let Some((listener, ip)) = self.origin(id).filter(|_| self.admission(id) != Admission::Admitted) else {
             return;
         };
@@ -33,6 +41,49 @@ impl EventLoop {
         self.timers.add(self.executor.now.saturating_add(timeout_ms), Timer::Admission(id));
         let evicted = self.pending.entry(listener).or_default().insert(self.executor.now, ip, id);
         self.evict(evicted);
+    }
+
+    /// Whether a client's connection needs a login, and the last one from its address has failed.
+    fn goes_last(&self, id: ConnId) -> bool {
+        self.origin(id).is_some_and(|(listener, ip)| {
+            self.executor.failed_logins.has_failed(self.executor.now, ip)
+                && self.has_login(listener)
+                && !self.executor.settings.is_for_nodes(listener)
+        })
+    }
+
+    fn has_login(&self, listener: usize) -> bool {
+        self.listener_security(listener).is_some_and(|security| security.tls.is_some() || security.sasl.is_some())
+    }
+
+    /// Gives the next turn to the connections that go last.
+    pub(super) fn admit_after_failed_login(&mut self) {
+        let EventLoop { executor, disconnected, .. } = self;
+        let next = executor.failed_logins.take_next(executor.now, |id| {
+            let has_given_up = executor.network.has_given_up(id);
+            if has_given_up {
+                disconnected.push(id);
+            }
+            !has_given_up && executor.connections.peek(id).is_some()
+        });
+        let logins = &mut executor.failed_logins;
+        logins.is_scheduled = next.is_some() || !logins.is_empty();
+        if logins.is_scheduled {
+            self.timers.add(executor.now + TURN_MS, Timer::FailedLogins);
+        }
+        if let Some(id) = next {
+            self.check_connection_rate(id);
+        }
+    }
+
+    /// Checks a delayed connection again. One whose client has given up must not use the allowance.
+    pub(super) fn retry_connection_rate(&mut self, id: ConnId) {
+        self.executor.failed_logins.delayed.remove(&id);
+        if self.executor.network.has_given_up(id) {
+            self.disconnected.push(id);
+        } else {
+            self.check_connection_rate(id);
+        }
     }
 
     /// Admits a connection without TLS or a login.
@@ -45,7 +96,7 @@ impl EventLoop {
     }
 
     /// Lets a connection proceed if the connection rate quotas allow it (KIP-612), and delays it otherwise.
-    pub(super) fn check_connection_rate(&mut self, id: ConnId) {
+    fn check_connection_rate(&mut self, id: ConnId) {
         let Some((listener, ip)) = self.origin(id) else { return };
         let now = self.executor.now;
         let mut effects = Vec::new();
@@ -53,6 +104,7 @@ impl EventLoop {
         let [Effect::Admit { delay_ms, .. }] = effects[..] else { unreachable!("the only effect is the answer") };
         if let Some(delay_ms) = delay_ms {
             self.timers.add(now + delay_ms.max(RETRY_MS_MIN), Timer::ConnectionRate(id));
+            self.executor.failed_logins.delayed.insert(id);
             return;
         }
         if self.listener_security(listener).is_none_or(|security| security.tls.is_none()) {
@@ -119,6 +171,7 @@ impl EventLoop {
             }
             Admission::Login => "its SASL login",
             Admission::Handshake => "its TLS handshake",
+            Admission::Delayed if self.goes_last(id) => "its wait after a failed login",
             Admission::Delayed => "its wait for the connection rate quota",
         };
         let reason = format!("{phase} exceeded connection.authentication.timeout.ms");
@@ -130,6 +183,7 @@ impl EventLoop {
 
     /// Removes a connection from those that are not admitted yet.
     pub(super) fn end_admission(&mut self, id: ConnId) {
+        self.executor.failed_logins.delayed.remove(&id);
         if let Some((listener, ip)) = self.origin(id)
             && let Some(pending) = self.pending.get_mut(&listener)
         {
@@ -167,8 +221,15 @@ impl EventLoop {
         let Some(client) = self.executor.connections.get(id) else { return };
         client.admission = admission;
         self.executor.network.act(id, Action::Admit(admission));
-        if admission == Admission::Admitted {
-            self.end_admission(id);
+        if admission != Admission::Admitted {
+            return;
+        }
+
+        self.end_admission(id);
+        if let Some((_, ip)) = self.origin(id).filter(|(listener, _)| self.has_login(*listener)) {
+            for waiting in self.executor.failed_logins.record_success(ip) {
+                self.retry_connection_rate(waiting);
+            }
         }
     }
 

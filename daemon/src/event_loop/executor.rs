@@ -74,6 +74,7 @@ pub struct EffectExecutor {
     /// The current broker settings.
     pub settings: Arc<BrokerSettings>,
     pub metrics: Metrics,
+    pub(super) failed_logins: super::failed_logins::FailedLogins,
     /// The response of a scrape that has been encoded.
     pub metrics_response: Option<HttpResponse>,
     /// The calls of the HTTP services that have arrived in this pass.
@@ -128,6 +129,7 @@ impl EffectExecutor {
             mailbox,
             settings,
             metrics: Metrics::default(),
+            failed_logins: Default::default(),
             metrics_response: None,
             calls: Vec::new(),
             now: 0,
@@ -184,6 +186,9 @@ impl EffectExecutor {
                     Effect::Close { conn, kind, reason } => {
                         self.metrics.protocol_errors += 1;
                         log_close(self.connections.peek(conn), kind, &reason);
+                        if let Some(client) = self.connections.peek(conn).filter(|_| kind == CloseKind::FailedLogin) {
+                            self.failed_logins.record_failure(self.now, client.ip);
+                        }
                         self.close(conn);
                     }
                     Effect::Again { conn, slot, peer, bytes } => self.redispatched.push((conn, slot, peer, bytes)),

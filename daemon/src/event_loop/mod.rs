@@ -8,6 +8,8 @@ mod calls;
 mod completion;
 mod config_reload;
 mod executor;
+mod failed_logins;
+mod memory;
 mod peers;
 mod readers;
 mod requests;
@@ -64,6 +66,8 @@ pub struct ListenSocket {
 enum Timer {
     /// Check a delayed connection against the connection rate quotas again.
     ConnectionRate(ConnId),
+    /// Admit the next connection of an address whose last login failed.
+    FailedLogins,
     /// Close the connection unless it has logged in.
     Admission(ConnId),
     /// Resume accepting after running out of file descriptors.
@@ -90,6 +94,7 @@ pub struct EventLoop {
     congestion: Option<String>,
     executor: EffectExecutor,
     scrapes: Scrapes,
+    measure_memory_at: Millis,
     /// The connections that have not logged in, by listener.
     pending: BTreeMap<usize, PendingConnections>,
     ready: Vec<(u64, EventFlags)>,
@@ -149,6 +154,7 @@ impl EventLoop {
             congestion: std::env::var("KQD_TCP_CONGESTION").ok(),
             executor,
             scrapes: Scrapes::new(),
+            measure_memory_at: Millis::MIN,
             pending: BTreeMap::new(),
             ready: Vec::new(),
             network_events: Vec::new(),
@@ -198,6 +204,7 @@ impl EventLoop {
             self.executor.network.begin_pass();
             self.node.step(self.executor.now, Input::WallClock(self.clock.wall()), &mut Vec::new());
             self.executor.storage.set_record_clock(self.clock.retention_time());
+            self.measure_memory();
             self.handle_ready_sources();
             self.handle_completions();
             self.fire_timers();
@@ -325,7 +332,8 @@ impl EventLoop {
     fn fire_timers(&mut self) {
         while let Some(timer) = self.timers.take(self.executor.now) {
             match timer {
-                Timer::ConnectionRate(id) => self.check_connection_rate(id),
+                Timer::ConnectionRate(id) => self.retry_connection_rate(id),
+                Timer::FailedLogins => self.admit_after_failed_login(),
                 Timer::Admission(id) => self.expire_admission(id),
                 Timer::Accept => self.is_accept_paused = false,
                 Timer::Certificates => self.report_certificates(),
@@ -361,7 +369,7 @@ impl EventLoop {
             self.step_all(inputs);
             let connections = &self.executor.connections;
             self.timers.purge(connections.len(), |timer| match timer {
-                Timer::Accept | Timer::Certificates => true,
+                Timer::Accept | Timer::Certificates | Timer::FailedLogins => true,
                 Timer::ConnectionRate(id) | Timer::Admission(id) => connections.peek(*id).is_some(),
             });
         }

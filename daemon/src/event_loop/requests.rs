@@ -10,10 +10,12 @@ use crate::logging::{self, LogLimit};
 use crate::net::admission::Admission;
 use crate::net::peers::is_peer;
 use crate::net::processor::{Action, Check, CloseReason, Event, Frame, Frames};
+use crate::runtime::memory;
 use kq::api::produce::Produce;
 use kq::api::{Api, is_read_api};
 use kq::engine::{Channel, ConnectionFact, Input};
 use kq::event::{Level, Peer};
+use kq::memory::Pool;
 use kq::storage::Pass;
 use kq::types::ConnId;
 use std::collections::BTreeSet;
@@ -23,8 +25,6 @@ use std::time::Instant;
 /// On a small machine, a connection moves to a thread if its last Produce request decompressed this much, including
 /// the charge for the decoders. A full batch of the default `batch.size` is above it.
 const DECOMPRESSED_BYTES_MIN: usize = 12 * 1024;
-/// Limit on the batches that the core has rewritten or copied, and that wait for a writer.
-const UNWRITTEN_COPIES_BYTES_MAX: usize = 64 << 20;
 
 static BAD_LENGTHS: LogLimit = LogLimit::new();
 static EXCEEDED_LIMITS: LogLimit = LogLimit::new();
@@ -139,12 +139,13 @@ impl EventLoop {
 
     /// The connection is removed at the end of the pass, after the requests that it has already sent.
     fn handle_close(&mut self, id: ConnId, reason: CloseReason) {
-        if let CloseReason::Invalid(why) | CloseReason::Limit(why) = &reason {
+        if let CloseReason::Invalid(why) | CloseReason::Tls(why) | CloseReason::Limit(why) = &reason {
             self.set_fact(id, ConnectionFact::Refused(why));
         }
         let Some(client) = self.executor.connections.get(id) else { return };
         match reason {
             CloseReason::Ended => {}
+            CloseReason::Tls(_) => self.executor.failed_logins.record_failure(self.executor.now, client.ip),
             CloseReason::Invalid(why) => {
                 BAD_LENGTHS.log(Level::Warn, &client.close_message(&why));
                 self.executor.metrics.protocol_errors += 1;
@@ -240,11 +241,13 @@ impl EventLoop {
         self.delayed.retain(|(conn, end, _)| status.first_delayed_append(*conn).is_some_and(|slot| slot < *end));
 
         let unwritten = self.executor.storage.unshared_bytes();
-        self.executor.network.budget.set_deferred(self.node.status().deferred_request_bytes() + unwritten);
-        if unwritten <= UNWRITTEN_COPIES_BYTES_MAX {
+        let budget = &self.executor.network.budget;
+        budget.set_deferred(status.deferred_request_bytes() + unwritten + budget.yield_to(status.excess_state_bytes()));
+        let are_too_many = unwritten > memory::limit().of(Pool::CopiedBatches);
+        if !are_too_many {
             self.pinned.clear();
         }
-        unwritten > UNWRITTEN_COPIES_BYTES_MAX
+        are_too_many
     }
 
     /// Sends the connection's processor its new login state, class or decompression setting.

@@ -54,6 +54,11 @@ impl MemoryBudget {
         }
     }
 
+    /// How much of the budget goes to state that exceeds its own bound. Requests keep a quarter.
+    pub fn yield_to(&self, excess_state_bytes: usize) -> usize {
+        excess_state_bytes.min(self.limit / 4 * 3)
+    }
+
     pub fn is_exhausted(&self) -> bool {
         self.total() >= self.limit
     }
@@ -73,7 +78,7 @@ impl MemoryBudget {
         Waiter(Arc::clone(self))
     }
 
-    fn total(&self) -> usize {
+    pub fn total(&self) -> usize {
         self.used.load(Relaxed) + self.deferred.load(Relaxed)
     }
 }

@@ -1,13 +1,14 @@
 //! A processor's spare read buffers. The thread that last uses a buffer returns it.
 
+use crate::runtime::memory;
+use kq::memory::Pool;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Initial size of a read buffer.
 pub const BUFFER_BYTES: usize = 64 * 1024;
-/// Limits on the size of a spare buffer, and on the size of all.
+/// The largest spare buffer.
 pub const SPARE_BYTES_MAX: usize = 16 << 20;
-const POOL_BYTES_MAX: usize = 32 << 20;
 
 /// Clones share the same buffers.
 #[derive(Clone, Debug, Default)]
@@ -44,7 +45,7 @@ impl BufferPool {
         let mut spare = self.lock();
         spare.bytes += buffer.capacity();
         spare.buffers.push_back(buffer);
-        while spare.bytes > POOL_BYTES_MAX
+        while spare.bytes > memory::limit().of(Pool::SpareBuffers)
             && let Some(oldest) = spare.buffers.pop_front()
         {
             spare.bytes -= oldest.capacity();
@@ -75,6 +76,6 @@ mod tests {
         let reused = pool.get(900_000);
         assert_eq!(reused.as_ptr(), address);
         (0..100).for_each(|_| pool.put(Vec::with_capacity(1 << 20)));
-        assert_eq!(pool.lock().bytes, POOL_BYTES_MAX);
+        assert_eq!(pool.lock().bytes >> 20, memory::limit().of(Pool::SpareBuffers) >> 20);
     }
 }

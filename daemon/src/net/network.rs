@@ -114,6 +114,11 @@ impl Network {
         self.inline.release(id)
     }
 
+    /// See [`Processor::has_given_up`].
+    pub fn has_given_up(&self, id: ConnId) -> bool {
+        self.inline.has_given_up(id)
+    }
+
     pub fn is_inline(&self, id: ConnId) -> bool {
         !self.owners.contains_key(&id)
     }

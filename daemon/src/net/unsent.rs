@@ -1,10 +1,10 @@
 //! Limits unsent responses: the memory of all connections, and what the kernel holds for one.
 
+use crate::runtime::memory;
+use kq::memory::Pool;
 use rustix::fd::{AsRawFd, OwnedFd};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// The total from which no more records are copied into responses.
-const TOTAL_BYTES_MAX: usize = 64 << 20;
 /// Fewer bytes of a connection are not counted, so that small responses touch no shared memory.
 const COUNTED_BYTES_MIN: usize = 16 * 1024;
 /// What the kernel may hold unsent, once that is limited. A link of 1 Gbit/s takes a millisecond for it.
@@ -17,8 +17,13 @@ static TOTAL_BYTES: AtomicUsize = AtomicUsize::new(0);
 pub struct UnsentBytes(usize);
 
 impl UnsentBytes {
+    pub fn total() -> usize {
+        TOTAL_BYTES.load(Relaxed)
+    }
+
+    /// Whether no more records may be copied into responses.
     pub fn are_too_many() -> bool {
-        TOTAL_BYTES.load(Relaxed) >= TOTAL_BYTES_MAX
+        UnsentBytes::total() >= memory::limit().of(Pool::UnsentResponses)
     }
 
     pub fn set(&mut self, bytes: usize) {

@@ -10,6 +10,7 @@ mod topic;
 
 use crate::http::calls::LoopHandle;
 use crate::http::{Authenticator, Client, Limits};
+use crate::runtime::memory;
 use access::Acls;
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody};
@@ -19,6 +20,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kq::log_message::LogMessage;
+use kq::memory::Pool;
 use kq::security::principal::Principal;
 use kq_registry::Error;
 use kq_registry::api::{self, Access, Operation, Outcome, Unrestricted};
@@ -35,11 +37,7 @@ pub const LIMITS: Limits = Limits { connections_max: 1024, time_max: Duration::f
 
 /// A schema of the largest size fits with its escapes.
 const BODY_BYTES_MAX: usize = 2 * kq_registry::SCHEMA_BYTES_MAX;
-/// The memory for the bodies of all requests, apart from small ones, which large ones must not hold up.
-const BODIES_BYTES_MAX: usize = 64 << 20;
 const SMALL_BODY_BYTES_MAX: usize = 64 << 10;
-/// The memory for all responses that clients have yet to read, apart from small ones.
-const RESPONSES_BYTES_MAX: usize = 96 << 20;
 /// The time after which a worker gives up an operation.
 const WORK_TIME_MAX: Duration = Duration::from_secs(5);
 const BODY_TIME_MAX: Duration = Duration::from_secs(10);
@@ -60,7 +58,9 @@ struct Service {
     /// Set if the broker has an authorizer.
     authorizer: Option<LoopHandle>,
     workers: Arc<Semaphore>,
+    /// The memory for the bodies of all requests, apart from small ones, which large ones must not hold up.
     body_bytes: Semaphore,
+    /// The memory for all responses that clients have yet to read, apart from small ones.
     response_bytes: Arc<Semaphore>,
     /// Held by the change that is being written, so that this broker's changes do not conflict with each other.
     writer: Mutex<()>,
@@ -72,7 +72,7 @@ struct Call {
     acls: Option<Acls>,
 }
 
-/// A response's body, which counts against [`RESPONSES_BYTES_MAX`] until it is sent or its connection closes.
+/// A response's body, which counts against the memory for responses until it is sent or its connection closes.
 struct CountedBody {
     text: Box<str>,
     _memory: OwnedSemaphorePermit,
@@ -91,8 +91,8 @@ pub fn start(topic: TopicSettings, logins: Authenticator, event_loop: LoopHandle
         store: Store::start(topic, event_loop)?,
         logins,
         workers: Arc::new(Semaphore::new(WORKERS_MAX)),
-        body_bytes: Semaphore::new(BODIES_BYTES_MAX),
-        response_bytes: Arc::new(Semaphore::new(RESPONSES_BYTES_MAX)),
+        body_bytes: Semaphore::new(memory::limit().of(Pool::RegistryRequests).max(BODY_BYTES_MAX)),
+        response_bytes: Arc::new(Semaphore::new(memory::limit().of(Pool::RegistryResponses))),
         writer: Mutex::new(()),
     };
     Ok(Router::new().fallback(handle).with_state(Arc::new(service)))
@@ -156,8 +156,8 @@ impl Service {
         if body.len() <= SMALL_BODY_BYTES_MAX || !records.is_empty() {
             return Ok(body.into());
         }
-        let memory =
-            Arc::clone(&self.response_bytes).try_acquire_many_owned(body.len().min(RESPONSES_BYTES_MAX) as u32);
+        let bytes = body.len().min(memory::limit().of(Pool::RegistryResponses));
+        let memory = Arc::clone(&self.response_bytes).try_acquire_many_owned(bytes as u32);
         let memory = memory.map_err(|_| Error::new(503, "Too many large responses are being sent. Try again."))?;
         Ok(Bytes::from_owner(CountedBody { text: body.into(), _memory: memory }))
     }

@@ -21,8 +21,6 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::OnceCell;
 
-/// Read-ahead pauses while downloads hold this much memory, unless one reader's read-ahead is larger.
-const DOWNLOAD_BYTES_MAX: u64 = 128 << 20;
 /// How long the cache is bypassed after its disk has failed.
 const BYPASS: Duration = Duration::from_secs(60);
 /// A reservation ends after this long without a read, because the reader may have left.
@@ -134,7 +132,9 @@ impl Cache {
     /// Starts to download `range` and the bytes after it.
     pub fn read_ahead(self: &Arc<Self>, key: &str, object_bytes: u64, range: Range<u64>) {
         let end = range.end.saturating_add(self.read_ahead_bytes).min(object_bytes);
-        let downloads_max = DOWNLOAD_BYTES_MAX.max(self.read_ahead_bytes) / self.chunk_bytes;
+        // Read-ahead pauses while downloads fill their pool, unless one reader's read-ahead is larger.
+        let pool_bytes = crate::runtime::memory::limit().of(kq::memory::Pool::RemoteDownloads) as u64;
+        let downloads_max = pool_bytes.max(self.read_ahead_bytes) / self.chunk_bytes;
         for index in self.indexes(&(range.start..end)) {
             let may_add = self.read_ahead_bytes > 0 && self.lock().downloads < downloads_max;
             let admission = if may_add { Admission::Spare } else { Admission::Never };

@@ -2,6 +2,7 @@
 
 pub mod clock;
 pub mod mailbox;
+pub mod memory;
 pub mod poller;
 pub mod thread_pool;
 pub mod timers;

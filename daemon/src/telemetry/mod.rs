@@ -24,8 +24,6 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 /// Maximum number of concurrent requests to the collector.
 const REQUESTS_MAX: usize = 4;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum memory of the pushes that wait to be sent.
-const QUEUE_BYTES_MAX: usize = 32 << 20;
 /// What a queued push is charged in addition to its metrics and attribute values.
 const PUSH_OVERHEAD_BYTES: usize = 1024;
 /// Maximum size of a push after decompression, and again with the broker's attributes.
@@ -88,8 +86,9 @@ impl Exporter {
     /// Queues a push, or drops it if the queue is full.
     pub fn export(&self, push: TelemetryPush) {
         let bytes = charged_bytes(&push);
-        if self.collector.queued_bytes.load(Ordering::Relaxed) + bytes > QUEUE_BYTES_MAX {
-            return QUEUE_FULL.record(|message| message.field("limit_bytes", QUEUE_BYTES_MAX));
+        let bytes_max = crate::runtime::memory::limit().of(kq::memory::Pool::TelemetryQueue);
+        if self.collector.queued_bytes.load(Ordering::Relaxed) + bytes > bytes_max {
+            return QUEUE_FULL.record(|message| message.field("limit_bytes", bytes_max));
         }
         self.collector.queued_bytes.fetch_add(bytes, Ordering::Relaxed);
         // The receiver lives as long as this sender.
@@ -106,7 +105,7 @@ pub fn add_metrics(page: &mut Page) {
     }
 }
 
-/// A push's share of [`QUEUE_BYTES_MAX`].
+/// A push's share of the queue's memory.
 fn charged_bytes(push: &TelemetryPush) -> usize {
     let value_bytes: usize = push.attributes.iter().map(|(_, value)| value.len()).sum();
     PUSH_OVERHEAD_BYTES + value_bytes + push.metrics.len()

@@ -216,6 +216,11 @@ impl PartitionCopy {
             let message = "less than twice log.dir.reserve.bytes is free; the restore continues once it has space";
             return back_off(cx, &source.name, &Refusal::new(ErrorCode::KafkaStorageError, message));
         }
+        if cx.state.memory.refuses_first_batches() {
+            let message =
+                "the broker has no memory for more producers; the restore continues once idle ones have expired";
+            return back_off(cx, &source.name, &Refusal::new(ErrorCode::NotEnoughReplicas, message));
+        }
         if !parts.remote.is_store_known() {
             let message = "the remote store is not known to be this cluster's";
             return back_off(cx, &source.name, &Refusal::new(ErrorCode::KafkaStorageError, message));

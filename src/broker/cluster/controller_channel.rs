@@ -23,8 +23,6 @@ const ENVELOPED_KEY_MIN: i16 = 16020;
 const QUEUED_REQUESTS_MAX: usize = 10_000;
 /// Maximum number of in-flight requests per node.
 const IN_FLIGHT_MAX: usize = 256;
-/// Further client requests are rejected while forwarded requests hold this many bytes.
-const FORWARDED_BYTES_MAX: usize = 256 << 20;
 /// Backoff after a request fails to reach the controller.
 const RETRY_BACKOFF: Backoff = Backoff::new(5, 50);
 /// Backoff after the controller has denied a request of this node, in milliseconds.
@@ -186,7 +184,7 @@ impl ControllerChannel {
         let client = (needs_envelope || is_recent).then_some(client);
         let on_timeout = Box::new(ControllerCall::Forwarded(frame.conn));
         if self.outbox.len() >= QUEUED_REQUESTS_MAX
-            || self.forwarded_bytes() >= FORWARDED_BYTES_MAX
+            || self.forwarded_bytes() >= cx.state.memory.limit.of(crate::memory::Pool::ForwardedRequests)
             || cx.status.is_shut_down
         {
             return cx.complete(on_timeout, None);

@@ -1,9 +1,11 @@
 //! The group coordinator: runs [`group::Shard`] on the coordinator runtime, over `__consumer_offsets`.
 
 use super::load::ShardRead;
-use super::runtime::{CoordinatorRuntime, SEGMENT_BYTES_MIN, Shard, Write};
+use super::runtime::{CoordinatorRuntime, SEGMENT_BYTES_MIN, Shard, ShardMemory, Write};
+use super::topics::{ImageTopics, VisibleTopics};
 use crate::broker::context::NodeState;
 use crate::broker::continuation::StorageCall;
+use crate::broker::memory::StateKind;
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
 use crate::broker::{
     Access, Caller, Cx, ReplicaManager, TxnProducer, VerificationGuard, create_internal_topic, random_uuid,
@@ -16,15 +18,12 @@ use crate::event::QueryResult;
 use crate::group::command::{Commit, CommitTopic, UnstablePartitions};
 use crate::group::{
     self, CoordinatorResult, GroupCommand, GroupOutcome, GroupOverrides, GroupRecord, GroupReply, Loaded,
-    OFFSETS_TOPIC, Topics, TypedCommand, partition_of,
+    OFFSETS_TOPIC, TypedCommand, partition_of,
 };
-use crate::meta::mirror::State;
 use crate::meta::{Image, NewTopic, ResourceType};
 use crate::record::{Codec, Marker, RecordError};
-use crate::security::acl::{Operation, ResourceKind};
 use crate::txn::Protocol;
 use crate::types::{LogId, Millis, Offset, Partition, TopicId};
-use std::collections::BTreeMap;
 
 /// A timer that fires this late means that the process was paused.
 const PAUSE_THRESHOLD_MS: Millis = 1_000;
@@ -64,6 +63,10 @@ impl Shard for group::Shard {
         (groups > 0).then(|| format!("{groups} groups and {offsets} offsets"))
     }
 
+    fn memory_bytes(&self) -> usize {
+        group::Shard::memory_bytes(self)
+    }
+
     fn deadline(&self) -> Option<Millis> {
         group::Shard::deadline(self)
     }
@@ -92,78 +95,6 @@ pub struct GroupCoordinator {
     rebalances: u64,
 }
 
-/// The metadata image as seen by groups, with its topics version.
-struct ImageTopics<'a>(&'a Image, u64);
-
-impl Topics for ImageTopics<'_> {
-    fn id_of(&self, name: &str) -> Option<TopicId> {
-        Some(self.0.topic(name)?.id)
-    }
-
-    fn name_of(&self, id: TopicId) -> Option<&str> {
-        Some(&self.0.topic_by_id(id)?.name)
-    }
-
-    fn partitions_of(&self, name: &str) -> Option<i32> {
-        i32::try_from(self.0.topic(name)?.partitions.len()).ok()
-    }
-
-    fn names(&self) -> Box<dyn Iterator<Item = &str> + '_> {
-        Box::new(self.0.topics().map(|topic| topic.name.as_str()))
-    }
-
-    fn version(&self) -> u64 {
-        self.1
-    }
-
-    fn is_mirrored(&self, name: &str) -> bool {
-        self.0.is_mirrored(name)
-    }
-
-    fn truncation(&self, name: &str) -> Option<BTreeMap<Partition, Offset>> {
-        self.0.mirror_state(name).filter(|state| *state == State::Truncating)?;
-        Some(self.0.mirrored_row(name)?.ends)
-    }
-}
-
-/// The topics as one client sees them: regular expressions match only those that it may describe (KAFKA-19147).
-struct VisibleTopics<'a> {
-    all: &'a dyn Topics,
-    access: Access<'a>,
-}
-
-impl Topics for VisibleTopics<'_> {
-    fn id_of(&self, name: &str) -> Option<TopicId> {
-        self.all.id_of(name)
-    }
-
-    fn name_of(&self, id: TopicId) -> Option<&str> {
-        self.all.name_of(id)
-    }
-
-    fn partitions_of(&self, name: &str) -> Option<i32> {
-        self.all.partitions_of(name)
-    }
-
-    fn names(&self) -> Box<dyn Iterator<Item = &str> + '_> {
-        Box::new(
-            self.all.names().filter(move |name| self.access.permits(Operation::Describe, ResourceKind::Topic, name)),
-        )
-    }
-
-    fn version(&self) -> u64 {
-        self.all.version()
-    }
-
-    fn is_mirrored(&self, name: &str) -> bool {
-        self.all.is_mirrored(name)
-    }
-
-    fn truncation(&self, name: &str) -> Option<BTreeMap<Partition, Offset>> {
-        self.all.truncation(name)
-    }
-}
-
 impl GroupCoordinator {
     pub fn new(seed: [u64; 2]) -> Self {
         let runtime = CoordinatorRuntime::default();
@@ -173,6 +104,10 @@ impl GroupCoordinator {
 
     pub fn deadline(&self) -> Option<Millis> {
         [self.runtime.deadline(), self.expire_at.map(|(at, _)| at)].into_iter().flatten().min()
+    }
+
+    pub fn memory(&self) -> ShardMemory {
+        self.runtime.memory()
     }
 
     /// Statistics summed over all shards.
@@ -323,6 +258,10 @@ impl GroupCoordinator {
         let producer = if let Sender::Producer(producer) = sender { Some(producer) } else { None };
         let is_transactional = matches!(command, GroupCommand::CommitTransactional(..));
         assert_eq!(is_transactional, producer.is_some(), "exactly the transactional commits have a producer");
+        if let Err(code) = self.check_room(cx, replicas, (partition, group), &command) {
+            return cx.complete(operation, Err(code));
+        }
+
         // Joins and syncs wait for other members. Other commands wait only for the log, so they get a timeout.
         let has_timeout = !matches!(command, GroupCommand::Join(_) | GroupCommand::Sync(_));
         let deadline = has_timeout.then(|| cx.now.saturating_add(cx.settings.groups.offsets_commit_timeout_ms));
@@ -333,6 +272,29 @@ impl GroupCoordinator {
             let topics = VisibleTopics { all: group_cx.topics, access: Access::new(state, caller) };
             shard.execute(&group::Cx { topics: &topics, ..*group_cx }, token, group, command)
         });
+    }
+
+    /// Refuses a new group that has no room in memory, and a commit that would take the space for a compaction.
+    fn check_room(
+        &self,
+        cx: &Cx<'_, '_>,
+        replicas: &ReplicaManager,
+        (partition, group): (Partition, &str),
+        command: &GroupCommand,
+    ) -> Result<(), ErrorCode> {
+        let Some(shard) = self.runtime.shard(partition) else { return Ok(()) };
+        if command.may_create_group() && !shard.has_group(group) {
+            if cx.state.memory.refuses(StateKind::Groups) {
+                return Err(ErrorCode::CoordinatorLoadInProgress);
+            }
+            cx.state.memory.note_created(StateKind::Groups);
+        }
+
+        let live_bytes = || self.runtime.shards().map(|(_, shard)| shard.memory_bytes()).max().unwrap_or(0);
+        if command.commits_offsets() && replicas.lacks_space_to_compact(cx, partition, live_bytes) {
+            return Err(ErrorCode::CoordinatorNotAvailable);
+        }
+        Ok(())
     }
 
     /// Commits a mirror's offsets. Without any, `operation` still waits until all earlier records are committed.
@@ -507,7 +469,7 @@ impl GroupCoordinator {
 
     fn shard_of(&self, image: &Image, group: &str) -> Option<&group::Shard> {
         let partition = partition_of(group, i32::try_from(image.topic(OFFSETS_TOPIC)?.partitions.len()).ok()?);
-        self.runtime.shards().find(|(other, _)| *other == partition).map(|(_, shard)| shard)
+        self.runtime.shard(partition)
     }
 
     /// Restarts the sessions in share groups and streams groups, whose settings are not part of [`group::Cx`].

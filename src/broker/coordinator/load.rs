@@ -2,6 +2,8 @@
 //! again if the log start offset overtakes it.
 //!
 //! A load waits for the repair of a damaged batch. Only a partition with a single replica skips it.
+//!
+//! While memory is scarce, the partitions load one after another. One that does not fit is dropped, and tried again later.
 
 use super::runtime::{CoordinatorRuntime, Shard, ShardState};
 use crate::broker::context::Event;
@@ -29,6 +31,31 @@ pub(super) struct Load {
     /// When to restart from the beginning after a failure.
     retry_at: Option<Millis>,
     backoff_ms: Millis,
+    /// The last attempt has ended because the shard did not fit.
+    pub lacks_memory: bool,
+    /// Memory is scarce, and another partition is loading.
+    awaits_turn: bool,
+}
+
+impl Load {
+    fn new(id: u64, next: Offset, end: Offset) -> Load {
+        Load {
+            id,
+            next,
+            end,
+            is_reading: false,
+            retry_at: None,
+            backoff_ms: 0,
+            lacks_memory: false,
+            awaits_turn: false,
+        }
+    }
+
+    /// Schedules the next attempt, and returns its time.
+    fn back_off(&mut self, now: Millis) -> Millis {
+        self.backoff_ms = LOAD_BACKOFF.next_ms(self.backoff_ms);
+        *self.retry_at.insert(now.saturating_add(self.backoff_ms))
+    }
 }
 
 /// A read in progress.
@@ -48,10 +75,7 @@ impl<S: Shard> CoordinatorRuntime<S> {
             return false;
         };
         self.last_load_id += 1;
-        let id = self.last_load_id;
-        let next = leader.start();
-        let end = leader.end();
-        let load = Load { id, next, end, is_reading: false, retry_at: None, backoff_ms: 0 };
+        let load = Load::new(self.last_load_id, leader.start(), leader.end());
         self.partitions.insert(partition, ShardState::new(log, load));
         self.by_log.insert(log, partition);
         self.continue_load(cx, replicas, partition);
@@ -70,8 +94,12 @@ impl<S: Shard> CoordinatorRuntime<S> {
         }
         let loading = self.partitions.values().filter(|state| state.load.is_some()).count();
         let share = (LOAD_BYTES_MAX / loading).max(LOAD_BYTES_MIN) as i32;
+        let is_scarce = cx.state.memory.is_scarce();
+        let must_wait = is_scarce && self.loads().any(|(_, load)| load.is_reading);
+        let share = if is_scarce { LOAD_BYTES_MAX as i32 } else { share };
         let Some(state) = self.partitions.get_mut(&partition) else { return };
         let Some(load) = state.load.as_mut().filter(|load| !load.is_reading && load.retry_at.is_none()) else { return };
+        load.awaits_turn = false;
         let Ok(leader) = replicas.leader_at(state.log, -1) else { return };
         if load.next < leader.start() {
             // The deleted records may have undone some that are already replayed.
@@ -96,6 +124,19 @@ impl<S: Shard> CoordinatorRuntime<S> {
                 cx.log(Level::Info, format!("loaded {summary} from {}-{partition}", S::TOPIC));
             }
             self.loaded.push(partition);
+        } else if !cx.state.memory.has_room_to_load(state.shard.memory_bytes()) {
+            state.shard = S::default();
+            load.lacks_memory = true;
+            self.retry_at = Some(load.back_off(cx.now).min(self.retry_at.unwrap_or(Millis::MAX)));
+            let message = format!(
+                "cannot load {}-{partition}: it does not fit into the memory limit; its coordinator is unavailable, \
+                 retrying in {} ms (hint: raise the limit, and restart kqd)",
+                S::TOPIC,
+                load.backoff_ms
+            );
+            cx.log(Level::Error, message);
+        } else if must_wait {
+            load.awaits_turn = true;
         } else if load.next < upto {
             load.is_reading = true;
             let max_bytes = S::load_buffer_bytes(cx.settings).clamp(1, share) as u32;
@@ -108,7 +149,19 @@ impl<S: Shard> CoordinatorRuntime<S> {
         }
     }
 
+    fn loads(&self) -> impl Iterator<Item = (Partition, &Load)> {
+        self.partitions.iter().filter_map(|(partition, state)| Some((*partition, state.load.as_ref()?)))
+    }
+
     pub fn on_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, read: ShardRead, result: QueryResult) {
+        self.replay_read(cx, replicas, read, result);
+        let waiting: Vec<Partition> = self.loads().filter(|(_, load)| load.awaits_turn).map(|(at, _)| at).collect();
+        for partition in waiting {
+            self.continue_load(cx, replicas, partition);
+        }
+    }
+
+    fn replay_read(&mut self, cx: &mut Cx<'_, '_>, replicas: &ReplicaManager, read: ShardRead, result: QueryResult) {
         let partition = read.partition;
         let (Some(state), QueryResult::Content(content)) = (self.partitions.get_mut(&partition), result) else {
             return;
@@ -141,9 +194,8 @@ impl<S: Shard> CoordinatorRuntime<S> {
             }
             // A partially loaded shard must not serve requests.
             Err(reason) => {
-                load.backoff_ms = LOAD_BACKOFF.next_ms(load.backoff_ms);
-                load.retry_at = Some(cx.now.saturating_add(load.backoff_ms));
-                self.retry_at = [self.retry_at, load.retry_at].into_iter().flatten().min();
+                load.lacks_memory = false;
+                self.retry_at = Some(load.back_off(cx.now).min(self.retry_at.unwrap_or(Millis::MAX)));
                 let topic = S::TOPIC;
                 let backoff_ms = load.backoff_ms;
                 let message = format!(

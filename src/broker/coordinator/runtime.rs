@@ -47,6 +47,8 @@ pub trait Shard: Default {
     fn replay(&mut self, batches: &[u8]) -> Result<Loaded, RecordError>;
     /// Describes what was loaded, for the log; `None` if the shard is empty.
     fn summary(&self) -> Option<String>;
+    /// Estimates its memory.
+    fn memory_bytes(&self) -> usize;
     /// The time of its next timer.
     fn deadline(&self) -> Option<Millis>;
     /// Gives up the requests that wait inside the shard.
@@ -61,6 +63,15 @@ pub struct Write<S: Shard> {
     pub records: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     /// Replies to send once all records up to this point are committed.
     pub replies: Vec<(Token, S::Reply)>,
+}
+
+/// The memory of all shards of a coordinator.
+#[derive(Clone, Copy, Debug)]
+pub struct ShardMemory {
+    pub topic: &'static str,
+    pub bytes: usize,
+    /// The number of partitions that do not fit.
+    pub unloaded: usize,
 }
 
 #[derive(Debug, Default)]
@@ -158,6 +169,17 @@ impl<S: Shard> CoordinatorRuntime<S> {
     pub fn loaded_shards(&self, first: Partition) -> impl Iterator<Item = (Partition, &S)> {
         let loaded = self.partitions.range(first..).filter(|(_, state)| state.load.is_none());
         loaded.map(|(partition, state)| (*partition, &state.shard))
+    }
+
+    /// The shard of a partition, loaded or not.
+    pub fn shard(&self, partition: Partition) -> Option<&S> {
+        self.partitions.get(&partition).map(|state| &state.shard)
+    }
+
+    pub fn memory(&self) -> ShardMemory {
+        let bytes = self.shards().map(|(_, shard)| shard.memory_bytes()).sum();
+        let loads = self.partitions.values().filter_map(|state| state.load.as_ref());
+        ShardMemory { topic: S::TOPIC, bytes, unloaded: loads.filter(|load| load.lacks_memory).count() }
     }
 
     pub fn is_loaded(&self, partition: Partition) -> bool {

@@ -11,6 +11,8 @@ use std::collections::BTreeSet;
 
 /// A session used within this time is not evicted for a new one, in milliseconds (as in Kafka).
 const EVICTION_AGE_MS: Millis = 120_000;
+/// The memory of one partition of a session, with its watcher.
+const PARTITION_BYTES: usize = 256;
 /// Shorter lists of watchers are not searched for obsolete entries.
 const PURGED_WATCHERS_MIN: usize = 16;
 /// A log with more watchers marks them in a reader's turn, so that a write does not wait for that.
@@ -47,6 +49,8 @@ struct Session {
     epoch: i32,
     owner: Option<Principal>,
     used_at: Millis,
+    /// Its memory after its last fetch.
+    bytes: usize,
 }
 
 /// A partition of a set. A log learns that it is gone only when it next looks.
@@ -81,6 +85,8 @@ pub(crate) struct ConsumerFetches {
     session_count: usize,
     /// `max.incremental.fetch.session.cache.slots`.
     sessions_max: usize,
+    session_bytes: usize,
+    session_bytes_max: usize,
     /// While the cache is full, no session is old enough for eviction before this time.
     next_eviction_at: Millis,
     random: u64,
@@ -119,6 +125,8 @@ impl ConsumerFetches {
             last_number: 0,
             session_count: 0,
             sessions_max,
+            session_bytes: 0,
+            session_bytes_max: usize::MAX,
             next_eviction_at: Millis::MIN,
             random: seed | 1,
         }
@@ -127,6 +135,14 @@ impl ConsumerFetches {
     /// Changes the limit on sessions. Existing ones are kept.
     pub fn set_slots(&mut self, sessions_max: usize) {
         self.sessions_max = sessions_max;
+    }
+
+    pub fn set_bytes_max(&mut self, bytes: usize) {
+        self.session_bytes_max = bytes;
+    }
+
+    pub fn session_bytes(&self) -> usize {
+        self.session_bytes
     }
 
     fn entry_mut(&mut self, slot: usize) -> &mut Entry {
@@ -212,14 +228,21 @@ impl ConsumerFetches {
         owner: Option<Principal>,
         turns: &mut ReaderTurns,
     ) -> Option<i32> {
-        if self.session_count >= self.sessions_max && !self.evict(now, turns) {
+        let bytes = self.set(held).len() * PARTITION_BYTES;
+        if bytes > self.session_bytes_max || (self.session_count >= self.sessions_max && !self.evict(now, turns)) {
             return None;
         }
+        while self.session_bytes + bytes > self.session_bytes_max {
+            if !self.evict(now, turns) {
+                return None;
+            }
+        }
+
         let id = self.new_session_id();
         self.by_session.insert(id, held.slot);
         self.session_count += 1;
         let entry = self.entry_mut(held.slot);
-        entry.session = Some(Session { id, epoch: 1, owner, used_at: now });
+        entry.session = Some(Session { id, epoch: 1, owner, used_at: now, bytes: 0 });
         entry.set.begin_session();
         Some(id)
     }
@@ -246,13 +269,18 @@ impl ConsumerFetches {
         }
     }
 
-    /// Ends a fetch. Its set stays only if it is a session's.
+    /// Ends a fetch. Its set stays only if it is a session's, and has not outgrown the cache. The consumer then begins anew.
     pub fn finish(&mut self, now: Millis, held: SetRef) {
         let entry = self.entry_mut(held.slot);
         entry.claim = None;
-        match &mut entry.session {
-            Some(session) => session.used_at = now,
-            None => self.remove(held.slot),
+        let Some(session) = &mut entry.session else { return self.remove(held.slot) };
+        session.used_at = now;
+
+        let bytes = entry.set.len() * PARTITION_BYTES;
+        let former_bytes = std::mem::replace(&mut session.bytes, bytes);
+        self.session_bytes = self.session_bytes - former_bytes + bytes;
+        if self.session_bytes > self.session_bytes_max {
+            self.remove(held.slot);
         }
     }
 
@@ -263,6 +291,7 @@ impl ConsumerFetches {
         if let Some(session) = entry.session {
             self.by_session.remove(&session.id);
             self.session_count -= 1;
+            self.session_bytes -= session.bytes;
         }
     }
 
@@ -397,6 +426,16 @@ mod tests {
         assert!(open(&mut fetches, 120_002, 2).is_some());
         assert_eq!(open(&mut fetches, 240_001, 3), None);
         assert!(open(&mut fetches, 240_002, 3).is_some());
+    }
+
+    #[test]
+    fn the_memory_of_sessions_is_bounded_and_abandoned_ones_make_room() {
+        let mut fetches = ConsumerFetches::new(100, 7);
+        fetches.set_bytes_max(2 * PARTITION_BYTES);
+        assert_eq!([1, 2, 3].map(|conn| open(&mut fetches, 1, conn).is_some()), [true, true, false]);
+        fetches.disconnected(ConnId(1), &mut ReaderTurns::default());
+        assert!(open(&mut fetches, 2, 3).is_some());
+        assert_eq!(fetches.session_bytes(), 2 * PARTITION_BYTES);
     }
 
     /// Begins a fetch that has found nothing in its only partition, which has the log 0.

@@ -123,6 +123,10 @@ impl RemoteLogManager {
         self.run_read(cx, log, deadline, work, then);
     }
 
+    pub(crate) fn limit_cache(&mut self, bytes_max: usize) {
+        self.cache = self.cache.limited_to(bytes_max as u64);
+    }
+
     pub(super) fn limited_cache(&self) -> Cache {
         self.cache.limited_to(self.settings().expect(HAS_STORE).index_cache_bytes)
     }

@@ -5,6 +5,7 @@ use super::space::lacks_space;
 use super::{ReplicaManager, SequenceRange};
 use crate::broker::backup::is_being_restored;
 use crate::broker::context::Cx;
+use crate::broker::memory::StateKind;
 use crate::config::{CompressionType, TimestampType, TopicSettings};
 use crate::error::ErrorCode;
 use crate::meta::mirror::read_only_message;
@@ -168,6 +169,13 @@ impl ReplicaManager {
                 "damaged records must be repaired first, because they may include this batch (hint: kq cluster scrub)";
             return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));
         }
+        let is_new_producer =
+            header.has_producer() && hosted.leader_mut()?.producers().get(header.producer_id).is_none();
+        if is_new_producer && !header.is_transactional() && cx.state.memory.refuses_first_batches() {
+            hosted.delayed_producers.refused_at = Some(now);
+            let message = "the broker has no memory for another producer (hint: kq cluster health)";
+            return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));
+        }
         // Ids that were never allocated skip the check: Kafka accepts any sequence from an unknown producer.
         if header.producer_id < next_producer_id
             && let Some(code) = hosted.check_first_batch_order(now, &header)
@@ -180,6 +188,9 @@ impl ReplicaManager {
         let accepted = leader.accept(now, &header)?;
         let mut info = append(cx, leader, accepted, &header, bytes);
         leader.note_produced(info.end, acks);
+        if is_new_producer {
+            cx.state.memory.note_created(StateKind::Producers);
+        }
         let appender = if acks < 0 || leader.has_followers() { Appender::Producer } else { Appender::LoneProducer };
         self.count_accepted(cx, (topic, log), accepted, size, appender);
         if settings.timestamp_type != TimestampType::LogAppendTime {

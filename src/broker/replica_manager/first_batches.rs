@@ -1,4 +1,4 @@
-//! Keeps a producer's later batches from overtaking its first one around a change of leader.
+//! Keeps a producer's later batches from overtaking its first one around a change of leader, or a lack of memory.
 
 use super::State;
 use crate::error::ErrorCode;
@@ -19,7 +19,11 @@ const FIRST_BATCH_WAIT_MS: Millis = 35_000;
 /// Producers held back because their first batch may still be in flight: the lowest rejected sequence, and the time until
 /// which all of their later batches are rejected.
 #[derive(Debug, Default)]
-pub(crate) struct DelayedProducers(BTreeMap<ProducerId, (i32, Millis)>);
+pub(crate) struct DelayedProducers {
+    held: BTreeMap<ProducerId, (i32, Millis)>,
+    /// When a batch was last refused because its producer did not fit into memory. Such producers cannot be remembered.
+    pub refused_at: Option<Millis>,
+}
 
 impl DelayedProducers {
     /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
@@ -32,7 +36,7 @@ impl DelayedProducers {
         complete_from: ProducerId,
     ) -> Option<ErrorCode> {
         if batch.base_sequence <= 0 || leader.producers().get(batch.producer_id).is_some() {
-            self.0.remove(&batch.producer_id);
+            self.held.remove(&batch.producer_id);
             return None;
         }
         if batch.producer_id >= complete_from {
@@ -41,20 +45,21 @@ impl DelayedProducers {
         // The producer's state may instead have expired here. Such a producer would treat a sequence error as data
         // loss, so it is only delayed briefly. After the delay, the lowest rejected sequence is accepted first.
         // The delay counts from the first rejection, because the producer may learn of this leader long after its election.
-        let is_recent = leader.took_over_within(now, IN_FLIGHT_WINDOW_MS);
+        let has_refused = self.refused_at.is_some_and(|at| now - at < IN_FLIGHT_WINDOW_MS);
+        let is_recent = has_refused || leader.took_over_within(now, IN_FLIGHT_WINDOW_MS);
         let is_remembered = |until: Millis| now < until.saturating_add(IN_FLIGHT_WINDOW_MS);
-        let held = self.0.get(&batch.producer_id).copied().filter(|(_, until)| is_remembered(*until));
+        let held = self.held.get(&batch.producer_id).copied().filter(|(_, until)| is_remembered(*until));
         if held.map_or(!is_recent, |(first, until)| until <= now && batch.base_sequence <= first) {
-            self.0.remove(&batch.producer_id);
+            self.held.remove(&batch.producer_id);
             return None;
         }
         let first = held.map_or(batch.base_sequence, |(first, _)| first.min(batch.base_sequence));
         let until = held.map_or(now.saturating_add(FIRST_BATCH_WAIT_MS), |(_, until)| until);
-        if self.0.len() >= REJECTED_PRODUCERS_MAX {
-            self.0.retain(|_, (_, until)| is_remembered(*until));
+        if self.held.len() >= REJECTED_PRODUCERS_MAX {
+            self.held.retain(|_, (_, until)| is_remembered(*until));
         }
-        if self.0.len() < REJECTED_PRODUCERS_MAX || self.0.contains_key(&batch.producer_id) {
-            self.0.insert(batch.producer_id, (first, until));
+        if self.held.len() < REJECTED_PRODUCERS_MAX || self.held.contains_key(&batch.producer_id) {
+            self.held.insert(batch.producer_id, (first, until));
         }
         Some(ErrorCode::NotEnoughReplicas)
     }

@@ -427,7 +427,7 @@ impl ReplicaManager {
 
     /// Applies retention to a limited number of logs per step, because their indexes may have to be read from disk.
     pub(super) fn apply_retention(&mut self, cx: &mut Cx<'_, '_>) {
-        let expire_ms = cx.settings.producer_id_expiration_ms;
+        let expire_ms = super::producer_memory::expiration_ms(cx);
         let from = std::mem::take(&mut self.retention_cursor);
         let mut remaining = RETENTION_LOGS_PER_STEP;
         for (i, hosted) in self.hosted.iter_mut().enumerate().skip(from) {

@@ -46,7 +46,7 @@ pub struct HostedReplica {
     /// Idempotent producers that lost a batch to a failed append or because this node was not the leader yet. Kept
     /// until it leads.
     pub rejected_producers: Producers,
-    delayed_producers: DelayedProducers,
+    pub(super) delayed_producers: DelayedProducers,
     /// Requests waiting for the log to open.
     pub until_open: Vec<(Token, usize)>,
     pub(crate) appended_bytes: super::appended_bytes::AppendedBytes,

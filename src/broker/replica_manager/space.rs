@@ -1,5 +1,5 @@
 //! Replicas in a log directory that has only its reserve left. They take no records, and leave the ISR when one arrives.
-//! Internal topics may use the reserve.
+//! Internal topics may use the reserve, but commits [leave the space for a compaction](super::coordinator_logs).
 
 use super::cleanup::request_cleanup;
 use super::metadata_delta::effective_min_isr;
@@ -56,6 +56,9 @@ impl ReplicaManager {
         }
         if cx.state.dir_health.get(&dir).is_some_and(|health| health.is_full) {
             self.clean_full_dir(cx, dir);
+        }
+        if cx.state.dir_health.get(&dir).is_some_and(DirHealth::is_nearly_full) {
+            self.compact_coordinator_logs(cx, dir);
         }
         let may_heal = cx.state.internal.healing.is_enabled && cx.status.is_ready() && cx.state.dir_health.len() > 1;
         if may_heal && !cx.image.tables().healing_state.get_or_default(&ClusterKey).is_paused {

@@ -70,6 +70,15 @@ impl State {
         (end == appended).then_some((start, end, producers))
     }
 
+    /// The estimated memory of an open log's producers.
+    pub(crate) fn producer_bytes(&self) -> Option<usize> {
+        match self {
+            State::Online(leader) => Some(leader.producers().memory_bytes()),
+            State::Following(follower) => Some(follower.producers().memory_bytes()),
+            State::Opening | State::Offline(_) => None,
+        }
+    }
+
     /// Expires producers that have been idle for `expire_ms`, and raises `complete_from` above their IDs. Returns whether
     /// there were any.
     pub(crate) fn expire_producers(&mut self, now: Millis, expire_ms: i64, complete_from: &mut ProducerId) -> bool {

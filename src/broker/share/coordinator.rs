@@ -3,7 +3,9 @@
 
 use crate::broker::context::Event;
 use crate::broker::continuation::{ControllerCall, StorageCall};
-use crate::broker::coordinator::{CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN, Shard, ShardRead, Write};
+use crate::broker::coordinator::{
+    CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN, Shard, ShardMemory, ShardRead, Write,
+};
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, map};
 use crate::broker::{Cx, ReplicaManager, create_internal_topic};
 use crate::config::BrokerSettings;
@@ -22,6 +24,8 @@ use std::collections::BTreeMap;
 
 /// Maximum decoded size of a batch in the state log.
 const BATCH_BYTES_MAX: usize = 256 << 20;
+/// The memory of a stored share-partition with few batches.
+const SHARE_PARTITION_BYTES: usize = 500;
 
 type Prepared = Result<(), ShareError>;
 
@@ -81,6 +85,10 @@ impl Shard for state::Shard {
         (count > 0).then(|| format!("{count} share-partitions"))
     }
 
+    fn memory_bytes(&self) -> usize {
+        self.len() * SHARE_PARTITION_BYTES
+    }
+
     fn deadline(&self) -> Option<Millis> {
         None
     }
@@ -138,6 +146,10 @@ pub struct ShareCoordinator {
 }
 
 impl ShareCoordinator {
+    pub fn memory(&self) -> ShardMemory {
+        self.runtime.memory()
+    }
+
     pub fn deadline(&self) -> Option<Millis> {
         [self.runtime.deadline(), self.cold_snapshots.due_at, self.pruning.due_at].into_iter().flatten().min()
     }

@@ -4,7 +4,10 @@ use super::marker_sender::{MarkerDelivery, MarkerSender};
 use super::peers::TxnPeers;
 use crate::broker::context::Event;
 use crate::broker::continuation::{ControllerCall, StorageCall};
-use crate::broker::coordinator::{CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN, Shard, ShardRead, Write};
+use crate::broker::coordinator::{
+    CoordinatorRuntime, NO_TOKEN, SEGMENT_BYTES_MIN, Shard, ShardMemory, ShardRead, Write,
+};
+use crate::broker::memory::StateKind;
 use crate::broker::purgatory::{Callback, PARKED_REQUESTS_MAX, Token, Waiting, fan_out, map};
 use crate::broker::{Cx, ReplicaManager, create_internal_topic};
 use crate::config::BrokerSettings;
@@ -78,6 +81,10 @@ impl Shard for txn::Shard {
         (!self.is_empty()).then(|| format!("{} transactional ids", self.len()))
     }
 
+    fn memory_bytes(&self) -> usize {
+        txn::Shard::memory_bytes(self)
+    }
+
     fn deadline(&self) -> Option<Millis> {
         txn::Shard::deadline(self)
     }
@@ -118,6 +125,10 @@ impl TxnCoordinator {
         let allocate_at = self.allocate_at.filter(|at| *at < Millis::MAX);
         let timers = [self.runtime.deadline(), self.markers.deadline(), allocate_at, self.expire_at.map(|(at, _)| at)];
         timers.into_iter().flatten().chain(self.held.first().map(|_| self.held_until)).min()
+    }
+
+    pub fn memory(&self) -> ShardMemory {
+        self.runtime.memory()
     }
 
     /// Delays new commits until this time.
@@ -216,6 +227,15 @@ impl TxnCoordinator {
             Ok(partition) => partition,
             Err(code) => return cx.complete(operation, txn::Reply::Refused(code)),
         };
+        let is_init = matches!(command, Command::Init { .. });
+        if is_init && self.runtime.shard(partition).is_some_and(|shard| !shard.contains(transactional_id)) {
+            // Each ID also becomes a producer in its partitions, and those take every transactional batch.
+            if cx.state.memory.refuses(StateKind::TransactionalIds) || cx.state.memory.refuses(StateKind::Producers) {
+                return cx.complete(operation, txn::Reply::Refused(ErrorCode::CoordinatorLoadInProgress));
+            }
+            cx.state.memory.note_created(StateKind::TransactionalIds);
+        }
+
         let operation = map(operation, |result: TxnResult| match result {
             Ok(TxnReply::Shard(reply)) => reply,
             other => txn::Reply::Refused(other.err().unwrap_or(ErrorCode::UnknownServerError)),

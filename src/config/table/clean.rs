@@ -6,7 +6,7 @@ use crate::config::setting::{Kind, Rule, Setting};
 #[rustfmt::skip] // one row per line
 pub(super) const ROWS: &[Setting] = &[
     Setting::new("log.cleaner.backoff.ms", Kind::Long, Some("15000"), Rule::AtLeast(0), "How often compacted logs are checked for work; values below 100 count as 100. Rounds follow each other at once while there is work.").cluster_wide(),
-    Setting::new("log.cleaner.dedupe.buffer.size", Kind::Long, Some("134217728"), Rule::Any, "Memory limit for the key maps, divided among the cleaner threads. It is allocated only as needed.").cluster_wide(),
+    Setting::new("log.cleaner.dedupe.buffer.size", Kind::Long, Some("134217728"), Rule::Any, "Memory limit for the key maps, divided among the cleaner threads. It is allocated only as needed. The default is at most a sixteenth of the memory limit.").cluster_wide(),
     Setting::new("log.cleaner.delete.retention.ms", Kind::Long, Some("86400000"), Rule::AtLeast(0), "How long compaction retains a tombstone, so that lagging consumers can still read it.").cluster_wide().topic("delete.retention.ms"),
     Setting::new("log.cleaner.enable", Kind::Boolean, Some("true"), Rule::Any, "Whether log compaction runs."),
     Setting::new("log.cleaner.io.buffer.load.factor", Kind::Double, Some("0.9"), Rule::Any, "Maximum load factor of the cleaner's key map.").cluster_wide().ignored("the key map has a fixed load factor"),

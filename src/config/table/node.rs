@@ -41,7 +41,7 @@ pub(super) const ROWS: &[Setting] = &[
     Setting::new("num.network.threads", Kind::Int, Some("3"), Rule::AtLeast(1), "Maximum number of threads that read and write connections, and of threads for TLS handshakes. If it is not set, a machine with 8 cores or more uses half of them.").cluster_wide(),
     Setting::new("num.partitions", Kind::Int, Some("1"), Rule::AtLeast(1), "Partition count of topics that are created without one."),
     Setting::new("num.recovery.threads.per.data.dir", Kind::Int, Some("2"), Rule::AtLeast(1), "Number of threads per log directory that open logs and recover them after a crash.").cluster_wide(),
-    Setting::new("queued.max.request.bytes", Kind::Long, Some("1073741824"), Rule::Any, "Memory budget for requests that are being received, deferred or written. When it is used up, further large requests are not read until memory is released; -1 for no limit (Kafka's default: -1)."),
+    Setting::new("queued.max.request.bytes", Kind::Long, Some("1073741824"), Rule::Any, "Memory budget for requests that are being received, deferred or written. When it is used up, further large requests are not read until memory is released; -1 for no limit (Kafka's default: -1). The default is at most an eighth of the memory limit."),
     Setting::new("queued.max.requests", Kind::Int, Some("500"), Rule::AtLeast(1), "Maximum number of requests that are read before they are processed."),
     Setting::new("quota.window.num", Kind::Int, Some("11"), Rule::AtLeast(1), "Number of samples for client quotas."),
     Setting::new("quota.window.size.seconds", Kind::Int, Some("1"), Rule::AtLeast(1), "Length of each sample for client quotas."),

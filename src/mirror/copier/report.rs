@@ -61,9 +61,16 @@ impl Copier {
                 _ => copy.delay.clone(),
             };
             let under_min_isr = || leader.is_under_min_isr().then(|| "the ISR is below min.insync.replicas".to_owned());
-            let at_reserve = || {
-                (copy.is_active() && replicas.is_at_reserve(state, leader.log))
-                    .then(|| "the log directory is full, apart from its reserve".to_owned())
+            let lacks_room = || {
+                if !copy.is_active() {
+                    None
+                } else if replicas.is_at_reserve(state, leader.log) {
+                    Some("the log directory is full, apart from its reserve".to_owned())
+                } else if state.memory.refuses_first_batches() {
+                    Some("the broker has no memory for more producers".to_owned())
+                } else {
+                    None
+                }
             };
             let stalled = || copy.is_stalled.then(|| "nothing has been copied for over a minute".to_owned());
             let partition = PartitionReport {
@@ -77,7 +84,7 @@ impl Copier {
                 lag_ms: copy.lag_ms(state.clocks().1, leader.end()),
                 contact_age_ms: if copy.source_end < 0 { -1 } else { state.now - copy.contact_at },
                 failure: copy.failure.clone().map(Into::into),
-                delay: at_reserve().or_else(under_min_isr).or_else(waiting).or_else(stalled).map(Into::into),
+                delay: lacks_room().or_else(under_min_isr).or_else(waiting).or_else(stalled).map(Into::into),
             };
             let new = || TopicReport {
                 topic_id: topic.id,

@@ -96,17 +96,19 @@ impl Producers {
     /// Fails if the snapshot is malformed or corrupt. Recovery then falls back to an older one.
     pub fn decode(bytes: &[u8]) -> Result<Producers, RecordError> {
         let mut producers = Producers::new();
-        for mut latest in Producers::decode_entries(bytes)? {
+        for entry in entries(bytes)? {
+            let mut latest = entry?;
             let earlier = producers.by_id.remove(&latest.id).filter(|earlier| earlier.epoch == latest.epoch);
             for sent in earlier.into_iter().flat_map(|earlier| earlier.batches.into_iter().rev()) {
                 if latest.batches.len() < BATCHES_KEPT_MAX {
                     if sent.last_sequence.checked_add(1) == Some(latest.first_sequence) {
                         latest.first_sequence = sent.first_sequence();
                     }
+                    latest.batches.reserve_exact(1);
                     latest.batches.push_front(sent);
                 }
             }
-            producers.by_id.insert(latest.id, latest);
+            producers.by_id.insert(latest.id, Box::new(latest));
         }
         for producer in producers.by_id.values() {
             if let Some(first_offset) = producer.txn_first_offset {
@@ -121,55 +123,55 @@ impl Producers {
     /// # Errors
     /// Fails like [`Producers::decode`].
     pub fn decode_entries(bytes: &[u8]) -> Result<Vec<Producer>, RecordError> {
-        let mut r = Reader::new(bytes);
-        if r.i16()? != SNAPSHOT_VERSION {
-            return Err(RecordError::BadSnapshot("unknown version"));
-        }
-        let stored = r.u32()?;
-        let computed = crc32c(&bytes[SNAPSHOT_CRC_FROM..]);
-        if stored != computed {
-            return Err(RecordError::BadCrc { stored, computed });
-        }
-        let count = r.i32()?;
-        if count < 0 || r.remaining() != count as usize * SNAPSHOT_ENTRY_BYTES {
-            return Err(RecordError::BadSnapshot("its length does not match its entry count"));
-        }
-        let mut entries = Vec::with_capacity(count as usize);
-        for _ in 0..count {
-            let id = r.i64()?;
-            let epoch = r.i16()?;
-            let last_sequence = r.i32()?;
-            let last_offset = r.i64()?;
-            let offset_delta = r.i32()?;
-            let last_timestamp = r.i64()?;
-            let coordinator_epoch = r.i32()?;
-            let txn = r.i64()?;
-            if offset_delta < 0 {
-                return Err(RecordError::BadSnapshot("a batch has a negative offset delta"));
-            }
-            let mut batches = VecDeque::new();
-            if last_offset >= 0 {
-                batches.push_back(BatchMetadata {
-                    last_sequence,
-                    last_offset,
-                    offset_delta,
-                    timestamp: last_timestamp,
-                });
-            }
-            let first_sequence = batches.front().map_or(0, BatchMetadata::first_sequence);
-            let txn_first_offset = (txn >= 0).then_some(txn);
-            entries.push(Producer {
-                id,
-                epoch,
-                batches,
-                first_sequence,
-                last_timestamp,
-                coordinator_epoch,
-                txn_first_offset,
-                last_marker: None,
-                last_active: last_timestamp,
-            });
-        }
-        Ok(entries)
+        entries(bytes)?.collect()
     }
+}
+
+/// Checks a snapshot, and decodes its entries one at a time.
+fn entries(bytes: &[u8]) -> Result<impl Iterator<Item = Result<Producer, RecordError>>, RecordError> {
+    let mut r = Reader::new(bytes);
+    if r.i16()? != SNAPSHOT_VERSION {
+        return Err(RecordError::BadSnapshot("unknown version"));
+    }
+    let stored = r.u32()?;
+    let computed = crc32c(&bytes[SNAPSHOT_CRC_FROM..]);
+    if stored != computed {
+        return Err(RecordError::BadCrc { stored, computed });
+    }
+    let count = r.i32()?;
+    if count < 0 || r.remaining() != count as usize * SNAPSHOT_ENTRY_BYTES {
+        return Err(RecordError::BadSnapshot("its length does not match its entry count"));
+    }
+    Ok((0..count).map(move |_| decode_entry(&mut r)))
+}
+
+fn decode_entry(r: &mut Reader<'_>) -> Result<Producer, RecordError> {
+    let id = r.i64()?;
+    let epoch = r.i16()?;
+    let last_sequence = r.i32()?;
+    let last_offset = r.i64()?;
+    let offset_delta = r.i32()?;
+    let last_timestamp = r.i64()?;
+    let coordinator_epoch = r.i32()?;
+    let txn = r.i64()?;
+    if offset_delta < 0 {
+        return Err(RecordError::BadSnapshot("a batch has a negative offset delta"));
+    }
+    let mut batches = VecDeque::with_capacity(1);
+    if last_offset >= 0 {
+        batches.push_back(BatchMetadata { last_sequence, last_offset, offset_delta, timestamp: last_timestamp });
+    }
+    let first_sequence = batches.front().map_or(0, BatchMetadata::first_sequence);
+    let txn_first_offset = (txn >= 0).then_some(txn);
+    Ok(Producer {
+        id,
+        epoch,
+        batches,
+        first_sequence,
+        last_timestamp,
+        coordinator_epoch,
+        txn_first_offset,
+        last_marker: None,
+        last_active: last_timestamp,
+    })
 }

@@ -130,7 +130,7 @@ impl Producers {
         kept.by_id.retain(|id, producer| {
             let is_older =
                 |own: &Producer| own.txn_first_offset.is_none() && !own.has_marker() && end(own) < end(producer);
-            !producer.has_marker() && self.by_id.get(id).is_none_or(is_older)
+            !producer.has_marker() && self.by_id.get(id).is_none_or(|own| is_older(own))
         });
         let has_any = !kept.by_id.is_empty();
         self.by_id.extend(kept.by_id);
@@ -139,7 +139,7 @@ impl Producers {
 
     /// Whether the state shows any trace of a transaction.
     pub(crate) fn has_seen_transactions(&self) -> bool {
-        self.transactions.is_some() || self.by_id.values().any(Producer::has_marker)
+        self.transactions.is_some() || self.iter().any(Producer::has_marker)
     }
 
     #[inline]

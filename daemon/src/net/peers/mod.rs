@@ -263,7 +263,9 @@ impl Peers {
             connection.mark_abandoned();
         }
         let why = match reason {
-            CloseReason::Broken(why) | CloseReason::Invalid(why) | CloseReason::Limit(why) => why,
+            CloseReason::Broken(why) | CloseReason::Invalid(why) | CloseReason::Tls(why) | CloseReason::Limit(why) => {
+                why
+            }
             _ if connection.is_handshaking() => "the connection was closed during the TLS handshake".to_owned(),
             CloseReason::Ended | CloseReason::Idle => "the connection was closed".to_owned(),
         };

@@ -10,11 +10,16 @@ use crate::net::peers::QUEUE_BYTES_MAX;
 use crate::net::transport::Transport;
 use crate::net::unsent::limit_kernel_queue;
 use crate::runtime::clock::since_boot_us;
+use crate::runtime::memory;
 use crate::tls::Session;
+use kq::api::Api;
+use kq::api::produce::Produce;
 use kq::config::BrokerSettings;
 use kq::engine::Channel;
+use kq::memory::Pool;
 use kq::types::{ConnId, Millis};
 use rustix::event::epoll::{self, EventData, EventFlags};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
 
@@ -22,9 +27,8 @@ use std::sync::Arc;
 const PROGRESS_BYTES: usize = 64 * 1024;
 /// The interval at which the event loop learns that a response is still arriving.
 const PROGRESS_REPORT_MS: Millis = 250;
-/// The unwritten requests of a client, and the unwritten responses of a leader, at which reading pauses.
+/// The unwritten requests of a client at which reading pauses.
 const CLIENT_HELD_BYTES_MAX: usize = 8 << 20;
-const PEER_HELD_BYTES_MAX: usize = 64 << 20;
 /// The size from which copying a request takes longer than waking two threads.
 const LARGE_REQUEST_BYTES: usize = 256 * 1024;
 /// The same for decrypting. It is low because requests arrive several at a time.
@@ -119,7 +123,7 @@ impl Connection {
 
     /// An established connection to another node.
     pub fn to_peer(id: ConnId, out: Outbound, channel: Channel, logs_in: bool) -> Box<Connection> {
-        let account = Account::new(None, PEER_HELD_BYTES_MAX);
+        let account = Account::new(None, memory::limit().of(Pool::FetchedBatches));
         let mut link = Connection::new(id, out, Role::Peer { channel, logs_in }, account);
         link.carries_records = matches!(channel, Channel::Fetch | Channel::DeadLetters | Channel::Repair);
         link.admission = if link.out.transport.is_handshaking() { Admission::Handshake } else { Admission::Admitted };
@@ -161,6 +165,18 @@ impl Connection {
 
     pub fn is_client(&self) -> bool {
         matches!(self.role, Role::Server { .. })
+    }
+
+    /// Whether the client has closed a connection that has not been read yet. One that has sent records may not expect a response.
+    pub(super) fn has_given_up(&self) -> bool {
+        let mut polled = [PollFd::new(&self.out.socket, PollFlags::RDHUP)];
+        if poll(&mut polled, Some(&Timespec::default())) != Ok(1) {
+            return false;
+        }
+        // The length of the first frame, and its API key.
+        let mut start = [0xff; 6];
+        let _ = rustix::net::recv(&self.out.socket, &mut start, rustix::net::RecvFlags::PEEK);
+        !start.ends_with(&Produce::KEY.to_be_bytes())
     }
 
     pub(super) fn is_between_nodes(&self) -> bool {
@@ -449,9 +465,12 @@ impl Connection {
         let _ = epoll::delete(&cx.epoll, &self.out.socket);
         self.interest = EventFlags::empty();
         self.waiter = None;
-        // The session of an accepted connection logs its own failure.
-        let failure = self.out.transport.session().and_then(Session::failure).filter(|_| !self.is_client());
-        let reason = failure.map_or(reason, |why| CloseReason::Invalid(format!("TLS failed: {why}")));
+        let reason =
+            match self.out.transport.session().and_then(Session::failure).map(|why| format!("TLS failed: {why}")) {
+                Some(why) if self.is_client() => CloseReason::Tls(why),
+                Some(why) => CloseReason::Invalid(why),
+                None => reason,
+            };
         cx.events.push(Event::Closed(self.id, reason));
     }
 

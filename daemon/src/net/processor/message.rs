@@ -103,6 +103,8 @@ pub enum CloseReason {
     Broken(String),
     /// The other end has sent something that is not allowed, or has failed the TLS checks.
     Invalid(String),
+    /// A client has failed the TLS checks, which its session has logged.
+    Tls(String),
     /// The connection has exceeded a limit on time or memory.
     Limit(String),
     Idle,

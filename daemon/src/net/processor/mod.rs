@@ -255,6 +255,11 @@ impl Processor {
         true
     }
 
+    /// Whether the client has closed a connection that waits for its admission.
+    pub fn has_given_up(&self, id: ConnId) -> bool {
+        self.connections.get(&id).is_some_and(|link| link.has_given_up())
+    }
+
     /// Gives up a connection, which another processor may then adopt.
     pub fn release(&mut self, id: ConnId) -> Option<Box<Connection>> {
         let link = self.connections.remove(&id)?;

@@ -1,0 +1,32 @@
+//! Measures the process's memory for the core, more often as the limit comes closer. It wakes no idle loop.
+
+use super::EventLoop;
+use crate::net::unsent::UnsentBytes;
+use crate::runtime::memory;
+use kq::engine::Input;
+use kq::memory::Pool;
+use kq::types::Millis;
+
+/// The fastest growth that a measurement must not miss.
+const GROWTH_BYTES_PER_MS: u64 = 2 << 20;
+const INTERVAL_MS_MIN: Millis = 5;
+const INTERVAL_MS_MAX: Millis = 1_000;
+
+impl EventLoop {
+    pub(super) fn measure_memory(&mut self) {
+        let now = self.executor.now;
+        if now < self.measure_memory_at {
+            return;
+        }
+
+        let bytes = memory::used_bytes();
+        let left_ms = (memory::limit().0.saturating_sub(bytes) / GROWTH_BYTES_PER_MS) as Millis;
+        self.measure_memory_at = now + left_ms.clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX);
+        let pools = vec![
+            (Pool::Requests, self.executor.network.budget.total()),
+            (Pool::CopiedBatches, self.executor.storage.unshared_bytes()),
+            (Pool::UnsentResponses, UnsentBytes::total()),
+        ];
+        self.step(Input::MemoryMeasured { bytes, pools });
+    }
+}

@@ -1,0 +1,85 @@
+//! The warnings, problems and metrics of the memory account.
+
+use super::StateKind;
+use crate::broker::coordinator::ShardMemory;
+use crate::broker::health::HealthView;
+use crate::health::Problem;
+use crate::log_message::list;
+use crate::memory::Pool;
+use crate::metrics::{self, Sink};
+
+impl StateKind {
+    fn label(self) -> &'static str {
+        match self {
+            StateKind::Producers => "producers",
+            StateKind::Groups => "groups",
+            StateKind::TransactionalIds => "transactional_ids",
+        }
+    }
+
+    fn noun(self) -> &'static str {
+        match self {
+            StateKind::Producers => "idempotent producers",
+            StateKind::Groups => "groups",
+            StateKind::TransactionalIds => "transactional IDs",
+        }
+    }
+
+    fn remedy(self) -> &'static str {
+        match self {
+            StateKind::Producers => "have applications reuse their producers",
+            StateKind::Groups => "remove unused groups with `kq group delete`, lower offsets.retention.minutes",
+            StateKind::TransactionalIds => "lower transactional.id.expiration.ms",
+        }
+    }
+}
+
+impl HealthView<'_> {
+    pub(in crate::broker) fn memory_problems(&self) -> Vec<Problem> {
+        let memory = &self.state.memory;
+        let limit_mib = memory.limit.0 >> 20;
+        let mut problems = Vec::new();
+        for ShardMemory { topic, unloaded, .. } in self.coordinators.iter().filter(|shards| shards.unloaded > 0) {
+            let cause = format!(
+                "{unloaded} partition(s) of {topic} do not fit into the memory limit of {limit_mib} MiB, so their \
+                 coordinator is unavailable"
+            );
+            problems.push(self.problem("coordinator_unloaded", cause, "raise the memory limit, and restart kqd"));
+        }
+
+        for kind in StateKind::ALL.into_iter().filter(|kind| memory.warns_of(*kind)) {
+            let is_full = memory.refuses(kind);
+            let outcome =
+                if is_full { "new ones are refused" } else { "new ones will be refused if they keep growing" };
+            let mut cause = format!("{} take much of the memory limit of {limit_mib} MiB, and {outcome}", kind.noun());
+            let creators = self.evidence.creators[kind as usize].describe();
+            if !creators.is_empty() {
+                cause = format!("{cause}; most come from {}", list(creators));
+            }
+            let hint = format!("{}, or raise the memory limit and restart kqd", kind.remedy());
+            let name = if is_full { "memory_full" } else { "memory_nearly_full" };
+            problems.push(Problem { is_warning: true, ..self.problem(name, cause, &hint) });
+        }
+        problems
+    }
+
+    pub(in crate::broker) fn collect_memory_metrics(&self, sink: &mut dyn Sink) {
+        let memory = &self.state.memory;
+        for kind in StateKind::ALL {
+            sink.sample(&metrics::MEMORY_STATE, &[("kind", kind.label())], memory.bytes(kind) as f64);
+        }
+        let sessions = self.fetch.consumers.session_bytes();
+        for (pool, bytes) in [(Pool::State, memory.reserved_bytes()), (Pool::FetchSessions, sessions)] {
+            sink.sample(&metrics::MEMORY_POOL, &[("pool", pool.name())], bytes as f64);
+        }
+        for &(pool, bytes) in &self.evidence.driver_pools {
+            sink.sample(&metrics::MEMORY_POOL, &[("pool", pool.name())], bytes as f64);
+        }
+
+        sink.sample(&metrics::MEMORY_LIMIT, &[], memory.limit.0 as f64);
+        for pool in Pool::all() {
+            let bytes = self.state.settings.pool_bytes(memory.limit, pool);
+            sink.sample(&metrics::MEMORY_POOL_LIMIT, &[("pool", pool.name())], bytes as f64);
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Keeps the coordinators' topics near their live size.
+//!
+//! Compaction skips the active segment. So that segment rolls once it is as large as the closed ones, which hold about the live
+//! records after a compaction. Half of the log is then dirty, which starts the next one.
+
+use super::cleanup::request_cleanup;
+use super::{HostedReplica, ReplicaManager};
+use crate::broker::context::{Cx, NodeState};
+use crate::config::key::declared;
+use crate::group::OFFSETS_TOPIC;
+use crate::share::SHARE_STATE_TOPIC;
+use crate::txn::STATE_TOPIC;
+use crate::types::{LogId, Partition};
+
+/// Each topic, and the setting that gives it its `segment.bytes`.
+const TOPICS: [(&str, &str); 3] = [
+    (OFFSETS_TOPIC, declared!(Broker, "offsets.topic.segment.bytes")),
+    (STATE_TOPIC, declared!(Broker, "transaction.state.log.segment.bytes")),
+    (SHARE_STATE_TOPIC, declared!(Broker, "share.coordinator.state.topic.segment.bytes")),
+];
+/// The default of those settings. A broker stores it on the topic, so it shows no choice of the operator.
+const DEFAULT_SEGMENT_BYTES: u32 = 100 << 20;
+/// The smallest segment that rolls early, and the same on a disk that is nearly full.
+const ROLL_BYTES_MIN: u32 = 1 << 20;
+const URGENT_ROLL_BYTES_MIN: u32 = 64 << 10;
+
+/// The size from which a replica's active segment may roll early. `None` if its segment size is the operator's.
+pub(super) fn early_roll_bytes(state: &NodeState, hosted: &HostedReplica) -> Option<u32> {
+    let (_, setting) = TOPICS.iter().find(|(topic, _)| *topic == hosted.name.topic)?;
+    if hosted.settings.segment_bytes != DEFAULT_SEGMENT_BYTES || state.settings.is_set(setting) {
+        return None;
+    }
+    let dir = hosted.dir.and_then(|dir| state.dir_health.get(&dir));
+    Some(if dir.is_some_and(|dir| dir.is_nearly_full()) { URGENT_ROLL_BYTES_MIN } else { ROLL_BYTES_MIN })
+}
+
+impl ReplicaManager {
+    /// The open logs of a topic in one directory.
+    fn logs_in(&self, state: &NodeState, topic: &str, dir: usize) -> impl Iterator<Item = (LogId, &HostedReplica)> {
+        let logs = state.image.topic(topic).and_then(|topic| self.by_topic.get(&topic.id));
+        let hosted = logs.into_iter().flatten().flatten().filter_map(|log| Some((*log, self.hosted(*log)?)));
+        hosted.filter(move |(_, hosted)| hosted.dir == Some(dir) && hosted.open_replica().is_some())
+    }
+
+    /// On a disk that is nearly full, compaction does not wait for `log.cleaner.backoff.ms`.
+    pub(super) fn compact_coordinator_logs(&self, cx: &mut Cx<'_, '_>, dir: usize) {
+        let state = cx.state;
+        for (log, hosted) in TOPICS.iter().flat_map(|(topic, _)| self.logs_in(state, topic, dir)) {
+            request_cleanup(cx, log, hosted);
+        }
+    }
+
+    /// Whether a commit to a partition of `__consumer_offsets` would take the part of the reserve that one compaction needs.
+    pub(crate) fn lacks_space_to_compact(
+        &self,
+        cx: &Cx<'_, '_>,
+        partition: Partition,
+        live_bytes: impl FnOnce() -> usize,
+    ) -> bool {
+        if !cx.state.dir_health.values().any(|dir| dir.is_full) {
+            return false;
+        }
+        let hosted = cx.image.topic(OFFSETS_TOPIC).and_then(|topic| self.hosted(self.find(topic.id, partition)?));
+        let Some(space) = hosted.and_then(|hosted| super::space::full_dir(cx, hosted)?.space) else { return false };
+        // A compaction that needs more cannot be helped by refusing commits.
+        let kept_bytes_max = cx.state.internal.healing.reserve_of(space.total_bytes) / 2;
+        space.usable_bytes < (live_bytes() as u64 + u64::from(ROLL_BYTES_MIN)).min(kept_bytes_max)
+    }
+
+    /// The hint for a directory of which a coordinator's topic takes more than a third.
+    pub(crate) fn internal_topics_hint(&self, state: &NodeState, dir: usize) -> Option<String> {
+        let total_bytes = state.dir_health.get(&dir)?.space?.total_bytes;
+        let bytes_of = |topic: &str| -> u64 {
+            self.logs_in(state, topic, dir).filter_map(|(log, _)| Some(state.log_sizes.get(log)?.bytes)).sum()
+        };
+        let (topic, _) = TOPICS.iter().find(|(topic, _)| bytes_of(topic) > total_bytes / 3)?;
+        Some(format!(
+            "{topic} takes much of it; add space, or lower that topic's segment.bytes, and check with `kq logs --grep \
+             compact` that it is compacted"
+        ))
+    }
+}

@@ -1,0 +1,155 @@
+//! A broker under a real memory limit, which needs root and the memory controller of either version of cgroups.
+
+use crate::broker::{Broker, eventually, run_to_exit, wrapped};
+use crate::client::{Client, produce};
+use crate::member::{Committer, coordinator};
+use kq::api::init_producer_id::{InitProducerId, InitProducerIdRequest};
+use kq::api::produce::Produce;
+use kq::error::ErrorCode;
+use kq::record::{Builder, Codec};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const MIB: usize = 1 << 20;
+const BROKER_RESOURCE: i8 = 4;
+
+/// A cgroup, and the data directory of its broker.
+struct Limited {
+    cgroup: PathBuf,
+    limit_file: &'static str,
+    dir: tempfile::TempDir,
+}
+
+impl Limited {
+    fn new(name: &str) -> Limited {
+        let membership = std::fs::read_to_string("/proc/self/cgroup").unwrap();
+        let (parent, limit_file) = match membership.lines().find_map(|line| line.split_once(":memory:")) {
+            Some((_, own)) => (format!("/sys/fs/cgroup/memory{own}"), "memory.limit_in_bytes"),
+            None => ("/sys/fs/cgroup".to_owned(), "memory.max"),
+        };
+        let cgroup = Path::new(&parent).join(format!("kq-test.{}.{name}", std::process::id()));
+        std::fs::create_dir(&cgroup).unwrap();
+        Limited { cgroup, limit_file, dir: tempfile::tempdir().unwrap() }
+    }
+
+    fn command(&self, limit_mib: usize) -> Command {
+        std::fs::write(self.cgroup.join(self.limit_file), (limit_mib * MIB).to_string()).unwrap();
+        let enter = format!("echo $$ >{}/cgroup.procs && exec \"$@\"", self.cgroup.display());
+        wrapped(&["sh", "-c", &enter, "sh"], self.dir.path(), &["log.flush.interval.messages=1000000"])
+    }
+
+    fn start(&self, limit_mib: usize) -> Broker {
+        Broker::run(self.command(limit_mib), self.dir.path())
+    }
+}
+
+impl Drop for Limited {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir(&self.cgroup);
+    }
+}
+
+fn init_producer(client: &mut Client) -> (ErrorCode, i64) {
+    let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
+    client.call::<InitProducerId, _>(4, &request, |it| (ErrorCode::from_code(it.error_code), it.producer_id))
+}
+
+fn batch_of(producer: i64, sequence: i32) -> Vec<u8> {
+    let mut builder = Builder::new(Codec::None, None);
+    builder.set_producer(producer, 0, sequence);
+    builder.push(0, None, Some(b"v"), &[]);
+    builder.finish()
+}
+
+fn send(client: &mut Client, producer: i64, sequence: i32) -> ErrorCode {
+    ErrorCode::from_code(client.produce("t", 0, 1, &batch_of(producer, sequence)).0)
+}
+
+/// Compares what a broker has taken with the formula in docs/deployment.md.
+#[track_caller]
+fn check_formula(broker: &Broker, bytes_by_formula: usize, expected: usize) {
+    assert!((expected * 19 / 20..expected * 5 / 4).contains(&bytes_by_formula), "{bytes_by_formula} for {expected}");
+    let measured = broker.status("RssAnon") as usize * 1024;
+    assert!(measured < bytes_by_formula * 5 / 4 + 20 * MIB, "{measured} bytes for {bytes_by_formula}");
+}
+
+#[test]
+fn groups_are_refused_by_the_formula_and_a_lower_limit_loses_none() {
+    const PARTITIONS: usize = 100;
+    let metadata = "m".repeat(500);
+    let texts = [metadata.as_str(); PARTITIONS];
+    let commit = |client: &mut Client, group: usize| {
+        client.commit(Committer(&format!("job-{group}"), "", -1), 8, "t", &texts)[0]
+    };
+    let limited = Limited::new("groups");
+    let broker = limited.start(150);
+    let mut client = coordinator(&broker);
+    assert_eq!(client.create("t", PARTITIONS as i32, &[]), 0);
+
+    let count = (0..5_000).find(|group| commit(&mut client, *group) != ErrorCode::None).unwrap();
+    check_formula(&broker, count * (1_200 + 750 + PARTITIONS * (160 + metadata.len())), 150 * MIB / 3);
+    assert_eq!(
+        [count, 0].map(|group| commit(&mut client, group)),
+        [ErrorCode::CoordinatorLoadInProgress, ErrorCode::None]
+    );
+    assert_eq!(init_producer(&mut client).0, ErrorCode::None);
+    assert_eq!(broker.metric(r#"kqd_health_warnings{kind="memory_full"}"#), Some(1.0));
+    broker.kill();
+
+    let broker = limited.start(50);
+    eventually("health reports the partitions that do not fit", || {
+        broker.metric(r#"kqd_health_problems{kind="coordinator_unloaded"}"#).is_some()
+    });
+    broker.wait_for_log("offsets from __consumer_offsets-");
+    assert_eq!(broker.client().produce_values("t", &["served"]).0, 0);
+    assert_eq!(broker.stop(), Some(0));
+
+    let broker = limited.start(150);
+    let mut client = coordinator(&broker);
+    eventually("the groups are counted", || broker.metric(r#"kqd_health_warnings{kind="memory_full"}"#).is_some());
+    assert!((0..count).step_by(10).all(|group| commit(&mut client, group) == ErrorCode::None));
+}
+
+#[test]
+fn producers_are_refused_in_order_and_a_start_that_cannot_fit_ends() {
+    let limited = Limited::new("producers");
+    let broker = limited.start(72);
+    let mut client = broker.client();
+    assert_eq!(client.create("t", 1, &[("retention.ms", "-1")]), 0);
+    let [early, late] = [(); 2].map(|()| init_producer(&mut client).1);
+    assert_eq!(send(&mut client, early, 0), ErrorCode::None);
+
+    // A broker takes IDs that it has not issued.
+    let first_id = 1_000_000;
+    let mut id = first_id;
+    while send(&mut client, id, 0) == ErrorCode::None {
+        for _ in 0..500 {
+            id += 1;
+            client.send::<Produce>(9, &produce("t", 0, 1, &batch_of(id, 0))).unwrap();
+        }
+        (0..500).for_each(|_| drop(client.receive().unwrap()));
+        id += 1;
+    }
+    check_formula(&broker, (id - first_id) as usize * 310, 72 * MIB / 3 * 5 / 4);
+    assert_eq!(init_producer(&mut client).0, ErrorCode::CoordinatorLoadInProgress);
+    assert_eq!(send(&mut client, early, 1), ErrorCode::None);
+    broker.kill();
+
+    let (code, errors) = run_to_exit(limited.command(20));
+    assert!(code == Some(2) && errors.contains("raise the limit to at least 60 MiB"), "{code:?}: {errors}");
+
+    let broker = limited.start(72);
+    let mut client = broker.client();
+    eventually("the producers are counted", || init_producer(&mut client).0 != ErrorCode::None);
+    assert_eq!(send(&mut client, late, 0), ErrorCode::NotEnoughReplicas);
+    let end = client.offset("t", 0, -1);
+    assert_eq!((send(&mut client, early, 1), client.offset("t", 0, -1)), (ErrorCode::None, end), "a retry");
+
+    assert_eq!(
+        client.alter_configs(BROKER_RESOURCE, "", &[("producer.id.expiration.ms", Some("1"))]).0,
+        ErrorCode::None
+    );
+    eventually("the producers have expired", || init_producer(&mut client).0 == ErrorCode::None);
+    let codes = [1, 0, 1].map(|sequence| send(&mut client, late, sequence));
+    assert_eq!(codes, [ErrorCode::NotEnoughReplicas, ErrorCode::None, ErrorCode::None]);
+}
