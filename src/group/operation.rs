@@ -56,11 +56,12 @@ impl GroupCommand {
         }
     }
 
-    pub(crate) fn commits_offsets(&self) -> bool {
+    /// The offsets that it commits.
+    pub(crate) fn offsets(&self) -> &[CommitTopic] {
         match self {
-            GroupCommand::Commit(_) | GroupCommand::CommitTransactional(..) => true,
-            GroupCommand::CommitMirrored(topics) => !topics.is_empty(),
-            _ => false,
+            GroupCommand::Commit(request) | GroupCommand::CommitTransactional(_, request) => &request.topics,
+            GroupCommand::CommitMirrored(topics) => topics,
+            _ => &[],
         }
     }
 }

@@ -1,7 +1,7 @@
 //! All groups of one partition of `__consumer_offsets`, of any type, and their offsets.
 
 use super::classic::ClassicGroup;
-use super::command::{Listed, Token};
+use super::command::{CommitTopic, Listed, Token};
 use super::consumer::{self, ConsumerGroup};
 use super::offsets::{Expiry, Offsets};
 use super::record::GroupMetadataKey;
@@ -25,6 +25,8 @@ mod transactions;
 
 /// The memory of a group without members and offsets.
 const GROUP_BYTES: usize = 600;
+/// By how much the length of an offset's metadata may vary in ordinary use.
+const METADATA_SLACK_BYTES: usize = 64;
 
 /// A group of any type.
 #[derive(Debug)]
@@ -349,6 +351,16 @@ impl Shard {
     pub(crate) fn memory_bytes(&self) -> usize {
         let id_bytes = self.groups.first_key_value().map_or(0, |(id, _)| id.len());
         self.groups.len() * (GROUP_BYTES + id_bytes) + self.offsets.memory_bytes()
+    }
+
+    /// Whether a commit has a new partition, or much longer metadata for one.
+    pub(crate) fn would_grow(&self, group: &str, topics: &[CommitTopic]) -> bool {
+        topics.iter().any(|topic| {
+            topic.partitions.iter().any(|(partition, _, _, metadata)| {
+                let stored = self.offsets.get(group, &topic.name, *partition);
+                stored.is_none_or(|stored| metadata.len() > stored.metadata.len() + METADATA_SLACK_BYTES)
+            })
+        })
     }
 
     /// Counts the objects held in memory.

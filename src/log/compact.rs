@@ -176,7 +176,8 @@ impl<D: Disk> Log<D> {
         if dirty == 0 {
             return Ok(0);
         }
-        let dirty_enough = dirty as f64 / all as f64 >= self.config.min_cleanable_dirty_ratio;
+        let is_early = self.early_roll.is_some_and(|rule| dirty * u64::from(rule.closed_divisor) >= all - dirty);
+        let dirty_enough = is_early || dirty as f64 / all as f64 >= self.config.min_cleanable_dirty_ratio;
         if !dirty_enough && !self.overdue(now, cleaned_to, last)? {
             return Ok(0);
         }

@@ -66,6 +66,7 @@ pub struct Log<D: Disk> {
     pub(super) is_snapshot: bool,
     /// All lower offsets are compacted.
     pub(super) cleaned_to: Offset,
+    pub(super) early_roll: Option<crate::removal::EarlyRoll>,
     /// The compaction whose files are not all in place yet.
     pub(super) swap: Option<Box<UnfinishedSwap>>,
     pub(super) epochs: SavedEpochs,
@@ -190,6 +191,7 @@ impl<D: Disk> Log<D> {
             read_positions: ReadPositionCache::default(),
             is_snapshot: false,
             cleaned_to: 0,
+            early_roll: None,
             swap: None,
             epochs: SavedEpochs::default(),
             damage: Damage::default(),

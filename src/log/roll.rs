@@ -10,6 +10,7 @@ use super::partition::{Log, create_segment};
 use super::scanner::{BatchScanner, HEADER_BYTES};
 use super::segment::{Segment, open_or_create};
 use super::side_writes::IndexFile;
+use crate::removal::EarlyRoll;
 use crate::types::Millis;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -62,10 +63,14 @@ impl<D: Disk> Log<D> {
         segment.size > 0 && is_old
     }
 
-    /// Whether the active segment has `bytes_min`, and is as large as all closed ones together.
-    pub(crate) fn has_doubled(&self, bytes_min: u32) -> bool {
-        let active = self.active_segment().size;
-        active >= bytes_min && 2 * u64::from(active) >= self.size_bytes()
+    /// Returns whether the active segment is due by this rule. Compaction then takes a log with that much of it dirty.
+    pub(crate) fn plan_early_roll(&mut self, rule: Option<EarlyRoll>) -> bool {
+        self.early_roll = rule;
+        let active = u64::from(self.active_segment().size);
+        let closed = self.size_bytes() - active;
+        rule.is_some_and(|rule| {
+            active >= u64::from(rule.bytes_min) && active * u64::from(rule.closed_divisor) >= closed
+        })
     }
 
     /// Reads the active segment's first timestamp when the log is opened. If that fails, its age counts from now.

@@ -27,8 +27,15 @@ pub struct Cleanup {
     tombstones_upto: Offset,
     /// The longest retention among the partition's replicas.
     longest: Retention,
-    /// From this size on, the active segment rolls once it is as large as the closed ones.
-    early_roll_bytes: Option<u32>,
+    early_roll: Option<EarlyRoll>,
+}
+
+/// Rolls the active segment, and compacts it, before it has reached `segment.bytes`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct EarlyRoll {
+    pub bytes_min: u32,
+    /// The segment must also have the size of the closed ones, divided by this.
+    pub closed_divisor: u8,
 }
 
 impl Retention {
@@ -71,26 +78,20 @@ impl Cleanup {
             by_size_upto: upto,
             tombstones_upto: upto,
             longest: Retention { ms: 0, bytes: 0 },
-            early_roll_bytes: None,
+            early_roll: None,
         }
     }
 
     /// A topic's settings apply to the records that are committed and durable. Storage has those settings with the log.
     pub(crate) fn of_topic(log: &impl CommittedLog, longest: Retention) -> Cleanup {
         let upto = log.durable_high_watermark();
-        Cleanup { upto, by_size_upto: upto, tombstones_upto: upto, longest, early_roll_bytes: None }
+        Cleanup { upto, by_size_upto: upto, tombstones_upto: upto, longest, early_roll: None }
     }
 
     /// For the segments that `trim` covers, as far as storage has checkpointed the new log start offset.
     pub(crate) fn of_trimmed_segments(trim: Trim, durable_start: Offset) -> Cleanup {
         let upto = trim.start().min(durable_start);
-        Cleanup {
-            upto,
-            by_size_upto: upto,
-            tombstones_upto: upto,
-            longest: Retention::UNLIMITED,
-            early_roll_bytes: None,
-        }
+        Cleanup { upto, by_size_upto: upto, tombstones_upto: upto, longest: Retention::UNLIMITED, early_roll: None }
     }
 
     /// Exempts the records from `offset` on.
@@ -108,12 +109,12 @@ impl Cleanup {
         Cleanup { tombstones_upto: self.tombstones_upto.min(offset), ..self }
     }
 
-    pub(crate) fn rolling_from(self, early_roll_bytes: Option<u32>) -> Cleanup {
-        Cleanup { early_roll_bytes, ..self }
+    pub(crate) fn rolling_early(self, early_roll: Option<EarlyRoll>) -> Cleanup {
+        Cleanup { early_roll, ..self }
     }
 
-    pub(crate) fn early_roll_bytes(self) -> Option<u32> {
-        self.early_roll_bytes
+    pub(crate) fn early_roll(self) -> Option<EarlyRoll> {
+        self.early_roll
     }
 
     pub(crate) fn tombstones_upto(self) -> Offset {

@@ -14,7 +14,7 @@ mod start;
 
 pub use cause::Cause;
 pub use cleanup::Cleanup;
-pub(crate) use cleanup::{CommittedLog, Retention};
+pub(crate) use cleanup::{CommittedLog, EarlyRoll, Retention};
 pub(crate) use objects::{ObjectIndex, ObsoleteObjects};
 pub(crate) use replica::{FormerReplica, ReplicaHistory};
 pub(crate) use start::StartReason;

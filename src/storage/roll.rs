@@ -25,7 +25,7 @@ impl<D: Disk> StorageManager<D> {
         let Ok((dir, open)) = self.open_log(log, generation) else { return true };
         // A roll for compaction alone frees nothing.
         let frees_space = open.config().delete || !open.config().compact;
-        let is_early = cleanup.early_roll_bytes().is_some_and(|bytes| open.has_doubled(bytes));
+        let is_early = open.plan_early_roll(cleanup.early_roll());
         match open.must_roll_for_cleaning(now, clock, cleanup.upto()).map(|is_due| is_due || is_early) {
             Ok(true) if open.is_roll_postponed() => return false,
             // Cleaning reports a failed mark.

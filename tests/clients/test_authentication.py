@@ -5,6 +5,7 @@ import http.client
 import os
 import re
 import shutil
+import socket
 import ssl
 import time
 import types
@@ -325,6 +326,20 @@ def test_health_warns_once_about_each_certificate_that_expires_soon(server, tmp_
     _, metrics = http_request(server, "GET", "/metrics")
     [expiry] = re.findall(r'kqd_certificate_expiry_timestamp_seconds\{subject="CN=kq test CA"\} (\S+)', metrics)
     assert 0 < float(expiry) - time.time() <= 2 * 86_400
+
+
+def test_the_client_list_shows_a_failed_handshake(server, tmp_path):
+    if server.kind == "kafka":
+        pytest.skip("Kafka does not list its clients")
+    host, port = server.address(Login("RELOAD", ca="ca")).rsplit(":", 1)
+    with socket.create_connection((host, int(port))) as scanner:
+        scanner.sendall(b"GET / HTTP/1.1\r\n\r\n")
+        scanner.recv(100)
+    config = tmp_path / "client.properties"
+    config.write_text(client_properties(server.admin))
+    listener = types.SimpleNamespace(bootstrap=server.address(server.admin))
+    refused = run(listener, "client", "list", "--command-config", config)["data"]["refused"]
+    assert any(row["reason"].startswith("TLS failed") for row in refused), refused
 
 
 def leaked_secrets(text):

@@ -22,8 +22,10 @@ impl EventLoop {
         let bytes = memory::used_bytes();
         let left_ms = (memory::limit().0.saturating_sub(bytes) / GROWTH_BYTES_PER_MS) as Millis;
         self.measure_memory_at = now + left_ms.clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX);
+        let budget = &self.executor.network.budget;
+        let yielded = budget.yield_to(self.node.status().excess_state_bytes());
         let pools = vec![
-            (Pool::Requests, self.executor.network.budget.total()),
+            (Pool::Requests, budget.total().saturating_sub(yielded)),
             (Pool::CopiedBatches, self.executor.storage.unshared_bytes()),
             (Pool::UnsentResponses, UnsentBytes::total()),
         ];

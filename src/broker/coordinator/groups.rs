@@ -274,7 +274,7 @@ impl GroupCoordinator {
         });
     }
 
-    /// Refuses a new group that has no room in memory, and a commit that would take the space for a compaction.
+    /// Refuses a group or offsets that have no room in memory, and a commit that would take the space for a compaction.
     fn check_room(
         &self,
         cx: &Cx<'_, '_>,
@@ -289,9 +289,13 @@ impl GroupCoordinator {
             }
             cx.state.memory.note_created(StateKind::Groups);
         }
+        let offsets = command.offsets();
+        if cx.state.memory.refuses_growth(StateKind::Groups) && shard.would_grow(group, offsets) {
+            return Err(ErrorCode::CoordinatorLoadInProgress);
+        }
 
         let live_bytes = || self.runtime.shards().map(|(_, shard)| shard.memory_bytes()).max().unwrap_or(0);
-        if command.commits_offsets() && replicas.lacks_space_to_compact(cx, partition, live_bytes) {
+        if !offsets.is_empty() && replicas.lacks_space_to_compact(cx, partition, live_bytes) {
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
         Ok(())

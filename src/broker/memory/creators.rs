@@ -20,11 +20,26 @@ pub(crate) struct Creators {
 struct Creator {
     ip: IpAddr,
     user: Box<str>,
-    /// The first that it has used.
+    /// Like most of those that it has used, by the Boyer-Moore majority vote. Numbers in them do not count.
     client_id: Box<str>,
+    votes: u64,
     count: u64,
     /// The part of the count that belongs to the client whose place it took.
     inherited: u64,
+}
+
+impl Creator {
+    fn vote(&mut self, client_id: &str) {
+        let is_letter = |byte: &u8| !byte.is_ascii_digit();
+        if self.client_id.bytes().filter(is_letter).eq(client_id.bytes().filter(is_letter)) {
+            self.votes += 1;
+        } else if self.votes > 0 {
+            self.votes -= 1;
+        } else {
+            self.client_id = client_id.into();
+            self.votes = 1;
+        }
+    }
 }
 
 impl Creators {
@@ -32,6 +47,7 @@ impl Creators {
         self.total += 1;
         if let Some(known) = self.table.iter_mut().find(|known| known.ip == ip && *known.user == *user) {
             known.count += 1;
+            known.vote(client_id);
             return;
         }
 
@@ -45,6 +61,7 @@ impl Creators {
             ip,
             user: user.into(),
             client_id: client_id.into(),
+            votes: 1,
             count: inherited + 1,
             inherited,
         });
@@ -72,7 +89,9 @@ mod tests {
         let mut creators = Creators::default();
         for number in 0..10_000_u32 {
             creators.count(IpAddr::from(number.to_be_bytes()), "User:app", "app");
-            if number > 5_000 {
+            if number == 5_000 {
+                creators.count(IpAddr::from([192, 0, 2, 1]), "User:etl", "innocent");
+            } else if number > 5_000 {
                 creators.count(IpAddr::from([192, 0, 2, 1]), "User:etl", "job\n1");
             }
         }

@@ -110,6 +110,16 @@ impl MemoryAccount {
         (producers >= self.bound() / 8 && self.excess_bytes() >= self.bound() / 4) || self.is_exhausted_with(producers)
     }
 
+    /// Whether even existing groups and transactional IDs may not add offsets or partitions. The next step would be a kill.
+    pub fn refuses_growth(&self, kind: StateKind) -> bool {
+        self.has_reached(kind, 200)
+    }
+
+    /// What the process can still take, for work that may be cut short.
+    pub fn free_bytes(&self) -> u64 {
+        self.limit.0.saturating_sub(self.measured_bytes + self.limit.margin())
+    }
+
     /// Whether coordinators load one partition at a time, so that some are complete when the memory ends.
     pub fn is_scarce(&self) -> bool {
         self.measured_bytes >= self.limit.0 / 2
@@ -141,13 +151,19 @@ mod tests {
 
     #[test]
     fn the_steps_come_in_order() {
-        let steps = [590_000, 600_000, 800_000, 1_000_000, 1_250_000].map(|bytes| {
+        let steps = [590_000, 600_000, 800_000, 1_000_000, 1_250_000, 2_000_000].map(|bytes| {
             let it = account([bytes, 0, 0], true);
             let kind = StateKind::Producers;
-            let taken = [it.warns_of(kind), it.expires_producers_early(), it.refuses(kind), it.refuses_first_batches()];
+            let taken = [
+                it.warns_of(kind),
+                it.expires_producers_early(),
+                it.refuses(kind),
+                it.refuses_first_batches(),
+                it.refuses_growth(kind),
+            ];
             taken.into_iter().take_while(|is_taken| *is_taken).count()
         });
-        assert_eq!(steps, [0, 1, 2, 3, 4]);
+        assert_eq!(steps, [0, 1, 2, 3, 4, 5]);
     }
 
     #[test]

@@ -20,6 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Groups with a longer id get no series of their own. An id may have 32,767 bytes.
 pub(super) const GROUP_ID_BYTES_MAX: usize = 255;
+/// The memory that a scrape takes for a group with few topics, twice over.
+const GROUP_SERIES_BYTES: u64 = 8 << 10;
 /// The states that are reported even if no group is in them.
 const STATES: [&str; 7] =
     ["Empty", "NotReady", "Stable", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"];
@@ -35,6 +37,7 @@ pub(super) struct GroupScan {
     topics: Vec<String>,
     states: BTreeMap<&'static str, u64>,
     groups_reported: usize,
+    groups_max: usize,
     omitted: u64,
     /// The current group has lost a series to the limit.
     is_truncated: bool,
@@ -67,8 +70,9 @@ struct RemoteOffset {
 }
 
 impl GroupScan {
-    pub fn new(started_at: Millis) -> Self {
+    pub fn new(started_at: Millis, free_bytes: u64) -> Self {
         GroupScan {
+            groups_max: (free_bytes / GROUP_SERIES_BYTES).min(SERIES_MAX as u64) as usize,
             started_at,
             states: STATES.into_iter().map(|state| (state, 0)).collect_map(),
             ..GroupScan::default()
@@ -116,7 +120,7 @@ impl GroupScan {
         slice.work += 1 + members / 8;
         *self.states.entry(state).or_default() += 1;
         self.is_truncated = false;
-        if id.len() > GROUP_ID_BYTES_MAX || self.groups_reported >= SERIES_MAX {
+        if id.len() > GROUP_ID_BYTES_MAX || self.groups_reported >= self.groups_max {
             self.omitted += 1;
             return false;
         }

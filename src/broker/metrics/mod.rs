@@ -120,7 +120,7 @@ impl MetricsCursor {
                     sources.end_offsets.expire(now);
                     sources.lag_times.begin_scrape(now);
                     self.partitions = PartitionScan::new(sources.is_controller);
-                    self.groups = GroupScan::new(now);
+                    self.groups = GroupScan::new(now, sources.state.memory.free_bytes());
                     Phase::Groups
                 }
                 // Groups come first, so that the other brokers answer while the rest is collected.

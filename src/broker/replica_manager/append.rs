@@ -66,6 +66,7 @@ impl ReplicaManager {
         let accepted = leader.accept_internal(cx.now, &header, &batch);
         let end = append(cx, leader, accepted, &header, batch.into()).end;
         self.count_accepted(cx, (topic, log), accepted, size, Appender::Coordinator);
+        self.full_dirs.internal_bytes += size as u64;
         Ok(end)
     }
 
@@ -171,7 +172,11 @@ impl ReplicaManager {
         }
         let is_new_producer =
             header.has_producer() && hosted.leader_mut()?.producers().get(header.producer_id).is_none();
-        if is_new_producer && !header.is_transactional() && cx.state.memory.refuses_first_batches() {
+        let memory = &cx.state.memory;
+        if is_new_producer
+            && memory.refuses_first_batches()
+            && (!header.is_transactional() || memory.refuses_growth(StateKind::Producers))
+        {
             hosted.delayed_producers.refused_at = Some(now);
             let message = "the broker has no memory for another producer (hint: kq cluster health)";
             return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));

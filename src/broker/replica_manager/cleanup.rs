@@ -129,7 +129,7 @@ pub(super) fn request_cleanup(cx: &mut Cx<'_, '_>, log: LogId, hosted: &HostedRe
     if hosted.has_copied_size_limit(cx.image) {
         cleanup = cleanup.sparing_by_size(hosted.source_start);
     }
-    cleanup = cleanup.rolling_from(super::coordinator_logs::early_roll_bytes(cx.state, hosted));
+    cleanup = cleanup.rolling_early(super::coordinator_logs::early_roll(cx.state, hosted));
     cx.out.push(Effect::Retain { log, generation: hosted.generation, cleanup, tombstones });
 }
 

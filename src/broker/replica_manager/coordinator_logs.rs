@@ -8,6 +8,7 @@ use super::{HostedReplica, ReplicaManager};
 use crate::broker::context::{Cx, NodeState};
 use crate::config::key::declared;
 use crate::group::OFFSETS_TOPIC;
+use crate::removal::EarlyRoll;
 use crate::share::SHARE_STATE_TOPIC;
 use crate::txn::STATE_TOPIC;
 use crate::types::{LogId, Partition};
@@ -20,18 +21,24 @@ const TOPICS: [(&str, &str); 3] = [
 ];
 /// The default of those settings. A broker stores it on the topic, so it shows no choice of the operator.
 const DEFAULT_SEGMENT_BYTES: u32 = 100 << 20;
-/// The smallest segment that rolls early, and the same on a disk that is nearly full.
-const ROLL_BYTES_MIN: u32 = 1 << 20;
-const URGENT_ROLL_BYTES_MIN: u32 = 64 << 10;
+/// The less space is left, the sooner a log is compacted. On a full disk, commits may be waiting for that.
+const USUAL: EarlyRoll = EarlyRoll { bytes_min: 1 << 20, closed_divisor: 1 };
+const NEARLY_FULL: EarlyRoll = EarlyRoll { bytes_min: 64 << 10, closed_divisor: 1 };
+const FULL: EarlyRoll = EarlyRoll { bytes_min: 4 << 10, closed_divisor: 8 };
+/// The space that a compaction needs besides the live records.
+const WORKING_BYTES: u64 = 1 << 20;
 
-/// The size from which a replica's active segment may roll early. `None` if its segment size is the operator's.
-pub(super) fn early_roll_bytes(state: &NodeState, hosted: &HostedReplica) -> Option<u32> {
+/// When a replica's active segment rolls early. `None` if its segment size is the operator's.
+pub(super) fn early_roll(state: &NodeState, hosted: &HostedReplica) -> Option<EarlyRoll> {
     let (_, setting) = TOPICS.iter().find(|(topic, _)| *topic == hosted.name.topic)?;
     if hosted.settings.segment_bytes != DEFAULT_SEGMENT_BYTES || state.settings.is_set(setting) {
         return None;
     }
-    let dir = hosted.dir.and_then(|dir| state.dir_health.get(&dir));
-    Some(if dir.is_some_and(|dir| dir.is_nearly_full()) { URGENT_ROLL_BYTES_MIN } else { ROLL_BYTES_MIN })
+    Some(match hosted.dir.and_then(|dir| state.dir_health.get(&dir)) {
+        Some(dir) if dir.is_full => FULL,
+        Some(dir) if dir.is_nearly_full() => NEARLY_FULL,
+        _ => USUAL,
+    })
 }
 
 impl ReplicaManager {
@@ -64,7 +71,8 @@ impl ReplicaManager {
         let Some(space) = hosted.and_then(|hosted| super::space::full_dir(cx, hosted)?.space) else { return false };
         // A compaction that needs more cannot be helped by refusing commits.
         let kept_bytes_max = cx.state.internal.healing.reserve_of(space.total_bytes) / 2;
-        space.usable_bytes < (live_bytes() as u64 + u64::from(ROLL_BYTES_MIN)).min(kept_bytes_max)
+        let usable_bytes = space.usable_bytes.saturating_sub(self.full_dirs.internal_bytes);
+        usable_bytes < (live_bytes() as u64 + WORKING_BYTES).min(kept_bytes_max)
     }
 
     /// The hint for a directory of which a coordinator's topic takes more than a third.

@@ -29,6 +29,8 @@ pub(super) struct FullDirs {
     cursors: SmallMap<usize, LogId>,
     /// When the batches dropped so far are within the rate.
     dropped_until: Millis,
+    /// What coordinators have appended since the last report of free space.
+    pub internal_bytes: u64,
 }
 
 /// The health of a replica's directory, if that is full.
@@ -50,6 +52,7 @@ pub(super) fn is_internal(state: &NodeState, hosted: &HostedReplica) -> bool {
 impl ReplicaManager {
     /// Handles a report of a directory's health.
     pub(crate) fn on_dir_space(&mut self, cx: &mut Cx<'_, '_>, dir: usize) {
+        self.full_dirs.internal_bytes = 0;
         // Retention does not begin during startup.
         if self.retention_at.is_none() {
             return;

@@ -9,6 +9,7 @@ mod early_warnings;
 mod elections;
 mod failover;
 mod full;
+mod memory;
 mod mirror;
 mod monitoring;
 mod offloaded;

@@ -77,6 +77,8 @@ pub struct World {
     held: Vec<InFlight>,
     /// Additional broker properties for the next start of a node.
     pub properties: String,
+    /// For the next start of a node.
+    pub memory_limit: kq::memory::MemoryLimit,
     pub log_lines: Vec<String>,
     /// The user of new control connections to a node with an authorizer. The other channels connect as `node`.
     pub control_user: &'static str,
@@ -126,6 +128,7 @@ impl World {
             holds: Vec::new(),
             held: Vec::new(),
             properties: properties.to_owned(),
+            memory_limit: Default::default(),
             log_lines: Vec::new(),
             control_user: "node",
             client_id: "c",
@@ -158,6 +161,7 @@ impl World {
         node_slot.disk.open(&settings);
         let mut config = node_config(&settings, self.cluster_id, [id as u64, node_slot.incarnation]);
         config.log_dirs.ids = vec![Uuid([id as u8; 16])];
+        config.memory_limit = self.memory_limit;
         config.token_validator = Some(std::sync::Arc::new(crate::security::Validator));
         node_slot.source_requests.clear();
         let mut node = Engine::new(config);
