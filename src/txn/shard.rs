@@ -80,6 +80,11 @@ impl Shard {
         self.entries.contains_key(transactional_id)
     }
 
+    /// Whether the ID's producer has not begun a transaction yet.
+    pub(crate) fn is_unused(&self, transactional_id: &str) -> bool {
+        self.entries.get(transactional_id).is_some_and(|entry| entry.metadata.state == State::Empty)
+    }
+
     /// Estimates the memory. The map's nodes are half full.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.entries.len() * 2 * size_of::<(String, Entry)>() + self.id_bytes

@@ -90,6 +90,13 @@ impl MemoryAccount {
         (is_large && self.reserved_bytes() >= self.bound() / 100 * percent) || self.is_exhausted_with(self.bytes(kind))
     }
 
+    /// Like `has_reached`, without the room for a failover, which may be in use by now.
+    #[inline]
+    fn exceeds_by(&self, kind: StateKind, excess_bytes: usize) -> bool {
+        let bytes = self.bytes(kind);
+        (bytes >= self.bound() / 8 && self.excess_bytes() >= excess_bytes) || self.is_exhausted_with(bytes)
+    }
+
     fn warns_of(&self, kind: StateKind) -> bool {
         self.has_reached(kind, 60)
     }
@@ -106,13 +113,12 @@ impl MemoryAccount {
     /// Whether a producer's first batch in a partition has to wait. Until then, those that have their IDs can use more partitions.
     #[inline]
     pub fn refuses_first_batches(&self) -> bool {
-        let producers = self.bytes(StateKind::Producers);
-        (producers >= self.bound() / 8 && self.excess_bytes() >= self.bound() / 4) || self.is_exhausted_with(producers)
+        self.exceeds_by(StateKind::Producers, self.bound() / 4)
     }
 
     /// Whether even existing groups and transactional IDs may not add offsets or partitions. The next step would be a kill.
     pub fn refuses_growth(&self, kind: StateKind) -> bool {
-        self.has_reached(kind, 200)
+        self.exceeds_by(kind, self.bound() / 2)
     }
 
     /// What the process can still take, for work that may be cut short.
@@ -151,7 +157,7 @@ mod tests {
 
     #[test]
     fn the_steps_come_in_order() {
-        let steps = [590_000, 600_000, 800_000, 1_000_000, 1_250_000, 2_000_000].map(|bytes| {
+        let steps = [590_000, 600_000, 800_000, 1_000_000, 1_250_000, 1_500_000].map(|bytes| {
             let it = account([bytes, 0, 0], true);
             let kind = StateKind::Producers;
             let taken = [

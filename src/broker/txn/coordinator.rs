@@ -227,13 +227,8 @@ impl TxnCoordinator {
             Ok(partition) => partition,
             Err(code) => return cx.complete(operation, txn::Reply::Refused(code)),
         };
-        let is_init = matches!(command, Command::Init { .. });
-        if is_init && self.runtime.shard(partition).is_some_and(|shard| !shard.contains(transactional_id)) {
-            // Each ID also becomes a producer in its partitions, and those take every transactional batch.
-            if cx.state.memory.refuses(StateKind::TransactionalIds) || cx.state.memory.refuses(StateKind::Producers) {
-                return cx.complete(operation, txn::Reply::Refused(ErrorCode::CoordinatorLoadInProgress));
-            }
-            cx.state.memory.note_created(StateKind::TransactionalIds);
+        if self.lacks_memory(cx, (partition, transactional_id), &command) {
+            return cx.complete(operation, txn::Reply::Refused(ErrorCode::CoordinatorLoadInProgress));
         }
 
         let operation = map(operation, |result: TxnResult| match result {
@@ -242,6 +237,20 @@ impl TxnCoordinator {
         });
         let token = cx.purgatory.put(Waiting::Txn(operation), Some(cx.now.saturating_add(COMMIT_TIMEOUT_MS)));
         self.write(cx, replicas, partition, |shard, txn_cx| shard.submit(txn_cx, token, transactional_id, command));
+    }
+
+    /// Each ID becomes a producer in its partitions too, at the latest by a marker, which they cannot refuse.
+    fn lacks_memory(&self, cx: &Cx<'_, '_>, (partition, id): (Partition, &str), command: &Command) -> bool {
+        let memory = &cx.state.memory;
+        let Some(shard) = self.runtime.shard(partition) else { return false };
+        match command {
+            Command::Init { .. } if !shard.contains(id) => {
+                memory.note_created(StateKind::TransactionalIds);
+                memory.refuses(StateKind::TransactionalIds) || memory.refuses(StateKind::Producers)
+            }
+            Command::Add(_) => memory.refuses_first_batches() && shard.is_unused(id),
+            _ => false,
+        }
     }
 
     /// Adds or verifies partitions, all or none. `operation` gets one code for each.

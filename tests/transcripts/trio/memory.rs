@@ -81,7 +81,7 @@ fn only_new_transactional_ids_are_refused_and_health_names_their_client() {
 }
 
 #[test]
-fn an_existing_group_adds_offsets_until_twice_the_bound() {
+fn an_existing_group_adds_offsets_until_the_last_step() {
     let mut world = small_node();
     assert_eq!(world.create(1, "wide", 200, 1), ErrorCode::None);
     world.commit(1, "g", "t", 1);
