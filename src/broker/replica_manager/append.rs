@@ -112,10 +112,8 @@ impl ReplicaManager {
         let wall_time = cx.state.wall_time();
         let hosted = self.hosted_mut(log).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let settings = hosted.settings.clone();
-        if hosted.is_suspended()
-            && let Ok(leader) = hosted.leader_mut()
-        {
-            leader.record_retriable_rejection(now, batch.as_deref().unwrap_or_default());
+        if hosted.is_suspended() && hosted.leader().is_ok() {
+            hosted.record_retriable_rejection(cx.state, batch.as_deref().unwrap_or_default());
             return Err(ErrorCode::NotLeaderOrFollower.into());
         }
         if hosted.is_read_only() {
@@ -129,7 +127,7 @@ impl ReplicaManager {
         let leader = hosted.leader_mut()?;
         if is_restoring || is_full || (acks == -1 && leader.is_under_min_isr()) {
             if let Some(bytes) = &batch {
-                leader.record_retriable_rejection(now, bytes);
+                hosted.record_retriable_rejection(cx.state, bytes);
             }
             if is_restoring {
                 return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, "the partition is being restored"));
@@ -148,7 +146,7 @@ impl ReplicaManager {
         if bytes.len() > settings.max_message_bytes as usize {
             // The producer may split the batch and send the parts after batches that are already in flight.
             if header.count > 1 {
-                hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
+                hosted.record_retriable_rejection(cx.state, &bytes);
             }
             return Err(too_large(bytes.len(), &settings));
         }
@@ -156,7 +154,7 @@ impl ReplicaManager {
         let is_covered = summary.is_some_and(|summary| summary.satisfies(&rules, &header));
         let validation = validation.or(is_covered.then_some(Ok(None)));
         if validation.is_none() && rules.need_codec(&header) {
-            hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
+            hosted.record_retriable_rejection(cx.state, &bytes);
             return Err(BatchRejection::new(
                 ErrorCode::RequestTimedOut,
                 "too many batches are waiting for decompression; retry the request",
@@ -165,7 +163,7 @@ impl ReplicaManager {
         let validation = validation.unwrap_or_else(|| rules.validate(&bytes, &mut 0));
         let (bytes, header) = prepare(wall_time, &settings, bytes, header, validation)?;
         if hosted.integrity.findings().is_some() && hosted.must_await_repair(&header) {
-            hosted.leader_mut()?.record_retriable_rejection(now, &bytes);
+            hosted.record_retriable_rejection(cx.state, &bytes);
             let message =
                 "damaged records must be repaired first, because they may include this batch (hint: kq cluster scrub)";
             return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));
@@ -177,7 +175,7 @@ impl ReplicaManager {
             && memory.refuses_first_batches()
             && (!header.is_transactional() || memory.refuses_growth(StateKind::Producers))
         {
-            hosted.delayed_producers.refused_at = Some(now);
+            hosted.record_retriable_rejection(cx.state, &bytes);
             let message = "the broker has no memory for another producer (hint: kq cluster health)";
             return Err(BatchRejection::new(ErrorCode::NotEnoughReplicas, message));
         }

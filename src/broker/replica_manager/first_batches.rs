@@ -21,7 +21,7 @@ const FIRST_BATCH_WAIT_MS: Millis = 35_000;
 #[derive(Debug, Default)]
 pub(crate) struct DelayedProducers {
     held: BTreeMap<ProducerId, (i32, Millis)>,
-    /// When a batch was last refused because its producer did not fit into memory. Such producers cannot be remembered.
+    /// When a batch was last rejected while there was no memory to remember its producer.
     pub refused_at: Option<Millis>,
 }
 

@@ -4,6 +4,7 @@ use super::State;
 use super::first_batches::{DelayedProducers, IN_FLIGHT_WINDOW_MS, record_rejected_batch};
 use super::integrity::Integrity;
 use super::tiered::RemoteState;
+use crate::broker::context::NodeState;
 use crate::broker::purgatory::Token;
 use crate::config::TopicSettings;
 use crate::config::internal::InternalTopicSettings;
@@ -46,7 +47,7 @@ pub struct HostedReplica {
     /// Idempotent producers that lost a batch to a failed append or because this node was not the leader yet. Kept
     /// until it leads.
     pub rejected_producers: Producers,
-    pub(super) delayed_producers: DelayedProducers,
+    delayed_producers: DelayedProducers,
     /// Requests waiting for the log to open.
     pub until_open: Vec<(Token, usize)>,
     pub(crate) appended_bytes: super::appended_bytes::AppendedBytes,
@@ -127,6 +128,15 @@ impl HostedReplica {
     /// the previous leader. The producer then retries in order.
     pub fn check_first_batch_order(&mut self, now: Millis, batch: &BatchHeader) -> Option<ErrorCode> {
         self.delayed_producers.check(now, batch, self.state.leader().ok()?, self.producers_complete_from)
+    }
+
+    /// Keeps a producer's later batches from overtaking one that the leader has rejected. Remembering the producer takes memory.
+    pub(super) fn record_retriable_rejection(&mut self, state: &NodeState, batch: &[u8]) {
+        if state.memory.refuses_first_batches() {
+            self.delayed_producers.refused_at = Some(state.now);
+        } else if let Ok(leader) = self.leader_mut() {
+            leader.record_retriable_rejection(state.now, batch);
+        }
     }
 
     /// Expires producers that have been idle for `expire_ms`, and returns whether there were any.

@@ -120,10 +120,11 @@ impl ReplicaManager {
         // A suspended leader may have asked a former coordinator. That error would keep the producer retrying here.
         let verified = self.check_not_suspended(log).and(verified.transpose());
         let checked = verified.and_then(|guard| self.check_transactional(cx, log, producer, guard));
-        let Some(Ok(leader)) = self.hosted_mut(log).map(|hosted| hosted.leader_mut()) else { return checked };
+        let Some(hosted) = self.hosted_mut(log) else { return checked };
         if checked.is_err_and(ErrorCode::is_retriable) {
-            leader.record_retriable_rejection(cx.now, batch);
+            hosted.record_retriable_rejection(cx.state, batch);
         }
+        let Ok(leader) = hosted.leader_mut() else { return checked };
         // The epoch is new in every transaction of the second protocol, so its sequence starts at 0.
         if protocol == Protocol::V2 && header.base_sequence != 0 && leader.producers().get(producer.id).is_none() {
             return checked.and(Err(ErrorCode::OutOfOrderSequenceNumber));

@@ -248,7 +248,7 @@ impl TxnCoordinator {
                 memory.note_created(StateKind::TransactionalIds);
                 memory.refuses(StateKind::TransactionalIds) || memory.refuses(StateKind::Producers)
             }
-            Command::Add(_) => memory.refuses_first_batches() && shard.is_unused(id),
+            Command::Add(request) => !request.verify_only && memory.refuses_first_batches() && shard.is_unused(id),
             _ => false,
         }
     }
