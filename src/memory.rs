@@ -20,7 +20,7 @@ pub enum Pool {
     StalledBatches,
     /// What a follower has fetched from one leader, and has not written yet.
     FetchedBatches,
-    /// The same for a mirror.
+    /// Batches that a mirror has fetched, and has not written yet.
     MirroredBatches,
     UnsentResponses,
     /// The spare read buffers of one thread.

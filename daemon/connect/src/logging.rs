@@ -23,7 +23,7 @@ static SUPPRESSED: AtomicU64 = AtomicU64::new(0);
 
 /// The limit for one kind of message. Each kind has its own, so that a client cannot hide one by causing another.
 ///
-/// The same goes for each cause of a message, which is the text after its first colon, without the numbers.
+/// Each cause has its own limit too. A cause is the text after the first colon, without the numbers.
 #[derive(Default)]
 pub struct LogLimit(Mutex<RecentMessages>);
 

@@ -269,7 +269,7 @@ impl ConsumerFetches {
         }
     }
 
-    /// Ends a fetch. Its set stays only if it is a session's, and has not outgrown the cache. The consumer then begins anew.
+    /// Ends a fetch. Its set stays only if it is a session's, and has not outgrown the cache. The consumer then starts again.
     pub fn finish(&mut self, now: Millis, held: SetRef) {
         let entry = self.entry_mut(held.slot);
         entry.claim = None;
