@@ -88,8 +88,10 @@ impl DirProblem {
             Some(DirProblem::Unsynced)
         } else if dir.probe_ms > tuning.lasting_ms {
             Some(DirProblem::Slow)
+        } else if dir.is_nearly_full() {
+            Some(DirProblem::NearlyFull)
         } else {
-            dir.is_nearly_full().then_some(DirProblem::NearlyFull)
+            None
         }
     }
 }

@@ -26,7 +26,9 @@ static UNMAPPED_SUBJECTS: LogLimit = LogLimit::new();
 impl EventLoop {
     /// Starts the admission of an accepted connection. Without security and quotas, it is admitted at once.
     pub(super) fn begin_admission(&mut self, id: ConnId) {
-        if let Some((_, ip)) = self.origin(id).filter(|_| self.goes_last(id)) {
+        if self.goes_last(id)
+            && let Some((_, ip)) = self.origin(id)
+        {
             self.executor.failed_logins.push(ip, id);
             if !self.executor.failed_logins.is_scheduled {
                 self.admit_after_failed_login();

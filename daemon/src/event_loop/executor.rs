@@ -186,7 +186,9 @@ impl EffectExecutor {
                     Effect::Close { conn, kind, reason } => {
                         self.metrics.protocol_errors += 1;
                         log_close(self.connections.peek(conn), kind, &reason);
-                        if let Some(client) = self.connections.peek(conn).filter(|_| kind == CloseKind::FailedLogin) {
+                        if kind == CloseKind::FailedLogin
+                            && let Some(client) = self.connections.peek(conn)
+                        {
                             self.failed_logins.record_failure(self.now, client.ip);
                         }
                         self.close(conn);

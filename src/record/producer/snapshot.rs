@@ -162,7 +162,7 @@ fn decode_entry(r: &mut Reader<'_>) -> Result<Producer, RecordError> {
         batches.push_back(BatchMetadata { last_sequence, last_offset, offset_delta, timestamp: last_timestamp });
     }
     let first_sequence = batches.front().map_or(0, BatchMetadata::first_sequence);
-    let txn_first_offset = (txn >= 0).then_some(txn);
+    let txn_first_offset = if txn >= 0 { Some(txn) } else { None };
     Ok(Producer {
         id,
         epoch,
