@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout of a single check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long to wait for votes and leaders once the replicas are in sync. Some may never return without an operator.
+/// How long to wait for votes, leaders and the other brokers once the replicas are in sync. Some may never return without an operator.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Request: wait until the brokers are in the ISR of each of their partitions that has a leader, and the controllers
@@ -35,6 +35,8 @@ pub struct Remaining {
     pub leaderless: usize,
     /// Controllers without a vote.
     pub non_voters: Vec<i32>,
+    /// Number of out-of-sync replicas on the other running brokers. They begin to catch up when their partition gets a leader.
+    pub out_of_sync: usize,
 }
 
 impl AgentRequest for AwaitRejoin {
@@ -56,7 +58,8 @@ impl AgentRequest for AwaitRejoin {
             match checked {
                 Ok(remaining) => {
                     let waited = in_sync_at.get_or_insert_with(Instant::now).elapsed();
-                    let is_complete = remaining.leaderless == 0 && remaining.non_voters.is_empty();
+                    let is_complete =
+                        remaining.leaderless == 0 && remaining.out_of_sync == 0 && remaining.non_voters.is_empty();
                     if is_complete || is_late || waited > GRACE_PERIOD {
                         return Ok(remaining);
                     }
@@ -86,16 +89,20 @@ impl AwaitRejoin {
         let non_voters = self.controllers.iter().copied().filter(|id| !votes(*id)).collect();
         kafka.refresh_all()?;
         let partitions = || kafka.cluster.topics.values().flat_map(|topic| &topic.partitions);
+        let count_behind = |id: &i32| {
+            let hosted = partitions().filter(|partition| partition.leader.is_some() && partition.replicas.contains(id));
+            hosted.filter(|partition| !partition.isr.contains(id)).count()
+        };
         for id in &self.brokers {
             if !kafka.cluster.brokers.contains_key(id) {
                 return Err(Failure::new("UNHEALTHY", format!("broker {id} is down")));
             }
-            let hosted = partitions().filter(|partition| partition.leader.is_some() && partition.replicas.contains(id));
-            let behind = hosted.filter(|partition| !partition.isr.contains(id)).count();
+            let behind = count_behind(id);
             if behind > 0 {
                 return Err(Failure::new("UNHEALTHY", format!("out-of-sync replicas on broker {id}: {behind}")));
             }
         }
-        Ok(Remaining { leaderless: partitions().filter(|partition| partition.leader.is_none()).count(), non_voters })
+        let leaderless = partitions().filter(|partition| partition.leader.is_none()).count();
+        Ok(Remaining { leaderless, non_voters, out_of_sync: kafka.cluster.brokers.keys().map(count_behind).sum() })
     }
 }

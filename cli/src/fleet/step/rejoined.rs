@@ -36,6 +36,9 @@ impl Step for Rejoined {
         if remaining.leaderless > 0 {
             details.push(format!("partitions without a leader: {} (see `kq topic describe`)", remaining.leaderless));
         }
+        if remaining.out_of_sync > 0 {
+            details.push(format!("out-of-sync replicas on other brokers: {}", remaining.out_of_sync));
+        }
         for id in remaining.non_voters {
             details.push(format!("controller {id} does not vote yet (see `kq quorum status`)"));
         }
