@@ -21,6 +21,9 @@ pub fn add_defaults(limit: MemoryLimit, entries: &mut Vec<Entry>) {
 
 /// Warns if the operator's settings leave too little for the state and the other pools.
 pub fn warning(limit: MemoryLimit, settings: &BrokerSettings) -> Option<String> {
+    if crate::runtime::memory::used_bytes() == 0 {
+        return Some("cannot read /proc/self/statm, so kqd does not notice when it nears its memory limit".to_owned());
+    }
     let total =
         SETTINGS.iter().fold(0, |total: u64, (pool, _)| total.saturating_add(settings.pool_bytes(limit, *pool)));
     let raised = SETTINGS.iter().filter(|(pool, _)| settings.pool_bytes(limit, *pool) > limit.of(*pool) as u64);

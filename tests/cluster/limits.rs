@@ -123,3 +123,22 @@ fn clients_that_have_given_up_use_no_connection_rate() {
     drop(abandoned);
     eventually("they are closed", || broker.metric("kqd_connections") == Some(0.0));
 }
+
+#[test]
+fn the_records_of_a_client_that_has_left_during_the_wait_are_stored() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(
+        dir.path(),
+        &["max.connection.creation.rate=1", "quota.window.num=2", "connection.authentication.timeout.ms=600000"],
+    );
+    let mut client = broker.client();
+    assert_eq!(client.create("t", 1, &[]), 0);
+    let abandoned: Vec<_> = (0..20).map(|_| broker.connect()).collect();
+
+    let mut leaving = broker.client();
+    leaving.send::<kq::api::api_versions::ApiVersions>(0, &Default::default()).unwrap();
+    leaving.send::<Produce>(3, &produce("t", 0, 0, &batch(&["kept"]))).unwrap();
+    leaving.stream.shutdown(std::net::Shutdown::Write).unwrap();
+    drop(abandoned);
+    eventually("the record is stored", || client.offset("t", 0, -1) == 1);
+}

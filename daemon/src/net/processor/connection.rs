@@ -23,6 +23,9 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
 
+/// A client that has sent this much without a response may have sent records.
+const UNREAD_BYTES_MAX: usize = 4096;
+
 /// Bytes of an incomplete frame that count as activity.
 const PROGRESS_BYTES: usize = 64 * 1024;
 /// The interval at which the event loop learns that a response is still arriving.
@@ -173,10 +176,11 @@ impl Connection {
         if poll(&mut polled, Some(&Timespec::default())) != Ok(1) {
             return false;
         }
-        // The length of the first frame, and its API key.
-        let mut start = [0xff; 6];
-        let _ = rustix::net::recv(&self.out.socket, &mut start, rustix::net::RecvFlags::PEEK);
-        !start.ends_with(&Produce::KEY.to_be_bytes())
+        let mut unread = [0; UNREAD_BYTES_MAX];
+        match rustix::net::recv(&self.out.socket, &mut unread, rustix::net::RecvFlags::PEEK) {
+            Ok((length, _)) => length < UNREAD_BYTES_MAX && !has_produce_request(&unread[..length]),
+            Err(_) => true,
+        }
     }
 
     pub(super) fn is_between_nodes(&self) -> bool {
@@ -547,4 +551,15 @@ impl Connection {
             }
         }
     }
+}
+
+/// Walks over the frames at the start of a connection. Each begins with its length and its API key.
+fn has_produce_request(mut bytes: &[u8]) -> bool {
+    while let Some((length, rest)) = bytes.split_first_chunk::<4>() {
+        if rest.starts_with(&Produce::KEY.to_be_bytes()) {
+            return true;
+        }
+        bytes = rest.get(u32::from_be_bytes(*length) as usize..).unwrap_or_default();
+    }
+    false
 }
