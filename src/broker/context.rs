@@ -73,6 +73,7 @@ pub struct NodeState {
     pub(crate) tuning: crate::flow::Tuning,
     /// When each broker was last fenced without a controlled shutdown.
     pub(super) failed_at: BTreeMap<NodeId, Millis>,
+    pub(super) departures: super::departures::Departures,
 }
 
 impl NodeState {

@@ -12,6 +12,7 @@ mod connection;
 mod context;
 mod continuation;
 mod coordinator;
+mod departures;
 mod epoch_query;
 mod events;
 mod fetch;
@@ -273,6 +274,7 @@ impl Broker {
                 memory: Default::default(),
                 tuning: crate::flow::Tuning::DEFAULT,
                 failed_at: Default::default(),
+                departures: Default::default(),
                 internal: crate::config::internal::InternalSettings::of(&settings),
                 parsed_groups: RefCell::default(),
                 file_settings: settings.clone(),

@@ -90,6 +90,8 @@ impl Broker {
                 changes.report(&self.state, &mut self.counters, record);
                 self.record_failure(record);
             }
+            let state = &mut self.state;
+            state.departures.observe(state.now, &state.image, state.settings.cluster.broker_session_timeout_ms, record);
             opening.extend(self.apply_record(record, out));
         }
         self.apply_configs(&records[configured..], out);
@@ -181,6 +183,7 @@ impl Broker {
     fn install_snapshot(&mut self, image: Image, out: &mut Vec<Effect<'_>>) {
         let message = LogMessage::new("metadata snapshot installed").field("offset", self.metadata.metadata_end() - 1);
         out.push(Effect::Note { level: Level::Info, message: message.finish() });
+        self.state.departures.observe_snapshot(self.state.now);
         let ids = self.state.image.topics().map(|topic| topic.id);
         for id in ids.filter(|id| image.topic_by_id(*id).is_none()).collect::<Vec<TopicId>>() {
             self.apply_record(&MetadataRecord::remove_topic(id), out);

@@ -97,7 +97,7 @@ impl HostedPartition {
     /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
     /// the previous leader. The producer then retries in order.
     pub fn check_first_batch_order(&mut self, now: Millis, batch: &BatchHeader) -> Option<ErrorCode> {
-        self.delayed_producers.check(now, batch, self.state.leader().ok()?, self.producers_complete_from)
+        self.delayed_producers.check(now, batch, self.state.leader().ok()?, self.producers_complete_from, || false)
     }
 
     /// Expires producers that have been idle for `expire_ms`.

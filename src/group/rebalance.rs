@@ -8,15 +8,17 @@ pub(crate) struct Cause {
     pub reason: &'static str,
     /// The member that the reason is about.
     pub member: Option<String>,
+    /// The reason has ended a rebalance without a result, instead of beginning one.
+    pub is_failure: bool,
 }
 
 impl Cause {
     pub(super) fn group(reason: &'static str) -> Cause {
-        Cause { reason, member: None }
+        Cause { reason, member: None, is_failure: false }
     }
 
     pub(super) fn member(reason: &'static str, id: &str) -> Cause {
-        Cause { reason, member: Some(id.to_owned()) }
+        Cause { reason, member: Some(id.to_owned()), is_failure: false }
     }
 }
 

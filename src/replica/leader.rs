@@ -200,6 +200,11 @@ impl Leader {
         self.epoch > 0 && self.has_followers() && now.saturating_sub(self.since) < ms
     }
 
+    /// Each follower, and whether it has fetched in this epoch.
+    pub(crate) fn fetch_states(&self) -> impl Iterator<Item = (NodeId, bool)> {
+        self.isr.followers().iter().map(|follower| (follower.node, follower.appended >= 0))
+    }
+
     /// Whether the partition has other replicas.
     pub fn has_followers(&self) -> bool {
         !self.isr.has_no_followers()

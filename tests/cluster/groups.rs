@@ -234,3 +234,28 @@ fn the_offsets_topic_stays_near_its_live_size_unless_the_operator_chose_a_segmen
     check(&[], |bytes| bytes < 1.3e6);
     check(&["offsets.topic.segment.bytes=104857600"], |bytes| bytes > 6e6);
 }
+
+#[test]
+fn a_classic_group_must_fit_into_a_batch_once_it_is_compressed() {
+    let assignment = b"company.department.topic".repeat(60_000);
+    for (codec, expected) in [(1, ErrorCode::None), (0, ErrorCode::UnknownServerError)] {
+        let dir = tempfile::tempdir().unwrap();
+        let settings = [NO_REBALANCE_DELAY, &format!("offsets.topic.compression.codec={codec}")];
+        let broker = Broker::start(dir.path(), &settings);
+        let mut client = coordinator(&broker);
+        let (_, member, generation) = client.join(&join("large", "", &subscription()));
+        assert_eq!(client.sync("large", &member, generation, &assignment), expected);
+        if expected != ErrorCode::None {
+            broker.wait_for_log("group cannot be stored group=large");
+            broker.wait_for_log("offsets.topic.compression.codec)");
+            continue;
+        }
+
+        broker.kill();
+        let broker = Broker::start(dir.path(), &settings);
+        let mut client = coordinator(&broker);
+        crate::broker::eventually("the group is loaded", || {
+            client.heartbeat("large", &member, generation) == ErrorCode::None
+        });
+    }
+}

@@ -14,6 +14,7 @@ use crate::change_log::Change;
 use crate::config::key::declared;
 use crate::config::{BrokerSettings, group_config};
 use crate::error::ErrorCode;
+use crate::event::Level;
 use crate::event::QueryResult;
 use crate::group::command::{Commit, CommitTopic, UnstablePartitions};
 use crate::group::{
@@ -519,7 +520,7 @@ impl GroupCoordinator {
             };
             let outcome = decide(shard, &group_cx);
             for rebalance in shard.take_rebalances() {
-                self.rebalances += 1;
+                self.rebalances += u64::from(!rebalance.cause.is_failure);
                 log_rebalance(state, &rebalance);
             }
             let records = outcome.records.iter().map(GroupRecord::encode).collect();
@@ -530,7 +531,12 @@ impl GroupCoordinator {
 
 fn log_rebalance(state: &NodeState, rebalance: &group::Rebalance) {
     let group::Rebalance { group, protocol, generation, members, cause } = rebalance;
-    state.log_change(Change::info("group rebalanced", group, cause.reason), |line| {
+    let change = if cause.is_failure {
+        Change { level: Level::Warn, ..Change::info("group cannot be stored", group, cause.reason) }
+    } else {
+        Change::info("group rebalanced", group, cause.reason)
+    };
+    state.log_change(change, |line| {
         let line = line.field("group", group).field("protocol", protocol);
         let line = line.field("generation", generation).field("members", members);
         match &cause.member {

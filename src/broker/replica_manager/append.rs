@@ -181,7 +181,7 @@ impl ReplicaManager {
         }
         // Ids that were never allocated skip the check: Kafka accepts any sequence from an unknown producer.
         if header.producer_id < next_producer_id
-            && let Some(code) = hosted.check_first_batch_order(now, &header)
+            && let Some(code) = hosted.check_first_batch_order(cx.state, &header)
         {
             return Err(code.into());
         }

@@ -1,11 +1,12 @@
 //! Keeps a producer's later batches from overtaking its first one around a change of leader, or a lack of memory.
 
 use super::State;
+use crate::broker::NodeState;
 use crate::error::ErrorCode;
 use crate::record::BatchHeader;
 use crate::record::producer::Producers;
 use crate::replica::Leader;
-use crate::types::{Millis, ProducerId};
+use crate::types::{Millis, NodeId, ProducerId};
 use std::collections::BTreeMap;
 
 /// Maximum number of producers remembered whose first batch was rejected.
@@ -15,6 +16,8 @@ pub(crate) const IN_FLIGHT_WINDOW_MS: Millis = 30_000;
 /// The Java producer's default `request.timeout.ms`, and time for its retry. A batch that was sent to a dead host returns
 /// only then.
 const FIRST_BATCH_WAIT_MS: Millis = 35_000;
+/// The time for a retry alone, once no former leader can have the batch. The clients' longest default back-off is 1 s.
+const FIRST_BATCH_RETRY_MS: Millis = 2_000;
 
 /// Producers held back because their first batch may still be in flight: the lowest rejected sequence, and the time until
 /// which all of their later batches are rejected.
@@ -28,12 +31,14 @@ pub(crate) struct DelayedProducers {
 impl DelayedProducers {
     /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
     /// the previous leader. The producer then retries in order. The leader knows all producers from `complete_from` up.
+    /// `is_answered` is [`have_former_leaders_answered`].
     pub fn check(
         &mut self,
         now: Millis,
         batch: &BatchHeader,
         leader: &Leader,
         complete_from: ProducerId,
+        is_answered: impl FnOnce() -> bool,
     ) -> Option<ErrorCode> {
         if batch.base_sequence <= 0 || leader.producers().get(batch.producer_id).is_some() {
             self.held.remove(&batch.producer_id);
@@ -54,7 +59,10 @@ impl DelayedProducers {
             return None;
         }
         let first = held.map_or(batch.base_sequence, |(first, _)| first.min(batch.base_sequence));
-        let until = held.map_or(now.saturating_add(FIRST_BATCH_WAIT_MS), |(_, until)| until);
+        let mut until = held.map_or(now.saturating_add(FIRST_BATCH_WAIT_MS), |(_, until)| until);
+        if !has_refused && is_answered() {
+            until = until.min(now.saturating_add(FIRST_BATCH_RETRY_MS));
+        }
         if self.held.len() >= REJECTED_PRODUCERS_MAX {
             self.held.retain(|_, (_, until)| is_remembered(*until));
         }
@@ -63,6 +71,16 @@ impl DelayedProducers {
         }
         Some(ErrorCode::NotEnoughReplicas)
     }
+}
+
+/// Whether no replica can still hold a request from its time as the leader. Each must have stopped cleanly, or follow this
+/// leader, which it does only after it has failed its waiting requests. A lost broker's clients wait even after its restart.
+pub(super) fn have_former_leaders_answered(state: &NodeState, leader: &Leader) -> bool {
+    let since = state.now.saturating_sub(IN_FLIGHT_WINDOW_MS + FIRST_BATCH_WAIT_MS);
+    let is_lost = |node: NodeId| state.departures.may_be_lost_since(node, since);
+    let is_stopped = |node: NodeId| state.image.broker(node).is_none_or(|broker| broker.fenced);
+    let has_answered = |(node, has_fetched): (NodeId, bool)| (has_fetched || is_stopped(node)) && !is_lost(node);
+    !is_lost(state.node) && leader.fetch_states().all(has_answered)
 }
 
 /// Records a producer's first batch that is rejected because this node is not the leader yet, so that later in-flight

@@ -1,7 +1,9 @@
 //! A hosted replica: the state of its log, its leader or follower, and the requests waiting on it.
 
 use super::State;
-use super::first_batches::{DelayedProducers, IN_FLIGHT_WINDOW_MS, record_rejected_batch};
+use super::first_batches::{
+    DelayedProducers, IN_FLIGHT_WINDOW_MS, have_former_leaders_answered, record_rejected_batch,
+};
 use super::integrity::Integrity;
 use super::tiered::RemoteState;
 use crate::broker::context::NodeState;
@@ -126,8 +128,10 @@ impl HostedReplica {
 
     /// The error for a batch that may have overtaken its producer's first batch, which is probably still in flight to
     /// the previous leader. The producer then retries in order.
-    pub fn check_first_batch_order(&mut self, now: Millis, batch: &BatchHeader) -> Option<ErrorCode> {
-        self.delayed_producers.check(now, batch, self.state.leader().ok()?, self.producers_complete_from)
+    pub fn check_first_batch_order(&mut self, state: &NodeState, batch: &BatchHeader) -> Option<ErrorCode> {
+        let leader = self.state.leader().ok()?;
+        let is_answered = || have_former_leaders_answered(state, leader);
+        self.delayed_producers.check(state.now, batch, leader, self.producers_complete_from, is_answered)
     }
 
     /// Keeps a producer's later batches from overtaking one that the leader has rejected. Remembering the producer takes memory.

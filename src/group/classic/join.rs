@@ -13,8 +13,8 @@ impl ClassicGroup {
         let refuse = |out: &mut GroupOutcome, code, member_id: &str| {
             out.replies.push((token, GroupReply::join_refused(code, member_id)))
         };
-        if request.protocols.iter().any(|(_, metadata)| metadata.len() > cx.record_bytes_max) {
-            // The group's record would be too large to write.
+        if request.protocols.iter().any(|(_, metadata)| metadata.len() > super::size::uncompressed_bytes_max(cx)) {
+            self.completed = Some(super::size::TOO_LARGE);
             return refuse(out, ErrorCode::UnknownServerError, &request.member_id);
         }
         // A returning static member does not count as an additional member.

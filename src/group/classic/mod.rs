@@ -16,6 +16,7 @@
 mod downgraded;
 mod join;
 mod phase;
+mod size;
 mod sync;
 
 use super::command::{Described, DescribedMember, Token};

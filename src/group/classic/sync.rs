@@ -1,6 +1,6 @@
 //! SyncGroup, Heartbeat, LeaveGroup and membership checks for offset commits.
 
-use super::{ClassicGroup, State};
+use super::{ClassicGroup, State, size};
 use crate::collections::CollectMap;
 use crate::error::ErrorCode;
 use crate::group::command::{Identity, Leaver, Sync, Token};
@@ -56,10 +56,15 @@ impl ClassicGroup {
             let metadata = m.metadata(self.protocol.as_deref().unwrap_or_default());
             2 * id.len() + m.client_id.len() + m.client_host.len() + metadata.len() + share(id).len() + 32
         });
-        if sizes.sum::<usize>() > cx.record_bytes_max {
+        let bytes: usize = sizes.sum();
+        let fits = bytes <= cx.record_bytes_max
+            || (bytes <= size::uncompressed_bytes_max(cx)
+                && size::fits_compressed(cx, &self.snapshot(|id, _| share(id))));
+        if !fits {
             for member in self.members.values_mut() {
                 Self::reply(out, member.syncing.take(), || ErrorCode::UnknownServerError.into());
             }
+            self.completed = Some(size::TOO_LARGE);
             return self.prepare_rebalance(cx, Cause::group("the assignment is too large to store"), out);
         }
         self.state_timestamp = Some(cx.written_at);

@@ -101,6 +101,34 @@ fn the_wait_for_a_first_batch_counts_from_the_first_rejection() {
 }
 
 #[test]
+fn the_wait_for_a_first_batch_is_short_after_a_clean_stop_unless_a_replica_was_lost() {
+    for is_one_lost in [false, true] {
+        let mut world = cluster();
+        let id = world.producer_id(1);
+        assert_eq!(world.create(1, "t", 1, 3), ErrorCode::None);
+        let (mut leader, _) = world.await_leader(1, "t", 3);
+        let other_than = |node: NodeId| IDS.into_iter().find(|id| *id != node).expect("another node");
+        if is_one_lost {
+            // The first batch may still wait for the lost process, although that has restarted and follows.
+            world.kill(leader);
+            world.await_leader(other_than(leader), "t", 2);
+            world.start(leader);
+            leader = world.await_leader(other_than(leader), "t", 3).0;
+        }
+        world.stop(leader);
+        let (next, _) = world.await_leader(other_than(leader), "t", 2);
+
+        for ms in [500, 1_900] {
+            world.run(ms, |_| false);
+            assert_eq!(world.produce_as((id, 1), next, "t", "b"), Err(ErrorCode::NotEnoughReplicas));
+        }
+        world.run(200, |_| false);
+        let expected = if is_one_lost { Err(ErrorCode::NotEnoughReplicas) } else { Ok(0) };
+        assert_eq!(world.produce_as((id, 1), next, "t", "b"), expected);
+    }
+}
+
+#[test]
 fn a_batch_behind_a_refused_one_gets_a_retriable_error() {
     // "b" is in the log, but its response was lost. On a sequence gap error, librdkafka would resend it in a new epoch.
     let mut world = cluster();
